@@ -12,7 +12,7 @@ import (
 	"vertebra/api/server/openapi"
 )
 
-// The page at /docs, and what it loads.
+// The page at /docs and its assets.
 var (
 	//go:embed docs/index.html
 	docsPage string
@@ -22,10 +22,8 @@ var (
 	docsStyle string
 )
 
-// Pages returns the node's own pages: /openapi.json and /openapi3.json, which describe the
-// HTTP interface, and /docs, a viewer of it that loads nothing from
-// elsewhere; /livez answers while the process does, and /readyz says what ready
-// says, 200 or 503. Everything else goes to others.
+// Pages serves the OpenAPI descriptions at /openapi.json and /openapi3.json, their self-contained viewer at /docs, and
+// the probes /livez and /readyz. The latter returns 503 while ready fails. All other requests go to others.
 func Pages(others http.Handler, ready func() error) http.Handler {
 	mux := http.NewServeMux()
 	describe := sync.OnceValues(func() (openapi.Documents, error) { return openapi.Describe(vertebrav1.OpenAPI()) })
@@ -61,8 +59,7 @@ func Pages(others http.Handler, ready func() error) http.Handler {
 	})
 	known := declared()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// ServeMux cleans paths by redirecting; a service has to see its own as it was sent,
-		// and needs no second routing.
+		// Bypass the mux for services, because it would redirect paths that they must see unchanged.
 		if s, _ := known.At(r.URL.Path); s == nil {
 			if h, pattern := mux.Handler(r); pattern != "" {
 				h.ServeHTTP(w, r)

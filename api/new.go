@@ -24,47 +24,42 @@ import (
 	"vertebra/cluster"
 )
 
-// Config is what an edge is made of. Cluster, Access, Random and Numbers are
-// required.
+// Config configures an Edge. Cluster, Access, Random and Numbers are required.
 type Config struct {
 	Cluster edge.Cluster
-	// Access identifies callers.
+	// Access authenticates callers.
 	Access access.Authenticator
-	// Random makes object ids, message ids and NHS numbers. It is read by many
-	// goroutines at once.
+	// Random is the source of IDs. It must be safe for concurrent use.
 	Random io.Reader
 	// Numbers allocates the NHS number of a new person.
 	Numbers func() (fhir.Number, error)
 	Limits  edge.Limits
-	// Audit is where every access is written down before it is answered; nil for nowhere,
-	// which is for tests.
+	// If set, Audit records every request before its response is sent.
 	Audit edge.AccessLog
-	// Quotas counts what applications do, with the other nodes; nil where nobody is limited.
+	// If set, Quotas enforces rate limits across the cluster.
 	Quotas *quota.Ledger
-	// Signatures is what is asked of the signatures of prescriptions.
+	// Signatures is the policy for prescription signatures.
 	Signatures Signatures
-	// Audiences says which URLs are those of the token endpoint, which a signed assertion has
-	// to be for; nil on a node that gives out no tokens.
+	// Audiences reports whether a URL is a valid audience for signed assertions. If it is nil, the node issues no
+	// tokens.
 	Audiences func(url string) bool
-	// Links returns what links to this cluster begin with, such as https://spine.example; nil for the public services' name.
+	// If set, Links returns the base URL for links, such as https://spine.example. The default is that of the national
+	// services.
 	Links func() string
-	// Public: an operator has said what that is. Otherwise it is this node's own address.
+	// Public reports that an operator configured that URL. Otherwise it is this node's address.
 	Public bool
-	// FetchKeys reads what applications and identity providers publish at a URL; nil fetches
-	// it over HTTP.
+	// If set, FetchKeys replaces HTTP for fetching the keys of applications and identity providers.
 	FetchKeys func(ctx context.Context, url string) ([]byte, error)
-	// Domains are the domains of pseudonyms that are made at first use; an operator makes
-	// all others.
+	// Domains lists the pseudonym domains that are created on first use. Operators create all others.
 	Domains []string
-	// Metrics is where the edge's metrics are registered; nil for none.
+	// If set, Metrics registers the metrics of the edge and the services.
 	Metrics prometheus.Registerer
-	// Log gets one line for each fault; nil for none.
+	// If set, Log receives internal errors.
 	Log *slog.Logger
-	// CoreWait is how long goroutines have waited for a core since it was last called, but
-	// for the longest waits; nil for the runtime's own count. It is called by one
-	// goroutine at a time.
+	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It is not called
+	// concurrently.
 	CoreWait func() time.Duration
-	// Tracer makes the spans of calls; nil for none.
+	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
 }
 
@@ -73,14 +68,13 @@ type Config struct {
 type Edge struct {
 	*edge.Edge
 	config Config
-	// cluster notes for the access log whose records a call looks at. config.Cluster does not.
-	cluster edge.Cluster
-	// services are those of the list.
+	// cluster is config.Cluster, wrapped so that access to patients is audited.
+	cluster  edge.Cluster
 	services edge.Services
 	delivering
-	// accesses are those that the cluster keeps.
+	// accesses holds the audit entries stored in the cluster.
 	accesses *archive.Archive
-	// Indexer makes their indexes.
+	// Indexer indexes those entries.
 	Indexer *archive.Indexer
 }
 
@@ -123,7 +117,7 @@ func New(c Config) (*Edge, error) {
 	return e, nil
 }
 
-// Operator returns the handler of operators' calls, for the admin port alone. more are calls that no service brings.
+// Operator returns the handler for all admin endpoints, including more. Serve it only on the admin port.
 func (e *Edge) Operator(more ...service.OperatorCall) http.Handler {
 	return e.Edge.Operator(append(e.OperatorCalls(), more...))
 }

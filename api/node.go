@@ -35,8 +35,8 @@ func NewNode() *Node { return newNode(declared()) }
 
 func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newOutbox(all)} }
 
-// Stored adds to a node's configuration how the services' records are searched. That is all that a node needs which serves no
-// client and changes nothing by itself.
+// Stored adds the services' search definitions to a configuration. That is enough for a node that serves no clients and
+// runs no timers.
 func (n *Node) Stored(c cluster.Config) cluster.Config {
 	for _, s := range n.declared {
 		c.Queries, c.Profiles = with(c.Queries, s.Storage.Queries), with(c.Profiles, s.Storage.Profiles)
@@ -47,7 +47,7 @@ func (n *Node) Stored(c cluster.Config) cluster.Config {
 	return c
 }
 
-// Complete adds to a node's configuration all that the services declare.
+// Complete adds the services' search definitions, timers, tasks, backfills and event delivery to a configuration.
 func (n *Node) Complete(c cluster.Config) cluster.Config {
 	c = n.Stored(c)
 	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Follow(), n.outbox.Kind
@@ -77,7 +77,7 @@ func (n *Node) Complete(c cluster.Config) cluster.Config {
 			if e := n.edge.Load(); e != nil {
 				return of(e)(r, key, now)
 			}
-			return nil, errors.New("the node is not open yet") // it is tried again
+			return nil, errors.New("the node is not open yet") // the task is retried
 		}
 	}
 	return c
@@ -89,7 +89,7 @@ func (n *Node) Outbox() *Outbox { return n.outbox }
 // Started tells the services which node they run on.
 func (n *Node) Started(node *cluster.Node) { n.outbox.Began(node.Writes) }
 
-// Open returns the node's edge. Tasks that came due before are done from now on.
+// Open creates the node's Edge. Tasks can run from then on.
 func (n *Node) Open(c Config) (*Edge, error) {
 	e, err := New(c)
 	if err == nil {
@@ -98,13 +98,13 @@ func (n *Node) Open(c Config) (*Edge, error) {
 	return e, err
 }
 
-// Opened reports whether the node has its edge.
+// Opened reports whether Open has succeeded.
 func (n *Node) Opened() bool { return n.edge.Load() != nil }
 
-// LinkTo says what the addresses in events begin with, such as https://spine.example. Until it is called they are paths.
+// LinkTo sets the base URL of links in events, such as https://spine.example. Until then the links are paths.
 func (n *Node) LinkTo(url string) { n.outbox.LinkTo(url) }
 
-// Checks are what services know of their own records, beyond what a check of the store can tell.
+// Checks returns the services' consistency checks for stored records.
 func Checks() (all cluster.Audits) {
 	for _, s := range declared() {
 		all = with(all, s.Storage.Checks)
@@ -112,7 +112,7 @@ func Checks() (all cluster.Audits) {
 	return all
 }
 
-// Seeders read the services' parts of a sandbox's seed.
+// Seeders returns the services' Seed hooks.
 func Seeders() (all []service.Seeder) {
 	for _, s := range declared() {
 		if s.Hooks.Seed != nil {
@@ -131,7 +131,7 @@ func with[K comparable, V any](all ...map[K]V) map[K]V {
 	return joined
 }
 
-// caught is a service's task as the cluster runs it. A panic has the job done again, and is seen in the metrics of timers.
+// caught adapts a task to the cluster. A panic counts as a failed timer run, and is retried.
 func caught(task service.Task) cluster.TimerTask {
 	return func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
 		job, err := task(r, key, now)

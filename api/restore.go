@@ -10,14 +10,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Undone is a kind of record whose later changes a restore to an earlier moment counts.
+// Undone is a kind of record for which a point-in-time restore reports the changes that it undoes.
 type Undone struct {
 	Table record.Table
-	// What the records are, and Again what is made again of their changes; "" for nothing.
+	// What describes the records. Again describes the changes that are reapplied, if any.
 	What, Again string
 }
 
-// UndoneKinds are the records that clients and operators know of, without those that only lead to them.
+// UndoneKinds returns the kinds of record that clients and operators can see, without internal indexes.
 func UndoneKinds() []Undone {
 	return []Undone{
 		{record.Demographics, "people", "restrictions"},
@@ -41,7 +41,8 @@ func UndoneKinds() []Undone {
 	}
 }
 
-// Comparisons are the tables of UndoneKinds, in their order, with what the services make again in a restored cluster of a version.
+// Comparisons returns the tables of UndoneKinds, in order, with their protections for a restored cluster of the given
+// version.
 func Comparisons(version int) (all []cluster.Compared) {
 	services, protections := declared(), systemsRegister().Protections()
 	for _, s := range services {

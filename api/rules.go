@@ -6,9 +6,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Rules are the tables of who may do what, by the name of the service. Each stands beside
-// the rules of its service; those of the edge itself are here. What no line is about
-// nobody may do.
+// Rules returns the access policies by service name. An operation without a rule is denied.
 func Rules() map[string]access.Table {
 	rules := map[string]access.Table{"access": accessRules()}
 	for _, s := range declared() {
@@ -19,7 +17,7 @@ func Rules() map[string]access.Table {
 	return rules
 }
 
-// accessRules: who has no token yet asks for one.
+// accessRules returns the policy of the token endpoints.
 func accessRules() access.Table {
 	return access.Table{
 		{Operation: "IssueToken", Without: "the application's signature is looked at"},
@@ -27,8 +25,7 @@ func accessRules() access.Table {
 	}
 }
 
-// ServiceScopes are the scopes for every service, of an application on its own: what a
-// sandbox registers its applications with.
+// ServiceScopes returns the application scopes of all services. The sandbox grants them to its applications.
 func ServiceScopes() []string {
 	var scopes []string
 	for _, table := range Rules() {
@@ -42,8 +39,8 @@ func ServiceScopes() []string {
 	return slices.Compact(scopes)
 }
 
-// KnownScopes are all scopes that allow something. One that ends in ":*" stands for all that begin so: a name follows that
-// operators choose, such as an event type or a domain.
+// KnownScopes returns all scopes that grant a permission. A final ":*" stands for a name that operators choose, such as
+// an event type or a domain.
 func KnownScopes() []string {
 	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write", "patient/Subscription.*"}
 	for _, table := range Rules() {
@@ -54,7 +51,7 @@ func KnownScopes() []string {
 			}
 		}
 	}
-	for _, persona := range access.Personas() { // have those that a service asks for by itself
+	for _, persona := range access.Personas() { // adds the scopes that services check themselves
 		caller, _ := access.PersonaCaller(persona)
 		scopes = append(scopes, caller.Scopes...)
 	}

@@ -9,29 +9,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// Hold is how long an alias without its record keeps others from taking it over. It
-// is longer than making a record takes, and only about waste: that no two records of
-// one id are made does not depend on it.
+// Hold is how long an alias without a record is protected from takeover. It only avoids wasted work: uniqueness does
+// not depend on it.
 const Hold = 3 * time.Second
 
-// ErrCorrupt is returned for a stored alias or refusal that this package did not
-// write.
+// ErrCorrupt is returned for a stored alias or fence that cannot be decoded.
 var ErrCorrupt = errors.New("alias: corrupt record")
 
-// Name is one id of one kind of record.
+// Name is the ID of a record, qualified by its kind.
 type Name struct {
-	// Kind tells the ids of one service from those of others: a short word without slash.
+	// Kind separates the IDs of different services. It is a short word without a slash.
 	Kind string
-	// ID is the id, in the one spelling that counts. Kind and ID together are shorter than
-	// record.MaxRestBytes: the service bounds its ids.
+	// ID is in canonical form. The service must keep Kind and ID together shorter than record.MaxRestBytes.
 	ID string
 }
 
-// Subject is in whose shard the alias is. Its slot is the id's own.
+// Subject returns the subject under which the alias is stored.
 func (n Name) Subject() record.Subject { return record.Subject(n.Kind + "/" + n.ID) }
 
-// AtHome reports whether the alias is in the slot of the person, and so always in
-// the same shard: one mutation then covers both.
+// AtHome reports whether the alias is in the patient's slot, so that one transaction can always cover both.
 func (n Name) AtHome(person record.Subject) bool { return n.Subject().Slot() == person.Slot() }
 
 func (n Name) key() record.Key { return record.Key{Subject: n.Subject(), Table: record.Aliases} }
@@ -40,28 +36,25 @@ func (n Name) refusalKey(person record.Subject) record.Key {
 	return record.Key{Subject: person, Table: record.AliasRefusals, Rest: string(n.Subject())}
 }
 
-// Attempt tells one try at making a record from all others: random.
+// Attempt is the random identifier of one attempt to create a record.
 type Attempt [16]byte
 
-// Version is the first version of what an attempt makes, never 0. It is random so
-// that a condition on a record that was deleted and made again does not hold for the
-// new one: two records that both began at version 1 could not be told apart.
+// Version returns the first version of the attempt's record, which is never 0. It is random so that a precondition on a
+// deleted record does not hold for a new record with the same ID.
 func (a Attempt) Version() uint64 { return binary.BigEndian.Uint64(a[:])>>16 + 1 }
 
-// Alias says whom the record of an id is about. It is a record in the shard of the
-// id's own slot: the only place where the id leads to the person.
+// Alias points from an ID to the patient who has its record.
 //
-// Its invariant: the record of an id can only be one that the alias's attempt made
-// about the alias's person. It is kept by making the alias first, and by handing it
-// to another attempt only behind a refusal of the one that it names.
+// Only the attempt that the alias names can create the record. To maintain that invariant, the alias is written first,
+// and passes to another attempt only after the previous one has been fenced off.
 type Alias struct {
 	Attempt Attempt
-	// Until is when others may take the alias over while there is no record.
+	// Until is the time after which another attempt may take over the alias, if there is no record.
 	Until  time.Time
 	Person record.Subject
 }
 
-// head is the length of a stored alias before the person.
+// head is the size of the fixed part of a stored alias.
 const head = len(Attempt{}) + 8
 
 func (a Alias) write(n Name) record.Write {
@@ -70,12 +63,11 @@ func (a Alias) write(n Name) record.Write {
 	return record.Write{Key: n.key(), Version: a.Attempt.Version(), Body: append(b, a.Person...)}
 }
 
-// Locate returns the alias of an id, false when there is none. r is a view of the
-// shard of Name.Subject. That the record is there is only known once it is read.
+// Locate returns the alias of an ID, if it has one. r must be a view of the shard of n.Subject. The record itself may
+// be absent.
 //
-// Two views that are taken one after the other make one read: between them the
-// record may be deleted, and another made under the id, but then there was a moment
-// in between without any.
+// Reading the alias and then the record is linearizable: if the record was replaced in between, there was a moment at
+// which the ID had none.
 func Locate(r record.Reader, n Name) (a Alias, found bool, err error) {
 	rec, found, err := r.Get(n.key())
 	if err != nil || !found {
@@ -90,8 +82,8 @@ func Locate(r record.Reader, n Name) (a Alias, found bool, err error) {
 	return a, true, nil
 }
 
-// take makes the id's alias ours where there is none, or where it still names the
-// attempt that was refused. held is the alias that is in the way; nil when it is ours.
+// take claims the alias if it is absent or still names the fenced attempt. If another attempt holds it, take returns
+// that alias.
 func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err error) {
 	old, found, err := Locate(tx, n)
 	switch {
@@ -106,8 +98,8 @@ func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err err
 	return nil, nil
 }
 
-// Remove adds to a mutation, which deletes the record that an attempt made, that its
-// alias goes with it. It is for a Name that is AtHome with the person.
+// Remove deletes the alias if it names the given attempt. To delete a record and its alias in one transaction, n must
+// be [AtHome] with the patient.
 func Remove(tx *txn.Tx, n Name, gone Attempt) error {
 	old, found, err := Locate(tx, n)
 	if found && old.Attempt == gone {

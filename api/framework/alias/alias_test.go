@@ -27,7 +27,7 @@ func (w *world) place(t *testing.T, m alias.Making) (*record.Outcome, error) {
 	return p.Result()
 }
 
-// TestRetry: the same request again hears of its outcome, and leaves nothing behind.
+// TestRetry checks that a retry gets the original outcome and leaves nothing behind.
 func TestRetry(t *testing.T) {
 	w, request := newWorld(1), record.RequestID{1}
 	m := making(thing, people[0], request)
@@ -44,7 +44,7 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// TestRefusalOfTheFunc: what Make refuses is the end, and no alias stays.
+// TestRefusalOfTheRule checks that an error from the service ends the placement and leaves no alias.
 func TestRefusalOfTheRule(t *testing.T) {
 	w, m, no := newWorld(1), making(thing, people[0], record.RequestID{}), errors.New("no")
 	m.Make = func(*txn.Tx, alias.Name, alias.Attempt) error { return no }
@@ -57,8 +57,8 @@ func TestRefusalOfTheRule(t *testing.T) {
 	}
 }
 
-// TestDrawn: a server's id is one decision, drawn again where it is taken, and the end
-// when none is free.
+// TestDrawn checks that a generated ID takes one transaction, and is replaced a bounded number of times if it is in
+// use.
 func TestDrawn(t *testing.T) {
 	w, drawn := newWorld(1), 0
 	home := func() (n alias.Name, err error) {
@@ -86,8 +86,7 @@ func TestDrawn(t *testing.T) {
 	}
 }
 
-// TestEndless: an id that is taken over without end is refused some day, and again
-// free a day after.
+// TestEndless checks that repeated takeovers of an ID are eventually rejected, and allowed again a day later.
 func TestEndless(t *testing.T) {
 	w := newWorld(1)
 	takeOver := func() (err error) {
@@ -96,7 +95,7 @@ func TestEndless(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := w.attempt(t)
-		for w.attempt(t) == before { // until the alias is ours: then it crashes
+		for w.attempt(t) == before { // crash as soon as the alias is claimed
 			step, more := p.Next(w.now)
 			if !more {
 				_, err := p.Result()
@@ -121,7 +120,7 @@ func TestEndless(t *testing.T) {
 	}
 }
 
-// attempt is the one that the alias names.
+// attempt returns the attempt that holds the alias.
 func (w *world) attempt(t *testing.T) alias.Attempt {
 	t.Helper()
 	a, _, err := alias.Locate(w, thing)
@@ -131,7 +130,7 @@ func (w *world) attempt(t *testing.T) alias.Attempt {
 	return a.Attempt
 }
 
-// TestCorrupt: what this package did not write is a fault without a person's name.
+// TestCorrupt checks that a corrupt record gives an error that does not identify the patient.
 func TestCorrupt(t *testing.T) {
 	for _, table := range []record.Table{record.Aliases, record.AliasRefusals} {
 		w := newWorld(1)
@@ -147,8 +146,8 @@ func TestCorrupt(t *testing.T) {
 	}
 }
 
-// TestJoin: a new id in the person's shard takes one mutation, a wrong hint the usual two, and after a split either is
-// taken and deleted alike.
+// TestJoin checks that a new ID in the patient's shard takes one transaction, or two if the hint is wrong, and that
+// both results behave the same after a split.
 func TestJoin(t *testing.T) {
 	for _, c := range []struct {
 		hint, oneShard bool

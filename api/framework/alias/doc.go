@@ -1,13 +1,10 @@
-// Package alias makes one record of one id, where the id is the client's choice and
-// names no person: the record is stored with its person, and an alias in the shard
-// of the id's own slot leads there.
+// Package alias keeps record IDs unique across shards. A record is stored with its patient, but an ID that a client
+// chose does not identify the patient. An alias, stored in the slot that the ID hashes to, points to the patient.
 //
-// The alias is made first, the record after it, in two shards and so in two
-// decisions; in one where they share a shard. What is guaranteed in spite of crashes, lost answers and proposals that
-// arrive late is: of one id there is never more than one record, and never one that
-// its alias does not lead to. How, and what may be left behind, is in DESIGN.md.
+// The alias is written before the record, in a separate transaction unless both are in one shard. Despite crashes, lost
+// responses and delayed proposals, an ID never has more than one record, and its alias always points to that record.
+// DESIGN.md explains the protocol.
 //
-// A service fills in a Making and wraps the Placement of it; a Procedure is run by
-// whoever can take decisions: the edge over a cluster, a test over a map. The package
-// knows neither. Its values are used by one goroutine at a time.
+// A service describes the record in a [Making], and passes its [Placement] to service.Store.RunProcedure. The types of
+// this package are not safe for concurrent use.
 package alias

@@ -12,12 +12,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// DrawAtHome draws an id that is AtHome with a subject: the prefix and a UUID of version 4 whose
-// last 48 bits are counted on until the id's slot is the subject's. That takes 4,096 tries on
-// average, sixteen at a time (lastDigits).
+// DrawAtHome generates an ID that hashes to the subject's slot. The ID is the prefix followed by a version 4 UUID,
+// whose last 48 bits are incremented until the slot matches. That takes 4,096 tries on average, sixteen at a time.
 //
-// The slot is not written into the UUID: a client may choose an id of that form too, and every
-// look-up would have to ask in two places.
+// The slot is not encoded in the UUID, because a client could choose an ID of the same form, and every lookup would
+// then have to check two places.
 func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (Name, error) {
 	var seed [16]byte
 	if _, err := io.ReadFull(random, seed[:]); err != nil {
@@ -27,7 +26,7 @@ func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (
 	text := fmt.Appendf(nil, "%s/%s%x-%x-%x-%x-%x", kind, prefix, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
 	home, last := subject.Slot(), text[len(text)-12:]
 	counter := binary.BigEndian.Uint64(seed[8:])
-	const tries = 1 << 18 // all fail once in e^64
+	const tries = 1 << 18 // all fail with probability e^-64
 	for range tries / len(hexDigits) {
 		passed := counter % 16
 		for digits := lastDigits(text, home) >> passed << passed; digits != 0; digits &= digits - 1 {
@@ -43,9 +42,8 @@ func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (
 	return Name{}, fmt.Errorf("alias: no id in the subject's slot in %d draws", tries)
 }
 
-// Add adds the alias of an id to the mutation that makes its record. It is for a Name that is AtHome
-// with the subject, and needs no attempt: Remove takes the zero one. An id that has an alias already
-// gives ErrContended.
+// Add creates an alias in the transaction that creates its record. n must be [AtHome] with the subject. The alias has
+// the zero Attempt. Add returns ErrContended if the ID already has an alias.
 func Add(tx *txn.Tx, n Name, subject record.Subject) error {
 	if tx.Version(n.key()) != 0 {
 		return ErrContended

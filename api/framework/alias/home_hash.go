@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The constants of XXH64, by which a subject has its slot.
+// The constants of XXH64, which maps subjects to slots.
 const (
 	prime1 uint64 = 0x9e3779b185ebca87
 	prime2 uint64 = 0xc2b2ae3d27d4eb4f
@@ -19,11 +19,11 @@ const (
 	hexDigits   = "0123456789abcdef"
 )
 
-// lastDigits finds the hexadecimal digits with which a text would end in a slot, as a set of bits. Sixteen texts that differ in
-// their last byte share all of XXH64 but its last step, which the library does not let a caller repeat alone. The text is longer than a
-// stripe. Where its last byte is in a stripe nothing is shared, and every digit is returned.
+// lastDigits returns, as a bit set, the final hexadecimal digits with which text would hash to slot. The sixteen
+// candidates share all but the last step of XXH64, which the library cannot repeat on its own. text must be longer than
+// a stripe. If its last byte ends a stripe, nothing is shared and all digits are returned.
 //
-// It only spares work: the caller confirms a digit with Subject.Slot.
+// This is only an optimisation: the caller confirms each digit with Subject.Slot.
 func lastDigits(text []byte, slot record.Slot) (digits uint16) {
 	if len(text)%stripeBytes == 0 {
 		return 1<<len(hexDigits) - 1
@@ -38,7 +38,7 @@ func lastDigits(text []byte, slot record.Slot) (digits uint16) {
 	for ; len(rest) > 1 && len(rest) < 4; rest = rest[1:] {
 		h = step1(h, uint64(rest[0]))
 	}
-	var word uint64 // of the last step, without its last byte
+	var word uint64 // the input of the last step, without its last byte
 	for i, c := range rest[:len(rest)-1] {
 		word |= uint64(c) << (8 * i)
 	}
@@ -61,9 +61,9 @@ func lastDigits(text []byte, slot record.Slot) (digits uint16) {
 	return digits
 }
 
-// stripes returns the state of XXH64 behind the whole stripes of a text, and the bytes that are left.
+// stripes returns the state of XXH64 after the complete stripes of text, and the remaining bytes.
 func stripes(text []byte) (h uint64, rest []byte) {
-	one := prime1 // a variable, whose sums may wrap
+	one := prime1 // a variable, so that sums may overflow
 	a, b, c, d := one+prime2, prime2, uint64(0), -one
 	for rest = text; len(rest) >= stripeBytes; rest = rest[stripeBytes:] {
 		a, b = round(a, binary.LittleEndian.Uint64(rest)), round(b, binary.LittleEndian.Uint64(rest[8:]))

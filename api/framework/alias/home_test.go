@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/alias"
 )
 
-// TestDrawnIDIsTheFirstAtHome compares with counting one by one, for every length that the hash treats in a way of its own.
+// TestDrawnIDIsTheFirstAtHome compares the result with a naive search, for every length that XXH64 treats differently.
 func TestDrawnIDIsTheFirstAtHome(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{1})
 	for length := range 66 {

@@ -10,56 +10,51 @@ import (
 	"vertebra/storage/record"
 )
 
-// placeTries bounds how often a placement begins again, and holdFirst and holdMost
-// how long it waits at first and at most for the record of another to come.
+// placeTries limits the attempts of a placement. holdFirst and holdMost bound its backoff while another attempt holds
+// the alias.
 const (
 	placeTries = 16
 	holdFirst  = 5 * time.Millisecond
 	holdMost   = 250 * time.Millisecond
 )
 
-// ErrContended is returned when others took the id over again and again; nothing
-// was made.
+// ErrContended means that other attempts kept taking the ID. No record was created.
 var ErrContended = errors.New("alias: the id is contended")
 
-// Making is one record to be made under an id.
+// Making describes a record to create under a unique ID.
 type Making struct {
-	// Name is the id that the client chose. It is not used where Draw is set.
+	// Name is the ID that the client chose. It is ignored if [Draw] is set.
 	Name Name
-	// Draw draws an id of the server's, which is at home with the person: alias and record
-	// are then one mutation. It is nil for an id of the client's.
+	// If set, [Draw] generates an ID in the patient's slot, so that one transaction writes both the alias and the
+	// record.
 	Draw func() (Name, error)
-	// Person is whom the record is about.
+	// Person is the subject of the record.
 	Person record.Subject
-	// Request is what a retry is recognised by; zero where there is nothing to tell it by.
+	// Request identifies retries. It may be zero.
 	Request record.RequestID
-	// Exists is how the record is looked for.
-	Exists Exists
-	// Make is the rule that makes the record, run at the person's leader. The record's first
-	// version is Attempt.Version. What the mutation says of the request and of the record
-	// not being there is added to it. What it refuses is the placement's end, before it is
-	// looked whether the id is taken; no alias is left behind then.
+	Exists  Exists
+	// Make writes the record, with Attempt.Version as its first version. The placement adds the request ID and the
+	// precondition that the ID is free. An error ends the placement before that check, and leaves no alias behind.
 	Make func(*txn.Tx, Name, Attempt) error
 }
 
-// Placement makes a record. It is a Procedure.
+// Placement is the Procedure that creates a record.
 //
-// With an id that is at home with the person, as the server's are, it is one decision. So it is
-// with a new id that is in the person's shard for now (Join). With any other it is (DESIGN.md says why that is safe):
+// It takes one transaction if the ID is in the patient's slot, or is new and currently in the patient's shard (see
+// Join). Otherwise the steps are:
 //
-//	take    the alias, in the shard of the id's own slot
-//	refuse  the attempt that the alias names, if it is another's, in that one's shard
-//	take    again, from the refused one
-//	place   the record, on condition that this attempt is not refused
+//  1. Claim the alias, in the shard of the ID.
+//  2. If another attempt holds it, fence off that attempt in its patient's shard, and claim the alias again.
+//  3. Create the record, provided that this attempt has not been fenced off.
 type Placement struct {
 	making Making
 	random io.Reader
 	begun  time.Time
 
 	phase phase
-	// home: alias and record are made in one mutation.
+	// home is set if one transaction writes both the alias and the record.
 	home bool
-	// joined: they are so only because they share a shard, which a split may end.
+	// joined is set if that relies on a shared shard, which a split may divide.
 	joined  bool
 	name    Name
 	ours    Alias
@@ -67,7 +62,7 @@ type Placement struct {
 	refused Attempt
 	wait    time.Duration
 	tries   int
-	// refusal is what Make returned when it was run last.
+	// refusal is the error from the last run of [Make].
 	refusal error
 
 	replay *record.Outcome
@@ -84,13 +79,11 @@ const (
 	phaseDone
 )
 
-// NewPlacement returns the procedure that makes a record. Random makes attempts, now
-// is the time of the call.
+// NewPlacement returns the procedure that creates a record. random is the source of attempt IDs.
 func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error) {
 	p := &Placement{making: m, random: random, begun: now, name: m.Name}
 	if m.Request.IsZero() {
-		// The decision that places the record is remembered in any case: a proposal that
-		// comes twice must not make what was deleted in between again.
+		// Always store an outcome, so that a duplicated proposal cannot recreate a record that has since been deleted.
 		if _, err := io.ReadFull(random, p.making.Request[:]); err != nil {
 			return nil, fmt.Errorf("alias: no request drawn: %w", err)
 		}
@@ -98,28 +91,27 @@ func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error)
 	return p, p.renew(now)
 }
 
-// Join has alias and record made in one mutation if together reports that their subjects are in
-// one shard. It is called before the first step. The report is a hint: the view of the decision has the
-// last word, and where that does not cover the alias the placement takes its usual steps.
+// Join uses a single transaction if together reports that the alias and the record are in one shard. Call it before the
+// first step. The report is only a hint: if the transaction's view does not cover the alias, the placement takes the
+// usual steps.
 func (p *Placement) Join(together func(a, b record.Subject) bool) {
 	if !p.home && together(p.name.Subject(), p.making.Person) {
 		p.home, p.joined, p.phase = true, true, phasePlace
 	}
 }
 
-// Name is the id that the record is made under.
+// Name returns the ID of the record.
 func (p *Placement) Name() Name { return p.name }
 
-// Result is how the placement ended, once there is no next step: neither outcome nor
-// error where the last mutation of Make was made, or the outcome of an earlier request
-// with the same id, or an error: TakenError, ErrContended, ErrTooManyRefusals, what
-// Make returned, or what deciding gave.
+// Result returns the result of a finished placement. Both values are nil if the record was created. replay is the
+// outcome of an earlier request with the same ID. err is a *TakenError, ErrContended, ErrTooManyRefusals, or an error
+// from [Make] or from the store.
 func (p *Placement) Result() (replay *record.Outcome, err error) { return p.replay, p.err }
 
-// Ended reports whether the result is there; what is left then is tidying.
+// Ended reports whether the result is available. Any remaining steps only clean up.
 func (p *Placement) Ended() bool { return p.phase == phaseDone }
 
-// renew begins another attempt, of a server's id with another id.
+// renew starts another attempt, with a new ID if the server generates it.
 func (p *Placement) renew(now time.Time) (err error) {
 	if p.tries++; p.tries > placeTries {
 		return ErrContended
@@ -129,8 +121,8 @@ func (p *Placement) renew(now time.Time) (err error) {
 			return err
 		}
 	}
-	// A client's id is at home where it was drawn by the server that it is loaded from. One
-	// that is taken over from another attempt goes the long way.
+	// A client's ID can be in the patient's slot if it was exported from another Vertebra cluster. A takeover always
+	// needs the full protocol.
 	p.home = p.making.Draw != nil || p.tries == 1 && p.name.AtHome(p.making.Person)
 	if p.phase, p.joined = phaseTake, false; p.home {
 		p.phase = phasePlace
@@ -165,7 +157,7 @@ func (p *Placement) take(tx *txn.Tx) (err error) {
 	return err
 }
 
-// place is the rule that makes the record.
+// place is the transaction function that creates the record.
 func (p *Placement) place(tx *txn.Tx) error {
 	if p.joined {
 		// Check before Make, so that the response for an ID in use does not depend on shard boundaries.
@@ -192,8 +184,8 @@ func (p *Placement) place(tx *txn.Tx) error {
 	return nil
 }
 
-// covering is a view that can tell whether it has another subject than its own, and as fresh: a split may have
-// taken the slot, and under a read lease a view is fresh slot by slot.
+// covering is a view that can report whether it is equally fresh for another subject. A split may have moved that
+// subject's slot, and read leases apply per slot.
 type covering interface{ Covers(record.Subject) bool }
 
 // unused returns errElsewhere if the id has an alias.
@@ -214,9 +206,9 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 	var taken *TakenError
 	switch {
 	case replay != nil:
-		p.end(replay, nil, true) // the first time had another attempt
+		p.end(replay, nil, true) // the original request used another attempt
 	case errors.Is(err, errHeld):
-		// Whoever holds it may have given up by then: look again.
+		// The holder may abandon the alias, so wait and check again.
 		p.phase, p.wait = phaseTake, min(max(2*p.wait, holdFirst), holdMost)
 	case errors.As(err, &taken) && p.making.Draw == nil:
 		p.end(nil, err, false)
@@ -241,8 +233,8 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// end ends the placement. One that gives up leaves no alias behind that promises a
-// record which will not come; where it has come after all, nothing is given up.
+// end records the result. If giveUp is set, it schedules the removal of the alias, which is kept if the record turns
+// out to exist.
 func (p *Placement) end(replay *record.Outcome, err error, giveUp bool) {
 	if giveUp && p.phase == phasePlace && !p.home {
 		p.sequel.Add(NewAbandonment(p.name, Alias{Attempt: p.ours.Attempt, Person: p.making.Person}, p.making.Exists))

@@ -7,35 +7,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// Step is one decision of a Procedure.
+// Step is one transaction of a Procedure.
 type Step struct {
-	// Subject is in whose shard and queue the decision is taken.
 	Subject record.Subject
-	// Request is looked up before: where its outcome is known the rule is not run. Zero is
-	// not looked up.
+	// If Request has a stored outcome, Func does not run.
 	Request record.RequestID
 	Func    txn.Func
-	// Wait is how long to wait before.
+	// Wait is the delay before the step.
 	Wait time.Duration
 }
 
 // Rule runs the step once and returns its mutation. It has the signature that the cluster expects.
 func (s Step) Rule(r record.Reader) (record.Mutation, error) { return txn.Run(r, s.Subject, s.Func) }
 
-// Procedure is what takes more than one decision, each of them in the shard of
-// another subject. Whoever runs it asks for the next step, has it decided, and tells
-// what came of it, until there is no next one. It may be given up between any two
-// steps: what is left behind then is put in order by who uses the id next.
+// Procedure is a sequence of transactions on different subjects. The caller runs each step and reports its result. It
+// may stop between any two steps; the next request for the same ID cleans up.
 type Procedure interface {
 	// Next returns the next step, or false when there is none.
 	Next(now time.Time) (Step, bool)
-	// Heard tells how the last step ended: the outcome of an earlier request with the same
-	// id, or the error that deciding gave, or neither.
+	// Heard receives the result of the last step: the outcome of an earlier request with the same ID, an error, or
+	// neither.
 	Heard(replay *record.Outcome, err error)
 }
 
-// Sequel is what puts in order, after a procedure is answered, what its answer does
-// not depend on. It may fail, or not be done at all. The zero Sequel is empty.
+// Sequel is a list of procedures that clean up once the result is known. They may fail or never run. The zero value is
+// empty.
 type Sequel struct{ rest []Procedure }
 
 // Add appends a procedure.
@@ -59,10 +55,8 @@ func (s *Sequel) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// Abandonment sees to it that an attempt makes no record, and removes its alias: one
-// that gave up, or crashed and left an alias behind that leads nowhere. A proposal of
-// it may still be under way, so it is refused first; while its record may still come,
-// and where it has come, the alias stays.
+// Abandonment removes the alias of an attempt that failed or crashed. A proposal from that attempt may still be in
+// flight, so it is fenced off first. The alias is kept if the record exists or the hold has not expired.
 type Abandonment struct {
 	name    Name
 	gone    Alias
@@ -78,14 +72,13 @@ func NewAbandonment(n Name, gone Alias, exists Exists) *Abandonment {
 	return &Abandonment{name: n, gone: gone, exists: exists}
 }
 
-// NewForgetting is an abandonment of an attempt that has made its record, which was
-// deleted: only the alias is left.
+// NewForgetting returns the procedure that removes the alias of a deleted record. That needs no fence.
 func NewForgetting(n Name, gone Alias) *Abandonment {
 	return &Abandonment{name: n, gone: gone, refused: true}
 }
 
-// Remembering has the outcome of a request remembered where the alias was, in the
-// decision that removes it. A zero request is not remembered. It returns a.
+// Remembering stores a request's outcome in the transaction that removes the alias, unless the request is zero. It
+// returns a.
 func (a *Abandonment) Remembering(request record.RequestID, o record.Outcome) *Abandonment {
 	a.request, a.outcome = request, o
 	return a

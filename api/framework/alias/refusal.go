@@ -9,46 +9,43 @@ import (
 	"vertebra/storage/record"
 )
 
-// refusalKept is how long a refusal is kept at least: no proposal is under way that
-// long. It is as long as outcomes of requests are kept.
+// refusalKept is the minimum lifetime of a fence. It equals that of request outcomes, and no proposal stays in flight
+// that long.
 const refusalKept = 24 * time.Hour
 
-// maxRefusals bounds the refusals of one id and person.
+// maxRefusals limits the fences for one ID and patient.
 const maxRefusals = 256
 
 var (
-	// errHeld: the alias is younger than Hold, its record may still come.
+	// errHeld means that the alias is younger than Hold, so its record may still be created.
 	errHeld = errors.New("alias: the id is held")
-	// errElsewhere: the id's alias is another attempt's.
+	// errElsewhere means that another attempt has the alias.
 	errElsewhere = errors.New("alias: the id has an alias")
-	// errApart: the view of the person does not cover the alias.
+	// errApart means that the view of the patient does not cover the alias.
 	errApart = errors.New("alias: the id is in another shard")
-	// errRefused: this attempt was refused.
+	// errRefused means that this attempt has been fenced off.
 	errRefused = errors.New("alias: the attempt was refused")
 )
 
-// TakenError ends a placement whose id has its record already. A wrapped one is
-// found with errors.As.
+// TakenError means that the ID already has a record.
 type TakenError struct {
-	// Person is whom that record is about.
+	// Person is the subject of that record.
 	Person record.Subject
 }
 
-// Error implements error; it does not say whom the record is about.
+// Error implements error without identifying the patient.
 func (*TakenError) Error() string { return "alias: the id has its record" }
 
-// ErrTooManyRefusals is returned when an id was taken over more often within a day
-// than is kept: something tries and fails without end.
+// ErrTooManyRefusals means that an ID was taken over too often within a day, which suggests a client that fails in a
+// loop.
 var ErrTooManyRefusals = errors.New("alias: too many refusals of one id")
 
-// Exists reports whether a person has the record of an id. It is run inside of rules
-// on a view of the person's shard, and adds to m.Reads the key of the record with its
-// version, 0 where there is none, so that the decision depends on it.
+// Exists reports whether a patient has the record of an ID. It must read through tx, so that the result becomes a
+// precondition.
 type Exists func(tx *txn.Tx, n Name, person record.Subject) (bool, error)
 
-// refuse makes sure that the attempt of an alias will never make its record: making
-// one is conditional on there being no refusal. It returns a TakenError when the
-// record is there and errHeld while it may still come.
+// refuse fences off the attempt that holds an alias, so that it can never create its record. It returns a *TakenError
+// if the record exists, and errHeld if the hold has not expired.
 func refuse(tx *txn.Tx, n Name, held Alias, exists Exists, now time.Time) error {
 	if found, err := exists(tx, n, held.Person); err != nil || found {
 		if err == nil {
@@ -71,8 +68,7 @@ func refuse(tx *txn.Tx, n Name, held Alias, exists Exists, now time.Time) error 
 	return nil
 }
 
-// vacant makes a mutation that makes the record conditional on the id being free,
-// and on its attempt having been refused by nobody.
+// vacant checks that the ID has no record and that our attempt has not been fenced off, and makes both preconditions.
 func vacant(tx *txn.Tx, n Name, ours Alias, exists Exists) error {
 	if found, err := exists(tx, n, ours.Person); err != nil {
 		return err
@@ -89,7 +85,7 @@ func vacant(tx *txn.Tx, n Name, ours Alias, exists Exists) error {
 	return nil
 }
 
-// refusals are the refused attempts of an id, each with its time, as they are stored.
+// refusals is the stored list of an ID's fenced attempts, each with a timestamp.
 type refusals []byte
 
 const refusalBytes = len(Attempt{}) + 8
@@ -114,7 +110,7 @@ func (l refusals) has(a Attempt) bool {
 	return false
 }
 
-// with returns a copy with one more, without those that are older than refusalKept.
+// with returns a copy that includes a and omits expired entries. It reports false if that is too long.
 func (l refusals) with(a Attempt, now time.Time) (refusals, bool) {
 	kept := make(refusals, 0, len(l)+refusalBytes)
 	oldest := uint64(max(now.Add(-refusalKept).UnixMicro(), 0))

@@ -15,10 +15,9 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// table is where the test's records are.
 const table = record.Table(200)
 
-// world is a cluster's records, decided on one at a time.
+// world holds a cluster's records and applies transactions serially.
 type world struct {
 	*recordtest.Shelf
 	now    time.Time
@@ -31,7 +30,7 @@ func newWorld(seed byte) *world {
 	return w
 }
 
-// apply makes a mutation. A request that was made is not made again.
+// apply applies a mutation, unless its request already has an outcome.
 func (w *world) apply(m record.Mutation) error {
 	if _, known := w.Outcomes[recordtest.Request{Slot: m.Subject.Slot(), ID: m.Request}]; known {
 		return nil
@@ -39,7 +38,7 @@ func (w *world) apply(m record.Mutation) error {
 	return w.Apply(m)
 }
 
-// decide takes a step.
+// decide runs one step.
 func (w *world) decide(step alias.Step) (*record.Outcome, error) {
 	return w.Decide(step.Subject, step.Request, step.Rule)
 }
@@ -64,7 +63,7 @@ func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
 	return tx.Version(key(person, n)) != 0, nil
 }
 
-// making is a record of nothing but its attempt.
+// making describes a record whose body is its attempt.
 func making(n alias.Name, person record.Subject, request record.RequestID) alias.Making {
 	return alias.Making{
 		Name: n, Person: person, Request: request, Exists: exists,
@@ -75,7 +74,7 @@ func making(n alias.Name, person record.Subject, request record.RequestID) alias
 	}
 }
 
-// removal deletes the record of an id: looks, removes, forgets.
+// removal looks up an ID, deletes its record and then deletes its alias.
 type removal struct {
 	name   alias.Name
 	found  alias.Alias
@@ -127,7 +126,7 @@ func (d *removal) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// simulation is one id and everything that is under way about it.
+// simulation holds one ID and all operations in flight on it.
 type simulation struct {
 	*rapid.T
 	*world
@@ -135,12 +134,9 @@ type simulation struct {
 	limbo []record.Mutation
 }
 
-// TestNeverTwoRecordsOfOneID runs some clients on one id, step by step in any order:
-// they make it about several people, delete it, abandon what they find. Between any two
-// steps a client may crash or hear that the outcome of a step is unknown; what it
-// proposed then may still be applied, at any later time, or never. Shards split and merge. After every mutation
-// there is at most one record, where the alias leads; and whoever comes last finds
-// the id in order.
+// TestNeverTwoRecordsOfOneID interleaves clients that create, delete and repair one ID for several patients. A client
+// may crash or lose the outcome of any step, whose proposal is then applied later or never. Shards split and merge.
+// After every mutation there must be at most one record, and the alias must point to it.
 func TestNeverTwoRecordsOfOneID(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := &simulation{T: t, world: newWorld(rapid.Byte().Draw(t, "seed")), name: alias.Name{Kind: "thing", ID: "7"}}
@@ -188,7 +184,7 @@ func (s *simulation) maker(person record.Subject, request record.RequestID) *ali
 	return p
 }
 
-// repair is what a reader does that finds an alias and no record.
+// repair is a reader that cleans up a dangling alias.
 type repair struct {
 	world *world
 	name  alias.Name
@@ -234,7 +230,7 @@ func (s *simulation) act(p alias.Procedure) {
 	}
 }
 
-// look checks the invariant and returns whom the record is about, "" for none.
+// look checks the invariant and returns the subject of the record, or "" if there is none.
 func (s *simulation) look() (person record.Subject) {
 	for k := range s.Records {
 		if k.Table == table && person != "" {
@@ -250,8 +246,8 @@ func (s *simulation) look() (person record.Subject) {
 	return person
 }
 
-// settle has a last reader repair the id, then a last writer make it: that one is told
-// the truth, and what is there then goes without a trace.
+// settle repairs the ID and tries to create it. The result must be accurate, and a final deletion must leave nothing
+// behind.
 func (s *simulation) settle() {
 	s.now = s.now.Add(alias.Hold + time.Second)
 	s.run(&repair{world: s.world, name: s.name})

@@ -8,18 +8,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// Concealment is what copies of a restricted person's details must not tell: a summary's Patient, an order's, what a
-// pointer or a message contains. Every service holds such copies, as they were sent, and every copy that leaves
-// passes a Concealment, so that it says no more than the person's own record does. nil conceals nothing: so it is for
-// nearly everybody.
+// Concealment removes a restricted patient's details from resources that other systems wrote, such as summaries,
+// prescriptions, pointers and messages. Services store those as sent and redact them on the way out, so that they
+// disclose no more than the patient's own record. A nil value redacts nothing.
 type Concealment struct {
 	security Security
-	// own are the person's own record and those of relatives: no text may tell what they hide.
+	// own holds the Patient and RelatedPerson resources whose hidden details are removed from all texts.
 	own [][]byte
 }
 
-// NumberOnly conceals of anybody what is concealed of very restricted people: for what is sent without a look at the
-// person's record at that moment.
+// NumberOnly returns the redaction for very restricted patients. Use it when the patient's current record is not
+// available.
 func NumberOnly() *Concealment { return &Concealment{security: VeryRestricted} }
 
 func concealmentOf(r record.Reader, person record.Record, security Security) (*Concealment, error) {
@@ -33,7 +32,7 @@ func concealmentOf(r record.Reader, person record.Record, security Security) (*C
 	return c, nil
 }
 
-// From is what is concealed from a caller: nothing where the caller sees all of the person's own record.
+// From returns the redaction for a caller, or nil if the caller may see the patient's whole record.
 func (c *Concealment) From(caller access.Caller) *Concealment {
 	if c == nil || c.security == Restricted && caller.Mode == access.PrivilegedApplication {
 		return nil
@@ -41,7 +40,7 @@ func (c *Concealment) From(caller access.Caller) *Concealment {
 	return c
 }
 
-// Security returns the confidentiality that the concealment enforces. It is Unrestricted for a nil Concealment.
+// Security returns the confidentiality that c enforces, which is Unrestricted if c is nil.
 func (c *Concealment) Security() Security {
 	if c == nil {
 		return Unrestricted
@@ -56,7 +55,7 @@ func Masked() *fhir.Value {
 	return fhir.Object("extension", fhir.Array(reason))
 }
 
-// JSON returns a resource without what is concealed: the same bytes where nothing is.
+// JSON returns a redacted resource. If c is nil, it returns the same bytes.
 func (c *Concealment) JSON(resource []byte) ([]byte, error) {
 	if c == nil || len(resource) == 0 {
 		return resource, nil

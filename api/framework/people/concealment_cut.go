@@ -48,11 +48,11 @@ func (c *Concealment) Cut(resource *fhir.Value) {
 	x.details.strike(resource)
 }
 
-// cutting is one Cut on its way.
+// cutting is the state of one call of [Cut].
 type cutting struct {
-	// named: the person's own record shows name, date of birth, gender and death.
+	// named is set if the patient's own record shows the name, date of birth, gender and death.
 	named bool
-	// people are the names by which the resource refers to Patients and RelatedPersons in it.
+	// people holds the local references to Patient and RelatedPerson resources.
 	people  map[string]bool
 	details details
 }
@@ -71,7 +71,7 @@ func (x *cutting) cut(v *fhir.Value) {
 		if x.refersToPerson(o) {
 			bareReference(o)
 		}
-		if source := o.Get("sourcePatientInfo"); source != nil { // whatever it refers by
+		if source := o.Get("sourcePatientInfo"); source != nil { // in any form of reference
 			bareReference(source)
 		}
 		eachObject(o.Get("signature"), func(signature *fhir.Value) {
@@ -82,8 +82,8 @@ func (x *cutting) cut(v *fhir.Value) {
 	})
 }
 
-// keeps reports whether a member of a Patient may be left in a copy. A copy is written by others: what is not named here may
-// say anything, and is cut.
+// keeps reports whether an element of a Patient is kept. It is an allowlist, because other elements may contain
+// anything.
 func (x *cutting) keeps(member string) bool {
 	switch member {
 	case "resourceType", "id", "identifier":
@@ -161,7 +161,7 @@ func eachObject(v *fhir.Value, do func(*fhir.Value)) {
 	}
 }
 
-// references adds to found what a resource refers to.
+// references adds the targets of all references in v to found.
 func references(v *fhir.Value, found map[string]bool) map[string]bool {
 	eachObject(v, func(o *fhir.Value) {
 		if name := o.Get("reference").Str(); name != "" {

@@ -10,30 +10,32 @@ import (
 	"vertebra/api/fhir"
 )
 
-// withheldText stands in a text where a detail was.
+// withheldText replaces a redacted detail.
 const withheldText = "[withheld]"
 
-// details are the texts about a person that no other text may hold.
+// details holds the personal details to remove from all texts.
 type details struct {
-	// folded are as fold makes them: what is compared is letters and digits, so that "LS1 6AE" is found in "ls16ae", and
-	// a phone number however it is grouped.
+	// folded details are compared by letters and digits only, so that "LS1 6AE" matches "ls16ae" and a phone number
+	// matches in any grouping.
 	folded []string
-	// words are found as they are written, and in sentences only: a family name may also be a code, and a date of birth
-	// the day since when somebody has been ill.
+	// words match exactly, and only in texts with spaces: a family name may also be a code, and a date of birth an
+	// onset date.
 	words []string
 }
 
 const (
-	// maxDetails bounds the work of a copy with thousands of addresses. The own record's come first.
+	// maxDetails bounds the work for a resource with thousands of addresses. Details from the patient's own record take
+	// priority.
 	maxDetails = 200
-	// Texts shorter than these are struck out of nothing: a person from Bath must not leave a hole wherever a bath is
-	// prescribed. A digit makes a short text rare.
+	// Shorter details are not removed, or an address in Bath would redact every prescribed bath. A digit makes a short
+	// detail distinctive.
 	shortestDetail, shortestWithDigit = 8, 5
-	// Longer ones are found within words too: a phone number with an extension behind it.
+	// Details of this length also match inside words, such as a phone number followed by an extension.
 	wholeWords = 10
 )
 
-// note adds what a Patient or a RelatedPerson tells that is hidden. named is that of cutting.
+// note adds the hidden details of a Patient or RelatedPerson. If named is set, the patient's name and date of birth are
+// not hidden.
 func (d *details) note(person *fhir.Value, named bool) {
 	related := person.Get("resourceType").Str() == "RelatedPerson"
 	for _, p := range person.Properties {
@@ -75,7 +77,7 @@ func (d *details) noteTexts(v *fhir.Value) {
 			case "text", "postalCode", "district", "city":
 				d.add(p.Value.Str())
 			case "value":
-				// An e-mail address, or a phone number as it is written at home and abroad.
+				// An email address, or a phone number in its national and international forms.
 				value := p.Value.Str()
 				d.add(value)
 				if number, ok := strings.CutPrefix(value, "+44"); ok {
@@ -161,8 +163,8 @@ func StrikePlaces(resource, source *fhir.Value) {
 	})
 }
 
-// without replaces in a text what is found in another form of it; place says where that is in the text. alone: only
-// where no letter or digit is beside it.
+// without replaces each match of detail in text. It searches form, a normalised copy whose offsets place maps back to
+// text. If alone is set, only whole words match.
 func without(text, form, detail string, place func(start, end int) (first, last int), alone bool) string {
 	var out strings.Builder
 	done := 0
@@ -184,7 +186,7 @@ func without(text, form, detail string, place func(start, end int) (first, last 
 	return out.String() + text[done:]
 }
 
-// standsAlone reports whether a part of a text has no letter or digit beside it.
+// standsAlone reports whether text[first:last] has no adjacent letter or digit.
 func standsAlone(text string, first, last int) bool {
 	inWord := func(c rune) bool { return unicode.IsLetter(c) || unicode.IsDigit(c) }
 	before, _ := utf8.DecodeLastRuneInString(text[:first])
@@ -192,7 +194,7 @@ func standsAlone(text string, first, last int) bool {
 	return !inWord(before) && !inWord(after)
 }
 
-// fold returns the letters and digits of a text, small, and where in the text each byte of them comes from.
+// fold returns the lower-case letters and digits of text, and the offset in text of each resulting byte.
 func fold(text string) (folded string, from []int) {
 	letters := make([]byte, 0, len(text))
 	from = make([]int, 0, len(text))

@@ -9,17 +9,18 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Death is what a stored Patient says of the person's death.
+// Death holds the death details of a stored Patient.
 type Death struct {
-	// Dead may be known without a day: by a notification, or by the boolean that other servers write.
+	// Dead can be true without a Date, because of a death notification or deceasedBoolean.
 	Dead bool
-	// Formal: a registrar has notified it.
+	// Formal reports that a registrar notified the death.
 	Formal bool
 	// Date is deceasedDateTime.
 	Date string
 }
 
-// DeathOf reads a stored Patient. Most say nothing of a death, and are not decoded; the word alone may be a line of an address.
+// DeathOf returns the death details of a stored Patient. A substring search avoids parsing most records, but a match
+// must be confirmed, because it could be part of an address.
 func DeathOf(patient []byte) (d Death) {
 	const date, known, notification = "deceasedDateTime", "deceasedBoolean", "DeathNotificationStatus"
 	if bytes.Contains(patient, []byte(date)) {
@@ -38,7 +39,7 @@ func DeathOf(patient []byte) (d Death) {
 	return d
 }
 
-// Day is the date without its time.
+// Day returns the date without its time.
 func (d Death) Day() string {
 	day, _, _ := strings.Cut(d.Date, "T")
 	return day

@@ -1,7 +1,7 @@
-// Package people knows whose an NHS number is: which numbers one person has had, which of them counts, how restricted the
-// person is, and what nobody may learn of them from what others have written. It alone reads how stored numbers are linked.
+// Package people resolves an NHS number to a patient, following merges, and redacts the details of restricted patients.
+// Other packages use it instead of reading the stored links between numbers.
 //
-// A number that was merged into another keeps its own record, in a shard of its own, which names the other. The other's
-// shard notes which numbers were merged into it. Services keep what they hold under the number that it came with, so a
-// service that reads, and must miss nothing, asks under each of the numbers.
+// A merged number keeps its own record, which names the surviving number. The survivor, which may be in another shard,
+// has a list of the numbers merged into it. Services store records under the number that they arrived with, so a
+// complete read must visit every number: see [Resolve].
 package people

@@ -8,38 +8,38 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxMerged is how many numbers may be merged into one. Nobody has had a dozen, and a service that asks what a person wishes
-// has to ask under each.
+// MaxMerged limits the numbers merged into one patient, because a read must visit each. Real patients have fewer than a
+// dozen.
 const MaxMerged = 64
 
-// Key names the record of a person's Patient.
+// Key returns the key of a Patient record.
 func Key(n fhir.Number) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.Demographics}
 }
 
-// SupersededBy returns the number that a stored Patient's was merged into. One that cannot be read was merged into none.
+// SupersededBy returns the number that a stored Patient was merged into. It reports false for a corrupt record.
 func SupersededBy(rec record.Record) (by fhir.Number, is bool) {
 	standing, err := StandingOf(rec)
 	return standing.Status.MergedInto, err == nil && standing.Status.State == Superseded
 }
 
-// Holder is the person that an NHS number stands for, as its own record says.
+// Holder is the status of an NHS number according to its own Patient record.
 type Holder struct {
 	Number fhir.Number
-	// Known: there is a record of the number here. Services may hold something of people of whom there is none.
+	// Known reports that the Patient record exists. Services may also hold data for unknown numbers.
 	Known bool
-	// Into is the number that it was merged into; empty where it stands for itself, or for nobody here.
+	// Into is the number that this one was merged into, if any.
 	Into fhir.Number
-	// Invalidated: the number is nobody's any more.
+	// Invalidated reports that the number has been withdrawn.
 	Invalidated bool
-	// Security is the record's confidentiality; 0 where there is no record.
+	// Security is the record's confidentiality, or 0 if there is no record.
 	Security Security
-	// Concealed is what copies must not tell of the person. Of a number that was merged the one that it leads to
-	// says that. A person who is not known here has nothing to conceal: there is no own record that says so.
+	// Concealed is the redaction for this patient. It is nil for an unknown number, and for a merged number, to which
+	// the survivor's redaction applies.
 	Concealed *Concealment
 }
 
-// HolderOf returns the person that a number stands for.
+// HolderOf reads the status of an NHS number.
 func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 	h := Holder{Number: n}
 	rec, found, err := r.Get(Key(n))
@@ -63,24 +63,24 @@ func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 	return h, err
 }
 
-// Note is the note, with a number, of those that were merged into it. It is made before the merge itself, which is in the
-// other number's shard: a merge without its note would hide what the person asked for under the old number. Each of the
-// Numbers may also be a person's own again, or merged into another, since: what its own record says counts.
+// Note lists the numbers that were merged into one number. It is written before the merge itself, which is in another
+// shard, because an unlisted merge would hide choices made under the old number. A listed number may since have been
+// unmerged or merged elsewhere: its own record is authoritative.
 type Note struct {
 	Of      fhir.Number
 	Numbers []fhir.Number
-	// Version is the note's; 0 where there is none.
+	// Version is 0 if the list does not exist.
 	Version uint64
 }
 
-// NotesTable has the notes.
+// NotesTable is the table of these lists.
 const NotesTable = record.MergedNumbers
 
 func (n Note) key() record.Key {
 	return record.Key{Subject: record.Subject(n.Of), Table: NotesTable}
 }
 
-// NoteOf reads the note of a number.
+// NoteOf reads the list of numbers merged into n.
 func NoteOf(r record.Reader, n fhir.Number) (Note, error) {
 	note := Note{Of: n}
 	rec, _, err := r.Get(note.key())

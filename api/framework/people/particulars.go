@@ -7,22 +7,22 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// Particulars are the current values of a stored Patient, for services that answer in another form than FHIR. Nothing is concealed
-// in them.
+// Particulars holds the current details of a stored Patient, for services whose responses are not FHIR. They are not
+// redacted.
 type Particulars struct {
-	// Named: there is a usual name, which Family and Given are of.
+	// Named reports that there is a usual name, from which Family and Given come.
 	Named  bool
 	Family string
 	Given  []string
 	// Gender is FHIR's code; Birth is a FHIR date.
 	Gender, Birth string
-	// Housed: there is a home address, which Lines and Postcode are of.
+	// Housed reports that there is a home address, from which Lines and Postcode come.
 	Housed   bool
 	Lines    []string
 	Postcode string
 	// Practice is an ODS code in upper case.
 	Practice string
-	// Phones are all numbers. Mobile and Landline are the first of each kind, and Email the first address.
+	// Phones lists all phone numbers. Mobile, Landline and Email are the first of each kind.
 	Phones                  []string
 	Mobile, Landline, Email string
 }
@@ -68,7 +68,7 @@ func ParticularsOf(patient []byte) (p Particulars) {
 	return p
 }
 
-// FirstGiven is the first given name, or "".
+// FirstGiven returns the first given name, or "".
 func (p Particulars) FirstGiven() string {
 	if len(p.Given) == 0 {
 		return ""

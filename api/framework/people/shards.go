@@ -9,18 +9,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxHops bounds how many superseded numbers are followed to the retained one. Nobody has had a dozen numbers; a circle would
-// be a defect.
+// MaxHops limits the chain of merges that is followed to the surviving number.
 const MaxHops = 16
 
-// ErrCircle: superseded numbers lead on for longer than MaxHops, or more of them than one person has had to the same. They
-// stand for nobody, and are answered like invalidated ones. Merges let none come about: they are from earlier builds.
+// ErrCircle means that merges form a cycle or exceed MaxHops or MaxMerged. Only older releases could create such data.
+// The numbers are treated as invalidated.
 var ErrCircle = errors.New("people: superseded numbers lead nowhere")
 
-// ViewFunc runs look on a view of a subject's shard, and returns its error: all that finding a person takes of the cluster.
+// ViewFunc calls a function with a view of a subject's shard, and returns its error.
 type ViewFunc func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error
 
-// Having is s with a view at hand of the shard of n.
+// Having returns a ViewFunc that reuses the open view r for the number n.
 func (s ViewFunc) Having(r record.Reader, n fhir.Number) ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		if subject == record.Subject(n) {
@@ -30,16 +29,15 @@ func (s ViewFunc) Having(r record.Reader, n fhir.Number) ViewFunc {
 	}
 }
 
-// Each asks about each number that the person of n has or had: n first, then those that it was merged into, and those that
-// were merged into them. What a person has asked for under one of them binds under all.
+// Each calls ask for every number that the patient has had, starting with n and following merges in both directions. A
+// choice made under any of them applies to all.
 //
-// A person who has had one number costs one view, and in it the look for a record that is not there. Other numbers may be in
-// other shards, and are asked one behind the other.
+// For a patient with one number it opens a single view. Other numbers are read sequentially.
 func (s ViewFunc) Each(ctx context.Context, n fhir.Number, ask func(record.Reader, Holder) error) error {
-	type step struct{ number, into fhir.Number } // into: the number that a note says it was merged into
+	type step struct{ number, into fhir.Number } // into is the number whose list named this one
 	var asked []fhir.Number
 	steps := []step{{number: n}}
-	retained := false // one of them was merged into no other
+	retained := false // whether the surviving number was found
 	for looks := 0; len(steps) > 0; {
 		next := steps[0]
 		steps = steps[1:]
@@ -52,7 +50,7 @@ func (s ViewFunc) Each(ctx context.Context, n fhir.Number, ask func(record.Reade
 		err := s(ctx, record.Subject(next.number), func(r record.Reader) error {
 			holder, err := HolderOf(r, next.number)
 			if err != nil || next.into != "" && holder.Into != next.into {
-				return err // the merge was never made, or taken back
+				return err // the merge never completed, or was undone
 			}
 			note, err := NoteOf(r, next.number)
 			if err != nil {
@@ -79,7 +77,7 @@ func (s ViewFunc) Each(ctx context.Context, n fhir.Number, ask func(record.Reade
 	return nil
 }
 
-// Numbers lists the numbers that Each asks about.
+// Numbers returns the numbers that Each visits.
 func (s ViewFunc) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Number, err error) {
 	err = s.Each(ctx, n, func(_ record.Reader, of Holder) error {
 		numbers = append(numbers, of.Number)
@@ -88,8 +86,8 @@ func (s ViewFunc) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Nu
 	return numbers, err
 }
 
-// Retained returns the person of n under the number that counts. Security is that of the strictest number on the way
-// there, also beside ErrCircle.
+// Retained follows merges from n to the surviving number. The result's Security is the strictest on the way, even if
+// the error is ErrCircle.
 func (s ViewFunc) Retained(ctx context.Context, n fhir.Number) (holder Holder, err error) {
 	var strictest Security
 	for range MaxHops {

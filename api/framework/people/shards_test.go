@@ -14,10 +14,11 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// number is an NHS number that a letter stands for.
+// number returns a test NHS number for a letter.
 func number(letter string) fhir.Number { return fhir.Number(strings.Repeat(letter, 10)) }
 
-// linked is a shard with people: "a>b" was merged into b, "b<a" notes that a was merged into b, "a!" is nobody's, "aR" restricted.
+// linked builds a shard from a description: "a>b" is merged into b, "b<a" lists a as merged into b, "a!" is invalidated
+// and "aR" is restricted.
 func linked(t *testing.T, links string) people.ViewFunc {
 	t.Helper()
 	s := recordtest.New()
@@ -52,17 +53,17 @@ func linked(t *testing.T, links string) people.ViewFunc {
 	return func(_ context.Context, _ record.Subject, look func(record.Reader) error) error { return look(s) }
 }
 
-// TestNumbers: from whichever number of a person one begins, all are found, and none that is another's.
+// TestNumbers checks that each of a patient's numbers leads to exactly that patient's numbers.
 func TestNumbers(t *testing.T) {
 	for _, c := range []struct{ links, from, numbers, retained string }{
-		{"", "a", "a", "a"}, // nobody is known here
+		{"", "a", "a", "a"}, // an unknown number
 		{"a.", "a", "a", "a"},
 		{"a>b b. b<a", "a", "ab", "b"},
 		{"a>b b. b<a", "b", "ba", "b"},
 		{"a>b b>c c. d>c b<a c<bd", "b", "bcad", "c"},
-		{"a. b. b<a", "b", "b", "b"},         // the merge was taken back
-		{"a>c b. c. b<a c<a", "b", "b", "b"}, // or made into another
-		{"a>b b>a a<b b<a", "a", "", ""},     // a circle
+		{"a. b. b<a", "b", "b", "b"},         // the merge was undone
+		{"a>c b. c. b<a c<a", "b", "b", "b"}, // merged elsewhere
+		{"a>b b>a a<b b<a", "a", "", ""},     // a cycle
 	} {
 		s := linked(t, c.links)
 		numbers, err := s.Numbers(t.Context(), number(c.from))
@@ -80,7 +81,7 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-// TestRetained: a person is as restricted as the strictest of the records on the way, and conceals what the last one hides.
+// TestRetained checks that the result has the strictest confidentiality in the chain and the survivor's redaction.
 func TestRetained(t *testing.T) {
 	for _, c := range []struct {
 		links       string

@@ -7,19 +7,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrCorrupt is returned for a stored person whose attributes or links cannot be read.
+// ErrCorrupt is returned for a stored patient whose attributes or links cannot be decoded.
 var ErrCorrupt = errors.New("people: corrupt record")
 
-// State says whether a person's record may be answered with.
+// State is the lifecycle state of a Patient record.
 type State uint8
 
 // The states of a record. The numbers are on disk.
 const (
-	// Live: the record is the person's own.
+	// Live is the state of a number in use.
 	Live State = 0
-	// Invalidated: the number was withdrawn; nothing is answered for it.
+	// Invalidated means that the number was withdrawn. Its record is never returned.
 	Invalidated State = 1
-	// Superseded: the record was merged into another.
+	// Superseded means that the record was merged into another.
 	Superseded State = 2
 )
 
@@ -29,7 +29,7 @@ type Status struct {
 	MergedInto fhir.Number
 }
 
-// Moved returns a *SupersededError where the record was merged into another.
+// Moved returns a *SupersededError if the record was merged into another.
 func (s Status) Moved() error {
 	if s.State == Superseded {
 		return &SupersededError{By: s.MergedInto}
@@ -37,16 +37,15 @@ func (s Status) Moved() error {
 	return nil
 }
 
-// SupersededError is returned for a number that was merged into another. The
-// caller reads By, which may be in another shard, and asks for that one; the
-// client is answered about it without being told (contract 1.5).
+// SupersededError is returned for a merged number. The server repeats the operation for By, transparently to the
+// client.
 type SupersededError struct{ By fhir.Number }
 
-// Error implements error. It names nobody.
+// Error implements error without identifying the patient.
 func (*SupersededError) Error() string { return "people: superseded number" }
 
-// Security is a person's confidentiality (contract 1.5), as the letter of the code system. The stored Patient says it, and
-// everything that shows, finds or tells of a person goes by that.
+// Security is a patient's confidentiality code. It comes from the Patient record and governs every read, search and
+// notification.
 type Security byte
 
 // The levels of confidentiality.
@@ -56,7 +55,7 @@ const (
 	VeryRestricted Security = 'V'
 )
 
-// Stricter returns the stricter of the two. Zero, which says nothing, is the least strict.
+// Stricter returns the stricter of the two levels. Zero is the least strict.
 func (s Security) Stricter(other Security) Security {
 	if other.rank() > s.rank() {
 		return other
@@ -76,23 +75,23 @@ func (s Security) rank() int {
 	return 3
 }
 
-// Standing is what of a stored person decides which callers may be told of it.
+// Standing holds the attributes that determine which callers may see a patient.
 type Standing struct {
 	Status   Status
 	Security Security
 }
 
-// Attributes is what is stored beside a Patient, to be read without decoding it. As record.Attributes: format, state,
-// security, flags, the number that it was merged into if there is one, then the outline.
+// Attributes is stored with a Patient, and can be read without decoding it. The encoding is one byte each for format,
+// state, security and flags, then the surviving number of a merged record, then the outline.
 type Attributes struct {
 	Standing
-	// Flags and Outline belong to package demographics, which cuts the Patient into views.
+	// Flags and Outline are defined by package demographics, which uses them to filter the Patient.
 	Flags   byte
 	Outline []byte
 }
 
 const (
-	// attributesFormat is the first byte of a person's attributes; on disk.
+	// attributesFormat is the first byte of the encoding.
 	attributesFormat = 1
 	headBytes        = 4
 	numberBytes      = 10
@@ -114,7 +113,7 @@ func ReadAttributes(rec record.Record) (Attributes, error) {
 	return a, nil
 }
 
-// Bytes is what ReadAttributes reads.
+// Bytes encodes the attributes.
 func (a Attributes) Bytes() ([]byte, error) {
 	b := make([]byte, 0, headBytes+numberBytes+len(a.Outline))
 	b = append(b, attributesFormat, byte(a.Status.State), byte(a.Security), a.Flags)
@@ -127,7 +126,7 @@ func (a Attributes) Bytes() ([]byte, error) {
 	return append(b, a.Outline...), nil
 }
 
-// StandingOf reads the standing of a stored Patient.
+// StandingOf reads the status and confidentiality of a stored Patient.
 func StandingOf(rec record.Record) (Standing, error) {
 	a, err := ReadAttributes(rec)
 	return a.Standing, err

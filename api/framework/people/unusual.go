@@ -2,19 +2,20 @@ package people
 
 import "vertebra/storage/record"
 
-// FieldUnusual is that of the posting which a Patient has that IsUnusual. Its value is the NHS number. On disk.
+// FieldUnusual is the posting field of patients for whom IsUnusual is true. Its value is the NHS number. The field
+// number is on disk.
 const FieldUnusual uint16 = 12
 
-// UnusualBackfill names the backfill after which older Patients have that posting too. On disk.
+// UnusualBackfill is the stored name of the backfill that adds the posting to older records.
 const UnusualBackfill = "unusual"
 
-// IsUnusual reports whether a number cannot be listed as it is: it was merged or invalidated, or the person is very restricted. Few
-// are, and a list of many people need read no other Patients.
+// IsUnusual reports whether a number is merged, invalidated or very restricted. Few are, and a long list of patients
+// needs to read only their records.
 func (s Standing) IsUnusual() bool {
 	return s.Status.State != Live || s.Security == VeryRestricted
 }
 
-// UnusualPosting is the posting of FieldUnusual.
+// UnusualPosting returns a patient's FieldUnusual posting.
 func UnusualPosting(of record.Subject) record.Posting {
 	return record.Posting{Field: FieldUnusual, Value: []byte(of)}
 }

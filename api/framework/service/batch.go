@@ -8,40 +8,40 @@ import (
 	"vertebra/storage/record"
 )
 
-// Batches is the edge as a service has it whose calls bring many operations. Each operation is limited, measured and written down
-// as a call of its own is.
+// Batches serves requests that contain many operations. Each operation is limited, measured and audited like a separate
+// request.
 type Batches interface {
-	// One has the only operation of a call done.
+	// One runs a request with a single operation.
 	One(ctx context.Context, name string, writes bool, f *vertebrav1.Freshness, task func(access.Caller) BatchTask) (*vertebrav1.Held, error)
-	// All has a batch done that is all of a call, and returns the results in the order of its tasks.
+	// All runs a request with one batch, and returns the results in the order of its tasks.
 	All(ctx context.Context, name string, b Batch) ([]*vertebrav1.Result, error)
-	// Stream has batches done as next returns them, until io.EOF, and sends the answer of each. They run beside each other, and
-	// next is not called while there is no room for more answers.
+	// Stream runs the batches from next concurrently until io.EOF, and sends the response to each. It stops calling
+	// next while there is no memory for more responses.
 	Stream(ctx context.Context, next func() (Batch, error), send func(answer any) error) error
-	// Leaders tells which people are led in this data centre, and where.
+	// Leaders returns the slot ranges that are led in this data centre, with their leaders' addresses.
 	Leaders(ctx context.Context) ([]*vertebrav1.Leader, error)
 }
 
-// Batch is operations that came together. Those about one subject are done in order.
+// Batch is a group of operations. Operations on the same subject run in order.
 type Batch struct {
 	Freshness *vertebrav1.Freshness
-	// Size is how many they are, and Task returns one of them.
+	// Size is the number of operations, and Task returns one of them.
 	Size int
 	Task func(caller access.Caller, i int) BatchTask
-	// Answer is what a stream is answered with.
+	// Answer builds the response message on a stream.
 	Answer func([]*vertebrav1.Result, *vertebrav1.Position) any
 }
 
-// BatchTask is one operation of a batch. It is refused, answered by Do, or loads a resource.
+// BatchTask is one operation of a batch. It fails with [Refused], runs Do, or loads a resource.
 type BatchTask struct {
 	// Name and Writes are as in Operation.
 	Name    string
 	Writes  bool
 	Subject record.Subject
 	Refused error
-	// Do returns the number under which the records are held.
+	// Do returns the records and the NHS number under which they are stored.
 	Do func(context.Context, Call) (number string, records []*vertebrav1.Record, err error)
-	// Loading is what is loaded, and Kind what of.
+	// Loading is the resource to load, and Kind is its kind.
 	Loading *Loading
 	Kind    vertebrav1.Kind
 }

@@ -10,13 +10,13 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// The refusals that the edge answers for every service, in the words of its contract.
+// Errors that the server maps for every service.
 var (
-	// ErrNoOperation: an operation of a batch, or a kind of record, that says nothing.
+	// ErrNoOperation means that a batch operation or a record kind is empty or unknown.
 	ErrNoOperation = errors.New("api: empty or unknown operation")
-	// ErrMayNotLoad: a caller without access.LoadScope put a person.
+	// ErrMayNotLoad means that a caller without access.LoadScope tried to load a record.
 	ErrMayNotLoad = errors.New("api: the caller may not load records")
-	// ErrNoAccess: the caller, or the caller's token, is not for the operation.
+	// ErrNoAccess means that the caller or the token is not authorised for the operation.
 	ErrNoAccess = errors.New("api: the caller may not use the operation")
 )
 
@@ -51,39 +51,39 @@ type Failure struct {
 	ID string
 }
 
-// ErrorMapping is how one error is answered.
+// ErrorMapping maps an error to a response.
 type ErrorMapping struct {
-	// Name is the error as Go writes it.
+	// Name is the error's Go name, which appears in logs and traces.
 	Name string
-	// Is reports whether the row is for err.
+	// Is reports whether the mapping applies to err.
 	Is func(err error) bool
-	// Issue makes the issue; its Status is the HTTP status. Faults are all answered as an unknown error.
+	// Issue returns the issue, which includes the HTTP status.
 	Issue func(err error) *fhir.Issue
-	// Code is the gRPC code; codes.OK means the one that belongs to the HTTP status.
+	// Code is the gRPC code. If it is codes.OK, the code follows from the HTTP status.
 	Code codes.Code
-	// Retry is how long to wait before the same request is sent again, 0 for never. A cluster.RetryError's own time goes
-	// before it.
+	// If set, Retry is how long the client should wait before it retries. The delay of a cluster.RetryError takes
+	// precedence.
 	Retry time.Duration
-	// Fault marks our own defects; they have no issue.
+	// Fault marks an internal error, which is logged and reported as an unknown error. Issue is not used.
 	Fault bool
 }
 
-// Corrupt is the row of an error that says that stored data cannot be read.
+// Corrupt returns the mapping for an error about corrupt stored data.
 func Corrupt(name string, err error) ErrorMapping {
 	return ErrorMapping{Name: name, Is: Equals(err), Code: codes.DataLoss, Fault: true}
 }
 
-// Contended is the row of errors that say that others were in the way: the same request may succeed in a moment.
+// Contended returns the mapping for a conflict that a retry may resolve.
 func Contended(name string, is func(error) bool, issue *fhir.Issue) ErrorMapping {
 	return ErrorMapping{Name: name, Is: is, Issue: func(error) *fhir.Issue { return issue }, Code: codes.Aborted, Retry: time.Second}
 }
 
-// Fault is the row of an error that no client can cause.
+// Fault returns the mapping for an error that no client can cause.
 func Fault(name string, err error) ErrorMapping {
 	return ErrorMapping{Name: name, Is: Equals(err), Fault: true}
 }
 
-// Refusal is the row of a type of error that has an *fhir.Issue in its chain.
+// Refusal returns the mapping for an error type that wraps an *fhir.Issue.
 func Refusal[E error](name string) ErrorMapping {
 	return ErrorMapping{Name: name,
 		Is: func(err error) bool {
@@ -96,12 +96,12 @@ func Refusal[E error](name string) ErrorMapping {
 		}}
 }
 
-// Equals is ErrorMapping.Is of an error value.
+// Equals returns an ErrorMapping.Is function that matches target.
 func Equals(target error) func(error) bool {
 	return func(err error) bool { return errors.Is(err, target) }
 }
 
-// Is is ErrorMapping.Is of a type of errors.
+// Is reports whether err is or wraps an error of type E.
 func Is[E error](err error) bool {
 	var target E
 	return errors.As(err, &target)

@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Exported says what extracts have of a table whose subjects are people.
+// Exported describes how a bulk export reads a table whose subjects are patients.
 type Exported struct {
 	Table record.Table
 	// Types are the resource types that its records hold.
@@ -17,33 +17,33 @@ type Exported struct {
 	Resources func(r record.Reader, rec record.Record) ([]Resource, error)
 }
 
-// Resource is a FHIR resource as an extract has it.
+// Resource is a FHIR resource in an export.
 type Resource struct {
 	Type, ID string
-	// Body is JSON on one line; nil for a resource that was there and is deleted.
+	// Body is JSON on one line, or nil for a deleted resource.
 	Body []byte
-	// Kind is a class of the service's own that a filter may ask for, such as a vaccine type.
+	// Kind is a service-specific category that a filter can select, such as a vaccine type.
 	Kind string
 }
 
-// Snapshots reads all shards as they were at one moment. A moment stays readable for a minute, and for as long as it is in
-// record.KeptMoments. After that the error is record.ErrMomentGone.
+// Snapshots reads all shards at one point in time. A snapshot stays readable for a minute, or for as long as it is
+// listed in record.KeptMoments. After that, reads fail with record.ErrMomentGone.
 type Snapshots interface {
-	// Moment has every write that was acknowledged before the call.
+	// Moment returns a snapshot that includes every write acknowledged before the call.
 	Moment(ctx context.Context) (record.Moment, error)
 	LookAt(ctx context.Context, m record.Moment, subject record.Subject, look func(record.Reader) error) error
-	// Walk visits the next few subjects that may have records in some tables, and returns where to go on.
+	// Walk visits the next page of subjects that may have records in the tables, and returns the new cursor.
 	Walk(ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table, visit func(record.Subject, record.Reader) error) (record.Cursor, error)
 }
 
-// Extracted is an extract that had a resource of a person.
+// Extracted describes an export that included a patient.
 type Extracted struct {
 	Time                      time.Time
 	Application, Organisation string
-	// Anonymous: it was without names.
+	// Anonymous reports that the export was pseudonymised.
 	Anonymous bool
 }
 
-// Extracts returns the completed extracts between two times that had a person under one of some numbers, the newest first.
-// Where there are too many to look at, it returns behind which time it has all of them.
+// Extracts returns the exports completed in a period that included any of the numbers, newest first. If there are too
+// many to examine, the result is complete only after since.
 type Extracts func(ctx context.Context, env *Env, numbers []record.Subject, from, to time.Time) (found []Extracted, since time.Time, err error)

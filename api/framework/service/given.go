@@ -9,21 +9,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Given is one thing that a record says was given to its person: what a recall looks for. It does not alias the record.
+// Given describes a product given to a patient, for recalls. It shares no memory with the record.
 type Given struct {
-	// Codes are those of the product, the most exact first.
+	// Codes identify the product, most specific first.
 	Codes []string
-	// Lot is as it was written; empty where the record has none.
+	// Lot is the lot number as recorded, if any.
 	Lot string
 	// When is the FHIR dateTime at which the product was given. It is empty if the time is unknown or Period is set.
 	When string
 	// Period holds the FHIR dateTimes of a product that was given over a period. An empty bound is open.
 	Period struct{ Start, End string }
-	// Organisation is the ODS code of the giver.
+	// Organisation is the ODS code of the provider.
 	Organisation string
 }
 
-// Giving returns what a record says was given. It is pure, and quick: every node calls it for every record.
+// Giving extracts the products given from a record. It must be pure and fast, because every node calls it for every
+// record.
 type Giving func(record.Record) []Given
 
 // NamesProducts reports whether the codes of a system may be those of SNOMED CT or of its subset dm+d. A missing system
@@ -48,7 +49,7 @@ func ProductCodes(concepts gjson.Result) (codes []string) {
 	return codes
 }
 
-// Recalled says how records are found whose documents each node makes by itself.
+// Recalled describes the recall index, whose documents each node derives locally from the records.
 type Recalled struct {
 	Profile   *index.Profile
 	Documents map[record.Table]func(record.Record) index.Document

@@ -12,59 +12,57 @@ import (
 	"vertebra/storage/record"
 )
 
-// Held is how that is done with one kind of record.
+// Held describes how the locator reads and loads one kind of record.
 type Held struct {
 	Kind vertebrav1.Kind
-	// Operation is that of the service which shows the same: a caller who may use it may read the records.
+	// Operation names the service's operation whose permission is required to read the records.
 	Operation string
-	// Answer answers with what is held of the person who has the number n now, which r is a view of.
+	// Answer returns the records of the patient whose surviving number is n. r is a view of that patient.
 	Answer func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error)
-	// Read, in place of Answer, begins to read for a call. An *fhir.Issue of it refuses the records to the caller.
+	// If set, Read replaces [Answer] and starts a read for one request. An *fhir.Issue denies the caller these records.
 	Read func(context.Context, Call) (Reading, error)
 	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
 	Rule visibility.Rule
-	// Type is the resourceType of what is loaded, and Load reads a resource.
+	// Type is the resourceType that Load parses.
 	Type string
 	Load func(resource []byte) (Loading, error)
-	// Person is what the service of the people themselves has beside that; nil for others.
+	// Person is set only by the demographics service.
 	Person *Person
 }
 
-// Person is what that service says for all that hold something about people.
+// Person holds the functions of the demographics service that the locator needs for all kinds of record.
 type Person struct {
-	// Asked refuses a number that is none, and a caller who may not ask about it, before its shard is looked for.
+	// Asked rejects an invalid NHS number, or a caller who may not access it, before any shard is read.
 	Asked func(caller access.Caller, number string) error
-	// Concealed is what is taken from the answers of others, nil for nothing. They are read with the person's own record, or not at
-	// all: its errors are theirs.
+	// Concealed returns the redaction for other services' records, or nil. If it fails, those records are not returned.
 	Concealed func(r record.Reader, caller access.Caller, n fhir.Number) (*people.Concealment, error)
-	// Patch changes the person's own record.
+	// Patch updates the Patient record.
 	Patch func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Answer, error)
 }
 
-// NothingHeld is the status of an answer of a Reading that is only passed on to a caller who has asked for its kind by name. A kind that
-// is added to the locator uses it for a person without such records, so that what clients got before stays as it was.
+// NothingHeld is the status of an empty result that the locator omits unless the caller requested its kind by name. New
+// kinds use it, so that existing clients' responses do not change.
 const NothingHeld = 204
 
-// Reading is the reading of what is held of one person.
+// Reading reads one kind of record for one patient.
 type Reading struct {
-	// Answer answers with what is held of the person who has the number n now, which r is a view of. What the person conceals
-	// is taken from it.
+	// Answer returns the records of the patient whose surviving number is n. r is a view of that patient. The locator
+	// redacts the result.
 	Answer func(r record.Reader, n fhir.Number) (fhir.Answer, error)
-	// Collect, where it is not nil, keeps for that answer what is held under a number that turned out to be merged into
-	// another.
+	// If set, Collect gathers the records under a merged number, for inclusion in that result.
 	Collect func(r record.Reader, n fhir.Number) error
 }
 
-// Loading is a resource that is loaded: by the one decision of Rule, which may be taken together with others, or by Do.
+// Loading loads one resource: either with the transaction function Rule, which may be batched with others, or with Do.
 type Loading struct {
 	Subject record.Subject
 	Rule    WriteFunc
-	// Around, where it is not nil, takes the rule's decision, which is once, among others. It does so where the resource is Alone,
-	// and where the rule says ErrAlone.
+	// If set, Around runs additional transactions around once, which runs Rule. In a batch it is guaranteed to run only
+	// if [Alone] is set or Rule returns ErrAlone.
 	Around func(ctx context.Context, once func() error) error
 	Alone  bool
 	Do     func(context.Context, Call) (fhir.Answer, error)
 }
 
-// ErrAlone: what was to be one decision takes several. It is only ever in the chain of a rule's own error.
+// ErrAlone means that a load needs more than one transaction. A service wraps it in an error of its own.
 var ErrAlone = errors.New("api: several decisions are needed")

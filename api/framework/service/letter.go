@@ -11,44 +11,45 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Inbox is that mailbox, and what the service does with what arrives there.
+// Inbox is a mailbox whose messages a service processes.
 type Inbox struct {
-	// Mailbox is its id.
+	// Mailbox is the ID of the mailbox.
 	Mailbox string
-	// Receive is handed each message, at least once. An error has it handed again later; otherwise the message counts as
-	// acknowledged.
+	// Receive is called at least once for each message. If it succeeds, the message is acknowledged; otherwise it is
+	// delivered again later.
 	Receive func(context.Context, Letter) error
 }
 
 // Letter is a message that arrived in a service's mailbox.
 type Letter struct {
-	// ID is the message's. From is the sender, whose Application is its mailbox.
+	// ID identifies the message. From.Application is the sender's mailbox.
 	ID   string
 	From access.Caller
 
 	Workflow, Subject string
-	// LocalID is the sender's own name for it.
+	// LocalID is the sender's reference for the message.
 	LocalID string
 	Arrived time.Time
-	// Body is all of the message, unpacked. It has no end that the sender has not set: bound what you read of it.
+	// Body is the decompressed message. The sender controls its size, so limit how much you read.
 	Body io.Reader
-	// Stored reads the message from an offset on, as it was sent: the chunks one after the other, and not unpacked.
+	// Stored reads the concatenated chunks from an offset, without decompressing them.
 	Stored func(offset int64) io.Reader
-	// Ahead counts, up to a few hundred, the messages that this one has to wait for: those that its sender has sent before and that
-	// are not acknowledged, and the one with the id running, if that is not. It is an error to ask when this one is acknowledged.
+	// Ahead counts, up to a few hundred, the unacknowledged messages that this one must wait for: the sender's earlier
+	// messages, and the one with the ID running. It fails if this message has been acknowledged.
 	Ahead func(ctx context.Context, running string) (int, error)
-	// Reply sends the sender a message under the same names. There is one reply however often it is sent, and none to a mailbox
-	// that is gone.
+	// Reply sends a reply with the same workflow and references. It is idempotent, and does nothing if the sender's
+	// mailbox has been deleted.
 	Reply func(ctx context.Context, body io.Reader) error
-	// ReplyInChunks is Reply under another workflow, for what may be too large for one turn. Each call sends the first chunk that is
-	// missing, counted from 1, and reports whether the reply is whole. A chunk has 1 byte to 100 MiB.
+	// ReplyInChunks is like Reply, with another workflow and for a reply that may take several time slices. Each call
+	// sends the first missing chunk, counting from 1, and reports whether the reply is complete. A chunk has 1 byte to
+	// 100 MiB.
 	ReplyInChunks func(ctx context.Context, workflow string, chunks int, chunk func(n int) io.Reader) (whole bool, err error)
-	// Later is for work that takes more than the half minute that Receive has: if it returns no error, the message is not
-	// acknowledged, and is handed over again after that time.
+	// Later asks for the message to be delivered again after a delay, instead of being acknowledged. It is for work
+	// that exceeds the 30 seconds that Receive has.
 	Later func(after time.Duration)
 }
 
-// CannotUnpack reports whether reading a letter ended because it is not what gzip makes: trying again would not help.
+// CannotUnpack reports whether err means that a message is not valid gzip, so that a retry would not help.
 func CannotUnpack(err error) bool {
 	var corrupt flate.CorruptInputError
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) || errors.As(err, &corrupt)

@@ -6,24 +6,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// Event is an event that a service may tell organisations of.
+// Event is a stored event that may cause notifications.
 type Event struct {
 	record.Event
-	// Place is where it stands in the cluster's logs, which no other event does.
+	// Place is the event's unique position in the cluster's logs.
 	Place string
 }
 
-// Notice tells an organisation of an event, in a message to its mailbox.
+// Notice is a notification to an organisation's mailbox.
 type Notice struct {
-	// ID is the same however often the event is looked at, and no other notice has it.
+	// ID must be unique, and the same each time that the event is processed.
 	ID string
-	// Authority is the code of a local authority, whose mailbox operators name. Organisation is the ODS code of another
-	// organisation: each of its mailboxes that takes the workflow gets the notice.
+	// Authority is the code of a local authority, whose mailbox operators configure. Organisation is an ODS code, and
+	// addresses each of its mailboxes that accepts the workflow.
 	Authority, Organisation string
-	// Mailbox, in place of both, names one.
+	// Mailbox addresses a single mailbox instead.
 	Mailbox               string
 	Workflow, ContentType string
-	// LocalID and Subject are the message's headers of these names.
+	// LocalID and Subject are message headers.
 	LocalID, Subject string
 	// Body has at most MaxNoticeBytes; a larger one is in Parts. Notices about one subject that name the same Parts.Table arrive in
 	// order, whether they have parts or not.
@@ -34,15 +34,15 @@ type Notice struct {
 // MaxNoticeBytes bounds Notice.Body.
 const MaxNoticeBytes = 56 << 10
 
-// Parts says which records of an event's subject hold a large body; none where Count is 0. They must be kept for as long as the
-// notice may be sent again.
+// Parts locates a large body that is stored in Count records of the event's subject. They must be kept for as long as
+// the notice may be resent.
 type Parts struct {
 	Table record.Table
 	ID    string
 	Count int
 }
 
-// Key names one of them, counting from 0.
+// Key returns the key of part n, counting from 0.
 func (p Parts) Key(of record.Subject, n int) record.Key {
 	return record.Key{Subject: of, Table: p.Table, Rest: fmt.Sprintf("%s/%03d", p.ID, n)}
 }

@@ -12,55 +12,56 @@ import (
 	"vertebra/storage/record"
 )
 
-// OperatorCall is one of these calls. It identifies no caller and filters nothing.
+// OperatorCall is an endpoint on the admin port. It needs no token, and its response is not redacted.
 type OperatorCall struct {
-	// Pattern is its method and path.
+	// Pattern is the method and path, as for http.ServeMux.
 	Pattern string
-	// Most is how many bytes the body may have; 0 is 64 KiB.
+	// Most limits the size of the body in bytes. The default is 64 KiB.
 	Most int64
-	// Answer returns what is answered as JSON, or a Stream. Its context ends when the call has taken too long.
+	// Answer returns a value to encode as JSON, or a Stream. Its context has the request's deadline.
 	Answer func(ctx context.Context, query url.Values, body io.Reader) (any, error)
 }
 
-// Stream is an answer without a bound, which goes out as it is made. Until its first byte an error is answered; after it the
-// answer is broken off, so that no client takes a part for the whole.
+// Stream is a response of unbounded size. An error before the first byte is reported normally. A later error aborts the
+// response, so that the client cannot mistake it for a complete one.
 type Stream struct {
 	ContentType string
-	// Pause is how long it may take from one part to the next; 0 is as long as the operator waits.
+	// If set, Pause limits the time between two writes.
 	Pause time.Duration
 	Write func(ctx context.Context, out io.Writer) error
 }
 
-// OperatorLine is the line of an operator's call in the access log.
+// OperatorLine is the audit entry of an admin request.
 type OperatorLine interface {
-	// About notes whom the call is about.
+	// About adds a patient to the entry.
 	About(record.Subject)
-	// Concerns notes what it changes where neither its path nor a person says so.
+	// Concerns records the object that the request changes, if neither the path nor a patient identifies it.
 	Concerns(object ...string)
-	// Identify returns the caller, for the few calls that ask for a token beside the port.
+	// Identify authenticates the caller, for the few admin requests that also need a token.
 	Identify(context.Context) (access.Caller, error)
 }
 
 type lineKey struct{}
 
-// WithLine is the context of the call that has the line.
+// WithLine returns a context that carries an admin request's audit entry.
 func WithLine(ctx context.Context, line OperatorLine) context.Context {
 	return context.WithValue(ctx, lineKey{}, line)
 }
 
-// LineOf is the line of the call of an OperatorCall's context.
+// LineOf returns the audit entry from the context of an admin request.
 func LineOf(ctx context.Context) OperatorLine { return ctx.Value(lineKey{}).(OperatorLine) }
 
-// BadOperationError says to an operator what of a call's body cannot be.
+// BadOperationError explains why the body of an admin request is invalid.
 type BadOperationError struct{ Reason string }
 
 // Error implements error.
 func (e *BadOperationError) Error() string { return "api: " + e.Reason }
 
-// ErrNoneOfThatName says to an operator that what a call names is not there.
+// ErrNoneOfThatName means that the object named in an admin request does not exist.
 var ErrNoneOfThatName = errors.New("api: there is none of that name")
 
-// RefusedBy is err, or a *BadOperationError with its text where it is one of those that are told to operators.
+// RefusedBy converts err to a *BadOperationError if it matches one of the given errors, so that the operator sees its
+// text.
 func RefusedBy(err error, told ...error) error {
 	for _, t := range told {
 		if errors.Is(err, t) {
@@ -70,7 +71,7 @@ func RefusedBy(err error, told ...error) error {
 	return err
 }
 
-// DecodeOperation reads the body of an operator's call. A member that into has not is refused.
+// DecodeOperation decodes the JSON body of an admin request, and rejects unknown fields.
 func DecodeOperation(body io.Reader, into any) error {
 	decoder := json.NewDecoder(body)
 	decoder.DisallowUnknownFields()

@@ -15,7 +15,7 @@ func Parameters(message proto.Message) map[string][]string {
 		name := field.JSONName()
 		switch {
 		case field.Name() == "further":
-			// Added below: Range has no order, and these come behind the first value.
+			// Added below, because Range is unordered and these must follow the first value.
 		case field.IsList():
 			for i := range v.List().Len() {
 				values[name] = append(values[name], v.List().Get(i).String())

@@ -13,25 +13,23 @@ import (
 	"vertebra/api/fhir/params"
 )
 
-// What follows is for services that speak plain JSON and not FHIR.
-
-// PlainJSON is their content type.
+// PlainJSON is the content type of services that do not use FHIR.
 const PlainJSON = "application/json"
 
-// AnswerJSON answers with a value.
+// AnswerJSON returns a response with value encoded as plain JSON.
 func AnswerJSON(status int, value any) (fhir.Answer, error) {
 	body, err := json.Marshal(value)
 	return fhir.Answer{Status: status, ContentType: PlainJSON, Body: body}, err
 }
 
-// BadField is 400 for a member of the body or a parameter. The message must not repeat what was sent.
+// BadField returns the 400 error for a field or parameter. The message must not quote the input.
 func BadField(field, message string) *fhir.Issue {
 	issue := fhir.SpineWords.BadValue(message)
 	issue.Expression = []string{field}
 	return issue
 }
 
-// ErrorList is their Service.Form: an OperationOutcome becomes {"errors":[{"field":…,"message":…}]}.
+// ErrorList is an API.Encode function that converts an OperationOutcome to {"errors":[{"field":…,"message":…}]}.
 func ErrorList(_ RequestInfo, answer []byte) (body []byte, contentType string) {
 	if !bytes.HasPrefix(answer, []byte(`{"resourceType":"OperationOutcome"`)) {
 		return answer, ""
@@ -45,8 +43,8 @@ func ErrorList(_ RequestInfo, answer []byte) (body []byte, contentType string) {
 	return body, PlainJSON
 }
 
-// Query returns the parameters of a request without blanks around them. It refuses one that is not among the known ones or is
-// given twice: a misspelt filter would otherwise widen the answer unnoticed.
+// Query returns a request's parameters with surrounding spaces removed. It rejects unknown and repeated parameters,
+// because a misspelt filter would silently widen the result.
 func Query(parameters map[string][]string, known ...string) (map[string]string, error) {
 	query := map[string]string{}
 	for _, name := range known {
@@ -70,7 +68,7 @@ func Query(parameters map[string][]string, known ...string) (map[string]string, 
 	return query, nil
 }
 
-// PageLimit reads the parameter limit.
+// PageLimit parses the "limit" parameter.
 func PageLimit(text string, fallback, maximum int) (int, error) {
 	n, ok := params.Limit(text, fallback, maximum)
 	if !ok {

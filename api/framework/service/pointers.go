@@ -8,18 +8,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// Pointers is the record locator as a service has it that points to its own records, in the mutations that change them. All but NewID
-// is pure.
+// Pointers lets a service maintain record locator pointers in the transactions that change its own records. All methods
+// except NewID are pure.
 type Pointers interface {
-	// NewID draws the id of a custodian's pointer about a person.
+	// NewID generates the ID of a custodian's pointer for a patient.
 	NewID(random io.Reader, custodian string, person record.Subject) (string, error)
-	// Add adds a new pointer to a mutation on the person's shard.
+	// Add creates a pointer in a transaction on the patient's shard.
 	Add(r record.Reader, m *record.Mutation, p Pointer, now time.Time) error
-	// Remove adds its deletion, unless its custodian has deleted it.
+	// Remove deletes a pointer, unless its custodian already has.
 	Remove(r record.Reader, m *record.Mutation, person record.Subject, id string) error
 }
 
-// Pointer says where a record about a person is read.
+// Pointer gives the location of a record about a patient.
 type Pointer struct {
 	ID     string
 	Person fhir.Number

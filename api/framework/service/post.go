@@ -8,16 +8,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// Post is message exchange as the delivery of events needs it. All but Owner is pure.
+// Post is the part of the mailbox service that event delivery needs. All methods except Owner are pure.
 type Post interface {
-	// Subject is what a mailbox's messages are kept under, and Registration what the mailbox itself is.
+	// Subject returns the subject of a mailbox's messages, and Registration that of its registration.
 	Subject(mailbox string) record.Subject
 	Registration(mailbox string) record.Subject
-	// Addressee reads a registration. One that cannot be read takes nothing.
+	// Addressee decodes a registration. A corrupt one accepts no workflow.
 	Addressee(registration []byte) Addressee
-	// Owner is the ODS code of a mailbox's organisation; "" where there is no such mailbox.
+	// Owner returns the ODS code of a mailbox's organisation, or "" if the mailbox does not exist.
 	Owner(ctx context.Context, in people.ViewFunc, mailbox string) (string, error)
-	// Deliver puts messages into one mailbox. One that is there already changes nothing.
+	// Deliver stores messages in one mailbox, and skips any that are already there.
 	Deliver(r record.Reader, now time.Time, messages []Message) (record.Mutation, error)
 }
 
@@ -27,13 +27,13 @@ type Addressee struct {
 	Takes                 func(workflow string) bool
 }
 
-// Message is one that the services themselves send to a mailbox.
+// Message is a message from a service to a mailbox.
 type Message struct {
-	// ID is the same however often it is sent, and no other message to the mailbox has it.
+	// ID must be unique within the mailbox, and the same for every retry.
 	ID, Mailbox                    string
 	Workflow, Partner, ContentType string
 	LocalID, Subject               string
-	// About are the NHS numbers of the people that it tells of.
+	// About lists the NHS numbers of the patients that the message concerns.
 	About []string
 	Body  []byte
 }

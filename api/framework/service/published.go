@@ -15,10 +15,10 @@ type Published struct {
 	// Event is the name of its type, such as vaccinations-1.
 	Event  string
 	Person fhir.Number
-	// Withdraws: it takes an earlier message back.
+	// Withdraws reports that the message retracts an earlier one.
 	Withdraws bool
 	// Bundle is the message, in FHIR STU3. It must not be changed.
 	Bundle *fhir.Value
-	// Request is what a retry is recognised by.
+	// Request identifies retries.
 	Request record.RequestID
 }

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// NewUUID makes a random UUID (RFC 9562, version 4).
+// NewUUID returns a random UUID (RFC 9562, version 4).
 func NewUUID(random io.Reader) (string, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(random, b[:]); err != nil {

@@ -9,24 +9,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// Section is one kind of those records.
+// Section is a part of a patient's record that the record search covers.
 type Section struct {
-	// Name is what clients call it.
+	// Name identifies the section to clients.
 	Name string
 	// Types are the resource types of its records. The search applies their visibility rules, and skips any other type.
 	Types []string
-	// Operation is that of the service which shows the same: a caller who may not use it does not search the section.
+	// Operation names the service's operation whose permission is required to search the section.
 	Operation string
-	// Enabled, where it is not nil, reports whether every node knows the section's tables. Until then it has no records.
+	// If set, Enabled reports whether every node supports the section's tables. Until then the section is empty.
 	Enabled func() bool
-	// Read calls found with each record that the caller would be answered, under all numbers of the person who has the number n
-	// now. r is a view of that one. An *fhir.Issue refuses the section to the caller.
+	// Read calls found for each record that the caller may read, under all numbers of the patient whose surviving
+	// number is n. r is a view of n. An *fhir.Issue denies the caller this section.
 	Read func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error
 }
 
-// Text is a record as it is answered, before what its person conceals is taken out.
+// Text is a searchable resource before redaction.
 type Text struct {
-	// Type and ID say where it is read, and Date is a FHIR dateTime or empty.
+	// Type and ID identify the resource. Date is a FHIR dateTime or empty.
 	Type, ID, Date string
 	JSON           []byte
 }
@@ -43,7 +43,8 @@ func TextOf(resource []byte) Text {
 	return t
 }
 
-// Section is a kind that has Read, as a search for text reads it: each match of a searchset is a record, and so is a document.
+// Section adapts a kind with a Read function to the record search. Each match in a searchset is one result, as is a
+// whole document.
 func (h Held) Section(name string) Section {
 	return Section{Name: name, Types: []string{h.Rule.Type}, Operation: h.Operation, Read: func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error {
 		reading, err := h.Read(ctx, c)

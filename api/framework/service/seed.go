@@ -12,16 +12,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxSeeded bounds each list of a seed but that of its people.
+// MaxSeeded limits each list in a seed, except the patients.
 const MaxSeeded = 10_000
 
-// Seed is what a sandbox is asked to hold. Each service takes its own members of it.
+// Seed is the data that a client asks a sandbox to hold. Each service reads its own fields.
 type Seed struct {
-	// Patients are persons in the form of a load.
+	// Patients are in the format that a load accepts.
 	Patients      []json.RawMessage
 	Organisations []SeedOrganisation
 	Now           time.Time
-	// Take decodes a member strictly, and leaves value as it is where the seed has none. A member that no service takes is refused.
+	// Take strictly decodes a field, and leaves value unchanged if it is absent. A seed with a field that no service
+	// takes is rejected.
 	Take func(member string, value any) error
 }
 
@@ -33,14 +34,14 @@ type SeedOrganisation struct {
 	Roles   []string `json:"roles"`
 }
 
-// Seeder checks a service's part of a seed, and returns what stores it and the service's fixtures. Nothing is stored before all
-// services have checked theirs; then they store in the order of their list.
+// Seeder validates a service's part of a seed, and returns the function that stores it with the service's fixtures.
+// These functions run in the order of the services, after all parts have been validated.
 type Seeder func(Seed) (Seeding, error)
 
-// Seeding stores a checked part of a seed.
+// Seeding stores a validated part of a seed.
 type Seeding func(context.Context, UpdateFunc) error
 
-// SeedError is a mistake in a request to the sandbox.
+// SeedError describes an invalid request to the sandbox.
 type SeedError struct{ Field, Reason string }
 
 // Error implements error.
@@ -51,7 +52,7 @@ func (e *SeedError) Error() string {
 	return e.Field + ": " + e.Reason
 }
 
-// SeedAt says which member of a seed an error is about. An *fhir.Issue is the client's mistake.
+// SeedAt attributes an error to a field of the seed. An *fhir.Issue becomes a *SeedError.
 func SeedAt(field string, err error) error {
 	var issue *fhir.Issue
 	switch {
@@ -65,7 +66,7 @@ func SeedAt(field string, err error) error {
 	return &SeedError{field, fmt.Sprintf("%s: %s", err, issue.Diagnostics)}
 }
 
-// Empty is a shard without records. What a rule refuses of a seed there, it refuses anywhere.
+// Empty is a shard without records, on which a seed can be validated by a trial run.
 type Empty struct{}
 
 // Get implements record.Reader.

@@ -8,32 +8,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// Storage is what a node has to know of a service's records before it opens its shards. All of it is pure.
+// Storage describes a service's records to the node, before it opens its shards. All functions must be pure.
 type Storage struct {
-	// Queries make the service's searches again on other nodes, by index.Query.Name.
+	// Queries rebuilds the service's queries on other nodes, by index.Query.Name.
 	Queries map[string]index.QueryMaker
-	// Profiles are those with Terms, by their table: the search index is fed their records.
+	// Profiles lists, by table, the profiles with Terms. Their records are added to the search index.
 	Profiles map[record.Table]*index.Profile
-	// Recalled is of the one service that finds what people were given.
+	// Recalled is set only by the recall service.
 	Recalled Recalled
-	// Documents make search records again that an earlier build made in another way.
+	// Documents rebuilds search documents that an older release wrote in another format.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
-	// Checks return what is wrong with a record, for vertebra check.
+	// Checks returns the problems of a record, for vertebra check.
 	Checks map[record.Table]func(record.Record) []string
-	// Backfills give records what earlier builds did not write.
+	// Backfills add data that older releases did not write.
 	Backfills []Backfill
-	// Protections say what a restore to an earlier moment does not undo.
+	// Protections preserves changes that a point-in-time restore must not undo.
 	Protections map[record.Table]Protection
 }
 
-// Backfill is done once for each shard, when all nodes have a build that needs it no more.
+// Backfill is a migration that runs once on each shard, after all nodes have been upgraded.
 type Backfill struct {
 	// Name is on disk.
 	Name string
-	// Since is the cluster version whose builds do it by themselves.
+	// Since is the cluster version from which new writes need no backfill.
 	Since int
 	Table record.Table
-	// Update returns the change that a record calls for, on any subject; a nil rule for none. The rule may run again, and changes
-	// nothing then.
+	// Update returns the transaction that a record needs, on any subject, or nil. The transaction must be idempotent.
 	Update func(record.Record) (record.Subject, txn.Func)
 }

@@ -8,12 +8,12 @@ import (
 	"vertebra/index"
 )
 
-// ErrCrowded: more records than a query's limit have one value, so that no range of values is narrow enough.
+// ErrCrowded means that a single value has more matches than the query's limit.
 var ErrCrowded = errors.New("api: too many records with one value")
 
-// Sweep finds more than one search may. It divides the values from low to high into ranges that each have at most their query's
-// limit of matches, and visits the ranges in rising order until visit returns false. The matches of a range are in no order, and
-// upTo is its last value. The ranges are not read at one moment.
+// Sweep pages through more matches than one search allows. It divides the values from low to high into ranges that fit
+// the query's limit, and visits them in ascending order until visit returns false. The matches of a range are
+// unordered, and upTo is its last value. The ranges are not read from one snapshot.
 func Sweep(ctx context.Context, store Store, age time.Duration, low, high int64, query func(low, high int64) *index.Query, visit func(matches []index.Match, upTo int64) bool) error {
 	for span := high - low; low <= high; {
 		span = min(span, high-low)

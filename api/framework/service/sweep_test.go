@@ -12,7 +12,7 @@ import (
 	"vertebra/index"
 )
 
-// values is a cluster whose records are numbers. A query asks for those from its Name to its In.
+// values is a store of numbers. A query selects the range from its Name to its In.
 type values struct {
 	Store
 	all []int64

@@ -59,7 +59,7 @@ func (s sized) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// OpenLog opens an audit log, until the test ends.
+// OpenLog opens an audit log that is closed when the test ends.
 func OpenLog(t testing.TB, fs audit.FS, dir string) *audit.Log {
 	t.Helper()
 	l, err := audit.Open(audit.Options{FS: fs, Dir: dir, Name: "n1@ab", Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
@@ -70,7 +70,7 @@ func OpenLog(t testing.TB, fs audit.FS, dir string) *audit.Log {
 	return l
 }
 
-// AccessAt is an access to one person.
+// AccessAt returns an audit entry for a read of one patient.
 func AccessAt(at time.Time) audit.Entry {
 	return audit.Entry{Time: at.UnixMicro(), Mode: "user-restricted", User: "555254239107", Organisation: "RX1",
 		Service: "demographics", Operation: "Read", Request: "60E0B220-8136-4CA5-AE46-1D97EF59D068", Status: 200, Subjects: []record.Subject{"9000000009"}}

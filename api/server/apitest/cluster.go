@@ -16,25 +16,22 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// Cluster is an backend.Cluster in memory. It is safe for concurrent use. The zero
-// value is empty and stands at the zero time.
+// Cluster is an in-memory backend.Cluster. It is safe for concurrent use. The zero value is an empty cluster.
 type Cluster struct {
 	// Time is what Now returns.
 	Time time.Time
-	// The replica at hand, which answers what it may, is Stale old and lacks the newest
-	// Behind mutations. All else is answered by the leader, unless it is Leaderless: then
-	// by cluster.ErrUnavailable.
+	// The local replica is Stale old and lacks the last Behind mutations. Requests that it cannot serve go to the
+	// leader, or fail with cluster.ErrUnavailable if Leaderless is set.
 	Stale      time.Duration
 	Behind     uint64
 	Leaderless bool
-	// Before is called before each call, with its name; an error is the call's answer.
+	// If set, Before is called with the name of each method, and can make it fail.
 	Before func(ctx context.Context, name string) error
-	// Applied is called behind each mutation that was made; an error is Decide's answer
-	// although the mutation was made.
+	// If set, Applied is called after each mutation. Decide returns its error, although the mutation was applied.
 	Applied func(m record.Mutation) error
 
 	mu    sync.Mutex
-	shelf *recordtest.Shelf // nil as long as nothing was called
+	shelf *recordtest.Shelf // created on first use
 }
 
 var _ backend.Cluster = (*Cluster)(nil)
@@ -46,7 +43,7 @@ func (c *Cluster) before(ctx context.Context, name string) error {
 	return nil
 }
 
-// lock returns the shard, for as long as the caller needs it.
+// lock locks and returns the shard.
 func (c *Cluster) lock() (s *recordtest.Shelf, unlock func()) {
 	c.mu.Lock()
 	if c.shelf == nil {
@@ -58,10 +55,10 @@ func (c *Cluster) lock() (s *recordtest.Shelf, unlock func()) {
 // Now implements backend.Cluster.
 func (c *Cluster) Now() time.Time { return c.Time }
 
-// Shard implements backend.Cluster: there is one.
+// Shard implements backend.Cluster.
 func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
 
-// Leaders implements backend.Cluster: they have no address.
+// Leaders implements backend.Cluster.
 func (c *Cluster) Leaders() []cluster.Led { return nil }
 
 // View implements backend.Cluster.
@@ -93,7 +90,7 @@ func (c *Cluster) ControlRecords(ctx context.Context, table record.Table) (all [
 	return all, nil
 }
 
-// choose returns where a read that is as fresh as asked for stands, and how old it is.
+// choose returns the index and age of a read with the given freshness.
 func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint64, age time.Duration, err error) {
 	at = shelf.Index - min(c.Behind, shelf.Index)
 	reached := f.Position.Of(1).Index <= at+1
@@ -110,7 +107,7 @@ func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint6
 	return shelf.Index, 0, nil
 }
 
-// Decide implements backend.Cluster. Decisions are taken one at a time.
+// Decide implements backend.Cluster.
 func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Decided, error) {
 	if err := c.before(ctx, "Decide"); err != nil {
 		return backend.Decided{}, err
@@ -141,7 +138,7 @@ func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request re
 	}
 }
 
-// apply makes a mutation and returns where the shard then stands.
+// apply applies a mutation and returns the shard's new index.
 func (c *Cluster) apply(m record.Mutation) (index uint64, err error) {
 	shelf, unlock := c.lock()
 	defer unlock()
@@ -159,8 +156,7 @@ func (c *Cluster) DecideAll(ctx context.Context, asks []backend.Ask) []backend.A
 	return answers
 }
 
-// Search implements backend.Cluster by looking at every document. The documents are the
-// newest, wherever the search stands.
+// Search implements backend.Cluster by scanning the newest documents, regardless of freshness.
 func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.Found, error) {
 	if err := c.before(ctx, "Search"); err != nil {
 		return backend.Found{}, err
@@ -191,7 +187,7 @@ func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshnes
 	return found, nil
 }
 
-// Writes is how many mutations were made.
+// Writes returns the number of applied mutations.
 func (c *Cluster) Writes() uint64 {
 	shelf, unlock := c.lock()
 	defer unlock()

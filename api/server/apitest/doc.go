@@ -1,4 +1,3 @@
-// Package apitest is a cluster in memory, for tests of the edge: one shard, one
-// replica, every write visible at once. It checks conditions and remembers
-// outcomes as the real one does, and can be told to fail.
+// Package apitest provides an in-memory cluster with one shard, for tests. It checks preconditions and stores request
+// outcomes like a real cluster, and can inject failures.
 package apitest

@@ -12,33 +12,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// Cluster is what is needed of the cluster. It is safe for concurrent use; its errors are those of package cluster, which the
-// edge's error table lists, and the context's.
+// Cluster is implemented by a node and by apitest.Cluster. It is safe for concurrent use, and returns the errors of
+// package cluster or of the context.
 type Cluster interface {
 	// View returns a consistent view of the subject's shard that is as fresh as asked for.
 	View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error)
-	// Decide runs the rule under the subject's queue at its leader and makes the mutation
-	// that it returns; it answers when the mutation is visible. A rule may be run again
-	// when what it read has changed meanwhile: it must be pure.
+	// Decide runs rule in the subject's queue, applies its mutation, and returns when that is visible. The rule must be
+	// pure, because it runs again after a conflict.
 	//
-	// When request is not zero and its outcome is known, the rule is not run and Decided
-	// has the outcome. The outcome of this decision is remembered under Mutation.Request,
-	// which the rule sets. An error of the rule is returned as it is, and is a
-	// linearizable read; so is a mutation without writes, which is not proposed.
+	// If request has a stored outcome, Decide returns that without running the rule. The rule stores an outcome by
+	// setting Mutation.Request. An error from the rule is returned unchanged. Both an error and an empty mutation count
+	// as a linearizable read.
 	Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Decided, error)
-	// DecideAll is Decide for decisions that arrived together, on different subjects. It costs
-	// less than a call of Decide for each, and a rule may run in any goroutine.
+	// DecideAll is a cheaper Decide for many transactions on different subjects. A rule may run in any goroutine.
 	DecideAll(ctx context.Context, asks []Ask) []Answer
 	// Search returns the matches of the query, each checked at the visible index at which
 	// Found.View reads.
 	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (Found, error)
-	// ControlRecords returns all records of a table of the control group, linearizably. It is for what operators register.
+	// ControlRecords linearizably reads all records of a table in the control group.
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
-	// Shard tells which shard holds a subject.
+	// Shard returns the shard that holds a subject.
 	Shard(subject record.Subject) cluster.ShardID
-	// Leaders tells which people are led in this data centre, and where, in the order of their slots.
+	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.
 	Leaders() []cluster.Led
-	// Now is the cluster's clock: what all times in records and all timers come from.
+	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
 }
 
@@ -49,45 +46,42 @@ type View interface {
 	Opened
 }
 
-// Opened is what is known of a view beside its records.
+// Opened holds the methods of a view other than its reads.
 type Opened interface {
-	// Covers reports whether the view is as fresh for another subject of its shard as for the
-	// one that it was opened for, and has it at hand.
+	// Covers reports whether the view also holds another subject, with the same freshness.
 	Covers(record.Subject) bool
-	// Position is the place that the view shows.
+	// Position returns the log position of the view.
 	Position() cluster.Position
-	// Age is how old the view may be at most, from the start of the request whose answer
-	// proved it; 0 when it is linearizable.
+	// Age bounds the view's staleness. It is 0 for a linearizable view.
 	Age() time.Duration
 	Close()
 }
 
-// What a Cluster is asked to decide, and what became of it.
+// The arguments and results of transactions.
 type (
-	// Ask is a decision that is wanted: what Decide is given.
+	// Ask holds the arguments of Decide.
 	Ask = cluster.Ask
-	// Answer is what Decide returns.
+	// Answer holds the results of Decide.
 	Answer = cluster.Answer
-	// Decided is how a decision ended.
+	// Decided is the result of a successful transaction.
 	Decided = cluster.Decided
 )
 
-// Found is what a search found.
+// Found is the result of a search.
 type Found struct {
 	// Matches are in no particular order, and at most one for each Match.Of.
 	Matches []index.Match
-	// TooMany: there are more matches than the query's limit; Matches is then not to be used.
+	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
 	TooMany  bool
 	Position cluster.Position
 	Age      time.Duration
-	// View reads at the visible index at which the matches of that subject's shard were
-	// checked, so that no record is answered that would not have matched.
+	// View reads a shard at the position at which it was searched, so that its records still match.
 	View func(ctx context.Context, subject record.Subject) (View, error)
-	// Away: some of the matches were found on other nodes, and to read them is a round trip.
+	// Away reports that some matches are on other nodes, so that reading them takes a round trip.
 	Away bool
 }
 
-// Look gives a rule one view.
+// Look opens a view, calls rule with it, and closes it.
 func Look(ctx context.Context, c Cluster, subject record.Subject, f cluster.Freshness, rule func(View) error) error {
 	view, err := c.View(ctx, subject, f)
 	if err != nil {
@@ -97,7 +91,7 @@ func Look(ctx context.Context, c Cluster, subject record.Subject, f cluster.Fres
 	return rule(view)
 }
 
-// Read reads a record that is JSON, with its version.
+// Read decodes a JSON record, and returns it with its version.
 func Read[T any](r record.Reader, key record.Key) (value T, version uint64, found bool, err error) {
 	rec, found, err := r.Get(key)
 	if err == nil && found {
@@ -106,7 +100,7 @@ func Read[T any](r record.Reader, key record.Key) (value T, version uint64, foun
 	return value, rec.Version, found, err
 }
 
-// People finds whose numbers are, on views as fresh as f says.
+// People returns a people.ViewFunc with the given freshness.
 func People(c Cluster, f cluster.Freshness) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		return Look(ctx, c, subject, f, func(v View) error { return look(v) })
@@ -126,7 +120,7 @@ func FirstShard(c Cluster, subject record.Subject) cluster.ShardID {
 	return c.Shard(subject)
 }
 
-// HasOlder reports whether a node of the cluster does not know yet what a cluster version brought.
+// HasOlder reports whether any node does not yet support a cluster version.
 func HasOlder(c Cluster, version int) bool {
 	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
 		c = w.Unwatched()

@@ -1,3 +1,3 @@
-// Package backend is the cluster as the edge has it, and what stands beside the services: tokens, the archive of accesses,
-// operators' calls. A service asks service.Cluster instead, and knows no cluster.
+// Package backend defines the interface through which the server's packages use the cluster. Services use service.Store
+// instead.
 package backend

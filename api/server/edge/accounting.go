@@ -15,47 +15,45 @@ import (
 	"vertebra/storage/record"
 )
 
-// AccessLog is where accesses are written down. It is safe for concurrent use.
+// AccessLog is the audit log. It is safe for concurrent use.
 type AccessLog interface {
-	// Append writes accesses down and returns when they outlive the process; after an error
-	// they must not be answered. It keeps nothing of what it is given.
+	// Append returns once the entries would survive a crash of the process. If it fails, the responses must not be
+	// sent. It does not retain its arguments.
 	Append(entries ...audit.Entry) error
-	// Ready returns an error when accesses cannot be written down now.
+	// Ready returns an error if the log is currently unwritable.
 	Ready() error
 }
 
 var _ AccessLog = (*audit.Log)(nil)
 
-// headerReason is where a client may say what it needs the data for.
+// headerReason carries the client's purpose for the request.
 const headerReason = "Vertebra-Reason"
 
-// account is what is written down about a call, as it becomes known.
+// account collects the data for a request's audit entry.
 type account struct {
-	// caller is who calls, once that is known.
+	// caller is nil until the caller has been authenticated.
 	caller *access.Caller
-	// origin is the exchange of the stream or batch that an operation came in.
+	// origin is the exchange of the enclosing stream or batch, if any.
 	origin *Exchange
-	// remote is the address that an HTTP request or a stream came from; query and body are what it brought beside
-	// the path, and message is what a gRPC call has in place of these.
+	// remote is the client's address. query and body come from an HTTP request, and message from a gRPC request.
 	remote, query string
 	body          []byte
 	message       proto.Message
-	// batched: whoever runs the batch writes all of it down.
+	// batched is set if the entry is written with the rest of its batch.
 	batched bool
 	// kinds are the kinds of record that a Locator read returned.
 	kinds audit.Kinds
 
 	mu     sync.Mutex
 	people []record.Subject
-	first  [1]record.Subject       // what people begins in: nearly always there is one
-	known  map[record.Subject]bool // who is in people, once they are many
+	first  [1]record.Subject       // backs people in the common case of one patient
+	known  map[record.Subject]bool // indexes people once it is long
 }
 
-// fewPeople is how many are looked through one by one: a research release has ten thousand.
+// fewPeople is the longest list of patients that is searched linearly. A request can concern ten thousand.
 const fewPeople = 32
 
-// about notes that the call looks at somebody's data, or would. What is no person's is
-// left out.
+// about adds a patient to the entry. It ignores other subjects.
 func (a *account) about(subject record.Subject) {
 	if !isPerson(subject) {
 		return
@@ -70,7 +68,7 @@ func (a *account) about(subject record.Subject) {
 	}
 }
 
-// has reports whether somebody was noted, and notes it where they are many.
+// has reports whether the patient is already listed, and adds them to the index if that is in use.
 func (a *account) has(subject record.Subject) bool {
 	if len(a.people) < fewPeople {
 		return slices.Contains(a.people, subject)
@@ -99,11 +97,10 @@ func isPerson(subject record.Subject) bool {
 	return true
 }
 
-// identified notes who calls. The caller is kept, and may still be changed.
+// identified records the caller. Later changes to *caller are reflected in the audit entry.
 func (x *Exchange) identified(caller *access.Caller) { x.caller = caller }
 
-// sentWith is the exchange that has what the client sent: the call's, also for an operation
-// that came in it.
+// sentWith returns the exchange that has the client's headers: that of the enclosing batch, or x itself.
 func (x *Exchange) sentWith() *Exchange {
 	if x.origin != nil {
 		return x.origin
@@ -111,7 +108,7 @@ func (x *Exchange) sentWith() *Exchange {
 	return x
 }
 
-// source is the address that the call came from, without its port.
+// source returns the client's address without the port.
 func (x *Exchange) source() string {
 	if x.remote == "" {
 		if over, ok := x.carrier.(metadataCarrier); ok {
@@ -142,7 +139,7 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 		entry.Mode, entry.Application, entry.User = string(x.caller.Mode), x.caller.Application, x.caller.User
 		entry.Organisation, entry.Patient = x.caller.Organisation, x.caller.Patient
 		switch role := from.header(headerSessionURID); {
-		case slices.Contains(x.caller.RoleIDs, role): // else it is only said
+		case slices.Contains(x.caller.RoleIDs, role): // ignore a role that the token does not confirm
 			entry.Role = role
 		case role == "" && len(x.caller.RoleIDs) == 1:
 			entry.Role = x.caller.RoleIDs[0]
@@ -151,7 +148,7 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 	return entry
 }
 
-// answeredWith is the status of a call's answer, and what its failure is called.
+// answeredWith returns the status and error code of the response.
 func answeredWith(x *Exchange, failed *Failure) (status int, code string) {
 	switch {
 	case failed != nil && failed.Issue != nil && failed.Issue.Coding.Code != "":
@@ -164,8 +161,7 @@ func answeredWith(x *Exchange, failed *Failure) (status int, code string) {
 	return http.StatusOK, ""
 }
 
-// accounted writes a call down that is about to be answered. A call of a batch is written
-// down with the batch.
+// accounted writes a request's audit entry, unless it is part of a batch. It must precede the response.
 func (e *Edge) accounted(x *Exchange, op operation, failed *Failure) error {
 	if e.audit == nil || x.batched {
 		return nil
@@ -173,7 +169,7 @@ func (e *Edge) accounted(x *Exchange, op operation, failed *Failure) error {
 	return e.audit.Append(e.entry(x, op, failed))
 }
 
-// accountable returns an error when no call may begin, since it could not be written down.
+// accountable returns an error if requests must be rejected because the audit log is unwritable.
 func (e *Edge) accountable() error {
 	if e.audit == nil {
 		return nil
@@ -181,14 +177,13 @@ func (e *Edge) accountable() error {
 	return e.audit.Ready()
 }
 
-// accountedAll writes all calls of a batch down at once. Those that differ in whom they
-// are about alone are one access to several people, as a search is: a line for each took a
-// fifth of what streams can read.
+// accountedAll writes the audit entries of a batch. Operations that differ only in their patient share an entry,
+// because separate entries cost a fifth of a stream's read throughput.
 func (e *Edge) accountedAll(calls []*call) error {
 	if e.audit == nil || len(calls) == 0 {
 		return nil
 	}
-	entries, _ := e.entries.Get().(*[]audit.Entry) // nil at first
+	entries, _ := e.entries.Get().(*[]audit.Entry) // nil if the pool is empty
 	if entries == nil {
 		entries = new([]audit.Entry)
 	}
@@ -222,12 +217,10 @@ func joins(entries []audit.Entry, c *call) bool {
 	return false
 }
 
-// accountingWriter has an access written down before the first byte of its answer goes
-// out, where answers are streams.
+// accountingWriter writes the audit entry before the first byte of a streamed response.
 type accountingWriter struct {
 	http.ResponseWriter
-	// account writes it down with the status that it is answered with; refusal is the
-	// answer when that fails.
+	// account writes the entry. If that fails, refusal renders the error.
 	account        func(status int) error
 	refusal        func(error) (contentType string, body []byte)
 	begun, refused bool
@@ -256,7 +249,7 @@ func (w *accountingWriter) WriteHeader(status int) {
 	h.Set(headerContentType, contentType)
 	h.Set("Retry-After", ageSeconds(unavailableRetry))
 	w.ResponseWriter.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = w.ResponseWriter.Write(body) // a client that has gone needs no answer
+	_, _ = w.ResponseWriter.Write(body) // the client may have disconnected
 }
 
 // Write implements http.ResponseWriter.
@@ -268,7 +261,7 @@ func (w *accountingWriter) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// refusalJSON is how a call is refused that cannot be written down.
+// refusalJSON renders an audit failure as an OperationOutcome.
 func (e *Edge) refusalJSON(err error) (string, []byte) {
 	return contentTypeFHIR, e.failer.fail(err).outcome()
 }

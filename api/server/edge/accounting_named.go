@@ -12,17 +12,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// A call that has looked at nobody, above all one that was refused before it could, is about the people whom it names:
-// in its path, its query or its body, or in its gRPC message.
+// A request that read no patient, usually because it was rejected, is audited under the NHS numbers in its path, query,
+// body or gRPC message.
 
-// maxNamed bounds the people whom a call is held to have asked about.
+// maxNamed limits the patients taken from a request's text.
 const maxNamed = 4
 
-// namedPeople are the people whom a call names, at most maxNamed.
+// namedPeople lists the patients that a request names.
 type namedPeople []record.Subject
 
-// named are the people whom the call names. The body of a caller who is not known is not looked through: that would be
-// work that anybody could cause.
+// named returns the patients that the request names. It parses the body only for an authenticated caller, to bound the
+// work that other clients can cause.
 func (x *Exchange) named() namedPeople {
 	var people namedPeople
 	query, err := url.QueryUnescape(x.query)
@@ -41,11 +41,10 @@ func (x *Exchange) named() namedPeople {
 	return people
 }
 
-// full reports whether more people would not be noted.
 func (n *namedPeople) full() bool { return len(*n) >= maxNamed }
 
-// inText adds the NHS numbers of a path, a query, or a text of a message. A number stands alone or is set off as references
-// and tokens have it: ten digits within a longer number, a telephone number above all, are nobody's.
+// inText adds the NHS numbers that stand alone in text, or are delimited as in a reference or token. It ignores ten
+// digits inside a longer number, such as a phone number.
 func (n *namedPeople) inText(text string) {
 	const before, behind = "/|=:,", "/|&?#,"
 	for at := 0; at < len(text) && !n.full(); {
@@ -62,7 +61,7 @@ func (n *namedPeople) inText(text string) {
 	}
 }
 
-// inBody adds those of a body that is JSON. What is none names nobody.
+// inBody adds the NHS numbers in a JSON body.
 func (n *namedPeople) inBody(body []byte) {
 	if len(body) == 0 || n.full() {
 		return
@@ -72,8 +71,8 @@ func (n *namedPeople) inBody(body []byte) {
 	}
 }
 
-// inValue adds those of a JSON value. What has a system that is not the NHS number's is a code, a telephone number or
-// the number of somebody else.
+// inValue adds the NHS numbers in a JSON value. It skips values that belong to another system, such as codes and phone
+// numbers.
 func (n *namedPeople) inValue(v *fhir.Value) {
 	foreign := false
 	if system := v.Get("system").Str(); system != "" {
@@ -98,7 +97,7 @@ func (n *namedPeople) inValue(v *fhir.Value) {
 	}
 }
 
-// inMessage adds those of a gRPC message, and with bodies those of the bodies in it.
+// inMessage adds the NHS numbers in a gRPC message, including its HTTP bodies if bodies is set.
 func (n *namedPeople) inMessage(m protoreflect.Message, bodies bool) {
 	if body, ok := m.Interface().(*httpbody.HttpBody); ok {
 		if bodies {

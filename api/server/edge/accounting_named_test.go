@@ -11,8 +11,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestWhomACallNames: a refused call is an access to whom it names, and to nobody else: a telephone number or a code that looks like an
-// NHS number is none.
+// TestWhomACallNames checks that a rejected request is audited under its NHS numbers, and not under similar phone
+// numbers or codes.
 func TestWhomACallNames(t *testing.T) {
 	const one, two = "9000000009", "9000000017"
 	known := &access.Caller{}

@@ -10,12 +10,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// watchedCluster notes on the call whose records it looks at: all that is read and changed passes here, so that no
-// operation has to say so. Two do all the same: a search, which reads more people than it answers with, and what works
-// with numbers alone and reads nobody (pseudonyms).
+// watchedCluster adds every patient who is read or written to the request's audit entry, so that services cannot forget
+// to. Searches, which read more patients than they return, and operations that read no records add their patients
+// explicitly.
 //
-// A person's records are reached by the NHS number, which is the subject of the view then, or by an id that leads to
-// the person. The view of an id notes the people whose records are found in it.
+// If the subject is an ID rather than an NHS number, the patients whose records are found through its view are added.
 type watchedCluster struct{ Cluster }
 
 func note(ctx context.Context, subject record.Subject) {
@@ -27,8 +26,8 @@ func note(ctx context.Context, subject record.Subject) {
 	}
 }
 
-// leadsOn reports whether a person's records may be found by way of a subject that is no person. Those of the control
-// group never lead to one.
+// leadsOn reports whether a subject is not a patient but may lead to a patient's records. Subjects in the control group
+// never do.
 func leadsOn(subject record.Subject) bool {
 	return !isPerson(subject) && !strings.HasPrefix(string(subject), record.ControlPrefix)
 }
@@ -65,16 +64,16 @@ func watchedRule(ctx context.Context, subject record.Subject, rule func(record.R
 	return func(r record.Reader) (record.Mutation, error) { return rule(watchedReader{r, ctx}) }
 }
 
-// watchedView is a view of what an id leads to.
+// watchedView is a view whose reads are audited.
 type watchedView struct {
 	watchedReader
 	backend.Opened
 }
 
-// watchedReader notes the people whose records are found.
+// watchedReader audits the patients whose records it returns.
 type watchedReader struct {
 	record.Reader
-	ctx context.Context // the call's
+	ctx context.Context // the request's context
 }
 
 // Get implements record.Reader.
@@ -114,10 +113,10 @@ func (v watchedReader) noted(records iter.Seq2[record.Record, error]) iter.Seq2[
 	}
 }
 
-// Unwatched is the cluster itself.
+// Unwatched returns the underlying cluster.
 func (w watchedCluster) Unwatched() Cluster { return w.Cluster }
 
-// unwatched is the cluster itself, for what Cluster has not.
+// unwatched returns the underlying cluster, which may have methods beyond those of Cluster.
 func (e *Edge) unwatched() Cluster {
 	if w, ok := e.cluster.(watchedCluster); ok {
 		return w.Cluster

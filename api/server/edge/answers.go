@@ -14,24 +14,24 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// answers bounds the memory of answers that their clients have not taken. gRPC keeps what it cannot send for as
-// long as the connection stays, so a client could ask for much, read nothing, and have all memory.
+// answers bounds the memory of responses that clients have not yet read. gRPC buffers unsent data for the life of the
+// connection, so a client that never reads could otherwise exhaust memory.
 //
-// An answer counts from its first record until gRPC has written its last byte, or its connection has ended:
+// A response counts from its first record until gRPC has written its last byte or the connection closes:
 //
-//  1. Operations of a batch wait while their stream has no room. Then the stream is not read on either, and flow
-//     control holds its client back. One batch of a stream goes on, or none would ever be answered.
-//  2. They wait while the node has no room, and are refused when that takes too long. The room for one answer as
-//     large as any is kept from all but one batch at a time, so that not all wait for each other.
-//  3. A single read is refused where there is no room for its answer. A write never is: it has happened.
-//  4. While there is no room, connections are ended whose clients have taken none of their answers for longer than
-//     one may take over HTTP. With room for all, a client may read as late as it likes.
+//  1. Batch operations wait while their stream is over budget, and flow control then slows the client. One batch per
+//     stream continues, to guarantee progress.
+//  2. They also wait while the node is over budget, and are rejected after a timeout. Memory for one response of the
+//     maximum size is reserved for one batch at a time, to prevent deadlock.
+//  3. A single read is rejected if its response does not fit. A write never is, because it has been applied.
+//  4. While memory is short, a connection is closed if its client has read nothing for longer than the HTTP write
+//     timeout.
 type answers struct {
-	room     *shares // bytes, shared by applications, but for the largest answer's
+	room     *shares // bytes, excluding the reserve
 	largest  int
-	finisher turn          // to use the largest answer's
-	wait     time.Duration // for room, at most
-	patience time.Duration // with a client, while others need its room
+	finisher turn          // permission to use the reserve
+	wait     time.Duration // the longest wait for memory
+	patience time.Duration // how long a client may stall while memory is short
 	bytes    prometheus.Gauge
 
 	mu    sync.Mutex
@@ -39,7 +39,7 @@ type answers struct {
 	swept time.Time
 }
 
-// answersSweep is how often untaken answers are looked through, while there is no room.
+// answersSweep is the interval between checks for stalled clients while memory is short.
 const answersSweep = time.Second
 
 func newAnswers(l Limits, bytes prometheus.Gauge) *answers {
@@ -49,7 +49,7 @@ func newAnswers(l Limits, bytes prometheus.Gauge) *answers {
 	}
 }
 
-// sweep ends the connections of clients that have taken no answer for too long.
+// sweep closes the connections of stalled clients.
 func (a *answers) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -59,15 +59,15 @@ func (a *answers) sweep() {
 	a.swept = time.Now()
 	for conn := range a.open {
 		if conn.behind(a.patience) {
-			go conn.Close() // over TLS it says goodbye first, to a client that may not listen
+			go conn.Close() // may block while sending the TLS alert
 		}
 	}
 }
 
-// turn is had by one batch at a time, which goes on without room.
+// turn lets one batch at a time exceed a budget.
 type turn struct {
-	taken chan struct{} // holds one
-	freed chan struct{} // holds one when there may be room again
+	taken chan struct{} // full while a batch has the turn
+	freed chan struct{} // signals that memory may be available
 }
 
 func newTurn() turn { return turn{make(chan struct{}, 1), make(chan struct{}, 1)} }
@@ -79,9 +79,9 @@ func (t turn) free() {
 	}
 }
 
-// streamRoom is the room for the answers of one stream.
+// streamRoom is the response budget of one stream.
 type streamRoom struct {
-	bytes atomic.Int64 // that are free; below zero by what was under way when the last were taken
+	bytes atomic.Int64 // free bytes; operations in progress can make it negative
 	turn
 }
 
@@ -91,26 +91,26 @@ func newStreamRoom(bytes int) *streamRoom {
 	return s
 }
 
-// answer is one answer's part of that memory. Its methods are safe for concurrent use.
+// answer tracks the memory of one response. It is safe for concurrent use.
 type answer struct {
 	in     *answers
-	whose  string      // the application that it is for
-	stream *streamRoom // nil for a call of its own
+	whose  string      // the application
+	stream *streamRoom // nil for a unary request
 
-	// message is what is sent, size its length, and conn where it goes. They are set before it is sent.
+	// message, size and conn are set just before the response is sent.
 	message proto.Message
 	size    int
 	conn    *clientConn
 
 	mu       sync.Mutex
 	made     int // bytes
-	inStream int // of them, which its stream's room is less by: none once it has the turn
-	// hasTurn is its stream's, until it is sent; finishes is the node's, until it is made. closed: it has waited
-	// for as long as it may, and no record is added.
+	inStream int // bytes charged to the stream, which stops once hasTurn is set
+	// hasTurn holds the stream's turn until the response is sent. finishes holds the node's turn until it is built.
+	// closed means that a wait failed, so no more records are added.
 	hasTurn, finishes, closed, ended bool
 }
 
-// hasRoom reports whether there is room for another record.
+// hasRoom reports whether another record may be added.
 func (a *answer) hasRoom() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -121,7 +121,8 @@ func (a *answer) roomy() bool {
 	return (a.stream == nil || a.hasTurn || a.stream.bytes.Load() > 0) && (a.finishes || a.in.room.free(a.whose))
 }
 
-// await returns when there is. The node's turn is only for a batch that has its stream's: it must not wait any more.
+// await blocks until another record may be added. A batch takes its stream's turn before the node's, so that the holder
+// of the node's turn never waits.
 func (a *answer) await(ctx context.Context) (err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,7 +142,8 @@ func (a *answer) await(ctx context.Context) (err error) {
 	return nil
 }
 
-// await waits for room, or for the turn to go on without where that may be had, and reports whether it has that.
+// await waits until room reports true, or until it gets the turn, which it tries only while may reports true. It
+// reports whether it took the turn.
 func (a *answers) await(ctx context.Context, t turn, room, may func() bool, late <-chan time.Time) (turn bool, err error) {
 	for !room() {
 		a.sweep()
@@ -160,7 +162,7 @@ func (a *answers) await(ctx context.Context, t turn, room, may func() bool, late
 			return false, ctx.Err()
 		}
 	}
-	t.free() // others may have waited for it too
+	t.free() // wake the next waiter
 	return false, nil
 }
 
@@ -183,7 +185,7 @@ func (a *answer) bytes() int {
 	return a.made
 }
 
-// finish notes that no record is added any more.
+// finish marks the response as complete.
 func (a *answer) finish() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -194,7 +196,7 @@ func (a *answer) finish() {
 	}
 }
 
-// end gives back what the answer has. It may be called again, and of no answer.
+// end releases the response's memory. It is idempotent, and a may be nil.
 func (a *answer) end() {
 	if a == nil {
 		return
@@ -222,14 +224,14 @@ func (a *answer) end() {
 // Get implements mem.BufferPool.
 func (a *answer) Get(length int) *[]byte { return mem.DefaultBufferPool().Get(length) }
 
-// Put implements mem.BufferPool: gRPC has written the answer, or dropped it with its stream.
+// Put implements mem.BufferPool. gRPC calls it once it has written or dropped the response.
 func (a *answer) Put(buffer *[]byte) {
 	a.conn.taken(a)
 	a.end()
 	mem.DefaultBufferPool().Put(buffer)
 }
 
-// answerCodec is gRPC's codec for messages, but for answers that are accounted for.
+// answerCodec extends gRPC's codec to responses whose memory is tracked.
 type answerCodec struct{ encoding.CodecV2 }
 
 // Marshal implements encoding.CodecV2.
@@ -240,7 +242,7 @@ func (c answerCodec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	buffer := a.Get(a.size)
 	written, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend((*buffer)[:0], a.message)
-	a.message = nil // its records are not needed while gRPC waits for the client
+	a.message = nil // free the records while gRPC waits for the client
 	if err != nil {
 		mem.DefaultBufferPool().Put(buffer)
 		a.end()
@@ -251,9 +253,9 @@ func (c answerCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(buffer, a)}, nil
 }
 
-// hold accounts for the answer of a call of its own that is about to be sent.
+// hold reserves memory for a response that is about to be sent.
 func (e *Edge) hold(x *Exchange, size int) error {
-	if x.held != nil { // since its records were read
+	if x.held != nil { // reserved as its records were read
 		x.held.finish()
 		return nil
 	}
@@ -270,21 +272,21 @@ func (e *Edge) hold(x *Exchange, size int) error {
 	return nil
 }
 
-// sending is what gRPC is given to send for a message: with it goes what was accounted for.
+// sending wraps a response for gRPC, so that its memory is released once it has been written.
 func (e *Edge) sending(ctx context.Context, x *Exchange, reply any) (any, error) {
 	message, ok := reply.(proto.Message)
 	if !ok {
 		return reply, nil
 	}
 	size := proto.Size(message)
-	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC does not say when it has written one
+	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC does not return small buffers
 		x.held.end()
 		return reply, nil
 	}
 	if err := e.hold(x, size); err != nil {
 		return nil, err
 	}
-	x.held.message, x.held.size, x.held.conn = message, size, nil // none where the server does not listen by Edge.Listener
+	x.held.message, x.held.size, x.held.conn = message, size, nil // conn stays nil without Edge.Listener
 	if from, ok := peer.FromContext(ctx); ok {
 		if addr, ok := from.Addr.(clientAddr); ok {
 			x.held.conn = addr.conn
@@ -293,24 +295,24 @@ func (e *Edge) sending(ctx context.Context, x *Exchange, reply any) (any, error)
 	return x.held, nil
 }
 
-// clientConn is a client's connection, which knows the answers that wait for the client. A nil one knows none.
+// clientConn is a connection that tracks its unread responses. A nil *clientConn tracks nothing.
 type clientConn struct {
 	net.Conn
 	in *answers
 
 	mu      sync.Mutex
 	untaken map[*answer]struct{}
-	since   time.Time // when it last took one, or the first of these was sent
+	since   time.Time // when the client last made progress or had nothing to read
 	ended   bool
 }
 
-// clientAddr is the address that a clientConn comes from: what gRPC tells a call of its connection.
+// clientAddr carries the connection to a handler, to which gRPC passes only the peer address.
 type clientAddr struct {
 	net.Addr
 	conn *clientConn
 }
 
-// Listener is a port for native gRPC, whose connections give back the memory of their answers when they end.
+// Listener wraps a gRPC listener, so that closing a connection releases the memory of its responses.
 func (e *Edge) Listener(l net.Listener) net.Listener { return clientListener{l, e.answers} }
 
 type clientListener struct {
@@ -334,7 +336,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 // RemoteAddr implements net.Conn.
 func (c *clientConn) RemoteAddr() net.Addr { return clientAddr{c.Conn.RemoteAddr(), c} }
 
-// Close implements net.Conn. gRPC drops the answers that it has begun to write without a word.
+// Close implements net.Conn. It releases all responses, because gRPC does not return partly written buffers.
 func (c *clientConn) Close() error {
 	c.in.mu.Lock()
 	delete(c.in.open, c)
@@ -349,7 +351,7 @@ func (c *clientConn) Close() error {
 	return c.Conn.Close()
 }
 
-// sends notes that an answer waits for the client.
+// sends registers an unread response.
 func (c *clientConn) sends(a *answer) {
 	if c == nil {
 		return
@@ -368,7 +370,7 @@ func (c *clientConn) sends(a *answer) {
 	}
 }
 
-// taken notes that an answer waits no more.
+// taken unregisters a response.
 func (c *clientConn) taken(a *answer) {
 	if c == nil {
 		return
@@ -379,7 +381,7 @@ func (c *clientConn) taken(a *answer) {
 	c.since = time.Now()
 }
 
-// behind reports whether answers wait for the client, and it has taken none for longer than that.
+// behind reports whether the client has unread responses and has made no progress for longer than patience.
 func (c *clientConn) behind(patience time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

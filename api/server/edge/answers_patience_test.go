@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// TestUntakenForLong: a client that leaves an answer where it is keeps its connection as long as there is room for others.
+// TestUntakenForLong checks that a stalled client is disconnected only when memory is short.
 func TestUntakenForLong(t *testing.T) {
 	for _, full := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

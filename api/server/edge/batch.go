@@ -21,10 +21,9 @@ import (
 // batches implements service.Batches.
 type batches struct {
 	*served
-	idle atomic.Int64 // see crew
+	idle atomic.Int64 // idle workers in all pools
 }
 
-// operation is one of the service's, and what is begun for its calls.
 func (s *batches) operation(name string, writing bool) operation {
 	op := operation{s.Name, name, reads}
 	if writing {
@@ -33,9 +32,8 @@ func (s *batches) operation(name string, writing bool) operation {
 	return op
 }
 
-// begin identifies the caller of a batch or of a stream, and prepares what is done for them.
-// Its operations are then written down, each with its people. The context has the call's
-// exchange.
+// begin authenticates the caller of a batch or stream, and calls prepare. If that succeeds, the operations are audited
+// instead of the enclosing request.
 func (s *batches) begin(ctx context.Context, prepare func(access.Caller) error) *Failure {
 	x := exchangeOf(ctx)
 	return s.edge.guard(ctx, x, s.operation("Identify", false), func(ctx context.Context) error {
@@ -52,8 +50,8 @@ func (s *batches) begin(ctx context.Context, prepare func(access.Caller) error) 
 	})
 }
 
-// enter identifies the caller of a call and takes a place for it, which it waits for. The
-// caller is identified within the gate, in the place of the last caller with the same credentials.
+// enter waits for admission and authenticates the caller. Authentication is charged to the application that last used
+// the same credentials.
 func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.Caller, *flow, error) {
 	from, gate := x.sentWith(), s.edge.gate
 	flow, err := gate.queue(ctx, class, s.edge.known.application(from))
@@ -61,7 +59,7 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 		return access.Caller{}, nil, err
 	}
 	var caller access.Caller
-	err = service.RecoverPanic(func() (err error) { // a panic must give the place back
+	err = service.RecoverPanic(func() (err error) { // a panic must not leak the permit
 		caller, err = s.identify(ctx, x)
 		return err
 	})
@@ -77,7 +75,7 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 	return caller, flow, err
 }
 
-// identify identifies the caller, and refuses a user with roles whose call names none of them.
+// identify authenticates the caller, and rejects a user who has roles but selected none of them.
 func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, error) {
 	from := x.sentWith()
 	caller, err := whoCalls(ctx, s.edge.access, from.lookup)
@@ -91,7 +89,7 @@ func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, err
 	return caller, err
 }
 
-// freshnessAsked reads a Freshness message; its rules are those of freshnessOf.
+// freshnessAsked parses a Freshness message by the rules of freshnessOf.
 func freshnessAsked(f *vertebrav1.Freshness) (cluster.Freshness, error) {
 	position, err := cluster.ParsePosition(f.GetAtLeast().GetToken())
 	if err != nil {
@@ -111,13 +109,13 @@ func freshnessAsked(f *vertebrav1.Freshness) (cluster.Freshness, error) {
 type task struct {
 	service.BatchTask
 	call *call
-	// decision is set where the task is one decision: those of a batch are taken together.
+	// decision is set if the task is a single transaction, which can be proposed together with others.
 	decision *decision
 	// background is set if the task is part of a load, which gives way to requests.
 	background bool
 }
 
-// task is one without an exchange: that of its call, or one of a batch's, is given to it.
+// task prepares an operation. The caller must attach an exchange.
 func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.BatchTask) task {
 	t := task{BatchTask: of, call: &call{edge: s.edge, operation: s.operation(of.Name, of.Writes), caller: caller}}
 	if !of.Writes {
@@ -129,7 +127,7 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 	return t
 }
 
-// loads is the decision that loads a resource.
+// loads returns the transaction that loads a resource.
 func (s *batches) loads(l *service.Loading) *decision {
 	d := &decision{}
 	d.Ask = Ask{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
@@ -139,18 +137,18 @@ func (s *batches) loads(l *service.Loading) *decision {
 	return d
 }
 
-// in has the task done in an exchange.
+// in attaches an exchange to the task.
 func (t *task) in(x *Exchange) {
 	t.call.Exchange = x
 	x.identified(&t.call.caller)
 }
 
-// newTaskExchange is the exchange of one operation, apart from the call that it came in.
+// newTaskExchange returns the exchange for one operation of a batch.
 func newTaskExchange(name string) *Exchange {
 	return &Exchange{carrier: silence{}, method: "LOCATOR", path: name}
 }
 
-// run does the task by itself.
+// run runs a single task.
 func (s *batches) run(ctx context.Context, t *task) (number string, records []*vertebrav1.Record, err error) {
 	switch {
 	case t.Refused != nil:
@@ -162,13 +160,13 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 	l := t.Loading
 	if l.Rule == nil {
 		answer, err = l.Do(ctx, t.call)
-		answer.Body = nil // the client that loads has it
+		answer.Body = nil // the client already has the resource
 		return string(t.Subject), t.loaded(answer), err
 	}
 	decision := s.loads(l)
 	once := func() error {
 		decided, err := s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
-		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // once more, as decideAll does
+		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // retry once, like decideAll
 			decided, err = s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		}
 		answer, err = decision.result(t.call, decided, err)
@@ -182,7 +180,7 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 	return string(t.Subject), t.loaded(answer), err
 }
 
-// loaded is what a task is answered with that loads a resource.
+// loaded returns the result of a load.
 func (t *task) loaded(answer fhir.Answer) []*vertebrav1.Record {
 	return []*vertebrav1.Record{{Kind: t.Kind, Json: answer.Body, Version: answer.Version}}
 }
@@ -222,8 +220,8 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 	return found, nil
 }
 
-// do runs one task. It waits for a place where a single call would be refused:
-// the stream's client is held back by its unanswered batches.
+// do admits and runs one task. It waits where a single request would be rejected, because outstanding batches already
+// slow the client.
 func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) {
 	var number string
 	var records []*vertebrav1.Record
@@ -260,7 +258,7 @@ func (c *call) held(number string, records []*vertebrav1.Record) *vertebrav1.Hel
 	return message
 }
 
-// positionMessage is nil for no position.
+// positionMessage returns nil for the zero position.
 func positionMessage(p cluster.Position) *vertebrav1.Position {
 	if p.IsZero() {
 		return nil
@@ -268,7 +266,7 @@ func positionMessage(p cluster.Position) *vertebrav1.Position {
 	return &vertebrav1.Position{Token: p.String()}
 }
 
-// result is a task's answer or error as a message.
+// result converts a task's response or error to a message.
 func result(found *vertebrav1.Held, f *Failure) *vertebrav1.Result {
 	if f == nil {
 		return &vertebrav1.Result{Result: &vertebrav1.Result_Held{Held: found}}

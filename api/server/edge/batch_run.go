@@ -41,16 +41,14 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 	return results, nil
 }
 
-// Stream implements service.Batches. Batches run beside each other, at
-// most Limits.StreamBatches at a time, and they wait while the stream has no room for
-// more answers: with as many unanswered, nothing more is read, and gRPC's flow control
-// holds the client back.
+// Stream implements service.Batches. With Limits.StreamBatches outstanding it stops reading, and gRPC's flow control
+// slows the client.
 func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error), send func(any) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ctx = withExchange(ctx, exchangeOf(ctx)) // what all its operations came with
+	ctx = withExchange(ctx, exchangeOf(ctx)) // shared by all operations
 	if s.edge.audit != nil {
-		_ = exchangeOf(ctx).source() // found out once, before many read it
+		_ = exchangeOf(ctx).source() // cache it before concurrent use
 	}
 	var caller access.Caller
 	if failure := s.begin(ctx, func(known access.Caller) error { caller = known; return nil }); failure != nil {
@@ -60,8 +58,8 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 		batches sync.WaitGroup
 		places  = make(chan struct{}, s.edge.limits.StreamBatches)
 		room    = newStreamRoom(s.edge.limits.StreamBytes)
-		sending sync.Mutex // a stream takes one Send at a time
-		unsent  error      // why the first answer was not sent
+		sending sync.Mutex // Send is not safe for concurrent use
+		unsent  error      // the first error from send
 	)
 	hands := newCrew(&s.idle)
 	defer hands.close()
@@ -71,7 +69,7 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 			break
 		}
 		if err != nil {
-			cancel() // the client has gone: whatever still runs has no reader
+			cancel() // the client has disconnected
 			batches.Wait()
 			return err
 		}
@@ -79,9 +77,9 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 		batches.Add(1)
 		hands.run(func() {
 			defer batches.Done()
-			defer func() { <-places }() // no sooner than the client has read its answer
+			defer func() { <-places }() // only after the response is sent
 			x := &Exchange{held: &answer{in: s.edge.answers, whose: caller.Application, stream: room}}
-			response, _ := s.edge.sending(ctx, x, s.batch(ctx, hands, caller, b, x.held)) // what is held is not refused
+			response, _ := s.edge.sending(ctx, x, s.batch(ctx, hands, caller, b, x.held)) // cannot fail: the memory is reserved
 			sending.Lock()
 			defer sending.Unlock()
 			if err := send(response); err != nil {
@@ -97,10 +95,10 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 	return unsent
 }
 
-// batch runs a stream's batch and answers each operation.
+// batch runs one batch of a stream and returns its response.
 func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, b service.Batch, made *answer) any {
 	freshness, err := freshnessAsked(b.Freshness)
-	if ends := caller.Expires; !ends.IsZero() && !ends.After(s.edge.cluster.Now()) { // the stream may go on for longer
+	if ends := caller.Expires; !ends.IsZero() && !ends.After(s.edge.cluster.Now()) { // a stream can outlive its token
 		err = access.InvalidToken()
 	}
 	if b.Size > s.edge.limits.BatchOperations {
@@ -128,9 +126,8 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 	return b.Answer(results, positionMessage(position))
 }
 
-// doAll runs the tasks of a call, or of a batch of it, beside each other, those on one
-// subject in order, and returns their results in the order of the tasks, with the
-// position of all that succeeded. made accounts for the answer.
+// doAll runs tasks concurrently, but in order for each subject. It returns their results in task order, with their
+// combined position. made tracks the memory of the response.
 func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []task, made *answer) ([]*vertebrav1.Result, cluster.Position) {
 	ctx, span := s.edge.tracing.start(ctx, s.operation(name, false))
 	defer s.edge.tracing.end(span, &Exchange{})
@@ -161,7 +158,7 @@ func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []t
 	return results, position
 }
 
-// doLines does lines beside each other, at most Limits.StreamWorkers at a time.
+// doLines runs task groups concurrently, at most Limits.StreamWorkers at a time.
 func (s *batches) doLines(hands *crew, lines []line, do func(line)) {
 	if len(lines) == 1 {
 		do(lines[0])
@@ -181,22 +178,21 @@ func (s *batches) doLines(hands *crew, lines []line, do func(line)) {
 	workers.Wait()
 }
 
-// line is tasks, by their numbers, that one worker does in order.
+// line holds the indexes of the tasks that one worker runs.
 type line struct {
 	tasks []int
-	// shares: they are reads, and read at one view.
+	// shares is set if the tasks are reads that share a view.
 	shares bool
-	// together: they are decisions on different subjects, and taken together.
+	// together is set if the tasks are transactions on different subjects, proposed together.
 	together bool
 }
 
-// lines divides the tasks of a batch among workers. Reads alone go by shard, so that
-// those of one share its view. As soon as something is written they go by subject: a
-// read behind a write shows it.
+// lines divides a batch among workers. A read-only batch is grouped by shard, to share views. Any other is grouped by
+// subject, so that a read sees an earlier write.
 func (s *batches) lines(tasks []task) []line {
 	for i := range tasks {
 		if tasks[i].call.operation.effect == writes {
-			// Decisions that are alone in their lines are put into lines together.
+			// Combine the groups that consist of a single transaction.
 			lines := linesBy(tasks, false, func(t *task) record.Subject { return t.Subject })
 			others, together := lines[:0], []line(nil)
 			for _, l := range lines {
@@ -216,8 +212,7 @@ func (s *batches) lines(tasks []task) []line {
 	return linesBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
 }
 
-// readsPerView bounds the reads that wait for each other: what is not in memory comes
-// from disk, and disks answer many at a time.
+// readsPerView limits the reads that run sequentially, because disks serve cache misses faster in parallel.
 const readsPerView = 32
 
 func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []line {
@@ -236,11 +231,10 @@ func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []lin
 	return lines
 }
 
-// decisionsTogether bounds the decisions that are taken together, and so wait for each other's
-// rules.
+// decisionsTogether limits the transactions that are proposed together, and so wait for each other.
 const decisionsTogether = 64
 
-// decideTogether does tasks that are decisions, as many at a time as there are places for.
+// decideTogether runs transactions in groups as large as admission allows.
 func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {
 	if tasks[numbers[0]].background && s.edge.scheduler.Pacing() {
 		defer s.admitLoad(ctx, len(numbers))()
@@ -261,7 +255,7 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 	}
 }
 
-// decideSome has decisions taken together, or refuses all of them with an error.
+// decideSome proposes transactions together, or fails them all if refused is not nil.
 func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result, refused error) {
 	if refused == nil {
 		refused = s.edge.accountable()
@@ -288,9 +282,8 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 	}
 }
 
-// decideAll has decisions taken together. If their leader is lost on the way, the outcome is unknown, and they are taken
-// once more by its successor: a load does the same over again, so what was stored the first time is found and not
-// changed.
+// decideAll proposes transactions together, and retries once those whose outcome is unknown. That is safe because loads
+// are idempotent.
 func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
 	answers := s.edge.cluster.DecideAll(ctx, asks)
 	var open []int
@@ -308,7 +301,7 @@ func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
 	return answers
 }
 
-// decided is what a task answers that is one decision.
+// decided returns the result of a batched transaction, or runs it again on its own if it needs more steps.
 func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Result {
 	answer, err := t.decision.result(t.call, a.Decided, a.Err)
 	number, records := string(t.Subject), t.loaded(answer)
@@ -322,7 +315,7 @@ func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Re
 	return result(t.call.held(number, records), nil)
 }
 
-// doLine does the tasks of a line one after the other, or together.
+// doLine runs one group of tasks.
 func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*vertebrav1.Result, made *answer) {
 	if l.together {
 		s.decideTogether(ctx, l.tasks, tasks, results)
@@ -339,7 +332,7 @@ func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*v
 			tasks[i].Refused = ErrAnswerTooLarge
 		} else if !made.hasRoom() {
 			if shared != nil {
-				shared.close() // a client may let it wait for long, and a view keeps what is deleted
+				shared.close() // the wait may be long, and an open view pins deleted data
 			}
 			if err := made.await(ctx); err != nil {
 				tasks[i].Refused = err

@@ -37,7 +37,7 @@ func (c *call) ResourceID(thing string, body []byte) record.RequestID {
 	return c.requestOn(thing, body)
 }
 
-// View implements service.Call. It has a view of its own also in a batch, whose reads share one: another may be in use.
+// View implements service.Call. It never uses a batch's shared view, which an enclosing read may hold.
 func (c *call) View(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 	c.about(subject)
 	view, err := c.edge.cluster.View(ctx, subject, c.freshness)

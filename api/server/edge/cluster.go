@@ -2,7 +2,7 @@ package edge
 
 import "vertebra/api/server/backend"
 
-// The cluster as the edge has it.
+// Aliases for the types of package backend.
 type (
 	// Cluster is backend.Cluster.
 	Cluster = backend.Cluster
@@ -10,11 +10,11 @@ type (
 	View = backend.View
 	// Found is backend.Found.
 	Found = backend.Found
-	// Ask is a decision that is wanted.
+	// Ask is a transaction to run.
 	Ask = backend.Ask
-	// Answer is what became of it.
+	// Answer is its result or error.
 	Answer = backend.Answer
-	// Decided is how a decision ended.
+	// Decided is the result of a successful transaction.
 	Decided = backend.Decided
 	// NodeCluster is a running node.
 	NodeCluster = backend.Node

@@ -6,14 +6,13 @@ import (
 	"time"
 )
 
-// coreWait measures how long goroutines that could run waited for a core, by the
-// runtime's own count. One goroutine uses it at a time.
+// coreWait measures the Go scheduler's latency. It is not safe for concurrent use.
 type coreWait struct {
 	sample []runtimemetrics.Sample
 	before []uint64
 }
 
-// CoreWait returns what says how long goroutines have waited for a core since it was last called.
+// CoreWait returns a function that reports the 90th percentile of scheduling latency since its previous call.
 func CoreWait() func() time.Duration { return newCoreWait().since }
 
 func newCoreWait() *coreWait {
@@ -22,7 +21,7 @@ func newCoreWait() *coreWait {
 	return w
 }
 
-// waitShare is the share of waits that since leaves out as the longest, one in so many.
+// waitShare selects the percentile: one wait in this many is longer.
 const waitShare = 10
 
 // since returns the 90th percentile of the waits since its last call, rounded down to the runtime's resolution. It
@@ -30,7 +29,7 @@ const waitShare = 10
 func (w *coreWait) since() time.Duration {
 	runtimemetrics.Read(w.sample)
 	if w.sample[0].Value.Kind() != runtimemetrics.KindFloat64Histogram {
-		return 0 // a runtime that does not count: the limit stays where it is set
+		return 0 // the runtime does not support the metric
 	}
 	return w.observe(w.sample[0].Value.Float64Histogram())
 }

@@ -2,23 +2,20 @@ package edge
 
 import "sync/atomic"
 
-// crew runs pieces of work on goroutines that stay for the next ones. A goroutine of its
-// own for each operation of a stream grew a stack for each, a twentieth of what a write
-// costs. It is for one stream: close lets everybody go who is done.
+// crew is the worker pool of one stream. Reusing goroutines avoids growing a new stack for each operation, which costs
+// a twentieth of a write.
 type crew struct {
 	work chan func()
-	idle *atomic.Int64 // how many wait for work, of all crews of a node
+	idle *atomic.Int64 // idle workers in all pools of the node
 	done chan struct{}
 }
 
-// crewIdle is how many wait for work at most; more are let go. Each keeps a stack of some KiB for as long as the
-// client of its stream pauses, so all streams have them together.
+// crewIdle limits the idle workers across all streams, because each keeps its stack for as long as its client pauses.
 const crewIdle = 4096
 
-// newCrew makes a crew of which nobody is there yet.
 func newCrew(idle *atomic.Int64) *crew { return &crew{make(chan func()), idle, make(chan struct{})} }
 
-// run has work done by somebody who waits for some, or else by somebody new. It does not wait.
+// run hands work to an idle worker, or starts a new one. It does not block.
 func (c *crew) run(work func()) {
 	select {
 	case c.work <- work:
@@ -32,7 +29,7 @@ func (c *crew) run(work func()) {
 	}
 }
 
-// next waits for work. It returns nil to who is to go.
+// next waits for work. It returns nil if the worker should exit.
 func (c *crew) next() (work func()) {
 	defer c.idle.Add(-1)
 	if c.idle.Add(1) <= crewIdle {
@@ -44,7 +41,7 @@ func (c *crew) next() (work func()) {
 	return work
 }
 
-// close ends the crew; work that was begun is finished. Nothing may be run after.
+// close stops the workers once they finish their current work. run must not be called afterwards.
 func (c *crew) close() { close(c.done) }
 
 // growStack makes the stack as large as a write needs it, while there is hardly anything to move. Growing it deep in the work, in

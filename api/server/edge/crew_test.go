@@ -7,8 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// TestCrew: all work is done beside each other; some of those who did it stay for more, so many in all
-// crews, and with close they go, or the bubble would not end.
+// TestCrew checks that work runs concurrently, that idle workers are limited across pools, and that close stops them.
 func TestCrew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = crewIdle + 36
@@ -21,7 +20,7 @@ func TestCrew(t *testing.T) {
 		for range many {
 			c.run(func() { begun.Done(); <-gate; ended.Done() })
 		}
-		begun.Wait() // nobody waits for anybody to end
+		begun.Wait() // all run at once
 		close(gate)
 		ended.Wait()
 		synctest.Wait()

@@ -26,8 +26,7 @@ import (
 	"vertebra/cluster/background"
 )
 
-// Edge takes a call from its arrival to its answer, whichever service it is for. It is safe for concurrent use and has no
-// goroutines of its own.
+// Edge serves the requests of all services. It is safe for concurrent use and has no background goroutines.
 type Edge struct {
 	cluster Cluster
 	access  access.Authenticator
@@ -37,65 +36,63 @@ type Edge struct {
 	metrics *metrics
 	tracing tracing
 	log     *slog.Logger
-	// gate bounds the calls in progress, and rates how many there are; known says whose share
-	// of the gate a call is for.
+	// gate limits concurrent requests, and rates limits their frequency. known attributes a request to an application
+	// before it is authenticated.
 	gate  *gate
 	rates *rates
 	known *known
 	// scheduler paces background work. loadGroups holds a token for each paced group of loaded records in progress.
 	scheduler  *background.Scheduler
 	loadGroups chan struct{}
-	// answers bounds what clients have not taken.
+	// answers limits the memory of unread responses.
 	answers *answers
 	// public and links are Config.Public and Config.Links.
-	public bool
-	links  func() string
-	// services are those that are served.
+	public   bool
+	links    func() string
 	services Services
-	// rules are the tables of who may do what.
+	// rules holds the access policies by service name.
 	rules map[string]access.Table
-	// pages are what else answers at the port of the services.
+	// pages holds the endpoints that belong to no service, by path.
 	pages map[string]Page
-	// audit is Config.Audit; entries are the slices in which batches collect theirs.
+	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
 	audit   AccessLog
 	entries sync.Pool
 }
 
-// Page is what answers at one path that is no service's, such as that of tokens.
+// Page is an endpoint that belongs to no service, such as the token endpoint.
 type Page struct {
 	Serve func(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange)
-	// Pinged: it has a health path below it.
+	// Pinged adds a /_ping path below the endpoint.
 	Pinged bool
 }
 
-// Config is what a core is made of.
+// Config configures an Edge.
 type Config struct {
 	Cluster Cluster
-	// Access identifies callers.
+	// Access authenticates callers.
 	Access access.Authenticator
-	// Random makes ids. It is read by many goroutines at once.
+	// Random is the source of IDs. It must be safe for concurrent use.
 	Random io.Reader
 	Limits Limits
-	// Audit is where every access is written down before it is answered; nil for nowhere,
-	// which is for tests.
+	// If set, Audit records every request before its response is sent.
 	Audit AccessLog
-	// Quotas counts what applications do, with the other nodes; nil where nobody is limited.
+	// If set, Quotas enforces rate limits across the cluster.
 	Quotas *quota.Ledger
-	// Links returns what links to this cluster begin with, such as https://spine.example; nil for the public services' name.
+	// If set, Links returns the base URL for links, such as https://spine.example. The default is that of the national
+	// services.
 	Links func() string
-	// Public: an operator has said what that is. Otherwise it is this node's own address.
+	// Public reports that an operator configured that URL. Otherwise it is this node's address.
 	Public bool
-	// Log gets one line for each fault; nil for none.
+	// If set, Log receives internal errors.
 	Log *slog.Logger
-	// CoreWait is how long goroutines have waited for a core since it was last called, but
-	// for the longest waits; nil for the runtime's own count. It is called by one
-	// goroutine at a time.
+	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It is not called
+	// concurrently.
 	CoreWait func() time.Duration
-	// Tracer makes the spans of calls; nil for none.
+	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
 }
 
-// New returns a core that serves nothing yet.
+// New returns an Edge without services.
 func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
@@ -125,18 +122,19 @@ func New(c Config) *Edge {
 	return e
 }
 
-// Offer is what an edge serves.
+// Offer lists the services and endpoints of an Edge.
 type Offer struct {
 	Services Services
-	// Rules are the tables of who may do what beside services, by name.
+	// Rules holds the access policies of endpoints that belong to no service.
 	Rules map[string]access.Table
-	// Pages are what else answers at the port of the services, by their paths.
+	// Pages holds those endpoints by path.
 	Pages map[string]Page
-	// Named returns what people call an application, "" for one without a name.
+	// Named returns an application's display name, or "".
 	Named func(ctx context.Context, application string) (string, error)
 }
 
-// Serves is told once, before the first call, what is served. Metrics are registered, where there is a registry.
+// Serves installs the services, and registers their metrics unless metrics is nil. Call it once, before the first
+// request.
 func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	e.services, e.failer, e.pages = o.Services, &failer{o.Services.Errors(), e.random}, o.Pages
 	maps.Copy(e.rules, o.Rules)
@@ -162,11 +160,10 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	return nil
 }
 
-// Watched is the cluster as calls see it: whose records they look at is noted for the access log.
+// Watched returns the cluster, wrapped so that access to a patient is added to the request's audit entry.
 func (e *Edge) Watched() Cluster { return e.cluster }
 
-// operation names one operation of a service, for metrics and logs. Its methods
-// are one expression each: serve, an interaction, a rule.
+// operation identifies a service's operation in metrics and logs.
 type operation struct {
 	service, name string
 	effect        effect
@@ -180,7 +177,7 @@ const (
 	writes
 )
 
-// class is the class of a call of the operation.
+// class returns the admission class of a request.
 func (o operation) class(f cluster.Freshness) class {
 	switch {
 	case o.effect == writes:
@@ -191,23 +188,22 @@ func (o operation) class(f cluster.Freshness) class {
 	return classBounded
 }
 
-// call is one call of an operation, on its way to the rules.
+// call is a request in progress. It implements service.Call.
 type call struct {
 	*Exchange
 	edge      *Edge
 	operation operation
 	caller    access.Caller
-	// behalf is the organisation that an application asks for which serves many; "" where that does
-	// not tell requests apart.
+	// If set, behalf is the organisation that is included in request IDs.
 	behalf    string
 	freshness cluster.Freshness
-	// position is sent with the answer: the newest of what was read or written.
+	// position covers everything that was read or written, and is sent with the response.
 	position cluster.Position
-	// age is of the answer's Age: of the oldest of what was read.
+	// age tracks the oldest data read, for the Age header.
 	age age
 	// If set, redaction is applied to the response. It is nil for unrestricted patients.
 	redaction *redaction
-	// shared is the view of a batch's line of reads; nil for a call of its own.
+	// If set, shared is the view that a group of reads in a batch shares.
 	shared *sharedView
 }
 
@@ -222,8 +218,8 @@ func whoCalls(ctx context.Context, who access.Authenticator, header access.Heade
 	return caller, err
 }
 
-// begin begins a piece of work: it counts it and gives it a deadline. What it returns ends it, with what recover returned and
-// the failure so far: it turns a panic into a failure, and returns the one that is answered.
+// begin starts the metrics, span and deadline of a request. The returned function ends them and writes the audit entry.
+// It takes the result of recover and any failure so far, and returns the failure to report.
 func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Context, func(panicking any, failure *Failure) *Failure) {
 	if op.effect == writes && !x.batched {
 		x.sentWith().writes = true
@@ -232,7 +228,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	ctx, span := e.tracing.start(ctx, op)
 	if e.audit != nil {
 		if at, _ := ctx.Value(exchangeKey{}).(*Exchange); at != x && !x.batched {
-			ctx = withExchange(ctx, x) // in which what is looked at is noted for the call
+			ctx = withExchange(ctx, x) // so that reads reach its audit entry
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncWait(x.header(headerSyncWait), e.limits.Wait))
@@ -251,7 +247,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	}
 }
 
-// guard runs a piece of work and turns whatever goes wrong with it, a panic included, into the failure that is answered.
+// guard runs work as a request, and converts its error or panic to a Failure.
 func (e *Edge) guard(ctx context.Context, x *Exchange, op operation, work func(context.Context) error) (failure *Failure) {
 	ctx, end := e.begin(ctx, x, op)
 	defer func() { failure = end(recover(), failure) }()
@@ -265,8 +261,8 @@ func (e *Edge) guard(ctx context.Context, x *Exchange, op operation, work func(c
 	return nil
 }
 
-// answerIssue answers issues that are answers, such as TOO_MANY_MATCHES, which
-// HTTP gives with 200; every other error stays one.
+// answerIssue converts an issue with a success status, such as TOO_MANY_MATCHES, to a response. Other errors remain
+// errors.
 func (e *Edge) answerIssue(c *call, err error) (*httpbody.HttpBody, error) {
 	failure := e.failer.fail(err)
 	if failure.Status >= http.StatusBadRequest {
@@ -275,7 +271,7 @@ func (e *Edge) answerIssue(c *call, err error) (*httpbody.HttpBody, error) {
 	return c.reply(fhir.Answer{Status: failure.Status, Body: fhir.OutcomeJSON(failure.Issue)}), nil
 }
 
-// fail turns an error into the failure that is answered, as the exchange's service says it.
+// fail converts an error to a Failure in the service's format, and sets the response headers.
 func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *Failure {
 	failure := e.logged(ctx, op, err)
 	if after := failure.RetryAfter; after > 0 {
@@ -285,7 +281,8 @@ func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *
 		x.answer("Retry-After", ageSeconds(after))
 	}
 	if failure.Status == http.StatusUnauthorized {
-		// A 401 says how to identify oneself (RFC 9110, section 15.5.2), and whether it was the token that was refused (RFC 6750, section 3).
+		// A 401 names the authentication scheme (RFC 9110, section 15.5.2) and reports an invalid token (RFC 6750,
+		// section 3).
 		challenge := "Bearer"
 		if refusal, ok := errors.AsType[*access.Refusal](err); ok && *refusal == *access.InvalidToken() {
 			challenge = `Bearer error="invalid_token"`
@@ -297,7 +294,7 @@ func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *
 	return failure
 }
 
-// logged turns an error into a failure, and logs what is a fault of ours.
+// logged converts an error to a Failure, and logs it if it is internal.
 func (e *Edge) logged(ctx context.Context, op operation, err error) *Failure {
 	failure := e.failer.fail(err)
 	if failure.Fault {
@@ -308,8 +305,8 @@ func (e *Edge) logged(ctx context.Context, op operation, err error) *Failure {
 	return failure
 }
 
-// describe is what may be logged of a fault: the types in its chain and our own
-// texts, never the text of a foreign error, which may quote what it choked on.
+// describe returns the types in an error's chain, or the stack of a panic. It omits error texts, which may quote
+// personal data.
 func describe(err error) string {
 	var p *service.PanicError
 	if errors.As(err, &p) {
@@ -322,7 +319,7 @@ func describe(err error) string {
 	return text
 }
 
-// reply sets the headers of an answer and makes its body.
+// reply sets the response headers and returns the body.
 func (c *call) reply(a fhir.Answer) *httpbody.HttpBody {
 	c.status = a.Status
 	if a.Version != 0 {
@@ -338,13 +335,13 @@ func (c *call) reply(a fhir.Answer) *httpbody.HttpBody {
 	for name, value := range a.Header {
 		c.answer(name, value)
 	}
-	if _, plain := c.carrier.(httpCarrier); plain { // gRPC frames the body: its length is another
+	if _, plain := c.carrier.(httpCarrier); plain { // gRPC frames the body itself
 		c.answer("Content-Length", strconv.Itoa(len(a.Body)))
 	}
 	return &httpbody.HttpBody{ContentType: cmp.Or(a.ContentType, contentTypeFHIR), Data: a.Body}
 }
 
-// saw notes what a view showed, for the answer's headers.
+// saw records the position and age of a view for the response headers.
 func (c *call) saw(position cluster.Position, age time.Duration) {
 	if c.position.IsZero() {
 		c.position = position

@@ -29,71 +29,67 @@ import (
 
 // The errors of the edge itself.
 var (
-	// ErrTooManyCalls: as many calls are in progress as Limits.Concurrent allows.
+	// ErrTooManyCalls means that the node has no capacity for the request.
 	ErrTooManyCalls = errors.New("api: too many calls in progress")
-	// ErrBodyTooLarge: a request body over its limit.
+	// ErrBodyTooLarge means that the request body exceeds its limit.
 	ErrBodyTooLarge = errors.New("api: request body over the limit")
-	// ErrNotUpgraded: a call of a service that some node of the cluster does not have yet.
+	// ErrNotUpgraded means that a node of the cluster does not support the service yet.
 	ErrNotUpgraded = errors.New("api: the service begins when every node is upgraded")
-	// ErrBatchTooLarge: a batch or a list of names over its limit.
+	// ErrBatchTooLarge means that a batch exceeds Limits.BatchOperations.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
-	// ErrAnswerTooLarge: an operation of a batch whose answer is as large as it may be.
+	// ErrAnswerTooLarge rejects an operation whose batch has reached the maximum response size.
 	ErrAnswerTooLarge = errors.New("api: the answer is over the limit")
-	// ErrQueryTooLong: path and query over their limit.
+	// ErrQueryTooLong means that the path and query exceed Limits.QueryBytes.
 	ErrQueryTooLong = errors.New("api: path and query over the limit")
-	// ErrMalformedQuery: a query string that cannot be decoded.
+	// ErrMalformedQuery means that the query string cannot be decoded.
 	ErrMalformedQuery = errors.New("api: malformed query")
-	// ErrBodyUnread: the connection ended or stalled before the body was here.
+	// ErrBodyUnread means that the connection closed or stalled during the body.
 	ErrBodyUnread = errors.New("api: request body incomplete")
-	// ErrEncodedBody: a request body with a Content-Encoding. A small compressed body
-	// becomes a large one, so none is unpacked.
+	// ErrEncodedBody rejects a body with a Content-Encoding, which could expand to any size.
 	ErrEncodedBody = errors.New("api: encoded request bodies are not accepted")
-	// ErrUnsupportedMethod: the path is a service's, the method is not.
+	// ErrUnsupportedMethod means that the path does not support the method.
 	ErrUnsupportedMethod = errors.New("api: unsupported method")
-	// ErrNoOperation: an operation of a batch, or a kind of record, that says nothing.
+	// ErrNoOperation is service.ErrNoOperation.
 	ErrNoOperation = service.ErrNoOperation
-	// ErrMayNotLoad: a caller without access.LoadScope put a person.
+	// ErrMayNotLoad is service.ErrMayNotLoad.
 	ErrMayNotLoad = service.ErrMayNotLoad
-	// ErrNoAccess: the table of the service does not open the operation to the caller, or the
-	// caller's token is not for the service. The service's own rules say most of it earlier
-	// and in its words.
+	// ErrNoAccess is service.ErrNoAccess.
 	ErrNoAccess = service.ErrNoAccess
-	// ErrTooManyTransfers: the node has as many uploads or downloads under way as it takes.
+	// ErrTooManyTransfers means that the node has reached its limit on uploads or downloads.
 	ErrTooManyTransfers = errors.New("api: too many transfers in progress")
-	// ErrPanic: a defect. What panicked is logged by its type and place only, since a value
-	// may be a person's.
+	// ErrPanic is service.ErrPanic.
 	ErrPanic = service.ErrPanic
 )
 
 // UnsupportedPathError is a path that no service has.
 type UnsupportedPathError struct {
-	// Path is the path behind the service's prefix.
+	// Path is relative to the service's prefix.
 	Path string
 }
 
 // Error implements error without the path, which may carry an NHS number.
 func (e *UnsupportedPathError) Error() string { return "api: unsupported path" }
 
-// Failure is an error as it is answered: over HTTP its OperationOutcome, over
-// gRPC as a status with the OperationOutcome as its one detail.
+// Failure is an error response. HTTP sends it as an OperationOutcome, and gRPC as a status with the OperationOutcome as
+// its only detail.
 type Failure struct {
-	// Name is the row of the table: a stable code for logs and metrics.
+	// Name is the name of the error mapping, a stable code for logs and traces.
 	Name string
 	// Status is the HTTP status.
 	Status int
 	// Code is the gRPC code.
 	Code codes.Code
-	// Issue is what the OperationOutcome says.
+	// Issue is the content of the OperationOutcome.
 	Issue *fhir.Issue
-	// ContentType is what the OperationOutcome is sent in; empty means application/fhir+json.
+	// ContentType defaults to application/fhir+json.
 	ContentType string
-	// Body is what is answered by a service that has no OperationOutcomes; nil for one.
+	// If set, Body replaces the OperationOutcome.
 	Body []byte
-	// RetryAfter is over 0 when the same request may be sent again after it.
+	// If set, RetryAfter is the delay after which the client may retry.
 	RetryAfter time.Duration
-	// Cause is the error that was turned into this answer.
+	// Cause is the original error.
 	Cause error
-	// Fault: the fault is ours, so that it is logged as an error, under MessageID.
+	// Fault marks an internal error, which is logged under MessageID.
 	Fault     bool
 	MessageID string
 }
@@ -101,8 +97,7 @@ type Failure struct {
 // Error implements error.
 func (f *Failure) Error() string { return f.Name }
 
-// outcome is the OperationOutcome. A refusal of several issues, and one of a service
-// that has no OperationOutcomes, brings its own.
+// outcome returns the response body.
 func (f *Failure) outcome() []byte {
 	var own ownForm
 	switch {
@@ -117,23 +112,22 @@ func (f *Failure) outcome() []byte {
 // Unwrap returns the cause.
 func (f *Failure) Unwrap() error { return f.Cause }
 
-// GRPCStatus is what package status looks for.
+// GRPCStatus returns the status that gRPC sends.
 func (f *Failure) GRPCStatus() *status.Status {
 	s := status.New(f.Code, f.Issue.Error())
 	detailed, err := s.WithDetails(protoadapt.MessageV1Of(&httpbody.HttpBody{
 		ContentType: contentTypeFHIR, Data: f.outcome()}))
-	if err != nil { // only for codes.OK, which no row has
+	if err != nil { // only for codes.OK, which no failure has
 		return s
 	}
 	return detailed
 }
 
-// unavailableRetry is the least that a 503 says in Retry-After (demographics contract 1.3). The locator's
-// errors say less where less is enough.
+// unavailableRetry is the minimum Retry-After header of a 503. Errors in locator batches may give a shorter delay.
 const unavailableRetry = 5 * time.Second
 
-// Errors is every error that can reach the edge and its answer; services bring rows of their own. The first row that is
-// for an error counts.
+// Errors returns the mappings of all errors that can reach the edge, including the services' own. The first match
+// applies.
 func (all Services) Errors() []service.ErrorMapping {
 	const soon, later = time.Second, unavailableRetry
 	rows := []service.ErrorMapping{
@@ -165,7 +159,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "cluster.ErrOutcomeUnknown", Is: service.Equals(cluster.ErrOutcomeUnknown), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "cluster.ErrStale", Is: service.Equals(cluster.ErrStale), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "cluster.ErrClosed", Is: service.Equals(cluster.ErrClosed), Issue: always(issues.ServiceUnavailable()), Retry: later},
-		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(cluster.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another build
+		{Name: "cluster.ErrUnknownQuery", Is: service.Equals(cluster.ErrUnknownQuery), Issue: always(issues.ServiceUnavailable()), Retry: later}, // a node of another release
 		{Name: "cluster.ErrNoNode", Is: service.Equals(cluster.ErrNoNode), Fault: true},
 		{Name: "cluster.ErrRemoved", Is: service.Equals(cluster.ErrRemoved), Fault: true},
 		{Name: "cluster.ErrNoDeadLetter", Is: service.Equals(cluster.ErrNoDeadLetter), Issue: always(issues.WithStatus(http.StatusNotFound, "not-found", "There is no such dead letter"))},
@@ -188,7 +182,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "alias.ErrContended", Is: service.Equals(alias.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
 		{Name: "alias.ErrTooManyRefusals", Is: service.Equals(alias.ErrTooManyRefusals), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: later},
 		{Name: "alias.ErrCorrupt", Is: service.Equals(alias.ErrCorrupt), Code: codes.DataLoss, Fault: true},
-		{Name: "alias.TakenError", Is: is[*alias.TakenError], Fault: true}, // each service has its own answer
+		{Name: "alias.TakenError", Is: is[*alias.TakenError], Fault: true}, // services translate it themselves
 		{Name: "quota.Refusal", Is: is[*quota.Refusal], Issue: overRate, Retry: soon},
 		{Name: "quota.ErrBadRate", Is: service.Equals(quota.ErrBadRate), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "There is no such limit"))},
 		{Name: "record.ErrTooLarge", Is: service.Equals(record.ErrTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The record would be too large"))},
@@ -244,8 +238,7 @@ type failer struct {
 	random io.Reader
 }
 
-// fail returns the failure for err. An error without a row is a defect, answered
-// as an unknown error and never with its text.
+// fail returns the Failure for err. An unmapped error is reported as an unknown error, without its text.
 func (f *failer) fail(err error) *Failure {
 	var done *Failure
 	if errors.As(err, &done) {
@@ -263,7 +256,7 @@ func (f *failer) failure(r service.ErrorMapping, err error) *Failure {
 	failure := &Failure{Name: r.Name, Code: r.Code, RetryAfter: r.Retry, Cause: err, Fault: r.Fault}
 	if r.Fault {
 		var id [8]byte
-		failure.MessageID = "none" // the answer counts for more than its id
+		failure.MessageID = "none" // respond even if no ID can be generated
 		if _, err := io.ReadFull(f.random, id[:]); err == nil {
 			failure.MessageID = hex.EncodeToString(id[:])
 		}
@@ -290,7 +283,7 @@ func (f *failer) failure(r service.ErrorMapping, err error) *Failure {
 	return failure
 }
 
-// codeOf is the gRPC code that says what an HTTP status says.
+// codeOf returns the gRPC code for an HTTP status.
 func codeOf(httpStatus int) codes.Code {
 	switch httpStatus {
 	case http.StatusUnauthorized:

@@ -20,8 +20,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestErrorAnswers: what HTTP and gRPC answer for every error that an error value
-// can be made of, wrapped as callers wrap them.
+// TestErrorAnswers checks the HTTP and gRPC responses for wrapped errors.
 func TestErrorAnswers(t *testing.T) {
 	f := &failer{Services(nil).Errors(), zeros{}}
 	for _, c := range []struct {
@@ -70,7 +69,7 @@ func TestErrorAnswers(t *testing.T) {
 	}
 }
 
-// checkStatus: over gRPC the OperationOutcome travels as the status's detail.
+// checkStatus checks that the gRPC status carries the OperationOutcome.
 func checkStatus(t *testing.T, f *Failure) {
 	t.Helper()
 	s, ok := status.FromError(f)
@@ -88,8 +87,7 @@ type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) { clear(b); return len(b), nil }
 
-// FuzzFreshness: whatever the headers say, there is an answer, and what cannot be
-// read is never taken for leave to be stale.
+// FuzzFreshness checks that invalid headers never permit a stale read.
 func FuzzFreshness(f *testing.F) {
 	for _, seed := range []string{"", "no-cache", "max-age=5", "max-age=5, no-cache", `max-age="3"`, "max-age=-1", "max-age=99999999999", "max-stale, max-age=0"} {
 		f.Add(seed)
@@ -108,7 +106,6 @@ func FuzzFreshness(f *testing.F) {
 	})
 }
 
-// TestSyncWait: the range of X-Sync-Wait, and what is outside of it.
 func TestSyncWait(t *testing.T) {
 	for value, want := range map[string]time.Duration{
 		"": 10 * time.Second, "0.25": 250 * time.Millisecond, "29": 29 * time.Second, "1.5": 1500 * time.Millisecond,

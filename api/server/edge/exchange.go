@@ -16,41 +16,37 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// Exchange is one call as the operations see it, over HTTP and gRPC alike:
-// header values in, header values out. One goroutine uses it.
+// Exchange holds the headers and state of one request, for both HTTP and gRPC. It is not safe for concurrent use.
 //
-// Headers do not travel as grpc-gateway would have them travel, through metadata
-// and back: two maps, a slice per value and a canonical name each way cost more
-// than reading a person does.
+// Headers bypass grpc-gateway, whose conversion to metadata and back costs more than reading a patient.
 type Exchange struct {
 	carrier
-	// method and path are what a request id is scoped by: over gRPC they are POST and the
-	// full name of the method.
+	// method and path scope the request ID. For gRPC they are POST and the full method name.
 	method, path string
-	// status is the HTTP status of a good answer; 0 means 200.
+	// status is the HTTP status of a successful response; 0 means 200.
 	status int
-	// failed is the failure that was answered with, for the metrics; nil when good.
+	// failed is the error response, if any.
 	failed *Failure
-	// sent is the operation's body; nil before the request has come to one.
+	// sent is the body, once the request has reached an operation.
 	sent *httpbody.HttpBody
 	// tls is the connection of an HTTP request; nil without TLS.
 	tls *tls.ConnectionState
-	// writes: the call may have changed something, so that its answer is not refused for want of room. held is
-	// what the answer takes of that.
+	// writes is set if the request may have changed data, so that its response must be sent even if memory is short.
+	// held tracks the response's memory.
 	writes bool
 	held   *answer
-	// object is what an operator's call is about, where neither its path nor a person says so.
+	// object is the target of an admin request, if neither its path nor a patient identifies it.
 	object string
-	// reason is what the service says that the call was for, in place of what the client says.
+	// If set, reason replaces the client's stated purpose in the audit entry.
 	reason string
 	account
 }
 
-// carrier moves header values. Names are compared whatever their case.
+// carrier reads and writes headers. Names are case-insensitive.
 type carrier interface {
-	// values returns what a request header was sent with, a value for each time.
+	// values returns all values of a request header.
 	values(name string) []string
-	// answer sets a header of the answer.
+	// answer sets a response header.
 	answer(name, value string)
 }
 
@@ -60,17 +56,15 @@ func withExchange(ctx context.Context, x *Exchange) context.Context {
 	return context.WithValue(ctx, exchangeKey{}, x)
 }
 
-// exchangeOf returns the exchange that was made when the call came in, or makes one: for a stream,
-// and for what goes wrong before.
+// exchangeOf returns the request's exchange. If ctx has none, as for a stream, it creates one from the gRPC metadata.
 func exchangeOf(ctx context.Context) *Exchange {
 	if x, ok := ctx.Value(exchangeKey{}).(*Exchange); ok {
 		return x
 	}
 	method, _ := grpc.Method(ctx)
-	// The metadata as receipts noted it: gRPC itself copies it at each request for it, which takes two microseconds of a call.
-	// It is not written to.
+	// Prefer the saved, read-only metadata: gRPC copies it on every access, which takes two microseconds.
 	in, ok := ctx.Value(sentKey{}).(metadata.MD)
-	if !ok { // a server that GRPCServer did not make
+	if !ok { // the server does not come from GRPCServer
 		in, _ = metadata.FromIncomingContext(ctx)
 	}
 	return &Exchange{carrier: metadataCarrier{ctx, in}, method: http.MethodPost, path: method}
@@ -84,8 +78,7 @@ func (c httpCarrier) values(name string) []string { return c.in[http.CanonicalHe
 
 func (c httpCarrier) answer(name, value string) { c.out.Set(name, value) }
 
-// metadataCarrier reads the metadata of a gRPC call. What it sets is sent with
-// the answer; outside of a call, as in a test, it goes nowhere.
+// metadataCarrier reads and writes gRPC metadata. Outside a gRPC call, writes are discarded.
 type metadataCarrier struct {
 	ctx context.Context
 	in  metadata.MD
@@ -93,9 +86,9 @@ type metadataCarrier struct {
 
 func (c metadataCarrier) values(name string) []string {
 	if name == headerContentType {
-		return nil // gRPC has one of its own there: what a body is, the body says
+		return nil // this would be gRPC's type; the body carries its own
 	}
-	var lower [64]byte // a string for each look-up would be a fiftieth of a read
+	var lower [64]byte // avoids an allocation for each lookup
 	if len(name) > len(lower) {
 		return c.in.Get(name)
 	}
@@ -109,7 +102,7 @@ func (c metadataCarrier) values(name string) []string {
 }
 
 func (c metadataCarrier) answer(name, value string) {
-	_ = grpc.SetHeader(c.ctx, metadata.Pairs(name, value)) // fails only when headers were sent: then nobody waits for them
+	_ = grpc.SetHeader(c.ctx, metadata.Pairs(name, value)) // fails only if the headers have been sent
 }
 
 // silence is the carrier of an operation within a batch, which has no headers.
@@ -130,7 +123,7 @@ func lookIn(c carrier, name string) (value string, sent bool) {
 	return values[0], true
 }
 
-// said is what the form of an answer may depend on.
+// said returns the parts of the request that can determine the response format.
 func (x *Exchange) said() service.RequestInfo {
 	return service.RequestInfo{Header: x.values, Query: x.query, Body: x.sent}
 }
@@ -141,8 +134,7 @@ func (x *Exchange) header(name string) string {
 	return value
 }
 
-// certificate names the certificate that the client showed, by its hash as tokens have it
-// (x5t#S256 of RFC 8705); "" for one that showed none.
+// certificate returns the thumbprint of the client's certificate (x5t#S256 in RFC 8705), or "".
 func (x *Exchange) certificate() string {
 	x = x.sentWith()
 	state := x.tls
@@ -160,8 +152,7 @@ func (x *Exchange) certificate() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// mirror repeats the request's ids on the answer, as sent, valid or not
-// (contract 1.2); what was not sent is not invented.
+// mirror echoes the request and correlation IDs that the client sent, even invalid ones.
 func (x *Exchange) mirror() {
 	for _, name := range [...]string{headerRequestID, headerCorrelationID} {
 		if value := x.header(name); value != "" {
@@ -170,8 +161,7 @@ func (x *Exchange) mirror() {
 	}
 }
 
-// The headers of the edge, in the form that net/http keeps them in, so that a
-// look-up allocates nothing.
+// Header names in canonical form, so that lookups do not allocate.
 const (
 	headerRequestID     = "X-Request-Id"
 	headerCorrelationID = "X-Correlation-Id"
@@ -183,5 +173,5 @@ const (
 	headerSessionURID   = "Nhsd-Session-Urid"
 )
 
-// maxObject bounds what a line of the access log says of an operator's call.
+// maxObject limits the description of an admin request's target in the audit log.
 const maxObject = 1000

@@ -8,20 +8,18 @@ import (
 	"vertebra/cluster"
 )
 
-// maxAgeMost is the oldest answer that can be asked for; more means this.
+// maxAgeMost caps the staleness that a client can request.
 const maxAgeMost = 24 * time.Hour
 
-// freshnessOf reads what the client asks for in the standard headers:
+// freshnessOf returns the freshness that the request headers ask for:
 //
-//   - nothing, or Cache-Control: no-cache: linearizable;
-//   - Cache-Control: max-age=5: any replica no older than five seconds; 0 is linearizable;
-//   - Vertebra-Position alone: at least that position, of any age. Reading one's own
-//     write is what a client gives it back for, and a linearizable read needs no position;
-//   - both: both hold.
+//   - No header, no-cache or max-age=0: linearizable.
+//   - Cache-Control: max-age=5: any replica at most five seconds old.
+//   - Vertebra-Position alone: at least that position, of any age, so that clients can cheaply read their own writes.
+//   - Both headers: both conditions.
 //
-// Directives that it does not know, or cannot read, leave the read linearizable:
-// the safe side. A header that was sent more than once means all of its values, as
-// HTTP has it: to take the first would answer older than was asked.
+// Unknown or invalid directives leave the read linearizable. All values of a repeated header apply, because the first
+// alone could allow older data than the client wants.
 func freshnessOf(x *Exchange) (cluster.Freshness, error) {
 	var f cluster.Freshness
 	for _, text := range x.values(headerPosition) {
@@ -66,19 +64,16 @@ func maxAge(controls []string) time.Duration {
 	return least
 }
 
-// age is how old an answer may be at most. It grows until the answer leaves: a
-// search that takes two seconds is two seconds older than what it read was. What was
-// proved during the call has none, as a linearizable read has none.
+// age bounds the staleness of a response. It grows until the response is sent. Data confirmed as current during the
+// request has age 0.
 type age struct {
-	// asOf is the moment at which all that was read was still current; zero when all of it
-	// was proved during the call.
+	// asOf is the time at which all data read was current. It is zero if all of it was confirmed during the request.
 	asOf time.Time
-	// told: something was read that was allowed an age; unknown: of something nothing is
-	// known but its position.
+	// told is set if a read was allowed to be stale, and unknown if only the position of some data is known.
 	told, unknown bool
 }
 
-// saw adds something that was this old when it was read.
+// saw records a read of data with the given age.
 func (a *age) saw(old time.Duration) {
 	a.told = true
 	switch {
@@ -91,7 +86,7 @@ func (a *age) saw(old time.Duration) {
 	}
 }
 
-// now is the age at this moment, and whether there is one to tell.
+// now returns the current age, and whether it can be reported.
 func (a *age) now() (old time.Duration, known bool) {
 	if !a.told || a.unknown {
 		return 0, false
@@ -102,8 +97,7 @@ func (a *age) now() (old time.Duration, known bool) {
 	return time.Since(a.asOf), true
 }
 
-// ageSeconds is the Age header: whole seconds, rounded up, since an answer must
-// not claim to be younger than it may be.
+// ageSeconds formats a duration in whole seconds. It rounds up, so that a response never appears fresher than it is.
 func ageSeconds(age time.Duration) string {
 	return strconv.FormatInt(int64((age+time.Second-1)/time.Second), 10)
 }

@@ -10,13 +10,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestAgeGrows: an answer is as old as the oldest of what was read when it leaves,
-// not when it was read.
+// TestAgeGrows checks that the age is that of the oldest data at the time of the response.
 func TestAgeGrows(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct {
 		says string
-		read []time.Duration // a second apart, and a second before the answer
+		read []time.Duration // each followed by one second
 		old  time.Duration
 		told bool
 	}{
@@ -42,7 +41,7 @@ func TestAgeGrows(t *testing.T) {
 	}
 }
 
-// agedCluster is a cluster whose views are so old when they are opened.
+// agedCluster opens views of a fixed age.
 type agedCluster struct {
 	Cluster
 	old    time.Duration
@@ -65,8 +64,7 @@ func (v agedView) Covers(record.Subject) bool { return true }
 func (v agedView) Age() time.Duration         { return v.old }
 func (v agedView) Close()                     {}
 
-// TestSharedViewAges: what a batch reads later of the same view is older, and a view that has
-// become too old is opened anew.
+// TestSharedViewAges checks that a shared view ages, and is reopened when it is too old.
 func TestSharedViewAges(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct {

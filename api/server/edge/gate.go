@@ -7,71 +7,63 @@ import (
 	"time"
 )
 
-// class says how early a call is shed when there is more to do than the node can.
-// Health checks and the operator's calls have none: they do not pass the gate.
+// class determines how early a request is shed under overload. Health checks and admin requests bypass the gate.
 type class uint8
 
 // The classes, in the order in which they are shed. Writes have a bound of their own (writeBound). Within it they compete
 // equally with linearizable reads, so that a flood of reads cannot starve them.
 const (
-	// classWrite: decisions.
+	// classWrite is for transactions.
 	classWrite class = iota
-	// classRead: reads and searches that a leader has to be proved for.
+	// classRead is for linearizable reads and searches.
 	classRead
-	// classBounded: reads that may be old. They need nobody else, so they are what a node
-	// that is cut off or behind can still do.
+	// classBounded is for reads that may be stale, which even an isolated node can serve.
 	classBounded
 )
 
-// String is the class as a metric's label.
+// String returns the metric label of the class.
 func (c class) String() string { return [...]string{"write", "read", "bounded"}[c] }
 
-// The parts of the limit that a class may not fill, so that calls which are stuck never
-// hold all of it: writes behind a slow disk leave room for reads, and both, without a
-// leader, for reads that need none.
+// The fractions of the limit that classes may fill. Writes stuck on a slow disk leave capacity for reads, and requests
+// that wait for a leader leave capacity for stale reads.
 const (
 	writeEighths  = 6 // for all writes
-	leaderEighths = 7 // for writes and linearizable reads, with whatever else is inside
+	leaderEighths = 7 // writes and linearizable reads enter only below this total
 )
 
-// The rhythm of the limit.
 const (
-	// gateInterval is how often it is set.
+	// gateInterval is the time between adjustments of the limit.
 	gateInterval = 250 * time.Millisecond
-	// gateLeast is what it never falls below, unless Limits.Concurrent does.
+	// gateLeast is the minimum limit, unless Limits.Concurrent is lower.
 	gateLeast = 64
 )
 
-// gate bounds the calls in progress. The bound falls while goroutines wait too long for
-// a core and grows again when they no longer do. That wait is the age of the one
-// queue in which all of a node's work stands, raft's heartbeats with it: calls have to
-// be refused before those are late. The time that calls take was the other
-// candidate and says less: it grows as well when a leader is lost or a data centre is
-// far, and a read that is slow only to get a core does not show it.
+// gate limits concurrent requests. The limit falls while goroutines wait too long for a core, and recovers afterwards.
+// Raft's heartbeats wait in the same run queue, so requests must be shed before those are late. Request latency would
+// be a worse signal, because it also rises when a leader is lost or distant.
 //
-// As in CoDel it is a wait that stands which counts, not one burst: two intervals on end.
-//
-// What there is of places is shared by applications: see flow.
+// As in CoDel, only a sustained delay counts: two consecutive intervals. Applications share the permits as described at
+// flow.
 type gate struct {
 	most     int
-	wait     time.Duration        // what goroutines may wait for a core
-	coreWait func() time.Duration // what they do wait, since the last call of it
+	wait     time.Duration        // the target scheduling latency
+	coreWait func() time.Duration // the latency since the previous call
 	adjusted func(limit int, wait time.Duration)
-	weightOf func(application string) float64 // nil: all alike
+	weightOf func(application string) float64 // nil for equal weights
 
 	mu     sync.Mutex
 	limit  int
 	writes writeBound
 	inside [3]int // by class
 	flows  map[string]*flow
-	came   uint64     // how many have waited
-	lines  []*flow    // those in which somebody waits
-	level  [3]float64 // of each pool: see share
+	came   uint64     // the sequence number of the last waiter
+	lines  []*flow    // flows with waiters
+	level  [3]float64 // the fair share in each pool
 	set    time.Time
-	before time.Duration // what coreWait said then
+	before time.Duration // the latency at the last adjustment
 }
 
-// waiter is a call that waits for its place.
+// waiter is a request that waits for a permit.
 type waiter struct {
 	class class
 	came  uint64
@@ -86,8 +78,8 @@ func newGate(l Limits, coreWait func() time.Duration, adjusted func(int, time.Du
 	}
 }
 
-// enter takes a place, which the flow's leave gives back, or returns ErrTooManyCalls at
-// once: a call that waited here would be answered late, and the next one later.
+// enter takes a permit, which leave returns. It fails immediately with ErrTooManyCalls if there is none, because
+// queueing would only add latency.
 func (g *gate) enter(c class, name string) (*flow, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -109,8 +101,8 @@ func (g *gate) full(c class) bool {
 	return !g.hasRoom(c)
 }
 
-// move has a call that is inside count for who turned out to call, or returns
-// ErrTooManyCalls when that one has its share already; then nothing has changed.
+// move transfers a permit to the authenticated application. If that has used up its share, move changes nothing and
+// returns ErrTooManyCalls.
 func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 	if from.name == name {
 		return from, nil
@@ -137,7 +129,7 @@ func (g *gate) let(f *flow, c class) {
 	g.occupy(f, c)
 }
 
-// release ends a request that held the given number of places.
+// release ends a request that held the given number of permits.
 func (g *gate) release(f *flow, c class, places int) {
 	if c == classWrite {
 		g.writes.end()
@@ -146,14 +138,14 @@ func (g *gate) release(f *flow, c class, places int) {
 	f.inside[c] -= places
 }
 
-// occupy takes one place for a flow.
+// occupy takes one permit for a flow.
 func (g *gate) occupy(f *flow, c class) {
 	g.inside[c]++
 	f.inside[c]++
 	f.peak[c] = max(f.peak[c], f.inside[c])
 }
 
-// queue takes a place when there is one, or returns the context's error.
+// queue waits for a permit, or returns the context's error.
 func (g *gate) queue(ctx context.Context, c class, name string) (*flow, error) {
 	g.mu.Lock()
 	g.adjust(time.Now())
@@ -179,8 +171,7 @@ func (g *gate) queue(ctx context.Context, c class, name string) (*flow, error) {
 	}
 }
 
-// queueSome is queue for so many calls of one flow: it waits for one place and takes as many
-// more as there are. Who waited for all of them could wait for another who does the same.
+// queueSome waits for one permit, and takes up to most if they are free. Waiting for all of them could deadlock.
 func (g *gate) queueSome(ctx context.Context, c class, name string, most int) (f *flow, taken int, err error) {
 	if f, err = g.queue(ctx, c, name); err != nil {
 		return nil, 0, err
@@ -193,7 +184,7 @@ func (g *gate) queueSome(ctx context.Context, c class, name string, most int) (f
 	return f, taken, nil
 }
 
-// abandon ends a wait; when a place was given meanwhile, the next in line has it.
+// abandon cancels a wait, and passes on the permit if one was granted in the meantime.
 func (g *gate) abandon(f *flow, w waiter) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -206,18 +197,18 @@ func (g *gate) abandon(f *flow, w waiter) {
 	g.serve()
 }
 
-// unline takes a flow in which nobody waits any longer out of the lines.
+// unline removes a flow from the waiting list if it has no waiters.
 func (g *gate) unline(f *flow) {
 	if !f.waits() {
 		g.lines = slices.DeleteFunc(g.lines, func(other *flow) bool { return other == f })
 	}
 }
 
-// leave returns the place of a request.
+// leave returns the permit of a request.
 func (g *gate) leave(c class, f *flow) { g.leaveSome(c, f, 1) }
 
-// leaveSome returns the places that one call of queueSome took. They count as one write against the bound on writes,
-// so that a load does not use it up.
+// leaveSome returns the permits from one call of queueSome. They count as one write against the bound on writes, so
+// that a load does not use it up.
 func (g *gate) leaveSome(c class, f *flow, places int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -225,8 +216,7 @@ func (g *gate) leaveSome(c class, f *flow, places int) {
 	g.serve()
 }
 
-// serve lets in who waits: of the flow that has least of its share, the first that came of
-// those for whose class there is a place.
+// serve admits waiters, always from the flow that uses the least of its share.
 func (g *gate) serve() {
 	for {
 		var from *flow
@@ -246,8 +236,8 @@ func (g *gate) serve() {
 	}
 }
 
-// first is who may come in next of a flow. Each class has a line of its own: calls that are
-// stuck keep out only those of their kind.
+// first returns a flow's oldest admissible waiter. Each class has its own queue, so a blocked class does not hold up
+// the others.
 func (g *gate) first(f *flow) (next waiter, ok bool) {
 	for c, line := range f.waiting {
 		if len(line) > 0 && (!ok || line[0].came < next.came) && g.admits(class(c)) && f.fits(class(c), g.level) {
@@ -260,7 +250,7 @@ func (g *gate) first(f *flow) (next waiter, ok bool) {
 // admits reports whether a request of the class may enter.
 func (g *gate) admits(c class) bool { return g.hasRoom(c) && (c != classWrite || g.writes.admits()) }
 
-// hasRoom reports whether the class has a free place. An empty gate always has one, so no waiter can wait for ever.
+// hasRoom reports whether the class has a free permit. An empty gate always has one, so no waiter can wait for ever.
 func (g *gate) hasRoom(c class) bool {
 	switch inside := g.total(); c {
 	case classBounded:
@@ -272,8 +262,8 @@ func (g *gate) hasRoom(c class) bool {
 	}
 }
 
-// bound is how many calls a pool holds: that of writes, that of writes and linearizable
-// reads, that of all.
+// bound returns the size of a pool. The three nested pools hold writes, writes and linearizable reads, and all
+// requests.
 func (g *gate) bound(pool int) int {
 	return max(1, g.limit*[...]int{writeEighths, leaderEighths, 8}[pool]/8)
 }
@@ -282,9 +272,8 @@ func (g *gate) total() int {
 	return g.inside[classWrite] + g.inside[classRead] + g.inside[classBounded]
 }
 
-// adjust sets the limit, once an interval: to three quarters of what is inside while
-// the wait stands, and an eighth up when it does not. Calls drive it, so that a
-// node with none has no timer.
+// adjust updates the limit once per interval: to three quarters of the requests in progress under sustained delay, and
+// otherwise up by an eighth. Requests drive it, so an idle node needs no timer.
 func (g *gate) adjust(now time.Time) {
 	if now.Sub(g.set) < gateInterval {
 		return

@@ -5,37 +5,32 @@ import (
 	"slices"
 )
 
-// flow is the calls of one application, as the gate knows them. Where there is not room
-// for all, the places of each pool are shared as water is: everybody has what they want up
-// to one level, which is as high as there is room for, and a weight of two is two. So
-// whoever wants less than the level is never refused for what others do, however many
-// those send; and what nobody wants is anybody's.
+// flow tracks the requests of one application. Under overload each pool is divided by weighted max-min fairness: every
+// flow gets its demand, up to a common level times its weight. A flow below the level is never rejected because of
+// others. Unlike fixed shares, this leaves no capacity idle.
 //
-// What a flow wants is what it had inside at most, and was refused, in the last interval. An
-// eighth of the places is kept from those at the level for who comes meanwhile.
-//
-// The rejected try: a fixed share for each application. It leaves a node half idle when
-// one application has much to do and the others do not.
+// A flow's demand is its peak concurrency plus its rejected and waiting requests in the last interval. An eighth of
+// each pool is reserved for new demand.
 type flow struct {
 	name    string
 	weight  float64
 	inside  [3]int      // by class
 	peak    [3]int      // of inside, in this interval
 	refused [3]int      // in this interval
-	waiting [3][]waiter // by class, in the order in which they came
+	waiting [3][]waiter // by class, oldest first
 }
 
 const (
-	// maxFlows bounds the flows that are told apart. Beyond it whoever is new shares one.
+	// maxFlows limits the tracked flows. Further applications share the anonymous flow.
 	maxFlows = 10_000
-	// newcomerEighths of a pool are for who was not there when the levels were set.
+	// newcomerEighths of each pool are reserved for demand that arrives after the levels are set.
 	newcomerEighths = 1
 )
 
-// unshared is the levels where there is room for all.
+// unshared returns the levels that apply when all demand fits.
 func unshared() [3]float64 { return [3]float64{math.Inf(1), math.Inf(1), math.Inf(1)} }
 
-// flow returns the flow of a name; nobody's is "".
+// flow returns an application's flow. The anonymous flow has the name "".
 func (g *gate) flow(name string) *flow {
 	f := g.flows[name]
 	if f == nil && len(g.flows) >= maxFlows {
@@ -49,7 +44,7 @@ func (g *gate) flow(name string) *flow {
 	return f
 }
 
-// weight is how much of a share an application has beside others.
+// weight returns an application's relative share.
 func (g *gate) weight(name string) float64 {
 	if g.weightOf == nil || name == "" {
 		return 1
@@ -57,7 +52,7 @@ func (g *gate) weight(name string) float64 {
 	return max(1, g.weightOf(name))
 }
 
-// fits reports whether one call more of the class is within the flow's share.
+// fits reports whether another request of the class is within the flow's share.
 func (f *flow) fits(c class, level [3]float64) bool {
 	inside := 0
 	for pool := range f.inside {
@@ -69,17 +64,17 @@ func (f *flow) fits(c class, level [3]float64) bool {
 	return true
 }
 
-// load is how much of its share a flow has.
+// load returns the flow's requests in progress divided by its weight.
 func (f *flow) load() float64 {
 	return float64(f.inside[classWrite]+f.inside[classRead]+f.inside[classBounded]) / f.weight
 }
 
-// waits reports whether a call of the flow waits for its place.
+// waits reports whether the flow has waiters.
 func (f *flow) waits() bool {
 	return len(f.waiting[classWrite])+len(f.waiting[classRead])+len(f.waiting[classBounded]) > 0
 }
 
-// share sets the levels by what was wanted since it last did, and forgets who is gone.
+// share sets the levels from the last interval's demand, and drops idle flows.
 func (g *gate) share() {
 	g.level = unshared()
 	if len(g.flows) > 1 {
@@ -95,17 +90,17 @@ func (g *gate) share() {
 	}
 }
 
-// want is what a flow wants of a pool.
+// want is a flow's demand on a pool.
 type want struct {
 	calls  int
 	weight float64
 }
 
-// levelOf is the highest level at which a pool holds what is wanted up to it.
+// levelOf returns the highest level at which the capped demands fit in the pool.
 func (g *gate) levelOf(pool int) float64 {
 	wants, all := make([]want, 0, len(g.flows)), 0
 	for _, f := range g.flows {
-		// How many calls of the classes up to the pool's the flow would have inside.
+		// Sum the demand of the pool's classes.
 		var calls int
 		for c := range pool + 1 {
 			calls += f.peak[c] + f.refused[c] + len(f.waiting[c])
@@ -114,7 +109,7 @@ func (g *gate) levelOf(pool int) float64 {
 			wants, all = append(wants, want{calls, f.weight}), all+calls
 		}
 	}
-	// Linearizable reads come in only while the last eighth of everything is free.
+	// Linearizable reads are admitted only while the last eighth of the limit is free.
 	places := g.bound(min(pool, int(classRead)))
 	if pool == int(classWrite) && g.writes.limit > 0 {
 		places = min(places, g.writes.limit)
@@ -123,7 +118,7 @@ func (g *gate) levelOf(pool int) float64 {
 	if len(wants) < 2 || float64(all) <= room {
 		return math.Inf(1)
 	}
-	// The flow that wants least for its weight is served first, and what is left is for the others.
+	// Satisfy the smallest weighted demand first, and divide the remainder among the others.
 	weights := 0.0
 	for _, w := range wants {
 		weights += w.weight

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// supplier is an application that sends so many calls a second of each class, whatever
-// becomes of them.
+// supplier is an application that sends requests of each class at a fixed rate.
 type supplier struct {
 	name      string
 	perSecond [3]float64
@@ -20,8 +19,7 @@ type supplier struct {
 
 func (s supplier) offered() float64 { return s.perSecond[0] + s.perSecond[1] + s.perSecond[2] }
 
-// share has suppliers' calls arrive at a node for a while, and returns how many of each
-// were let in a second.
+// share sends the suppliers' requests, and returns the admitted rate of each.
 func (n *busyNode) share(random *rand.Rand, during time.Duration, suppliers []supplier) []float64 {
 	const tick = 5 * time.Millisecond
 	done := make([]float64, len(suppliers))
@@ -59,15 +57,14 @@ func poisson(random *rand.Rand, mean float64) (n int) {
 	return n
 }
 
-// TestNoSupplierStarves: whatever a crowd of suppliers sends at a node that cannot do it
-// all, each has what it asks for, or as much as it would have if the node were divided by
-// weight, but for a third; and the node does not idle.
+// TestNoSupplierStarves checks that under overload each supplier gets at least two thirds of its demand or weighted
+// share, and that the node stays busy.
 func TestNoSupplierStarves(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 3))
-				const capacity = 1000.0 // calls a second
+				const capacity = 1000.0 // requests per second
 				suppliers := make([]supplier, 2+random.IntN(12))
 				weights, offered := 0.0, 0.0
 				for i := range suppliers {
@@ -105,7 +102,6 @@ func TestNoSupplierStarves(t *testing.T) {
 	}
 }
 
-// TestOneSupplierAloneHasTheNode: what nobody else wants is anybody's.
 func TestOneSupplierAloneHasTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newBusyNode(4096, time.Millisecond)
@@ -123,8 +119,7 @@ func TestOneSupplierAloneHasTheNode(t *testing.T) {
 	})
 }
 
-// TestStreamsTakeTurns: two that wait for places take turns, however many calls each has
-// in line.
+// TestStreamsTakeTurns checks that two waiting flows alternate, regardless of their queue lengths.
 func TestStreamsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(Limits{Concurrent: 8, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
@@ -157,8 +152,8 @@ func TestStreamsTakeTurns(t *testing.T) {
 	})
 }
 
-// TestACallMovesToWhoeverMakesIt: a call that nobody was known to make counts for its
-// application once that is known, unless that has its share.
+// TestACallMovesToWhoeverMakesIt checks that an anonymous permit moves to the authenticated application, unless that
+// has used up its share.
 func TestACallMovesToWhoeverMakesIt(t *testing.T) {
 	g := newGate(Limits{Concurrent: 100, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
 	f, err := g.enter(classRead, "")

@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// busyNode is a node with one core: what is inside shares it, so a call takes as long
-// as there are calls, and so does a goroutine that waits for the core.
+// busyNode simulates one core. Request latency and scheduling latency are proportional to the requests in progress.
 type busyNode struct {
 	*gate
-	work time.Duration // of one call alone
+	work time.Duration // the CPU time of one request
 }
 
 func newBusyNode(most int, work time.Duration) *busyNode {
@@ -35,8 +34,7 @@ func (g *gate) occupied() int {
 // tally counts how calls of a class ended.
 type tally struct{ done, shed [3]int }
 
-// offer has calls arrive for a while, so many a second of each class, whatever becomes
-// of the ones before, and returns the longest that one took.
+// offer sends requests of each class at a fixed rate, and returns the highest latency.
 func (n *busyNode) offer(t *tally, during time.Duration, perSecond [3]int) (longest time.Duration) {
 	const tick = 10 * time.Millisecond
 	var mu sync.Mutex
@@ -72,9 +70,8 @@ func (n *busyNode) offer(t *tally, during time.Duration, perSecond [3]int) (long
 	return longest
 }
 
-// TestGateSheds: at three times what the node can do, with reads that may be old well
-// within it, the node goes on at its full rate, nothing takes long, hardly a bounded
-// read is shed, and writes and reads share the rest. When it is over everything is let in again.
+// TestGateSheds offers three times the node's capacity. Throughput must stay full and latency low, stale reads must
+// rarely be shed, and writes and reads must share the rest. Afterwards the limit must recover.
 func TestGateSheds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newBusyNode(4096, time.Millisecond) // a thousand calls a second
@@ -87,7 +84,7 @@ func TestGateSheds(t *testing.T) {
 		if longest > 400*time.Millisecond {
 			t.Errorf("a call took %v", longest)
 		}
-		// Right after the limit was cut there is no room for anybody: a few bounded reads in a hundred.
+		// A few percent of stale reads are shed just after the limit falls.
 		if busy.done[classBounded] < 20*busy.shed[classBounded] || busy.done[classWrite] < 2500 || busy.done[classRead] < 2500 {
 			t.Errorf("writes, reads, bounded reads: %v done, %v shed", busy.done, busy.shed)
 		}
@@ -101,8 +98,7 @@ func TestGateSheds(t *testing.T) {
 	})
 }
 
-// TestGateBearsABurst: a wait that does not stand sheds nobody, one that does
-// sheds somebody, and never below the least.
+// TestGateBearsABurst checks that only a sustained delay lowers the limit, and never below the minimum.
 func TestGateBearsABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wait := time.Duration(0)
@@ -138,13 +134,12 @@ func TestGateBearsABurst(t *testing.T) {
 	})
 }
 
-// TestGateKeepsRoom: calls of a class that are stuck leave room for the next one, in a
-// gate of any size.
+// TestGateKeepsRoom checks that a blocked class leaves capacity for the next.
 func TestGateKeepsRoom(t *testing.T) {
 	for most, want := range map[int][3]int{1: {1, 0, 0}, 4: {3, 0, 1}, 8: {6, 1, 1}, 4096: {3072, 512, 512}} {
 		g := newGate(Limits{Concurrent: most, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
 		var got [3]int
-		var one *flow // that they all are of
+		var one *flow // the flow of all requests
 		for c := range got {
 			for f, err := g.enter(class(c), ""); err == nil; _, err = g.enter(class(c), "") {
 				one = f
@@ -165,8 +160,7 @@ func TestGateKeepsRoom(t *testing.T) {
 	}
 }
 
-// TestGateQueue: who waits comes in, in order, or gives up; no place is lost by those
-// who give up while they are let in.
+// TestGateQueue checks that waiters are admitted in order, and that cancellation leaks no permit.
 func TestGateQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(Limits{Concurrent: 2, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
@@ -204,7 +198,7 @@ func TestGateQueue(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		// A place that was given to who gives up at that moment goes on to the next.
+		// A permit granted to a waiter that has just cancelled passes to the next.
 		late := waiter{class: classBounded, in: make(chan struct{})}
 		g.mu.Lock()
 		same.waiting[classBounded], g.lines = append(same.waiting[classBounded], late), append(g.lines, same)
@@ -212,7 +206,7 @@ func TestGateQueue(t *testing.T) {
 		g.leave(classBounded, g.flows[""])
 		<-late.in
 		g.abandon(same, late)
-		// And so many times over, whichever comes first.
+		// Repeat the race in both orders.
 		if _, err := g.enter(classBounded, ""); err != nil {
 			t.Fatal(err)
 		}
@@ -240,13 +234,12 @@ func TestGateQueue(t *testing.T) {
 	})
 }
 
-// TestGateQueueByClass: a read comes in while writes of the same application are stuck, and
-// wait for their places.
+// TestGateQueueByClass checks that a read overtakes the same application's queued writes.
 func TestGateQueueByClass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(Limits{Concurrent: 64, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
 		stuck, cancel := context.WithCancel(t.Context())
-		for range 50 { // with places for 48
+		for range 50 { // there are 48 permits
 			go func() { _, _ = g.queue(stuck, classWrite, "app") }()
 		}
 		synctest.Wait()
@@ -262,8 +255,7 @@ func TestGateQueueByClass(t *testing.T) {
 	})
 }
 
-// TestCoreWait: goroutines that have to wait for a core are noticed, those that do
-// not are not.
+// TestCoreWait checks the measurement of scheduling latency.
 func TestCoreWait(t *testing.T) {
 	w := newCoreWait()
 	var spinning sync.WaitGroup

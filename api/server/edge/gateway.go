@@ -25,26 +25,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// gateway is the HTTP side of an edge: what has to be settled before a request
-// is a call, then grpc-gateway's routes, in process.
+// gateway checks HTTP requests and routes them through grpc-gateway, in process.
 type gateway struct {
 	edge *Edge
-	// routes are each service's own, by its first prefix: grpc-gateway tries one after the other, and allocates for each.
+	// routes has a mux for each service, by its first prefix, because grpc-gateway tries routes sequentially and
+	// allocates for each.
 	routes map[string]*runtime.ServeMux
-	// bodies are the bytes of bodies that are in memory, shared by applications; all whose credentials
-	// are not known have one share.
+	// bodies limits the memory of request bodies. Clients with unknown credentials have one share between them.
 	bodies *shares
-	// nothing is the header that grpc-gateway gets to see: exchange carries the real one.
-	// It is never written to.
+	// nothing is the empty, read-only header passed to grpc-gateway. The Exchange has the real one.
 	nothing http.Header
 }
 
-// Handler returns the handler of all FHIR routes. It answers every path, and
-// never with anything but FHIR JSON.
+// Handler returns the HTTP handler for all services. It responds to unknown paths with an OperationOutcome.
 func (e *Edge) Handler() (http.Handler, error) {
 	g := &gateway{edge: e, routes: map[string]*runtime.ServeMux{}, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
 	for _, s := range e.services {
-		if s.API.Proto.Gateway == nil || g.routes[s.base] != nil { // it speaks gRPC alone, or this is a further prefix
+		if s.API.Proto.Gateway == nil || g.routes[s.base] != nil { // gRPC only, or an additional prefix
 			continue
 		}
 		mux := runtime.NewServeMux(
@@ -64,8 +61,7 @@ func (e *Edge) Handler() (http.Handler, error) {
 	return g, nil
 }
 
-// Server returns an HTTP server for the handler with every timeout set: a client
-// that sends or reads slowly holds a connection, and for no longer than this.
+// Server returns an HTTP server with all timeouts set, so that slow clients cannot hold connections indefinitely.
 func (e *Edge) Server(handler http.Handler) *http.Server {
 	return &http.Server{
 		Handler:           handler,
@@ -126,16 +122,15 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	inner := r.WithContext(ctx)
 	inner.Header, inner.Body, inner.RemoteAddr, inner.Host = g.nothing, body, "", ""
-	if r.Method == http.MethodHead { // GET, of which net/http sends no body
+	if r.Method == http.MethodHead { // served as GET; net/http drops the body
 		inner.Method, x.method = http.MethodGet, http.MethodGet
 	}
 	defer func() { x.held.end() }()
 	g.routes[cmp.Or(service.base, service.API.Prefix)].ServeHTTP(w, inner)
 }
 
-// prepare refuses what no operation may see. A path is decoded once, here: an
-// encoded slash would make a path out of a name and is refused, any other escape
-// means what it stands for, $ in an operation's name above all.
+// prepare rejects invalid URLs and ensures that the path is decoded exactly once. An encoded slash is rejected, because
+// it would change the path's structure.
 func (g *gateway) prepare(r *http.Request) error {
 	if len(r.URL.Path)+len(r.URL.RawQuery) > g.edge.limits.QueryBytes {
 		return ErrQueryTooLong
@@ -151,7 +146,7 @@ func (g *gateway) prepare(r *http.Request) error {
 	return nil
 }
 
-// answerDirectly answers what is no call of a service: health, paths outside of every service.
+// answerDirectly serves health checks, metadata and unknown paths, and reports whether it did.
 func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) bool {
 	s, rest := g.edge.services.At(r.URL.Path)
 	of, isPing := strings.CutSuffix(r.URL.Path, "/_ping")
@@ -163,7 +158,7 @@ func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *
 	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.API.PlainStatus:
 		g.describeService(ctx, w, r, s, rest)
 	case rest == "/_status" && s.API.StatusNeedsKey && r.Header.Get("apikey") == "":
-		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header")) // contract 1.1
+		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header"))
 	case rest == "/_ping" || rest == "/_status":
 		g.ping(ctx, w, r, x)
 	default:
@@ -224,8 +219,7 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}{"pass", b.version, b.commit, b.version, b.commit, checks})
 }
 
-// body reads the request's body whole. Reading it here and not in the marshaler
-// keeps its error: grpc-gateway would make a text of it.
+// body reads the whole request body. Reading it in the marshaler would lose the type of any error.
 func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (io.ReadCloser, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return http.NoBody, nil
@@ -233,7 +227,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
 		return nil, ErrEncodedBody
 	}
-	if g.edge.gate.full(classWrite) { // before the body takes memory: serve would refuse it after
+	if g.edge.gate.full(classWrite) { // reject before the body uses memory
 		return nil, ErrTooManyCalls
 	}
 	most := g.edge.limits.BodyBytes
@@ -253,7 +247,7 @@ func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadC
 	return &rawBody{contentType: r.Header.Get(headerContentType), data: data}, nil
 }
 
-// announcedBytes is the largest body that gets its room before it has arrived. The headers of a request may take as much.
+// announcedBytes is the largest body whose buffer is allocated in advance. A request's headers may use as much.
 const announcedBytes = 32 << 10
 
 // readAnnounced is io.ReadAll without copies for a small body of known length.
@@ -266,18 +260,17 @@ func readAnnounced(body io.Reader, length int64) ([]byte, error) {
 	return data.Bytes(), err
 }
 
-// arrivingBody is a body whose bytes count among those in memory as they come: who announces
-// many and sends none keeps nobody out.
+// arrivingBody charges a body's bytes as they arrive, so that a large Content-Length alone reserves nothing.
 type arrivingBody struct {
 	io.ReadCloser
 	all   *shares
 	whose string
 	bytes int
-	// meet finds out whose a body is that came with credentials which are not known.
+	// meet authenticates a request with unknown credentials, and returns its application.
 	meet func() string
 }
 
-// Read implements io.Reader. It returns ErrTooManyCalls where all bodies together are too large.
+// Read implements io.Reader. It returns ErrTooManyCalls if the memory for bodies is exhausted.
 func (a *arrivingBody) Read(b []byte) (int, error) {
 	n, err := a.ReadCloser.Read(b)
 	if n > 0 && !a.all.take(a.whose, n) && !a.introduced(n) {
@@ -287,8 +280,8 @@ func (a *arrivingBody) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// introduced takes n bytes for an application that strangers have left no room as one of them. A token
-// lasts ten minutes: who only writes would be kept out with the next.
+// introduced authenticates the request when the anonymous share is full, and charges the body to its application
+// instead. Otherwise anonymous clients could lock out a client that only writes as soon as it renews its token.
 func (a *arrivingBody) introduced(n int) bool {
 	if a.whose != "" {
 		return false
@@ -302,7 +295,7 @@ func (a *arrivingBody) introduced(n int) bool {
 	return true
 }
 
-// refuse answers what did not become a call.
+// refuse rejects a request that did not reach an operation.
 func (g *gateway) refuse(ctx context.Context, w http.ResponseWriter, x *Exchange, err error) {
 	x.mirror()
 	op := operation{"edge", "refused", reads}
@@ -319,8 +312,7 @@ func (g *gateway) refuse(ctx context.Context, w http.ResponseWriter, x *Exchange
 	x.failed.write(w)
 }
 
-// writeError is grpc-gateway's error handler. Calls bring a Failure; anything else
-// is an error of grpc-gateway itself.
+// writeError is grpc-gateway's error handler. Operations return a Failure; any other error comes from grpc-gateway.
 func (g *gateway) writeError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
 	var failure *Failure
 	if errors.As(err, &failure) {
@@ -330,15 +322,15 @@ func (g *gateway) writeError(ctx context.Context, _ *runtime.ServeMux, _ runtime
 	g.refuse(ctx, w, exchangeOf(ctx), err)
 }
 
-// routingError answers a path within a service that no route fits, as that service does.
+// routingError responds in the service's format to a request that matches none of its routes.
 func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, _ int) {
 	s, rest := g.edge.services.At(r.URL.Path)
-	if s == nil { // answerDirectly has answered it
+	if s == nil { // normally handled by answerDirectly
 		g.refuse(ctx, w, exchangeOf(ctx), noSuchPath())
 		return
 	}
 	x := exchangeOf(ctx)
-	in, err := g.edge.enter(classRead, x) // some services look first who calls
+	in, err := g.edge.enter(classRead, x) // some services authenticate the caller first
 	if err == nil {
 		defer in.leave()
 		err = s.Unrouted(ctx, x, rest)
@@ -346,20 +338,20 @@ func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runti
 	g.refuse(ctx, w, x, err)
 }
 
-// write answers with the OperationOutcome.
+// write sends the error response.
 func (f *Failure) write(w http.ResponseWriter) {
 	body := f.outcome()
 	h := w.Header()
 	h.Set(headerContentType, cmp.Or(f.ContentType, contentTypeFHIR))
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(f.Status)
-	_, _ = w.Write(body) // a client that has gone needs no answer
+	_, _ = w.Write(body) // the client may have disconnected
 }
 
-// kernelBytes is what the kernel takes of an answer at once, so that it does not wait for its client.
+// kernelBytes is the size up to which a response fits in the socket buffer, and so need not be tracked.
 const kernelBytes = 64 << 10
 
-// writeStatus is what remains to be done for a good answer.
+// writeStatus reserves memory for a successful response and writes its status.
 func (g *gateway) writeStatus(ctx context.Context, w http.ResponseWriter, m proto.Message) error {
 	x := exchangeOf(ctx)
 	if body, ok := m.(*httpbody.HttpBody); ok && len(body.GetData()) > kernelBytes {

@@ -10,33 +10,30 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// preflight reports whether a request is a browser's question before a call (CORS); any other OPTIONS is an unsupported
-// method.
+// preflight reports whether r is a CORS preflight request. Other OPTIONS requests are unsupported.
 func preflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.Header.Get("Origin") != "" && r.Header.Get("Access-Control-Request-Method") != ""
 }
 
-// share lets a page of any origin read an answer, with the headers that a caller needs.
-// No origin is trusted with credentials: calls are authorised by a header that only the
-// calling program knows.
+// share lets pages from any origin read the response. It does not allow browser credentials: requests are authorised by
+// an explicit header.
 func share(h http.Header) {
 	h.Set("Access-Control-Allow-Origin", "*")
 	h.Set("Access-Control-Expose-Headers", exposed)
 }
 
-// exposed are the headers that pages may read, beside those that browsers always show them. The last are a mailbox
-// message's.
+// exposed lists the additional response headers that pages may read. The mex- headers belong to mailbox messages.
 const exposed = "age, e-tag, etag, location, notification-id, retry-after, vertebra-position, x-correlation-id, x-request-id, " +
 	"mex-addresstype, mex-chunk-range, mex-content-checksum, mex-content-compressed, mex-content-encrypted, mex-content-type, mex-filename, " +
 	"mex-from, mex-linkedmsgid, mex-localid, mex-messageid, mex-messagetype, mex-partnerid, mex-statuscode, mex-statusdescription, " +
 	"mex-statusevent, mex-statussuccess, mex-statustimestamp, mex-subject, mex-to, mex-total-chunks, mex-version, mex-workflowid"
 
-// allowed are the headers that pages may send without asking for them by name.
+// allowed lists the request headers that every preflight response permits.
 var allowed = []string{"authorization", "content-type", "if-match", "cache-control", "vertebra-position", "x-request-id", "x-correlation-id",
 	"x-sync-wait", "nhsd-session-urid", "nhsd-end-user-organisation-ods"}
 
-// allow is the answer to a preflight, which share has opened: a page may send every header that it asks for, since none
-// of them counts without a token. Where a gateway in front says in headers who calls, no page may say it in its place.
+// allow sets the headers of a preflight response. It permits any requested header, since none has an effect without a
+// token. Behind a gateway it excludes the identity headers, which only the gateway may set.
 func allow(h http.Header, asked []string, behindGateway bool) {
 	names := slices.Clone(allowed)
 	for _, name := range strings.Split(strings.ToLower(strings.Join(asked, ",")), ",") {

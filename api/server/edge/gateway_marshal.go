@@ -8,12 +8,10 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 )
 
-// rawMarshaler passes bodies through as they are: what is stored goes out and
-// what a client sent reaches the rules byte for byte, since request ids hash it
-// and errors quote it. It knows google.api.HttpBody only.
+// rawMarshaler passes google.api.HttpBody through byte for byte, because request IDs hash the body and errors quote it.
 type rawMarshaler struct{}
 
-// errNotRaw: a route whose body is not google.api.HttpBody.
+// errNotRaw means that a route's body is not google.api.HttpBody.
 var errNotRaw = errors.New("api: only google.api.HttpBody can be a body")
 
 // ContentType implements runtime.Marshaler.
@@ -77,8 +75,7 @@ type rawBody struct {
 	data        []byte
 }
 
-// Read is never called for a body that NewDecoder takes; it says the end to
-// whoever drains it.
+// Read returns io.EOF. NewDecoder uses the data directly.
 func (*rawBody) Read([]byte) (int, error) { return 0, io.EOF }
 
 // Close implements io.Closer.

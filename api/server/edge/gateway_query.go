@@ -12,23 +12,19 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// queryParser fills a request message from a query string without losing
-// anything: FHIR's rules name the parameters that are not known and refuse those
-// that came twice, where grpc-gateway's own parser would refuse with its own words
-// or keep the last.
+// queryParser fills a request message from a query string. Unlike grpc-gateway's parser it keeps unknown and repeated
+// parameters, so that services can report them.
 type queryParser struct{}
 
-// Parse implements runtime.QueryParameterParser. A parameter goes to the field
-// whose JSON name it has; what has no field or one that the path has filled, and further
-// values of a field that holds one, go to `further` when the message has it and are ignored
-// otherwise.
+// Parse implements runtime.QueryParameterParser. Each parameter fills the field with its JSON name. Values without a
+// free field go to the field "further", or are dropped if the message has none.
 func (queryParser) Parse(message proto.Message, values url.Values, filled *utilities.DoubleArray) error {
 	m := message.ProtoReflect()
 	fields := m.Descriptor().Fields()
 	further := fields.ByName("further")
-	for _, name := range slices.Sorted(maps.Keys(values)) { // so that messages name several in one order
+	for _, name := range slices.Sorted(maps.Keys(values)) { // sorted, for deterministic error messages
 		rest := values[name]
-		if name == "" { // without a value either it is a blank row of a program's form
+		if name == "" { // API tools send "=" for an empty form row
 			rest = slices.DeleteFunc(slices.Clone(rest), func(value string) bool { return value == "" })
 		}
 		if field := fields.ByJSONName(name); field != nil && field != further && field.Kind() == protoreflect.StringKind &&
@@ -46,7 +42,7 @@ func (queryParser) Parse(message proto.Message, values url.Values, filled *utili
 	return nil
 }
 
-// setText sets a text field and returns the values that it has no room for.
+// setText sets a string field and returns the values that do not fit.
 func setText(m protoreflect.Message, field protoreflect.FieldDescriptor, values []string) []string {
 	if field.IsList() {
 		list := m.Mutable(field).List()

@@ -13,7 +13,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// pathOf returns where a method of gRPC answers over HTTP, "" for one that does not.
+// pathOf returns the HTTP path of a gRPC method, or "".
 func pathOf(method string) string {
 	name := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", "."))
 	described, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
@@ -21,10 +21,10 @@ func pathOf(method string) string {
 		return ""
 	}
 	rule, _ := proto.GetExtension(described.Options(), annotations.E_Http).(*annotations.HttpRule)
-	return rule.GetGet() + rule.GetPut() + rule.GetPost() + rule.GetDelete() + rule.GetPatch() // one of them
+	return rule.GetGet() + rule.GetPut() + rule.GetPost() + rule.GetDelete() + rule.GetPatch() // at most one is set
 }
 
-// inWords says a failure in the words of the service within whose prefix it happened.
+// inWords converts a failure to the format of the service that the request addressed.
 func (e *Edge) inWords(f *Failure, x *Exchange) {
 	path := x.path
 	if _, native := x.carrier.(metadataCarrier); native {
@@ -38,7 +38,6 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 		f.ContentType, f.Issue = s.path.ContentType, s.path.Translate(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
 		return
 	}
-	// The service says it in its own words, and in the form that the client wants.
 	switch {
 	case s.Errors.Render != nil:
 		if !errors.As(f.Cause, new(*fhir.Issue)) && !errors.As(f.Cause, new(ownForm)) {
@@ -47,7 +46,7 @@ func (e *Edge) inWords(f *Failure, x *Exchange) {
 	case s.Errors.Translate != nil:
 		f.in(&s.Module)
 	case s.Errors.Codes != (fhir.Words{}):
-		// A failure from before the request was the service's is not in its words.
+		// Translate a failure that occurred before the request reached the service.
 		if !errors.As(f.Cause, new(*fhir.Issue)) && f.Issue.Coding.System != s.Errors.Codes.System {
 			f.Issue = s.Errors.Codes.InOwnWords(f.Issue, false)
 		}

@@ -20,31 +20,28 @@ import (
 	"vertebra/api/server/edge/unary"
 )
 
-// windowBytes is what a client may have on its way to a node, on a stream and on a connection. It is
-// set so that gRPC does not look for the right one: it pings the client for
-// each message that comes alone, which is a system call more for each of two sides.
+// windowBytes is the flow control window of streams and connections. Fixing it disables gRPC's bandwidth estimation,
+// whose pings cost both sides a system call for each isolated message.
 const windowBytes = 1 << 20
 
-// callWorkers is how many goroutines wait for calls, with stacks that are deep enough. Calls
-// beyond that get a new one each, which grows its stack anew, a tenth of a read.
+// callWorkers is the number of reused goroutines. Further requests each grow a new stack, which costs a tenth of a
+// read.
 const callWorkers = 64
 
 // connectionTimeout bounds a handshake, so that a silent connection is not kept.
 const connectionTimeout = 10 * time.Second
 
 const (
-	// pingsApart is how soon after a ping the next one counts as a flood, for which the connection ends. Clients may
-	// ping every ten seconds, and one that was held up on its way makes the next seem early.
+	// pingsApart is the minimum interval between a client's pings. Clients may ping every ten seconds; the margin
+	// allows for a delayed ping.
 	pingsApart = 5 * time.Second
-	// A client that has been silent for pingAfter is pinged, and gone if it does not answer within pongWithin: what it
-	// had open would else stay open for hours.
+	// A client that is silent for pingAfter is pinged, and disconnected unless it responds within pongWithin.
 	pingAfter  = time.Minute
 	pongWithin = 20 * time.Second
 )
 
-// GRPCServer returns a native gRPC server with the edge's limits and all that RegisterGRPC adds. Without credentials
-// its connections are plain. The services need no interceptor: see served.Serve. Those that are here tell when a
-// message has come.
+// GRPCServer returns a gRPC server with the edge's limits and the services of RegisterGRPC. If secure is nil,
+// connections are unencrypted. Its interceptors only track the memory of messages.
 func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() error) *unary.Server {
 	receipts := newReceipts(e.limits, func(header metadata.MD) string {
 		return e.known.good(metadataCarrier{in: header}, e.cluster.Now())
@@ -54,7 +51,7 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 		unary.Config{
 			Credentials: secure, Codec: answerCodec{encoding.GetCodecV2(protobuf.Name)}, Interceptor: receipts.unary,
 			MessageBytes: e.limits.MessageBytes, HeaderBytes: e.limits.HeaderBytes, Streams: 1000, WindowBytes: windowBytes,
-			// A direct call needs no receipt: its message came with its header.
+			// A direct call needs no tracking, because its message arrived with its headers.
 			Context: func(ctx context.Context, header metadata.MD) context.Context {
 				return context.WithValue(ctx, sentKey{}, header)
 			},
@@ -70,9 +67,8 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 	return s
 }
 
-// RegisterGRPC adds the services, server reflection and the standard health
-// service to a gRPC server. ready is asked at each health
-// check; nil means always.
+// RegisterGRPC registers the services, reflection and the standard health service. Each health check calls ready,
+// unless it is nil.
 func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
 	s = uncompressed{s}
 	for _, service := range e.services {
@@ -84,14 +80,14 @@ func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
 	reflection.Register(s)
 }
 
-// healthServer answers with what the node says of itself at that moment.
+// healthServer reports the node's current readiness.
 type healthServer struct {
 	healthv1.UnimplementedHealthServer
 	ready    func() error
 	services func() map[string]grpc.ServiceInfo
 
 	mu       sync.Mutex
-	watching map[string]int // by the address that a connection came from
+	watching map[string]int // by remote address
 }
 
 // status returns the status of a service. The empty name stands for the whole server.
@@ -124,14 +120,14 @@ func (h *healthServer) List(context.Context, *healthv1.HealthListRequest) (*heal
 	return &healthv1.HealthListResponse{Statuses: statuses}, nil
 }
 
-// healthEvery is how often the node is asked for who watches.
+// healthEvery is the interval at which a watch polls readiness.
 const healthEvery = time.Second
 
-// maxWatches bounds who watches over one connection. A client needs one, and a proxy one for each client of its;
-// nobody has to say who they are.
+// maxWatches limits the watches on one connection, because they need no authentication. A proxy needs one for each of
+// its clients.
 const maxWatches = 100
 
-// watch counts a watch in or, with -1, out, and reports false when there are too many over its connection.
+// watch adds 1 or -1 to a connection's watches. It reports false if that would exceed the limit.
 func (h *healthServer) watch(from string, one int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -144,7 +140,7 @@ func (h *healthServer) watch(from string, one int) bool {
 	return true
 }
 
-// Watch implements the standard health service: clients that balance their calls go by it.
+// Watch implements the standard health service, for client-side load balancing.
 func (h *healthServer) Watch(r *healthv1.HealthCheckRequest, stream healthv1.Health_WatchServer) error {
 	from := ""
 	if client, ok := peer.FromContext(stream.Context()); ok {

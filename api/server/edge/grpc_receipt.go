@@ -21,21 +21,18 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// receipts are the messages that are on their way in gRPC calls. Who calls is found out once
-// a message is here: until then anybody may have as much memory held as it may be large. So
-// those that take long are bounded, in number and in time; whoever is cut off began first.
+// receipts tracks gRPC messages that are still arriving. The caller is authenticated only once the message is complete,
+// so any client can hold memory until then. Slow messages are therefore limited in number and duration, and the oldest
+// are cancelled first.
 //
-// Whose credentials are good may take longer before it is asked how many they are: hundreds of calls that an
-// application makes at once share its line, and are slow together.
-//
-// The rejected try: not to look at calls with credentials that were good before, which saves up to a
-// twentieth of a read. A token that had long ended was enough to fill a node's memory.
+// Requests with known, unexpired credentials get longer before they count as slow, because an application's concurrent
+// requests share its link. They are not exempt, or one token would be enough to exhaust a node's memory.
 type receipts struct {
-	whose  func(metadata.MD) string // the application that has the credentials, "" for strangers
-	most   int                      // that take longer than receiptSweep, or patience
-	within time.Duration            // in which each has to be here
-	bytes  int                      // of a message, at most
-	// sending accounts for an answer and returns what gRPC is to send; nil sends it as it is.
+	whose  func(metadata.MD) string // the application, or "" if unknown
+	most   int                      // the maximum number of slow messages
+	within time.Duration            // the time limit for one message
+	bytes  int                      // the size limit for one message
+	// If set, sending wraps a response so that its memory is tracked.
 	sending func(context.Context, *Exchange, any) (any, error)
 
 	mu       sync.Mutex
@@ -43,10 +40,10 @@ type receipts struct {
 	sweeping bool
 }
 
-// receiptSweep is how often receipts are looked through, while there are any.
+// receiptSweep is the interval between checks for slow messages.
 const receiptSweep = time.Second
 
-// receipt is a call's context, in which its message is waited for.
+// receipt is the context of a request whose message can be cancelled.
 type receipt struct {
 	context.Context
 	cutOff context.CancelCauseFunc
@@ -71,7 +68,7 @@ func newReceipts(l Limits, whose func(metadata.MD) string) *receipts {
 	return &receipts{whose: whose, most: max(1, l.BodiesBytes/l.MessageBytes), within: l.RequestTime, bytes: l.MessageBytes, coming: map[*receipt]struct{}{}}
 }
 
-// begin is a tap.ServerInHandle: a call has come, and its message has not.
+// begin is a tap.ServerInHandle. It runs when a request's headers arrive.
 func (r *receipts) begin(ctx context.Context, call *tap.Info) (context.Context, error) {
 	ctx, cutOff := context.WithCancelCause(ctx)
 	one := &receipt{Context: ctx, cutOff: cutOff, header: call.Header}
@@ -79,7 +76,7 @@ func (r *receipts) begin(ctx context.Context, call *tap.Info) (context.Context, 
 	return one, nil
 }
 
-// await has a call count among those whose message is on its way.
+// await starts tracking a message.
 func (r *receipts) await(one *receipt) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,14 +88,14 @@ func (r *receipts) await(one *receipt) {
 	}
 }
 
-// again notes that one more message of a context's call is on its way.
+// again starts tracking the next message of a stream.
 func (r *receipts) again(ctx context.Context) {
 	if one, ok := ctx.Value(receiptKey{}).(*receipt); ok {
 		r.await(one)
 	}
 }
 
-// end notes that the message of a context's call is here.
+// end stops tracking a message that has arrived.
 func (r *receipts) end(ctx context.Context) {
 	if one, ok := ctx.Value(receiptKey{}).(*receipt); ok {
 		r.mu.Lock()
@@ -107,14 +104,14 @@ func (r *receipts) end(ctx context.Context) {
 	}
 }
 
-// sweep cuts off what takes too long, and the oldest of what is too many: in all, or of one application.
+// sweep cancels messages that exceed the time limit, and the oldest of those over the total or an application's share.
 func (r *receipts) sweep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var slow []*receipt
 	for one := range r.coming {
 		switch age := time.Since(one.began); {
-		case one.Err() != nil: // the client has gone
+		case one.Err() != nil: // the client has disconnected
 			delete(r.coming, one)
 		case age >= r.within/3 || age >= receiptSweep && r.whose(one.header) == "": // a known caller has longer
 			slow = append(slow, one)
@@ -133,8 +130,7 @@ func (r *receipts) sweep() {
 	}
 }
 
-// unary is a grpc.UnaryServerInterceptor, which is called when the message is here. It makes the call's
-// exchange, as the gateway does for a request over HTTP, and accounts for the answer.
+// unary is a grpc.UnaryServerInterceptor. It creates the request's Exchange and tracks the memory of the response.
 func (r *receipts) unary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	r.end(ctx)
 	x := exchangeOf(ctx)
@@ -147,8 +143,8 @@ func (r *receipts) unary(ctx context.Context, request any, _ *grpc.UnaryServerIn
 	return r.sending(ctx, x, answer)
 }
 
-// stream is a grpc.StreamServerInterceptor. The locator finds out who calls before it reads, and
-// its clients may then pause between messages; of all others each message is waited for.
+// stream is a grpc.StreamServerInterceptor. The locator authenticates before it reads, so its clients may pause between
+// messages. On other streams the pause counts against the time limit.
 func (r *receipts) stream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	receiving := receivingStream{stream, r}
 	if info.FullMethod != vertebrav1.Locator_Stream_FullMethodName {
@@ -173,7 +169,7 @@ func (s receivingStream) RecvMsg(m any) error {
 	return s.ServerStream.RecvMsg(m)
 }
 
-// SendMsg implements grpc.ServerStream. The locator accounts for its answers itself.
+// SendMsg implements grpc.ServerStream. The locator's responses are already tracked.
 func (s receivingStream) SendMsg(m any) error {
 	if _, accounted := m.(*answer); accounted || s.receipts.sending == nil {
 		return s.ServerStream.SendMsg(m)
@@ -185,15 +181,15 @@ func (s receivingStream) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
-// framedStream is what gRPC's transport has messages read from. gRPC does not promise it: without it a client may
-// be silent no longer than a message may take, and TestHalfAMessageInALocatorStream fails.
+// framedStream is an unofficial interface of gRPC's transport. If gRPC drops it, idle streams time out and
+// TestHalfAMessageInALocatorStream fails.
 type framedStream interface {
 	ReadMessageHeader(head []byte) error
 	Read(bytes int) (mem.BufferSlice, error)
 }
 
-// pausingStream is a stream whose client may be silent for as long as it likes, but not within a message. gRPC's
-// own RecvMsg does not tell which of the two it is, so the head of a message is read here, and then the rest.
+// pausingStream lets a client pause between messages but not within one. gRPC's RecvMsg cannot distinguish the two, so
+// it reads the message header and body separately.
 type pausingStream struct {
 	receivingStream
 	in framedStream

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// TestStrangersCutOffNobody: a crowd whose messages come slowly leaves room for those of who has called before.
+// TestStrangersCutOffNobody checks that slow anonymous messages do not displace those of known clients.
 func TestStrangersCutOffNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReceipts(Limits{BodiesBytes: 8, MessageBytes: 1, RequestTime: 10 * time.Second}, func(header metadata.MD) string { return header["authorization"][0] })
@@ -31,8 +31,7 @@ func TestStrangersCutOffNobody(t *testing.T) {
 	})
 }
 
-// TestACrowdOnASlowLine: an application that makes hundreds of calls at once has time for all of them,
-// and not for as long as it likes.
+// TestACrowdOnASlowLine checks that a known application's concurrent requests get a longer but finite time.
 func TestACrowdOnASlowLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReceipts(Limits{BodiesBytes: 64, MessageBytes: 1, RequestTime: 30 * time.Second}, func(metadata.MD) string { return "region" })
@@ -58,7 +57,7 @@ func TestACrowdOnASlowLine(t *testing.T) {
 	})
 }
 
-// TestEndedCredentialsAreNobodys: a token that was good once has the patience that strangers have.
+// TestEndedCredentialsAreNobodys checks that an expired token is treated as anonymous.
 func TestEndedCredentialsAreNobodys(t *testing.T) {
 	k, now := newKnown(), time.Now()
 	for token, c := range map[string]struct {
@@ -73,8 +72,8 @@ func TestEndedCredentialsAreNobodys(t *testing.T) {
 	}
 }
 
-// TestReceipts: of messages that come slowly the oldest are cut off when there are too many, and
-// all of them in the end; a call whose message is here goes on.
+// TestReceipts checks that excess slow messages are cancelled oldest first, that all eventually time out, and that
+// complete messages are unaffected.
 func TestReceipts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReceipts(Limits{BodiesBytes: 3, MessageBytes: 1, RequestTime: 10 * time.Second}, func(metadata.MD) string { return "" })

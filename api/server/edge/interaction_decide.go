@@ -25,8 +25,7 @@ func (d *decision) result(c *call, decided Decided, err error) (fhir.Answer, err
 	return d.answer, nil
 }
 
-// replay renders the outcome of the original of a repeated request: from a view
-// that holds the original, of the subject whose record it was answered with.
+// replay builds the response to a retry, from a view of the outcome's subject that includes the original write.
 func (e *Edge) replay(ctx context.Context, decided Decided, render service.ReplayFunc) (fhir.Answer, error) {
 	view, err := e.cluster.View(ctx, decided.Replay.Subject, cluster.Freshness{Position: decided.Position})
 	if err != nil {
@@ -36,12 +35,11 @@ func (e *Edge) replay(ctx context.Context, decided Decided, render service.Repla
 	return render(view, *decided.Replay)
 }
 
-// requestOn is what a retry of the call is recognised by: the caller, what it asks for, its X-Request-ID and body. A call
-// without a UUID is not remembered, since two callers may have the same small word.
+// requestOn returns the ID by which retries are recognised. It is zero unless X-Request-ID is a UUID, because shorter
+// IDs could collide.
 //
-// The thing, if any, is one of several that a subject has. Over HTTP the path
-// names it, over gRPC the message does: without it two deletions under one X-Request-ID would be
-// one, and the second answered without being made.
+// thing names the addressed resource, which a gRPC path does not include. Without it, the second of two deletions with
+// the same X-Request-ID would be acknowledged but not applied.
 func (c *call) requestOn(thing string, body []byte) record.RequestID {
 	id, path := c.header(headerRequestID), c.path
 	if !fhir.IsUUID(id) {

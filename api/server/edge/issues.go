@@ -11,12 +11,10 @@ import (
 	"vertebra/api/server/quota"
 )
 
-// contentTypeFHIR is what every service answers in.
+// contentTypeFHIR is the default content type of responses.
 const contentTypeFHIR = "application/fhir+json"
 
-// The edge speaks in the national catalogue of errors, which the demographics
-// service writes out (contract 1.3): what goes wrong before a service's own rules
-// are reached reads the same for all of them.
+// The edge's own errors use the national error catalogue. Services may translate them.
 
 func tooManyRequests() *fhir.Issue {
 	return issues.TooManyRequests(quota.BusyText)
@@ -46,7 +44,7 @@ func malformed(err error) *fhir.Issue {
 	return issues.WithStatus(http.StatusBadRequest, "structure", syntax.Error())
 }
 
-// badOperationIssue tells an operator what of a call's body cannot be.
+// badOperationIssue describes an invalid admin request.
 func badOperationIssue(err error) *fhir.Issue {
 	var bad *service.BadOperationError
 	errors.As(err, &bad)
@@ -65,18 +63,18 @@ func mayNotLoad() *fhir.Issue {
 	return issue
 }
 
-// noAccess is what a caller is told whom a service's own rules have said nothing to.
+// noAccess is the error for a caller whom the policy rejects, if the service has no text of its own.
 func noAccess() *fhir.Issue {
 	issue := issues.Unauthorised("Your app has insufficient permissions to use this operation. Please contact support.")
 	issue.Status, issue.Coding.Display = http.StatusForbidden, "Access Denied"
 	return issue
 }
 
-// NoSuchPath is what the port for clients says where it has nothing; whoever meant the admin port
-// is told so by it.
+// NoSuchPath is the client port's message for an unknown path. Commands use it to detect that they were not given the
+// admin port.
 const NoSuchPath = "No service answers at this path"
 
-// noSuchPath is answered outside of every service.
+// noSuchPath returns the error for a path outside all services.
 func noSuchPath() *fhir.Issue {
 	return &fhir.Issue{Status: http.StatusNotFound, Severity: "error", Type: "not-found", Diagnostics: NoSuchPath}
 }

@@ -5,49 +5,43 @@ import (
 	"time"
 )
 
-// Limits bounds what clients can make a node do. The zero value of a member
-// means its default; DefaultLimits lists them.
+// Limits bounds the resources that clients can use. A zero field takes its value from DefaultLimits.
 type Limits struct {
-	// BodyBytes bounds a request body; an operation may allow less. 1 MiB.
+	// BodyBytes limits a request body. An operation may allow less.
 	BodyBytes int
-	// BodiesBytes bounds the request bodies that are in memory at once; one more is answered
-	// 429. 256 MiB.
+	// BodiesBytes limits all request bodies in memory. Further requests get 429.
 	BodiesBytes int
-	// HeaderTime and RequestTime are how long a client may take to send the header of a
-	// request, and all of it: who sends slowly holds a connection for no longer. 5 s and 30 s.
+	// HeaderTime and RequestTime limit how long a client may take to send the headers and the whole request.
 	HeaderTime, RequestTime time.Duration
-	// HeaderBytes bounds the header of an HTTP request. 32 KiB.
+	// HeaderBytes limits the headers of a request.
 	HeaderBytes int
-	// QueryBytes bounds path and query together. 8 KiB.
+	// QueryBytes limits the path and query together.
 	QueryBytes int
-	// Concurrent bounds the calls in progress; one more is answered 429. Writes may fill
-	// three quarters of it, they and linearizable reads seven eighths. 4,096.
+	// Concurrent limits the requests in progress. Further requests get 429. Writes may use three quarters of it, and
+	// writes and linearizable reads together seven eighths.
 	Concurrent int
-	// CoreWait is how long goroutines may wait for a core before fewer calls are let in.
-	// 100 ms: a sixth of the standard election timeout, and ten times the wait with 256
-	// clients that never pause. 3,000 of them reach it.
+	// CoreWait is the scheduling latency above which requests are shed. The default is a sixth of the standard election
+	// timeout.
 	CoreWait time.Duration
-	// Wait is how long a call may take unless X-Sync-Wait says otherwise. 10 s.
+	// Wait is the timeout of a request without X-Sync-Wait.
 	Wait time.Duration
-	// StreamBatches bounds the unanswered batches of one locator stream. 16.
+	// StreamBatches limits the outstanding batches of one locator stream.
 	StreamBatches int
-	// BatchOperations bounds the operations of a batch and the names of GetMany. 1,000.
+	// BatchOperations limits the operations of a batch and the numbers in GetMany.
 	BatchOperations int
-	// AnswerBytes bounds the records that a batch is answered with: behind it no further
-	// operation is begun. 64 MiB.
+	// AnswerBytes is the response size at which a batch starts no further operations.
 	AnswerBytes int
-	// AnswersBytes bounds the answers in memory that clients have not taken. StreamBytes bounds those of one
-	// stream, beside the one that goes on up to AnswerBytes. 256 MiB and 8 MiB.
+	// AnswersBytes limits all unread responses in memory. StreamBytes limits those of one stream, except for one that
+	// may grow to AnswerBytes.
 	AnswersBytes, StreamBytes int
-	// MessageBytes bounds a gRPC message. 4 MiB.
+	// MessageBytes limits a gRPC message.
 	MessageBytes int
-	// StreamWorkers bounds the operations of one batch in progress. 64: decisions wait for
-	// a disk and a majority, not for a core, and are packed into one raft entry when they
-	// arrive together.
+	// StreamWorkers limits the concurrent operations of one batch. It can exceed the number of cores, because writes
+	// mostly wait for replication and concurrent ones share a raft entry.
 	StreamWorkers int
 }
 
-// DefaultLimits are the limits of a node that is told nothing else.
+// DefaultLimits returns the default limits.
 func DefaultLimits() Limits {
 	return Limits{
 		BodyBytes: 1 << 20, BodiesBytes: 256 << 20, HeaderTime: 5 * time.Second, RequestTime: 30 * time.Second, HeaderBytes: 32 << 10, QueryBytes: 8 << 10, Concurrent: 4096, CoreWait: 100 * time.Millisecond, Wait: 10 * time.Second,
@@ -55,7 +49,7 @@ func DefaultLimits() Limits {
 	}
 }
 
-// WithDefaults fills in the members that are zero.
+// WithDefaults fills in the fields that are zero.
 func (l Limits) WithDefaults() Limits {
 	d := DefaultLimits()
 	for _, m := range [...]struct{ have, def *int }{
@@ -77,18 +71,16 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// answerTime is how long an answer may take with the request that it is for: the longest X-Sync-Wait, and as
-// long as a request may take to come.
+// answerTime returns the write timeout: the time to receive a request plus the longest X-Sync-Wait.
 func (l Limits) answerTime() time.Duration { return l.RequestTime + 30*time.Second }
 
-// The effective range of X-Sync-Wait (contract 1.2).
+// The valid range of X-Sync-Wait.
 const (
 	syncWaitLeast = 250 * time.Millisecond
 	syncWaitMost  = 29 * time.Second
 )
 
-// syncWait reads X-Sync-Wait, in seconds; absent, unreadable or out of range
-// means standard.
+// syncWait parses X-Sync-Wait, in seconds. It returns standard if the value is absent, invalid or out of range.
 func syncWait(value string, standard time.Duration) time.Duration {
 	if value == "" {
 		return standard
@@ -97,7 +89,7 @@ func syncWait(value string, standard time.Duration) time.Duration {
 	if err != nil {
 		return standard
 	}
-	// Compared before it is converted: a large float makes any Duration at all, and NaN fails both.
+	// Compare before converting, which could overflow. NaN fails both comparisons.
 	if seconds >= syncWaitLeast.Seconds() && seconds <= syncWaitMost.Seconds() {
 		return time.Duration(seconds * float64(time.Second))
 	}

@@ -20,23 +20,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// limitStore keeps what callers may do, in the control group.
+// limitStore stores rate limits in the control group.
 type limitStore struct {
 	cluster Cluster
-	// rules name the services and operations that there are.
+	// rules lists the existing services and operations.
 	rules map[string]access.Table
 }
 
-// limitChange is what an operator says of one limit.
+// limitChange is an operator's request to set one limit.
 type limitChange struct {
-	// Of is all, each, application, service or operation; Name says which of the last three.
+	// Of is all, each, application, service or operation. The last three need a Name.
 	Of   string    `json:"of"`
 	Name string    `json:"name,omitempty"`
 	To   quota.Own `json:"to"`
 }
 
-// exists refuses to limit what is not there: a misspelt name would bind nobody, and nobody would notice.
-// A limit that is there already can be taken away under any name.
+// exists rejects a limit on an unknown service or operation, which would silently have no effect. A limit can be
+// removed under any name.
 func (c limitChange) exists(tables map[string]access.Table) error {
 	if c.To.IsZero() || c.Of != "service" && c.Of != "operation" {
 		return nil
@@ -55,8 +55,8 @@ func (c limitChange) exists(tables map[string]access.Table) error {
 	return nil
 }
 
-// change sets one limit, in one decision, so that two operators do not undo each other's.
-// Errors: quota.ErrBadRate, the cluster's.
+// change sets one limit in a transaction, so that concurrent changes are not lost. It returns quota.ErrBadRate for an
+// invalid limit.
 func (s limitStore) change(ctx context.Context, c limitChange) error {
 	if err := cmp.Or(c.To.Check(), c.exists(s.rules)); err != nil {
 		return err
@@ -93,10 +93,10 @@ func (s limitStore) write(ctx context.Context, key record.Key, to func(old []byt
 	})
 }
 
-// OperateLimits are the operator's calls about limits:
+// OperateLimits returns the admin endpoints that set and show rate limits:
 //
 //	POST /admin/v1/limits {"of": "each", "to": {"quota": "300/1m", "spike": 15}}
-//	GET  /admin/v1/limits?application=          the cluster's, and what is said of one application
+//	GET  /admin/v1/limits?application=KEY
 func OperateLimits(e *Edge) []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "POST /admin/v1/limits", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {

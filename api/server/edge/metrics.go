@@ -9,9 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics counts calls by service, operation and status: never by who is called
-// about. Durations are taken with the machine's monotonic clock: they are of the
-// process, not of the cluster's time, which the sandbox moves.
+// metrics counts requests by service, operation and status. Durations use the monotonic clock, because the sandbox can
+// move the cluster's.
 type metrics struct {
 	requests    *prometheus.CounterVec
 	seconds     *prometheus.HistogramVec
@@ -23,15 +22,15 @@ type metrics struct {
 	answerBytes prometheus.Gauge
 
 	mu sync.RWMutex
-	// of are the metrics of each operation: to find them by their labels took 1.5 µs of each call.
+	// of caches each operation's metrics, because a lookup by labels takes 1.5 µs.
 	of map[operation]*operationMetrics
 }
 
-// operationMetrics count the calls of one operation.
+// operationMetrics holds the metrics of one operation.
 type operationMetrics struct {
 	inFlight prometheus.Gauge
 	seconds  prometheus.Observer
-	good     prometheus.Counter // answered with 200
+	good     prometheus.Counter // responses with status 200
 }
 
 func newMetrics() *metrics {
@@ -59,13 +58,13 @@ func newMetrics() *metrics {
 	}
 }
 
-// adjusted notes what the gate has set.
+// adjusted records an adjustment of the gate.
 func (m *metrics) adjusted(limit int, wait time.Duration) {
 	m.limit.Set(float64(limit))
 	m.coreWait.Set(wait.Seconds())
 }
 
-// begin counts a call in; what it returns counts it out.
+// begin records the start of a request, and returns the function that records its end.
 func (m *metrics) begin(op operation) func(*Exchange) {
 	of := m.operation(op)
 	of.inFlight.Inc()
@@ -99,7 +98,7 @@ func (m *metrics) operation(op operation) *operationMetrics {
 	return of
 }
 
-// httpStatus is the status that the exchange ended with.
+// httpStatus returns the status of the response.
 func (x *Exchange) httpStatus() int {
 	switch {
 	case x.failed != nil:

@@ -13,15 +13,14 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// Mounted is a service with its ways in.
+// Mounted is a service attached to an Edge at one prefix.
 type Mounted struct {
 	service.Module
-	// Unrouted is why a request within the prefix that no route fits is refused. rest is the path behind the prefix.
+	// Unrouted returns the error for a request that matches no route. rest is the path after the prefix.
 	Unrouted func(ctx context.Context, x *Exchange, rest string) error
-	// streams, where it is not nil, answers all requests within the prefix but those about its health: their bodies are not read
-	// whole.
+	// If set, streams serves the service's API.Routes.
 	streams *streamed
-	// path is how a service with several prefixes answers under this one, and base is its first.
+	// For a service with several prefixes, path describes this one and base is the first.
 	path service.Path
 	base string
 	// statement returns the parts of its CapabilityStatement that never change. It is nil if the edge serves none.
@@ -60,10 +59,10 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 // noRoutes is the gateway binding of a prefix that serves HTTP but has no generated routes.
 func noRoutes(context.Context, *runtime.ServeMux) error { return nil }
 
-// Services is the services of a node. It is a value that nobody changes.
+// Services is the immutable list of a node's services.
 type Services []Mounted
 
-// List returns the services, each of them once for each of its prefixes.
+// List returns the services with one entry for each prefix.
 func (e *Edge) List(mounted ...Mounted) (all Services) {
 	for _, m := range mounted {
 		if m.API.Paths == nil {
@@ -72,7 +71,7 @@ func (e *Edge) List(mounted ...Mounted) (all Services) {
 		}
 		on := &served{m.Module, e}
 		for i, path := range m.API.Paths {
-			if i > 0 { // its routes, calls and declarations stand with the first
+			if i > 0 { // only the first entry has the routes and hooks
 				m = Mounted{Module: service.Module{API: service.API{Prefix: path.Prefix, Proto: service.Binding{Gateway: noRoutes}}}}
 			}
 			m.path, m.base, m.statement = path, on.API.Prefix, nil
@@ -92,7 +91,7 @@ func (e *Edge) List(mounted ...Mounted) (all Services) {
 	return all
 }
 
-// At returns the service within whose prefix a path is, and what follows it; nil outside of all.
+// At returns the service whose prefix contains path, or nil, and the rest of the path.
 func (all Services) At(path string) (s *Mounted, rest string) {
 	for i := range all {
 		if rest, within := strings.CutPrefix(path, all[i].API.Prefix); within && all[i].API.Proto.Gateway != nil && (rest == "" || rest[0] == '/') {
@@ -102,8 +101,7 @@ func (all Services) At(path string) (s *Mounted, rest string) {
 	return nil, ""
 }
 
-// describing is the path within a service of what it says of itself, where a client leaves out that it speaks FHIR R4:
-// /fhir-prescribing/_ping is /fhir-prescribing/FHIR/R4/_ping.
+// describing inserts an omitted /FHIR/R4 before /_ping or /metadata.
 func (all Services) describing(path string) string {
 	const r4 = "/FHIR/R4"
 	at := max(strings.LastIndexByte(path, '/'), 0)
@@ -127,7 +125,7 @@ func (all Services) Inbox(mailbox string) (service.Inbox, bool) {
 	return service.Inbox{}, false
 }
 
-// Keepers are the services that keep records of published messages.
+// Keepers returns the services' OnPublish hooks.
 func (all Services) Keepers() (keepers []service.PublishHook) {
 	for _, s := range all {
 		if s.Hooks.OnPublish != nil {
@@ -137,7 +135,7 @@ func (all Services) Keepers() (keepers []service.PublishHook) {
 	return keepers
 }
 
-// Notifier names the service that sends notices of a workflow; "" for none.
+// Notifier returns the name of the service that sends notifications with a workflow, or "".
 func (all Services) Notifier(workflow string) string {
 	for _, s := range all {
 		if s.Hooks.NotifyWorkflow == workflow && workflow != "" {

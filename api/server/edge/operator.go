@@ -11,14 +11,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Operator returns the handler of operators' calls, for the admin port alone.
+// Operator returns the handler for admin requests. Serve it only on the admin port.
 func (e *Edge) Operator(calls []service.OperatorCall) http.Handler {
 	mux := http.NewServeMux()
 	operator.Add(mux, operators{e}, e.limits.Wait, calls)
 	return operators{e}.accounted(mux)
 }
 
-// operators is the edge as operators' calls have it: operator.Edge.
+// operators implements operator.Edge.
 type operators struct{ edge *Edge }
 
 // Refuse implements operator.Edge.
@@ -32,7 +32,7 @@ func (o operators) Line(r *http.Request) service.OperatorLine {
 	return operatorLine{o.edge.access, exchangeOf(r.Context())}
 }
 
-// operatorLine is what is written down about an operator's call.
+// operatorLine is the audit entry of an admin request.
 type operatorLine struct {
 	access access.Authenticator
 	x      *Exchange
@@ -56,7 +56,7 @@ func (l operatorLine) Identify(ctx context.Context) (access.Caller, error) {
 	return caller, err
 }
 
-// accounted has calls written down, like everybody's.
+// accounted wraps a handler so that its requests are audited.
 func (o operators) accounted(calls http.Handler) http.Handler {
 	e := o.edge
 	if e.audit == nil {
@@ -85,7 +85,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 	})
 }
 
-// OperatorName is whom the certificate names that came with a request to the admin port; "" where that port speaks no TLS.
+// OperatorName returns the common name in an admin client's certificate, or "" without one.
 func OperatorName(r *http.Request) string {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return ""

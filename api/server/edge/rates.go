@@ -17,52 +17,48 @@ import (
 	"vertebra/storage/record"
 )
 
-// rates is who may call how often, as this node knows it: the limits are in the control
-// group, and what was counted is in the ledger.
+// rates enforces rate limits. It caches the limits from the control group, and counts usage in the ledger.
 type rates struct {
 	edge   *Edge
-	ledger *quota.Ledger // nil: nobody is limited
-	// named returns what people call an application, "" for one without a name.
+	ledger *quota.Ledger // nil disables the limits
+	// named returns an application's display name, or "".
 	named  func(ctx context.Context, application string) (string, error)
 	limits atomic.Pointer[dated[quota.Limits]]
-	// declared are the spikes that services allow an application where operators say nothing.
+	// declared holds each service's default requests per second.
 	declared map[string]int
 
 	mu   sync.RWMutex
 	owns map[string]*dated[ownRate]
 }
 
-// ownRate is what is said of one application alone.
+// ownRate is the limit of one application.
 type ownRate struct {
 	quota.Own
-	// name is the application's, for people.
+	// name is the application's display name.
 	name string
 }
 
-// dated is a value that is read again when it is old, by the first who sees that.
+// dated is a cached value. The first request that finds it expired refreshes it.
 type dated[T any] struct {
 	value T
 	read  time.Time
 	again atomic.Bool
 }
 
-// The rhythm and the bounds of what a node remembers of limits.
 const (
-	// ratesAge is how long it is remembered. Then it is read as the node has it, which follows
-	// the control group: to ask others would hold up reads that need nobody, when they cannot be
-	// reached.
+	// ratesAge is the lifetime of cached limits. They are refreshed from the local replica, so that an unreachable
+	// leader does not block stale reads.
 	ratesAge = time.Second
-	// maxOwns bounds the applications that are remembered: beyond it all are read again.
+	// maxOwns is the number of applications at which the cache is cleared.
 	maxOwns = 50_000
 )
 
-// old reports, to one caller at a time, that the value is to be read again.
+// old reports to exactly one caller that the value has expired.
 func (d *dated[T]) old(now time.Time) bool {
 	return now.Sub(d.read) > ratesAge && d.again.CompareAndSwap(false, true)
 }
 
-// take counts a call, sets the headers that say what is left, and returns a
-// *quota.Refusal when the call is one too many.
+// take counts a request and sets the rate limit headers. It returns a *quota.Refusal if a limit is exceeded.
 func (r *rates) take(ctx context.Context, x *Exchange, op operation, application string) error {
 	if r.ledger == nil {
 		return nil
@@ -70,7 +66,7 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 	now := time.Now()
 	limits := r.limits.Load()
 	if limits.old(now) {
-		// While the cluster's limits cannot be read the old ones hold.
+		// Keep the old limits if the new ones cannot be read.
 		read := &dated[quota.Limits]{read: now}
 		if r.read(ctx, asHere, limitsKey, &read.value) != nil {
 			read.value = r.limits.Load().value
@@ -92,14 +88,14 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 	return &quota.Refusal{Verdict: v, Name: own.value.name, Create: op.name == "CreatePatient"}
 }
 
-// The headers that say what is left of a quota, as the field has them.
+// The headers that report the remaining quota.
 const (
 	headerRateLimit     = "Ratelimit-Limit"
 	headerRateRemaining = "Ratelimit-Remaining"
 	headerRateReset     = "Ratelimit-Reset"
 )
 
-// weight is how much of a full node an application has beside others.
+// weight returns an application's relative share of an overloaded node.
 func (r *rates) weight(application string) float64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -109,7 +105,7 @@ func (r *rates) weight(application string) float64 {
 	return 1
 }
 
-// own is what is said of an application alone.
+// own returns an application's cached limit, and refreshes it if necessary.
 func (r *rates) own(ctx context.Context, application string, now time.Time) *dated[ownRate] {
 	r.mu.RLock()
 	own := r.owns[application]
@@ -136,17 +132,17 @@ func (r *rates) readOwn(ctx context.Context, application string, into *ownRate) 
 		return nil
 	}
 	if err := r.read(ctx, asHere, ownLimitKey(application), &into.Own); err != nil || into.Limit.IsZero() {
-		return err // who has no limit of their own needs no name yet: the next second reads it
+		return err // the name is needed only with an individual limit
 	}
 	name, err := r.named(ctx, application)
 	into.name = cmp.Or(name, into.name)
 	return err
 }
 
-// asHere is what the node at hand has, however old.
+// asHere accepts the local replica's data, however stale.
 var asHere = cluster.Freshness{Level: cluster.Positioned}
 
-// read reads one record of limits; none leaves the value as it is.
+// read decodes a record of limits. It leaves into unchanged if there is none.
 func (r *rates) read(ctx context.Context, f cluster.Freshness, key record.Key, into any) error {
 	return backend.Look(ctx, r.edge.cluster, key.Subject, f, func(v View) error {
 		rec, found, err := v.Get(key)
@@ -157,25 +153,25 @@ func (r *rates) read(ctx context.Context, f cluster.Freshness, key record.Key, i
 	})
 }
 
-// limitsKey names the record of the cluster's limits, ownLimitKey that of an application's own.
+// limitsKey is the key of the cluster-wide limits.
 var limitsKey = record.Key{Subject: record.ControlPrefix + "limits", Table: record.RateLimits}
 
 func ownLimitKey(application string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "limits/" + application), Table: record.RateLimits}
 }
 
-// path is how limits name the operation.
+// path returns the operation's name in rate limits.
 func (o operation) path() string { return o.service + "/" + o.name }
 
-// place is a call's place in the gate, and whose it is.
+// place is a request's permit from the gate.
 type place struct {
 	edge  *Edge
 	class class
 	flow  *flow
 }
 
-// enter takes a place for a call of whoever used the same credentials before: who calls
-// is found out inside, and a crowd of strangers must not keep out those who are known.
+// enter takes a permit for the application that last used the request's credentials. Authentication happens after
+// admission, and a flood of anonymous requests must not lock out known clients.
 func (e *Edge) enter(c class, x *Exchange) (place, error) {
 	e.scheduler.NoteRequest()
 	f, err := e.gate.enter(c, e.known.application(x))
@@ -187,7 +183,7 @@ func (e *Edge) enter(c class, x *Exchange) (place, error) {
 
 func (p *place) leave() { p.edge.gate.leave(p.class, p.flow) }
 
-// identified is told who calls: the place counts for them, and so does the call.
+// identified charges the permit and the request to the authenticated application.
 func (p *place) identified(ctx context.Context, x *Exchange, op operation, application string) (err error) {
 	if p.flow, err = p.edge.gate.move(p.class, p.flow, application); err != nil {
 		p.edge.metrics.shed.WithLabelValues(p.class.String()).Inc()
@@ -196,31 +192,29 @@ func (p *place) identified(ctx context.Context, x *Exchange, op operation, appli
 	return p.edge.rates.take(ctx, x, op, application)
 }
 
-// known remembers which applications credentials were of when they were last used. It is
-// only for whose share of the gate a call waits: nobody is let in by it. The zero value
-// is not to be used: see newKnown.
+// known caches the application that last used each credential. It only selects the share that a request is charged to,
+// and never grants access.
 type known struct {
 	seed maphash.Seed
 	mu   sync.RWMutex
-	// Two halves: when the younger is full the older is dropped, so that what is used stays.
+	// When the younger generation is full, it replaces the older, so that entries in use survive.
 	younger, older map[uint64]holder
 }
 
-// holder is whose credentials are, and when they end as access.Caller has it.
+// holder is the application and expiry of a credential.
 type holder struct {
 	application string
 	ends        time.Time
 }
 
-// maxKnown bounds the credentials that are remembered: about 6 MB.
+// maxKnown limits the cache to about 6 MB.
 const maxKnown = 50_000
 
 func newKnown() *known {
 	return &known{seed: maphash.MakeSeed(), younger: map[uint64]holder{}}
 }
 
-// sum stands for the credentials of a request: the token, or behind a gateway the
-// application that it names.
+// sum hashes a request's token, or the application ID that a gateway set.
 func (k *known) sum(sent carrier) (sum uint64, ok bool) {
 	value, _ := lookIn(sent, headerAuthorization)
 	if value == "" {
@@ -234,10 +228,10 @@ const (
 	headerApplication   = "Nhsd-Application-Id"
 )
 
-// application is whose the credentials of a request were; "" for nobody's.
+// application returns the application that last used the request's credentials, or "".
 func (k *known) application(sent carrier) string { return k.holder(sent).application }
 
-// good is whose the credentials of a request are, when they have not ended; else "".
+// good is like application, but returns "" for expired credentials.
 func (k *known) good(sent carrier, now time.Time) string {
 	h := k.holder(sent)
 	if !h.ends.IsZero() && !h.ends.After(now) {
@@ -259,7 +253,7 @@ func (k *known) holder(sent carrier) holder {
 	return k.older[sum]
 }
 
-// saw notes whose the credentials of a request are.
+// saw caches the application of a request's credentials.
 func (k *known) saw(sent carrier, caller *access.Caller) {
 	sum, ok := k.sum(sent)
 	if !ok || caller.Application == "" {
@@ -279,7 +273,7 @@ func (k *known) saw(sent carrier, caller *access.Caller) {
 	k.younger[sum] = holder{caller.Application, caller.Expires}
 }
 
-// meet identifies who calls before the call is one, and returns the application; "" for nobody.
+// meet authenticates a request before it is routed, and returns its application or "".
 func (e *Edge) meet(ctx context.Context, x *Exchange) string {
 	if x.header(headerAuthorization) == "" && x.header(headerApplication) == "" {
 		return ""

@@ -23,7 +23,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// served is one service of a node.
+// served implements service.Server and service.Cluster for one service.
 type served struct {
 	service.Module
 	edge *Edge
@@ -55,8 +55,7 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 	if err := e.accountable(); err != nil {
 		return refuse(err)
 	}
-	// Read before the caller is known, since it decides which calls are shed; that it is wrong is said after that, as the contract's
-	// order has it.
+	// Freshness determines the admission class, so parse it now. Clients expect its errors only after authentication.
 	freshness, unreadable := freshnessOf(c.Exchange)
 	if o.Dated && freshness.Level == cluster.Positioned {
 		freshness.Level = cluster.Linearizable
@@ -98,7 +97,7 @@ func (s *served) Serve(ctx context.Context, o service.Operation, answer func(con
 	return body, nil
 }
 
-// admit identifies the caller, in the order of the operation's own admission or of the rules that all services have.
+// admit authenticates and authorises the caller, with the operation's checks or the default ones.
 func (s *served) admit(ctx context.Context, c *call, o service.Operation) error {
 	identify := func() (known access.Caller, err error) {
 		if s.Access.TokenOptional {
@@ -107,7 +106,7 @@ func (s *served) admit(ctx context.Context, c *call, o service.Operation) error 
 			known, err = s.edge.knownCaller(ctx, c.lookup)
 		}
 		if err == nil {
-			c.caller = known // admission may still refuse this caller, which is written down
+			c.caller = known // audited even if admission fails later
 			c.identified(&c.caller)
 		}
 		return known, err
@@ -127,8 +126,8 @@ func (s *served) admit(ctx context.Context, c *call, o service.Operation) error 
 	return s.edge.allows(c.operation, c.caller)
 }
 
-// admitted is the admission of services that have none of their own (contract services.md, section 0): ids are UUIDs, the
-// caller is known by a token that was given out, a user's role is digits, the body is of the right type, in this order.
+// admitted runs the default checks, in the order that clients expect: request IDs, token, permission, role and content
+// type.
 func (s *served) admitted(o service.Operation, header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 	for _, name := range [...]string{"X-Request-ID", "X-Correlation-ID"} {
 		if id := header.Get(name); id != "" && !fhir.IsUUID(id) {
@@ -152,7 +151,7 @@ func (s *served) admitted(o service.Operation, header access.Headers, identify f
 		return access.Caller{}, s.Errors.Codes.InvalidValue(role, "NHSD-Session-URID")
 	}
 	if o.Body != nil {
-		contentType := cmp.Or(o.Body.GetContentType(), header.Get(headerContentType)) // over gRPC the body says its own
+		contentType := cmp.Or(o.Body.GetContentType(), header.Get(headerContentType)) // a gRPC body carries its own type
 		if untyped := contentType == "" && s.API.ContentTypeOptional; !untyped && !slices.Contains(s.API.ContentTypes, fhir.MediaType(contentType)) {
 			return access.Caller{}, s.Errors.Codes.UnsupportedType(s.API.ContentTypes[0])
 		}
@@ -160,7 +159,7 @@ func (s *served) admitted(o service.Operation, header access.Headers, identify f
 	return caller, nil
 }
 
-// inOwnWords is an error of an operation as the service's clients are told of it.
+// inOwnWords translates an operation's error to the service's codes.
 func (s *served) inOwnWords(err error) error {
 	var own *fhir.Issue
 	if errors.As(err, &own) || s.Errors.Translate == nil && s.Errors.Codes == (fhir.Words{}) {
@@ -171,7 +170,7 @@ func (s *served) inOwnWords(err error) error {
 	return failure
 }
 
-// in says the failure in a service's words.
+// in translates the failure to a service's codes.
 func (f *Failure) in(s *service.Module) {
 	var said error
 	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded)
@@ -190,13 +189,14 @@ func (f *Failure) in(s *service.Module) {
 	}
 }
 
-// ownForm is a refusal that brings what is answered.
+// ownForm is an error that supplies its own response body.
 type ownForm interface {
 	error
 	JSON() []byte
 }
 
-// unrouted is why a request that no operation fits is refused: a path that the service does not have, nobody, or a method.
+// unrouted returns the error for a request that matches no operation: an unknown path, an unauthenticated caller or a
+// wrong method, in that order.
 func (s *served) unrouted(ctx context.Context, x *Exchange, rest string, methods []string) error {
 	if !s.API.NoCorrelationID {
 		s.edge.correlate(x)
@@ -252,10 +252,10 @@ func (s *served) IsOutcomeUnknown(err error) bool { return errors.Is(err, cluste
 // Enabled implements service.Cluster.
 func (s *served) Enabled() bool { return s.edge.knows(s.Since) }
 
-// knows reports whether every node knows a cluster version.
+// knows reports whether every node supports a cluster version.
 func (e *Edge) knows(version int) bool { return version == 0 || !backend.HasOlder(e.cluster, version) }
 
-// Snapshots implements service.Cluster; nil for a cluster that has none.
+// Snapshots implements service.Cluster. It returns nil for a test cluster without snapshots.
 func (s *served) Snapshots() service.Snapshots {
 	moments, _ := s.edge.unwatched().(service.Snapshots)
 	return moments
@@ -285,7 +285,7 @@ func (s *served) account(operation string, does effect, caller access.Caller, pe
 // BaseURL implements service.Server.
 func (s *served) BaseURL() string { return s.edge.links() }
 
-// Backfilled implements service.Cluster. A cluster that has no backfills has none left.
+// Backfilled implements service.Cluster. It reports true for a test cluster without backfills.
 func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
 	node, has := s.edge.unwatched().(interface {
 		Backfilled(context.Context, string) (bool, error)
@@ -296,14 +296,13 @@ func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
 	return node.Backfilled(ctx, name)
 }
 
-// correlate returns the request's correlation id. One that has none is answered with one
-// in upper case.
+// correlate returns the request's correlation ID. If there is none, it generates one for the response.
 func (e *Edge) correlate(x *Exchange) string {
 	if id := x.header(headerCorrelationID); id != "" {
 		return id
 	}
 	id, err := service.NewUUID(e.random)
-	if err != nil { // an answer counts for more than its id
+	if err != nil { // respond even without an ID
 		return ""
 	}
 	id = strings.ToUpper(id)
@@ -311,8 +310,8 @@ func (e *Edge) correlate(x *Exchange) string {
 	return id
 }
 
-// knownCaller identifies a caller by what was given out only, where the authenticator
-// also takes callers on trust.
+// knownCaller authenticates the caller, and requires a token even if the authenticator would accept a caller without
+// one.
 func (e *Edge) knownCaller(ctx context.Context, header access.Headers) (access.Caller, error) {
 	who := e.access
 	if lenient, ok := who.(interface{ Known() access.Authenticator }); ok {
@@ -325,7 +324,7 @@ func (e *Edge) knownCaller(ctx context.Context, header access.Headers) (access.C
 	return caller, err
 }
 
-// unauthorised says in a service's words why nobody could be identified.
+// unauthorised converts an authentication error to a 401 issue.
 func unauthorised(w fhir.Words, err error) error {
 	var refusal *access.Refusal
 	if errors.As(err, &refusal) {
@@ -334,8 +333,8 @@ func unauthorised(w fhir.Words, err error) error {
 	return err
 }
 
-// methodsAt returns what may be sent to a path, as the .proto files say: of the routes that are the path, or else of those that
-// it fits.
+// methodsAt returns the HTTP methods that the .proto files define for a path. Exact matches take precedence over
+// patterns.
 func methodsAt(path string) []string {
 	patterns := map[string][]string{}
 	protoregistry.GlobalFiles.RangeFilesByPackage("vertebra.v1", func(file protoreflect.FileDescriptor) bool {
@@ -352,7 +351,7 @@ func methodsAt(path string) []string {
 	})
 	for _, fit := range [...]func(pattern string) bool{
 		func(pattern string) bool { return pattern == path },
-		func(pattern string) bool { // in which {name} stands for any part
+		func(pattern string) bool { // {name} matches any segment
 			return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(path, "/"), func(want, have string) bool { return want == have || strings.HasPrefix(want, "{") })
 		},
 	} {
@@ -369,12 +368,11 @@ func methodsAt(path string) []string {
 	return nil
 }
 
-// allows reports, as an error, that the tables do not let the caller come to an operation.
-// The services' own rules have been asked by then and say so in their words; a rule that
-// was forgotten, or an operation that no table has, ends here.
+// allows enforces the access policy. It runs after the service's own checks, as a backstop, and rejects operations that
+// the policy does not list.
 func (e *Edge) allows(op operation, caller access.Caller) error {
 	line := e.rules[op.service].Line(op.name)
-	// Where a gateway in front, or the sandbox, identifies the caller, it was for that to see whether the token is for the service.
+	// A gateway or the sandbox is itself responsible for checking that a token covers the service.
 	_, strict := e.access.(access.Strict)
 	if line.Without != "" || (line.Late && caller.Mode.Known() || line.Admits(caller)) && (!strict || line.Within(caller)) {
 		return nil
@@ -382,7 +380,7 @@ func (e *Edge) allows(op operation, caller access.Caller) error {
 	return ErrNoAccess
 }
 
-// spineCaller identifies the caller, with a refusal in the service's words.
+// spineCaller authenticates the caller, and reports failure as a 401 issue.
 func (e *Edge) spineCaller(ctx context.Context, w fhir.Words, header access.Headers) (access.Caller, error) {
 	caller, err := e.knownCaller(ctx, header)
 	return caller, unauthorised(w, err)

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// ServerLines takes the lines of an HTTP server, whose ErrorLog is slog.NewLogLogger(ServerLines{h}, level), to a node's log.
-// What a single client does is said at debug only: a load balancer that checks a port by TCP opens and closes a connection
-// every second. What keeps the server from its work is a warning, and a panic an error.
+// ServerLines assigns levels to the lines of an http.Server's ErrorLog. Problems with one client are logged at debug
+// level, because a load balancer's TCP check causes one every second. Server problems are warnings, and panics are
+// errors.
 type ServerLines struct{ slog.Handler }
 
-// Enabled implements slog.Handler: only the line says its level.
+// Enabled implements slog.Handler. The level is not known until Handle sees the message.
 func (ServerLines) Enabled(context.Context, slog.Level) bool { return true }
 
-// Handle implements slog.Handler. Package net/http begins with "http: " what concerns the server, and failed handshakes.
+// Handle implements slog.Handler. net/http prefixes both server problems and failed handshakes with "http: ".
 func (s ServerLines) Handle(ctx context.Context, r slog.Record) error {
 	r.Level = slog.LevelDebug
 	switch {

@@ -8,18 +8,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// sharedView keeps the view that one read of a batch opened for those behind it. They
-// all came before it was opened, so that it is as fresh as any of them may ask for; to
-// prove a leader and to open the state is most of what a read costs. It is used by one
-// goroutine.
+// sharedView lets the reads of a batch reuse a view, because confirming leadership and opening a view dominate the cost
+// of a read. All the reads arrived before the view was opened, so it is fresh enough for each. It is not safe for
+// concurrent use.
 type sharedView struct {
 	cluster Cluster
-	view    View // nil: none is open
+	view    View // nil if none is open
 	shard   cluster.ShardID
 	opened  time.Time
 }
 
-// open returns a view of the subject's shard, and what to do when the reader is done.
+// open returns a view of the subject's shard, and a function to call after the read.
 func (s *sharedView) open(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, func(), error) {
 	shard := s.cluster.Shard(subject)
 	if s.view != nil && s.shard == shard && s.view.Covers(subject) && (f.Level != cluster.Bounded || s.age() <= f.MaxAge) {
@@ -36,8 +35,7 @@ func (s *sharedView) open(ctx context.Context, subject record.Subject, f cluster
 
 func leaveOpen() {}
 
-// age is how old the view is by now. One that a leader was proved for has no age: who reads it
-// came before that.
+// age returns the view's current age. A linearizable view stays at 0, because its readers arrived before it was opened.
 func (s *sharedView) age() time.Duration {
 	old := s.view.Age()
 	if old <= 0 { // or unknown

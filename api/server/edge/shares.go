@@ -2,9 +2,8 @@ package edge
 
 import "sync"
 
-// shares is so much of something that is had for as long as a client likes: by one alone most of it, but for the last
-// quarter, which is for those who have less than a quarter. So who is slow keeps out no other. It is safe for
-// concurrent use; make one with newShares.
+// shares divides a resource that slow clients can hold for a long time. The last quarter is reserved for clients that
+// hold at most a quarter, so one client cannot lock out the others. It is safe for concurrent use.
 type shares struct {
 	most int
 	mu   sync.Mutex
@@ -14,7 +13,7 @@ type shares struct {
 
 func newShares(most int) *shares { return &shares{most: most, of: map[string]int{}} }
 
-// take takes so much for somebody, or reports false, and they have what they had.
+// take reserves an amount for a client, and reports whether it was available.
 func (s *shares) take(whose string, much int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,7 +30,7 @@ func (s *shares) fits(whose string, much int) bool {
 	return free >= 0 && (free >= quarter || s.of[whose]+much <= quarter)
 }
 
-// add is take of what is there already, be there room for it or not.
+// add is like take, but may exceed the limit.
 func (s *shares) add(whose string, much int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,21 +38,21 @@ func (s *shares) add(whose string, much int) {
 	s.of[whose] += much
 }
 
-// free reports whether there is any left for somebody.
+// free reports whether a client could reserve any more.
 func (s *shares) free(whose string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.fits(whose, 1)
 }
 
-// left is how much there is for all, and below zero how much too much was added.
+// left returns the unreserved amount, which is negative if add has exceeded the limit.
 func (s *shares) left() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.most - s.all
 }
 
-// leave gives back what was taken.
+// leave releases a reservation.
 func (s *shares) leave(whose string, much int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,21 +15,20 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// What transfers may hold of a node. An upload has a piece in memory, and while that is
-// proposed its copies in the log; a download has one.
+// Limits on concurrent transfers. Each holds one piece in memory, and an upload also holds its copies in the raft log.
 const (
 	uploadsAtOnce   = 64
 	downloadsAtOnce = 128
 )
 
 const (
-	// drained is how much of a body is read that is refused.
+	// drained is how much of a rejected body is read and discarded.
 	drained = 1 << 20
 	// stalledTransfer is how long a client may take to send or to read one piece.
 	stalledTransfer = 30 * time.Second
 )
 
-// streamed serves a service that answers HTTP itself, whose bodies are not read whole.
+// streamed serves a service's API.Routes.
 type streamed struct {
 	*served
 	routes []service.Route
@@ -59,7 +58,7 @@ func (s *streamed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		done(x)
 		s.edge.tracing.end(span, x)
 		if c.begun && x.failed != nil {
-			panic(http.ErrAbortHandler) // the client must not take what it got for all
+			panic(http.ErrAbortHandler) // the client must not mistake the response for a complete one
 		}
 	}()
 	if err == nil {
@@ -78,11 +77,11 @@ type streamedCall struct {
 	w         http.ResponseWriter
 	r         *http.Request
 	control   *http.ResponseController
-	// arguments are what the path has in place of the route's stars.
+	// arguments holds the path segments that matched wildcards.
 	arguments []string
-	// correlation is the id that the answer and its log lines are found by.
+	// correlation links the response to its log lines.
 	correlation string
-	// begun: the answer's status is out, so that it can only be cut off.
+	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
 }
 
@@ -111,7 +110,7 @@ func (c *streamedCall) route(ctx context.Context) (service.Route, error) {
 	return service.Route{}, c.on.Errors.Unrouted(c.r.Method, rest, allowed, func() (access.Caller, error) { return c.on.edge.knownCaller(ctx, c.lookup) })
 }
 
-// matchPath fits the elements of a path into a route's.
+// matchPath matches path segments against a route's pattern.
 func matchPath(path string, elements []string) (arguments []string, fits bool) {
 	pattern := strings.Split(path, "/")
 	if len(pattern) != len(elements) {
@@ -128,7 +127,7 @@ func matchPath(path string, elements []string) (arguments []string, fits bool) {
 	return arguments, true
 }
 
-// serve lets the caller in and has the operation answer.
+// serve admits the request and runs its handler.
 func (c *streamedCall) serve(ctx context.Context, route service.Route) error {
 	class := classRead
 	if route.Writes {
@@ -159,7 +158,7 @@ func (c *streamedCall) serve(ctx context.Context, route service.Route) error {
 	return answer(ctx)
 }
 
-// admit has the service identify the caller, which is written down whether the call is refused or not.
+// admit lets the service authenticate the caller, who is audited even if rejected.
 func (c *streamedCall) admit(ctx context.Context, route service.Route) (func(context.Context) error, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.on.edge.limits.Wait)
 	defer cancel()
@@ -170,20 +169,20 @@ func (c *streamedCall) admit(ctx context.Context, route service.Route) (func(con
 	return answer, err
 }
 
-// accounted writes the call down, which is about to be answered.
+// accounted writes the audit entry.
 func (c *streamedCall) accounted(status int) error {
 	c.status = status
 	return c.on.edge.accounted(c.Exchange, c.operation, nil)
 }
 
-// unaccounted is the answer to a call that cannot be written down.
+// unaccounted renders a failure to write the audit entry.
 func (c *streamedCall) unaccounted(err error) (string, []byte) {
 	c.failed = c.on.edge.failer.fail(err)
 	body, contentType := c.refusal()
 	return contentType, body
 }
 
-// refuse answers an error.
+// refuse sends an error response.
 func (c *streamedCall) refuse(ctx context.Context, err error) {
 	c.failed = c.on.edge.fail(ctx, c.Exchange, c.operation, err)
 	if c.begun {
@@ -192,21 +191,21 @@ func (c *streamedCall) refuse(ctx context.Context, err error) {
 	if c.failed.Status == http.StatusTooManyRequests && c.w.Header().Get("Retry-After") == "" {
 		c.SetHeader("Retry-After", ageSeconds(time.Second))
 	}
-	if c.Header("Expect") == "" { // else the client waits to be told to send
+	if c.Header("Expect") == "" { // otherwise the client has not started to send
 		c.ExtendDeadline()
-		_, _ = io.CopyN(io.Discard, c.r.Body, drained) // one that is still sending would not hear the answer
+		_, _ = io.CopyN(io.Discard, c.r.Body, drained) // a client that is still sending would miss the response
 	}
 	body, contentType := c.refusal()
 	c.Send(c.failed.Status, contentType, body)
 }
 
-// refusal is the failure as the service says it.
+// refusal renders the failure in the service's format.
 func (c *streamedCall) refusal() (body []byte, contentType string) {
 	f := c.failed
 	return c.on.Errors.RenderRoute(f.forService(c.Exchange, cmp.Or(f.MessageID, c.correlation)))
 }
 
-// plainText is what a failure says to a client that is not answered in FHIR.
+// plainText returns the message of a failure, for formats other than FHIR.
 func plainText(f *Failure) string {
 	if f.Issue != nil && f.Issue.Diagnostics != "" {
 		return f.Issue.Diagnostics
@@ -285,7 +284,7 @@ func (c *streamedCall) transfer(of *shares) (done func(), err error) {
 	return func() { of.leave(caller, 1) }, nil
 }
 
-// uploadedBody is a body as the service reads it.
+// uploadedBody translates the errors of a request body.
 type uploadedBody struct {
 	io.Reader
 	tooLong error
@@ -307,7 +306,7 @@ func (b uploadedBody) Read(p []byte) (int, error) {
 // ExtendDeadline implements service.HTTPCall.
 func (c *streamedCall) ExtendDeadline() {
 	until := time.Now().Add(stalledTransfer)
-	_ = c.control.SetReadDeadline(until) // what cannot be set is not a connection, as in a test
+	_ = c.control.SetReadDeadline(until) // fails only without a real connection
 	_ = c.control.SetWriteDeadline(until.Add(stalledTransfer))
 }
 
@@ -323,7 +322,7 @@ func (c *streamedCall) Send(status int, contentType string, body []byte) {
 	c.SetHeader(headerCacheControl, "private, no-store")
 	c.w.WriteHeader(status)
 	if c.r.Method != http.MethodHead {
-		_, _ = c.w.Write(body) // a client that has gone needs no answer
+		_, _ = c.w.Write(body) // the client may have disconnected
 	}
 }
 
@@ -335,5 +334,5 @@ func (c *streamedCall) Stream(status int) io.Writer {
 	return onlyWriter{c.w}
 }
 
-// onlyWriter hides that a ResponseWriter can read: it would do so into buffers of its own.
+// onlyWriter hides a ResponseWriter's ReadFrom, which would use buffers of its own.
 type onlyWriter struct{ io.Writer }

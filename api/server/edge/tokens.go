@@ -9,7 +9,7 @@ import (
 	"vertebra/api/server/tokens"
 )
 
-// tokenCall is a call of the token endpoint: tokens.Call.
+// tokenCall implements tokens.Call.
 type tokenCall struct {
 	edge      *Edge
 	x         *Exchange

@@ -10,15 +10,13 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// tracing makes a span of each call, within the trace that the client's traceparent
-// names (W3C Trace Context). Without a tracer it makes none and allocates nothing.
+// tracing creates a span for each request, within the client's trace (W3C Trace Context). Without a tracer it allocates
+// nothing.
 //
-// A span has the operation's name and how it ended, and nothing of the request: a
-// path, a query and a header may name a person.
+// A span holds only the operation's name and result, because paths, queries and headers may identify a patient.
 type tracing struct{ tracer trace.Tracer }
 
-// start begins the span of a call and returns the context that carries it on into
-// the cluster; a nil span when nothing is traced.
+// start starts a span and returns a context that carries it. The span is nil if tracing is disabled.
 func (t tracing) start(ctx context.Context, op operation) (context.Context, trace.Span) {
 	if t.tracer == nil {
 		return ctx, nil
@@ -31,7 +29,7 @@ func (t tracing) start(ctx context.Context, op operation) (context.Context, trac
 	return t.tracer.Start(ctx, op.service+"/"+op.name, trace.WithSpanKind(kind))
 }
 
-// end ends a span with what the exchange ended with.
+// end records the request's result and ends the span.
 func (t tracing) end(span trace.Span, x *Exchange) {
 	if span == nil {
 		return
@@ -50,7 +48,7 @@ func (t tracing) end(span trace.Span, x *Exchange) {
 	}
 }
 
-// traceHeaders are an exchange's headers as propagation reads them.
+// traceHeaders adapts an Exchange to propagation.TextMapCarrier.
 type traceHeaders struct{ exchange *Exchange }
 
 // Get implements propagation.TextMapCarrier.
@@ -59,5 +57,5 @@ func (h traceHeaders) Get(name string) string { return h.exchange.header(name) }
 // Set implements propagation.TextMapCarrier. Nothing is sent back.
 func (traceHeaders) Set(string, string) {}
 
-// Keys implements propagation.TextMapCarrier. Names are asked for, never listed.
+// Keys implements propagation.TextMapCarrier. The propagator does not use it.
 func (traceHeaders) Keys() []string { return nil }

@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// build is what this program was made from, as the Go toolchain stamped it.
+// build is the version information from the Go toolchain.
 type build struct {
 	version string // never empty
-	commit  string // "" where the toolchain did not know it
+	commit  string // empty if unknown
 }
 
-// thisBuild is what services say of themselves to everybody.
+// thisBuild returns the version that services report.
 var thisBuild = sync.OnceValue(func() build {
 	info, _ := debug.ReadBuildInfo()
 	if info == nil {
@@ -27,5 +27,5 @@ var thisBuild = sync.OnceValue(func() build {
 	return b
 })
 
-// Version is that of the build.
+// Version returns the version of this binary.
 func Version() string { return thisBuild().version }
