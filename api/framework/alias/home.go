@@ -20,7 +20,7 @@ import (
 func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (Name, error) {
 	var seed [16]byte
 	if _, err := io.ReadFull(random, seed[:]); err != nil {
-		return Name{}, fmt.Errorf("alias: no id drawn: %w", err)
+		return Name{}, fmt.Errorf("alias: generate an ID: %w", err)
 	}
 	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
 	text := fmt.Appendf(nil, "%s/%s%x-%x-%x-%x-%x", kind, prefix, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
@@ -39,7 +39,7 @@ func DrawAtHome(random io.Reader, kind, prefix string, subject record.Subject) (
 		binary.BigEndian.PutUint64(seed[8:], counter)
 		hex.Encode(last, seed[10:])
 	}
-	return Name{}, fmt.Errorf("alias: no id in the subject's slot in %d draws", tries)
+	return Name{}, fmt.Errorf("alias: no ID hashed to the subject's slot in %d tries", tries)
 }
 
 // Add creates an alias in the transaction that creates its record. n must be [AtHome] with the subject. The alias has

@@ -85,7 +85,7 @@ func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error)
 	if m.Request.IsZero() {
 		// Always store an outcome, so that a duplicated proposal cannot recreate a record that has since been deleted.
 		if _, err := io.ReadFull(random, p.making.Request[:]); err != nil {
-			return nil, fmt.Errorf("alias: no request drawn: %w", err)
+			return nil, fmt.Errorf("alias: generate a request ID: %w", err)
 		}
 	}
 	return p, p.renew(now)
@@ -130,7 +130,7 @@ func (p *Placement) renew(now time.Time) (err error) {
 	p.refused = Attempt{}
 	p.ours = Alias{Person: p.making.Person, Until: now.Add(Hold)}
 	if _, err := io.ReadFull(p.random, p.ours.Attempt[:]); err != nil {
-		return fmt.Errorf("alias: no attempt drawn: %w", err)
+		return fmt.Errorf("alias: generate an attempt ID: %w", err)
 	}
 	return nil
 }

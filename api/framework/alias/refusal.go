@@ -34,11 +34,11 @@ type TakenError struct {
 }
 
 // Error implements error without identifying the patient.
-func (*TakenError) Error() string { return "alias: the id has its record" }
+func (*TakenError) Error() string { return "alias: the ID is already in use" }
 
 // ErrTooManyRefusals means that an ID was taken over too often within a day, which suggests a client that fails in a
 // loop.
-var ErrTooManyRefusals = errors.New("alias: too many refusals of one id")
+var ErrTooManyRefusals = errors.New("alias: too many takeovers of one ID")
 
 // Exists reports whether a patient has the record of an ID. It must read through tx, so that the result becomes a
 // precondition.

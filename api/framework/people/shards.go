@@ -14,7 +14,7 @@ const MaxHops = 16
 
 // ErrCircle means that merges form a cycle or exceed MaxHops or MaxMerged. Only older releases could create such data.
 // The numbers are treated as invalidated.
-var ErrCircle = errors.New("people: superseded numbers lead nowhere")
+var ErrCircle = errors.New("people: merged numbers form a cycle or are too many")
 
 // ViewFunc calls a function with a view of a subject's shard, and returns its error.
 type ViewFunc func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error

@@ -65,4 +65,4 @@ type Loading struct {
 }
 
 // ErrAlone means that a load needs more than one transaction. A service wraps it in an error of its own.
-var ErrAlone = errors.New("api: several decisions are needed")
+var ErrAlone = errors.New("api: the load needs several transactions")

@@ -34,11 +34,11 @@ var (
 	// ErrBodyTooLarge means that the request body exceeds its limit.
 	ErrBodyTooLarge = errors.New("api: request body over the limit")
 	// ErrNotUpgraded means that a node of the cluster does not support the service yet.
-	ErrNotUpgraded = errors.New("api: the service begins when every node is upgraded")
+	ErrNotUpgraded = errors.New("api: the service is unavailable until every node is upgraded")
 	// ErrBatchTooLarge means that a batch exceeds Limits.BatchOperations.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
 	// ErrAnswerTooLarge rejects an operation whose batch has reached the maximum response size.
-	ErrAnswerTooLarge = errors.New("api: the answer is over the limit")
+	ErrAnswerTooLarge = errors.New("api: the response is over the limit")
 	// ErrQueryTooLong means that the path and query exceed Limits.QueryBytes.
 	ErrQueryTooLong = errors.New("api: path and query over the limit")
 	// ErrMalformedQuery means that the query string cannot be decoded.
