@@ -82,9 +82,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(edge.Old(pointers.Service(pointers.Consumer), pointers.ServeConsumer, vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer)),
 		e.Mount(edge.Old(preferences.Service(), preferences.Serve, vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer)),
 		e.Mount(safeguarding.New),
-		e.Mount(edge.Old(audit.Service(), func(on *service.Env) vertebrav1.AccessRecordServer {
-			return audit.Serve(on, e.accesses, bulk.ExtractsOf)
-		}, vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer)),
+		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExtractsOf}.New),
 		e.Mount(edge.Old(deidentify.Service(), func(on *service.Env) vertebrav1.DeidentifyServer {
 			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
 		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer)),
@@ -219,7 +217,7 @@ func newDeliverer(e *Edge) *delivery.Deliverer {
 
 // writes reports whether all nodes know what a cluster version brought.
 func (e *Edge) writes(version int) bool {
-	c, ok := e.config.Cluster.(interface{ Writes(version int) bool })
+	c, ok := e.config.Cluster.(backend.Versioned)
 	return ok && c.Writes(version)
 }
 

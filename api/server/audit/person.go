@@ -191,41 +191,23 @@ func (v *PersonView) Answer() (fhir.Answer, error) {
 	v.trim()
 	records := append(v.others, v.own[:min(len(v.own), MostShown-len(v.others))]...)
 	slices.SortStableFunc(records, newerFirst)
-	type mode struct {
-		Mode string `json:"mode"`
-	}
-	type entry struct {
-		Resource json.RawMessage `json:"resource"`
-		Search   *mode           `json:"search,omitempty"`
-	}
-	type link struct {
-		Relation string `json:"relation"`
-		URL      string `json:"url"`
-	}
-	bundle := struct {
-		ResourceType string  `json:"resourceType"`
-		Type         string  `json:"type"`
-		Total        *int    `json:"total,omitempty"` // only in a complete response
-		Link         []link  `json:"link,omitempty"`
-		Entry        []entry `json:"entry"` // present even if empty, because apps iterate over it unchecked
-	}{ResourceType: "Bundle", Type: "searchset", Entry: []entry{}}
+	// Apps iterate over the entries without checking that there are any.
+	bundle := fhir.Bundle{Total: len(records), KeepEmptyEntry: true}
 	for i := range records {
 		event, err := AppendEvent(nil, &records[i])
 		if err != nil {
 			return fhir.Answer{}, fmt.Errorf("audit: %w", err)
 		}
-		bundle.Entry = append(bundle.Entry, entry{Resource: event})
+		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: event})
 	}
-	if v.next == "" {
-		total := len(records)
-		bundle.Total = &total
-	} else {
-		bundle.Link = []link{{"next", v.next}}
+	if v.next != "" {
+		bundle.OmitTotal, bundle.Links = true, []fhir.Link{{Relation: "next", URL: v.next}}
 		// Also add a warning, for clients that ignore links.
 		at := v.since.UTC().Format(time.RFC3339)
-		bundle.Entry = append(bundle.Entry, entry{fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
-			Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"}), &mode{"outcome"}})
+		warning := fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
+			Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"})
+		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: warning, Mode: "outcome"})
 	}
-	body, err := json.Marshal(bundle)
+	body, err := json.Marshal(json.RawMessage(bundle.JSON())) // this API escapes <, > and &
 	return fhir.Answer{Status: 200, Body: body}, err
 }

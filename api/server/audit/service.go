@@ -14,16 +14,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service declares the access record service, which shows patients the accesses to their record.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "audit", Prefix: prefix, Words: words, Types: []string{"application/fhir+json"}, Access: table,
-		Allow: func(_ string, caller access.Caller) error {
+// Sources holds the records from which the access record service builds its responses.
+type Sources struct {
+	Archive Archive
+	Exports service.Extracts
+}
+
+// New returns the access record service, which shows patients the accesses to their record.
+func (s Sources) New(env *service.Env) service.Module {
+	return service.Module{
+		Name: "audit",
+		API: service.API{
+			Prefix: prefix, ContentTypes: []string{"application/fhir+json"},
+			Proto: service.Bind[vertebrav1.AccessRecordServer](&server{env: env, archive: s.Archive, extracts: s.Exports},
+				vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer),
+		},
+		Access: service.Access{Policy: table, Allow: func(_ string, caller access.Caller) error {
 			if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
 				return nil
 			}
 			return words.Forbidden("Only a patient may ask who looked at their own record")
-		},
+		}},
+		Errors:  service.ErrorFormat{Codes: words},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
 	}
 }
@@ -35,11 +47,6 @@ type Archive interface {
 	// Newest yields the entries that match q for each number in turn, newest blocks first, until yield returns false.
 	// If it runs out of time, the results are complete only after since. Otherwise since is zero.
 	Newest(ctx context.Context, q Question, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
-}
-
-// Serve returns the service's implementation.
-func Serve(e *service.Env, all Archive, extracts service.Extracts) vertebrav1.AccessRecordServer {
-	return &server{env: e, archive: all, extracts: extracts}
 }
 
 type server struct {

@@ -112,9 +112,7 @@ func FirstShard(c Cluster, subject record.Subject) cluster.ShardID {
 	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
 		c = w.Unwatched()
 	}
-	if node, ok := c.(interface {
-		FirstShard(record.Subject) cluster.ShardID
-	}); ok {
+	if node, ok := c.(splitter); ok {
 		return node.FirstShard(subject)
 	}
 	return c.Shard(subject)
@@ -125,7 +123,7 @@ func HasOlder(c Cluster, version int) bool {
 	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
 		c = w.Unwatched()
 	}
-	node, ok := c.(interface{ Writes(version int) bool })
+	node, ok := c.(Versioned)
 	return ok && !node.Writes(version)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/api/framework/service"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
 	"vertebra/index"
@@ -13,7 +14,32 @@ import (
 // Node is a running node.
 type Node struct{ *cluster.Node }
 
-var _ Cluster = Node{}
+// Optional methods of a Cluster, which a test cluster may omit.
+type (
+	// Versioned reports whether every node supports a cluster version.
+	Versioned interface{ Writes(version int) bool }
+	// Colocator reports whether two subjects are in one local shard.
+	Colocator interface {
+		Together(a, b record.Subject) bool
+	}
+	// Backfiller reports whether a backfill has finished in every shard.
+	Backfiller interface {
+		Backfilled(ctx context.Context, name string) (bool, error)
+	}
+	splitter interface {
+		FirstShard(record.Subject) cluster.ShardID
+	}
+)
+
+// Callers fall back silently if an optional method is missing, so check that a real node has them all.
+var (
+	_ Cluster           = Node{}
+	_ Versioned         = Node{}
+	_ Colocator         = Node{}
+	_ Backfiller        = Node{}
+	_ splitter          = Node{}
+	_ service.Snapshots = Node{}
+)
 
 // View implements Cluster.
 func (n Node) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error) {

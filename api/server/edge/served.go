@@ -228,9 +228,7 @@ func (s *served) unrouted(ctx context.Context, x *Exchange, rest string, methods
 
 // SameShard implements service.Cluster.
 func (s *served) SameShard(a, b record.Subject) bool {
-	node, ok := s.edge.unwatched().(interface {
-		Together(a, b record.Subject) bool
-	})
+	node, ok := s.edge.unwatched().(backend.Colocator)
 	return ok && node.Together(a, b)
 }
 
@@ -287,9 +285,7 @@ func (s *served) BaseURL() string { return s.edge.links() }
 
 // Backfilled implements service.Cluster. It reports true for a test cluster without backfills.
 func (s *served) Backfilled(ctx context.Context, name string) (bool, error) {
-	node, has := s.edge.unwatched().(interface {
-		Backfilled(context.Context, string) (bool, error)
-	})
+	node, has := s.edge.unwatched().(backend.Backfiller)
 	if !has {
 		return true, nil
 	}
