@@ -179,7 +179,7 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 // random, and checks both against the clients' histories.
 func TestRestoresUnderFaults(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		random, location := rand.New(rand.NewPCG(*backupSeed, 0)), filepath.Join(t.TempDir(), "archive")
+		random, location := rand.New(rand.NewPCG(*backupSeed, 0)), t.TempDir()
 		lines := map[string]*cutLine{}
 		with := func(c *Config) {
 			compactOften(c)

@@ -230,6 +230,9 @@ func TestABackupTakesNewBases(t *testing.T) {
 			t.Fatal(parts)
 		}
 		bases("a part was lost", 2)
+		parts, _ = filepath.Glob(filepath.Join(job.Archive, "*", "shards", "00001-*", "part-000000"))
+		noError(t, corruptFile(parts[0]))
+		bases("a bit was flipped", 1)
 
 		versions.versions = []int{1, 2}
 		if err := n.ReloadKeys(t.Context()); err != nil {
@@ -345,9 +348,8 @@ func TestABackupIsCancelled(t *testing.T) {
 		if got, err := n.Backups.Cancel(t.Context()); got != id || err != nil || outcomeOf(t, n, id).Error != "it was cancelled" {
 			t.Fatal(got, err)
 		}
-		cluster, _ := n.ClusterID(t.Context())
-		if _, err := openArchive(t, job.Archive, nil).Cluster(cluster).Sweep(t.Context(), time.Now()); err != nil {
-			t.Error(err)
+		if markers, _ := filepath.Glob(filepath.Join(job.Archive, "*", "jobs", "*")); len(markers) > 0 {
+			t.Errorf("markers remain: %v", markers)
 		}
 	})
 }
@@ -355,7 +357,7 @@ func TestABackupIsCancelled(t *testing.T) {
 // A schedule takes backups by its time and deletes old ones. While the archive is away the status says so, and the log is kept.
 func TestScheduledBackups(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
+		n, location := aloneWithPeople(t, 10), t.TempDir()
 		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
 		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
 			t.Fatal(err)
@@ -374,6 +376,7 @@ func TestScheduledBackups(t *testing.T) {
 				}
 			}
 		}
+		pause(t, time.Second) // for pruning
 		kept, _, err := a.Backups(t.Context())
 		if err != nil || len(kept) != 3 || kept[0].ID != taken[1] {
 			t.Fatalf("of %v it keeps %+v: %v", taken, kept, err)
@@ -480,7 +483,7 @@ func TestInspectAcrossEras(t *testing.T) {
 // A deposed leader finishes its backup after the next one has read the archive. The log is shipped behind that backup from then on.
 func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n, location := aloneWithPeople(t, 10), filepath.Join(t.TempDir(), "archive")
+		n, location := aloneWithPeople(t, 10), t.TempDir()
 		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
 		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
 			t.Fatal(err)

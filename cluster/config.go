@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/jobs"
@@ -33,6 +34,8 @@ type Config struct {
 	Dir string
 	// FS is the file system that holds Dir. If nil, the operating system's is used.
 	FS storage.FS
+	// If set, WrapArchive wraps the store of each backup archive. Tests use it to inject faults.
+	WrapArchive func(location string, s archive.Store) archive.Store
 	// Beside lists subdirectories of Dir in which other packages store files through [Node.Disk].
 	Beside []string
 	// If set, Keys encrypts the data on disk.

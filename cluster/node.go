@@ -82,7 +82,10 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.Run(func() { n.watch.run(n.Ctx) })
 	n.folder.Tend(formats, n.Places.Version)
 	n.Tend()
-	n.Run(func() { n.Backups.Tend(n.Ctx) })
+	n.Run(func() {
+		_ = trialRestorer{config: &n.config}.clean() // the next trial restore reports a failure
+		n.Backups.Tend(n.Ctx)
+	})
 	if config.Network != nil {
 		n.Run(func() { n.pullLoop(n.Ctx) })
 		n.Run(func() { n.tidyLoop(n.Ctx, follow) })
@@ -128,7 +131,10 @@ func (n *Node) beginHost() {
 	})
 	h.Failed = n.failedGroup
 	n.holder.Control = n.Control
-	n.Backups = backup.New(n.Control, c.Keys, c.backupPace)
+	n.Backups = backup.New(n.Control, backup.Config{
+		Keys: c.Keys, Pace: c.backupPace, DataDir: c.Dir, WrapStore: c.WrapArchive,
+		TrialRestore: trialRestorer{&n.config, n.watch.awaitRoom}.restore,
+	})
 }
 
 // Failed returns a channel that receives the node's first fatal error, such as a failure to write the log or apply an

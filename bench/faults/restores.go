@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -156,6 +157,9 @@ func (b *restoreBench) prepare(ctx context.Context) error {
 		if err := b.label(ctx, b.lab.nodes[0], b.guarded[i].number, "U"); err != nil {
 			return err
 		}
+	}
+	if err := os.Mkdir(b.archive, 0o700); err != nil {
+		return err
 	}
 	box := mailboxOf(restoredBox)
 	if err := errors.Join(b.lab.register(ctx, box), b.lab.subscribe(ctx, box, "eventType='pds-record-change-2'"), b.begin(ctx)); err != nil {

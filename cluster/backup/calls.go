@@ -20,6 +20,8 @@ type request struct {
 	Probe   *address     `json:"probe,omitempty"`
 	Base    *baseRequest `json:"base,omitempty"`
 	Ship    *shipRequest `json:"ship,omitempty"`
+	// Fetch requires shard.VersionJournal.
+	Fetch *fetchRequest `json:"fetch,omitempty"`
 	// Progress asks the leader of the control group how its runs stand.
 	Progress bool `json:"progress,omitempty"`
 }
@@ -30,9 +32,12 @@ type answer struct {
 	Held     []archive.ShardCut `json:"held,omitempty"`
 	Base     *baseProgress      `json:"base,omitempty"`
 	Shipped  *shipped           `json:"shipped,omitempty"`
+	Fetched  *fetched           `json:"fetched,omitempty"`
 	Progress *Progress          `json:"progress,omitempty"`
 	// Error is in words for an operator.
 	Error string `json:"error,omitempty"`
+	// Temporary is set if the error is a timeout, so that a later request may succeed.
+	Temporary bool `json:"temporary,omitempty"`
 }
 
 type holdRequest struct {
@@ -85,6 +90,19 @@ type shipped struct {
 	Gap   bool           `json:"gap,omitempty"`
 }
 
+// fetchRequest asks for the entries after After, up to and including Through, unless they exceed Limit bytes.
+type fetchRequest struct {
+	Shard   uint16         `json:"shard"`
+	After   consensus.Mark `json:"after"`
+	Through consensus.Mark `json:"through"`
+	Limit   int            `json:"limit"`
+}
+
+// fetched is the response to a fetchRequest. Segment is empty if the entries exceed the limit.
+type fetched struct {
+	Segment []byte `json:"segment,omitempty"`
+}
+
 // errSilent: the node was not reached, or is not ready.
 var errSilent = errors.New("does not answer")
 
@@ -128,13 +146,15 @@ func (s *Service) answer(ctx context.Context, q request) (a answer) {
 		a.Base, err = s.base(ctx, *q.Base)
 	case q.Ship != nil:
 		a.Shipped, err = s.ship(ctx, *q.Ship)
+	case q.Fetch != nil:
+		a.Fetched, err = s.readFragment(*q.Fetch)
 	case q.Progress:
 		a.Progress = s.progress()
 	default:
 		err = shard.ErrPeerCodec
 	}
 	if err != nil {
-		return answer{Error: err.Error()}
+		return answer{Error: err.Error(), Temporary: ctx.Err() != nil}
 	}
 	return a
 }

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"time"
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
+	"vertebra/consensus"
 )
 
 // chain is what a run knows of a chain in the archive. One goroutine at a time uses it.
@@ -21,23 +24,69 @@ type chain struct {
 	// shipper is the server that wrote the last segment, and is asked first.
 	shipper string
 	// ended: no replica has the log that would go on from it.
-	ended bool
+	ended      bool
+	journalled journalled
 }
 
-// readChain learns from the archive how far a chain is. A chain without a whole base is a finding.
-func readChain(ctx context.Context, from archive.Chain) (*chain, archive.Contents, error) {
+// journalled holds the last entries of a chain, which are in the journal and not yet in a segment.
+type journalled struct {
+	archive.JournalRange
+	entries []consensus.Logged
+	bytes   int
+	// since and first are the time and the value of run.journalObjects when the first entry was written.
+	since time.Time
+	first int
+}
+
+func (j *journalled) append(entries []consensus.Logged) {
+	const overhead = 40 // of an entry in memory
+	for _, entry := range entries {
+		j.entries, j.bytes = append(j.entries, entry), j.bytes+overhead+len(entry.Data)
+	}
+}
+
+// flush writes a chain's journalled entries as a segment.
+func (r *run) flush(ctx context.Context, c *chain) error {
+	if len(c.journalled.entries) == 0 {
+		return nil
+	}
+	bytes, err := r.at.Chain(c.Chain).PutSegment(ctx, c.journalled.After, c.journalled.entries)
+	r.meters.written.WithLabelValues("log").Add(float64(bytes))
+	if errors.Is(err, archive.ErrExists) {
+		c.ended = true
+		return fmt.Errorf("%w: %w", errGap, err)
+	} else if err == nil {
+		err = r.checkMounted(ctx)
+	}
+	if err == nil {
+		c.journalled = journalled{}
+	}
+	return err
+}
+
+// checkMounted follows a write to a directory, which went to the local disk if the share was unmounted just before.
+func (r *run) checkMounted(ctx context.Context) error {
+	if !filepath.IsAbs(r.location) {
+		return nil
+	}
+	return r.at.CheckClaim(ctx, r.writer)
+}
+
+// readChain finds the end of a chain. It returns archive.ErrMissing if the base is incomplete.
+func readChain(ctx context.Context, from archive.Chain) (*chain, error) {
 	has, err := from.Contents(ctx)
 	if err != nil {
-		return nil, has, err
+		return nil, err
 	}
-	c := &chain{ShardCut: archive.ShardCut{Shard: uint16(has.Manifest.Shard), Low: has.Manifest.Low, High: has.Manifest.High, Chain: from.Name}}
-	c.Mark, err = has.Tail(ctx)
-	return c, has, err
+	end, err := endOf(ctx, has)
+	return &chain{ShardCut: end}, err
 }
 
-// isUseless reports whether an error says that an object will not be read however often it is tried.
-func isUseless(err error) bool {
-	return archive.IsFinding(err) || errors.Is(err, archive.ErrKey) || errors.Is(err, archive.ErrNewer)
+// endOf returns the last entry in a chain's segments.
+func endOf(ctx context.Context, has archive.Contents) (archive.ShardCut, error) {
+	last, err := has.Tail(ctx)
+	m := &has.Manifest
+	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, Mark: last, Chain: has.Name}, err
 }
 
 // sources lists the servers that a shard may be copied from, the best first: followers that are neither slow nor short of room,
@@ -64,26 +113,36 @@ func (s *Service) sources(id uint16) (followers []string, leader string) {
 	return followers, leader
 }
 
-// errGap: a chain cannot reach a cut, and the shard needs a new base.
-var errGap = errors.New("no replica has the log that the archive lacks")
+// logSources returns the servers to ask for a shard's log, starting with the preferred one if it has a replica.
+func (s *Service) logSources(id uint16, preferred string) []string {
+	servers, leader := s.sources(id)
+	if leader != "" {
+		servers = append(servers, leader)
+	}
+	if at := slices.Index(servers, preferred); at > 0 && (preferred != leader || preferred == s.node.Server) {
+		servers[0], servers[at] = servers[at], servers[0]
+	}
+	return servers
+}
+
+// errGap means that a chain cannot be extended, because it is damaged, the shard's slots have changed, or no replica
+// still has the log.
+var errGap = errors.New("the archived log cannot be continued without a new base")
 
 // extend has segments written until a chain reaches a cut, which was made after the chain's last segment.
-func (s *Service) extend(ctx context.Context, at address, c *chain, to archive.ShardCut) error {
+func (r *run) extend(ctx context.Context, at address, c *chain, to archive.ShardCut) error {
 	if c.Low != to.Low || c.High != to.High || c.Index >= to.Index && !c.Is(to.Mark) {
 		c.ended = true // the shard was split or merged, or has gone back
 	}
 	for !c.ended && c.Index < to.Index {
-		servers, leader := s.sources(c.Shard)
-		if first := slices.Index(servers, c.shipper); first > 0 {
-			servers[0], servers[first] = servers[first], servers[0]
+		if err := r.flush(ctx, c); err != nil {
+			return err
 		}
-		if leader != "" {
-			servers = append(servers, leader)
-		}
+		servers := r.logSources(c.Shard, c.shipper)
 		var failed error
 		from, gap := c.Index, false
 		for i := 0; i < len(servers) && c.Index == from; i++ {
-			a, err := s.ask(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.Mark, to.Mark}})
+			a, err := r.ask(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.Mark, to.Mark}})
 			switch {
 			case err != nil || a.Shipped == nil:
 				failed = cmp.Or(failed, err)
@@ -97,7 +156,7 @@ func (s *Service) extend(ctx context.Context, at address, c *chain, to archive.S
 			continue
 		}
 		if c.ended = gap && failed == nil; !c.ended {
-			return fmt.Errorf("shard %d: %w", c.Shard, cmp.Or(failed, errors.New("no replica has come so far yet")))
+			return fmt.Errorf("shard %d: %w", c.Shard, cmp.Or(failed, errors.New("no replica has reached the cut yet")))
 		}
 	}
 	if c.ended {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage/record"
@@ -94,6 +95,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 			waiting = 0
 		}
 	}
+	faultpoint.Reach(ctx, faultpoint.CutHeld)
 	// Rounded up, so that the time as it is printed names this cut. The times of cuts never go back.
 	cut.Time = s.node.Now().Add(time.Millisecond).Truncate(time.Millisecond)
 	close(released)

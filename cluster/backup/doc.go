@@ -1,10 +1,11 @@
-// Package backup takes backups of a cluster while it serves, and ships its logs to an archive.
+// Package backup backs up a running cluster, ships its logs to an archive, and keeps that archive restorable.
 //
-// A backup is the state of each shard at some log index, each shard's log from there on, and a cut: a log index for each shard
-// that are together one moment. A full backup, an incremental one and a point in time are this one mechanism.
+// A backup consists of each shard's state at some log index, each shard's log from there on, and a cut: one log index
+// for each shard, which together form a consistent point in time. Full backups, incremental backups and point-in-time
+// restores all use this one mechanism.
 //
-// What operators have asked for is one record of the control group ([Plan]). The node that leads the control group carries it
-// out (run.go): it makes cuts (cut.go), and has followers write bases and segments (source.go). All that it knows beyond the
-// record it reads from the archive, so another node can go on at any time. Package archive has the format; restoring is in
-// package cluster. DESIGN.md has the invariants.
+// Operators' requests are stored in one record of the control group, the [Plan]. The leader of the control group
+// carries it out (run.go) and asks other replicas to write the bulk of the data (source.go). It reads all other state
+// from the archive, so another node can take over at any time. Package archive defines the format, and package cluster
+// restores it. DESIGN.md lists the invariants.
 package backup

@@ -7,170 +7,201 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/faultpoint"
 )
 
-// job is a backup that a run is taking:
+// job is a backup in progress. It has these stages:
 //
-//  1. its note is written, and every node reads it
-//  2. each shard gets a chain: one that an earlier leader finished for this job, that of the last backup, or a new one
-//  3. all chains are extended to each cut, while bases are still being written, so that no log is kept for long
-//  4. when all bases are whole and all chains reach one cut, the backup is written, and the plan says so
-//  5. the schedule's old backups are deleted, and what no backup names is swept
+//  1. The leader writes the job's marker, and every node reads it.
+//  2. Each shard gets a chain: one that an earlier leader completed for this job, that of the last backup, or a new one.
+//  3. Each chain is read back in full, and replaced if it is damaged. Meanwhile chains are extended from time to time,
+//     so that replicas need not keep their logs for long.
+//  4. All chains are extended to one cut, the backup is written, and the plan records it.
+//
+// The run's main goroutine owns the job. Within a step, each task belongs to one goroutine.
 type job struct {
 	Job
-	// seen is when the run learned of the job: the backup's cut begins later.
-	seen time.Time
-	// noted is when its note was last written; zero before step 2 is done.
-	noted time.Time
-	// well is when a step last went without an error.
-	well time.Time
-	// before is what the chains that it goes on with took in the archive.
-	before map[string]int64
+	// life limits the goroutines that read chains back, and readers holds one token for each that is reading.
+	life    context.Context
+	stop    context.CancelFunc
+	readers chan struct{}
+	// prepared is when stage 1 ended, or zero. The backup's cut starts later.
+	prepared time.Time
+	// lastSuccess is when a step last had no error.
+	lastSuccess time.Time
+	tasks       map[uint16]*task
+	// ready is set if the previous step completed stage 3.
+	ready bool
+}
 
-	// mu guards chains and unfinished while shards are worked on at once. A shard without one has nil.
-	mu     sync.Mutex
-	chains map[uint16]*chain
-	// unfinished counts the bases of each shard that were begun in vain.
-	unfinished map[uint16]int
-	// reserved is from where logs are kept for bases that are being begun.
-	reserved map[uint16]uint64
+// task is the part of a job that concerns one shard.
+type task struct {
+	chain *chain // nil until a base is started
+	// reused is set if the chain belongs to the last backup.
+	reused   bool
+	check    *readBack // nil until the base is complete
+	extended time.Time
+	// reserved is the index from which replicas keep their logs while there is no chain.
+	reserved uint64
+	// failures counts the failed attempts to write or read the base.
+	failures int
+}
+
+// readBack is the state of the goroutine that reads a chain back.
+type readBack struct {
+	// done is set after the first pass, and publishes err and bytes, the size of the chain at that time.
+	done  atomic.Bool
+	err   error
+	bytes int64
+	// through is the log index up to which the chain has been read.
+	through atomic.Uint64
 }
 
 const (
-	// maxSegments is how many segments a chain may have for a backup to go on with it.
+	// A chain with more than maxSegments, or older than maxBaseAge, gets a new base.
 	maxSegments = 50_000
-	// stallMost is for how many paces every step of a job may fail, and unfinishedMost how often the base of one shard.
-	stallMost      = 600
-	unfinishedMost = 8
+	maxBaseAge  = 30 * 24 * time.Hour
+	// A job fails after stallPaces of continuous errors, or after maxBaseFailures attempts at one shard's base.
+	stallPaces      = 600
+	maxBaseFailures = 8
+	// During stage 3, a chain is extended when it is extendEntries or extendPaces behind.
+	extendEntries = 1024
+	extendPaces   = 120
+	maxReaders    = 4
 )
 
-// unusable is an error after which a job is not tried further: the archive cannot be used.
+// unusable wraps an error that ends a job at once, because retrying cannot help.
 type unusable struct{ error }
 
-// follow returns what the run knows of a job.
-func (r *run) follow(asked Job) *job {
-	if r.job == nil || r.job.ID != asked.ID {
-		now := r.now().Now()
-		r.job = &job{Job: asked, seen: now, well: now, unfinished: map[uint16]int{}}
+// Unwrap supports errors.Is.
+func (u unusable) Unwrap() error { return u.error }
+
+// errOutgrown means that a chain is intact, but that the shard should get a new base anyway.
+var errOutgrown = errors.New("the chain is due for a new base")
+
+// follow makes r.job track the requested job, which may be nil.
+func (r *run) follow(requested *Job) {
+	if r.job != nil && (requested == nil || r.job.ID != requested.ID) {
+		r.job.stop()
+		r.job = nil
+		r.pruneNow.Store(true)
 	}
-	return r.job
+	if r.job == nil && requested != nil {
+		r.job = &job{Job: *requested, lastSuccess: r.now().Now(), readers: make(chan struct{}, maxReaders)}
+		r.job.life, r.job.stop = context.WithCancel(r.life)
+	}
 }
 
-// advance brings a job on by one step.
-func (r *run) advance(ctx context.Context, asked Job, schedule *Schedule, cut timedCut) error {
-	j := r.follow(asked)
-	if r.backup != nil && r.backup.ID == j.ID { // the plan has not heard of it
-		return r.conclude(ctx, schedule)
+// advance takes one step of the job.
+func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
+	j := r.job
+	if r.backup != nil && r.backup.ID == j.ID { // written, but not yet recorded in the plan
+		return r.conclude(ctx, p)
 	}
-	if j.noted.IsZero() {
+	if j.prepared.IsZero() {
 		if err := r.prepare(ctx, j); err != nil {
 			return err
 		}
-	} else if now := r.now().Now(); now.Sub(j.noted) > archive.JobRenewal {
-		if err := r.at.PutJob(ctx, j.ID, now); err != nil {
+	}
+	if !cut.began.After(j.prepared) {
+		return nil // the cut may be behind the chains, and lack writes from before the job
+	}
+	tasks := map[uint16]*task{}
+	for _, of := range cut.Shards {
+		t := cmp.Or(j.tasks[of.Shard], &task{})
+		if t.chain == nil || t.chain.ended || !sameSlots(t.chain.ShardCut, of) {
+			*t, j.ready = task{reserved: of.Index, failures: t.failures}, false
+		}
+		tasks[of.Shard] = t
+	}
+	j.tasks = tasks
+	r.publishClaims()
+	final, shipping := j.ready, p.schedules(r.location) && !r.needsBase()
+	err := each(cut.Shards, func(to archive.ShardCut) error {
+		t := tasks[to.Shard]
+		if err := r.advanceBase(ctx, j, t, to); err != nil || t.chain == nil || t.reused && shipping && !final {
 			return err
 		}
-		j.noted = now
-	}
-	if !cut.began.After(j.seen) {
-		return nil // it may be behind what the chains have, and lack writes that came before the job
-	}
-	chains := map[uint16]*chain{}
-	j.reserved = map[uint16]uint64{}
-	for _, of := range cut.Shards {
-		if c := j.chains[of.Shard]; c != nil && !c.ended {
-			chains[of.Shard] = c
-		} else {
-			chains[of.Shard], j.reserved[of.Shard] = nil, of.Index
+		return r.advanceLog(ctx, j, t, to, final)
+	})
+	if err != nil && !errors.As(err, new(unusable)) { // nodes write only while they can read the marker
+		if lost := r.at.CheckClaim(ctx, r.writer); lost != nil {
+			return lost
+		}
+		if errors.Is(r.at.archive.Probe(ctx, r.at.JobName(j.ID)), archive.ErrMissing) {
+			j.prepared = time.Time{}
 		}
 	}
-	j.chains = chains
-	r.publish(nil)
-	err := each(cut.Shards, func(to archive.ShardCut) error { return r.advanceShard(ctx, j, to) })
-	if err != nil || slices.ContainsFunc(cut.Shards, func(to archive.ShardCut) bool {
-		c := j.chains[to.Shard]
-		return c == nil || c.ended || c.writer != "" || !c.Is(to.Mark)
-	}) {
+	j.ready = !slices.ContainsFunc(cut.Shards, func(to archive.ShardCut) bool { return !tasks[to.Shard].verified() })
+	behind := func(to archive.ShardCut) bool { return !tasks[to.Shard].chain.Is(to.Mark) }
+	if err != nil || !final || !j.ready || slices.ContainsFunc(cut.Shards, behind) {
 		return err
 	}
-	if err := r.write(ctx, j, cut.Cut); err != nil {
+	if err := r.commit(ctx, j, cut.Cut); err != nil {
 		return err
 	}
-	return r.conclude(ctx, schedule)
+	return r.conclude(ctx, p)
 }
 
-// prepare takes steps 1 and 2, but for the new chains.
+func (t *task) verified() bool {
+	return t.chain != nil && !t.chain.ended && t.check != nil && t.check.done.Load() && t.check.err == nil
+}
+
+// prepare runs stage 1, and finds the existing chains that the job may use.
 func (r *run) prepare(ctx context.Context, j *job) error {
-	if err := r.probeAll(ctx, r.at, j.ID); err != nil {
-		return unusable{err}
-	}
-	if err := r.at.EndJobsBut(ctx, j.ID); err != nil {
+	if err := r.at.CheckClaim(ctx, r.writer); err != nil {
 		return err
 	}
-	j.chains, j.before = map[uint16]*chain{}, map[string]int64{}
+	if err := r.probeAll(ctx, r.at, j.ID); err != nil {
+		return err
+	}
+	j.tasks, j.ready = map[uint16]*task{}, false
 	if r.backup != nil && !j.Full {
-		// Read after the note was written: a backup that is there now keeps its chains from a sweep until the job is over.
-		_, gone := r.at.Backup(ctx, r.backup.ID)
-		if gone != nil && !isUseless(gone) {
-			return gone
+		// If the backup still exists now that the marker is written, its chains are safe from pruning.
+		if _, err := r.at.Backup(ctx, r.backup.ID); archive.IsUnreadable(err) {
+			return errReplaced
+		} else if err != nil {
+			return err
 		}
 		for id, c := range r.chains {
-			has, err := r.at.Chain(c.Chain).Contents(ctx)
-			if err != nil && !isUseless(err) {
-				return err
-			}
-			// A restore reads no more than one and a half times the state, and no chain keeps an old key alive.
-			if gone == nil && err == nil && has.End() >= c.Index && has.LogBytes <= has.BaseBytes/2 && has.Segments() <= maxSegments && has.Key == has.KeyVersion() {
-				j.chains[id], j.before[c.Chain] = c, has.BaseBytes+has.LogBytes
-			}
+			j.tasks[id] = &task{chain: c, reused: true}
 		}
 	}
-	begun, err := r.at.ChainsOf(ctx, j.ID)
+	started, err := r.at.ChainsOf(ctx, j.ID)
 	if err != nil {
 		return err
 	}
-	for _, found := range begun {
-		c, _, err := readChain(ctx, found)
-		if err != nil && !isUseless(err) {
+	var mu sync.Mutex
+	err = each(started, func(found archive.Chain) error {
+		c, err := readChain(ctx, found)
+		if archive.IsUnreadable(err) {
+			return nil
+		} else if err != nil {
 			return err
 		}
-		if err == nil && (j.chains[c.Shard] == nil || j.chains[c.Shard].Index < c.Index) {
-			j.chains[c.Shard] = c
+		mu.Lock()
+		defer mu.Unlock()
+		if t := j.tasks[c.Shard]; t == nil || t.reused || t.chain.Index < c.Index {
+			j.tasks[c.Shard] = &task{chain: c}
 		}
+		return nil
+	})
+	if err == nil {
+		j.prepared = r.now().Now()
 	}
-	j.noted = r.now().Now()
-	j.seen = j.noted
-	return nil
+	return err
 }
 
-// advanceShard begins a shard's base or asks how it stands, and extends its chain to a cut.
-func (r *run) advanceShard(ctx context.Context, j *job, to archive.ShardCut) error {
-	set := func(c *chain) {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.chains[to.Shard] = c
-	}
-	j.mu.Lock()
-	c := j.chains[to.Shard]
-	j.mu.Unlock()
+// advanceBase starts a shard's base, polls its writer, or has it read back.
+func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.ShardCut) error {
 	q := baseRequest{address: r.at.address(r.at.JobName(j.ID)), Job: j.ID, Rate: j.Rate, Shard: to.Shard, AtLeast: to.Index}
+	c := t.chain
 	if c == nil {
-		servers, leader := r.sources(to.Shard)
-		if leader != "" && len(servers) == 0 {
-			servers = append(servers, leader)
-		}
-		var failed error
-		for _, server := range servers {
-			a, err := r.ask(ctx, server, request{Base: &q})
-			if failed = cmp.Or(failed, err); a.Base != nil {
-				set(&chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base})
-				return nil
-			}
-		}
-		return failed
+		return r.startBase(ctx, t, q)
 	}
 	if c.writer != "" {
 		q.Chain = c.Chain
@@ -180,90 +211,198 @@ func (r *run) advanceShard(ctx context.Context, j *job, to archive.ShardCut) err
 		}
 		if a.Base != nil {
 			c.progress = *a.Base
-		} else if _, lacks := r.at.Chain(c.Chain).Contents(ctx); lacks == nil {
-			c.writer = ""
-		} else if isUseless(lacks) {
-			set(nil) // parts of two log indexes do not fit together: the shard begins anew
-			err = fmt.Errorf("the base of shard %d was not finished: %w", to.Shard, cmp.Or(err, lacks))
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			if j.unfinished[to.Shard]++; j.unfinished[to.Shard] >= unfinishedMost {
-				return unusable{err}
-			}
-			return err
-		} else {
-			return lacks
+			return nil
 		}
+		if _, missing := r.at.Chain(c.Chain).Contents(ctx); archive.IsUnreadable(missing) {
+			return t.abandon(cmp.Or(err, missing)) // parts from two log indexes cannot be combined
+		} else if missing != nil {
+			return missing
+		}
+		c.writer = ""
 	}
-	if c.Index > to.Index && c.Sum == 0 && j.before[c.Chain] == 0 {
-		return nil // a follower may have applied more than is visible
+	if t.check == nil {
+		t.check = r.startReadBack(j, c.Chain, t.reused)
 	}
-	if err := r.extend(ctx, q.address, c, to); !errors.Is(err, errGap) {
-		return err
+	if !t.check.done.Load() || t.check.err == nil {
+		return nil
 	}
-	r.node.Log.Info("a shard gets a new base: its log does not reach back to what the archive has", "shard", to.Shard)
-	return nil
+	return r.readBackFailed(ctx, t, t.check.err)
 }
 
-// write checks that the archive has all that a cut needs, and writes the backup.
-func (r *run) write(ctx context.Context, j *job, cut archive.Cut) error {
-	b := archive.Backup{ID: j.ID, Cluster: r.at.ID}
-	b.Cut, _ = onChains(cut, j.chains)
+func (r *run) startBase(ctx context.Context, t *task, q baseRequest) (failed error) {
+	servers, leader := r.sources(q.Shard)
+	if leader != "" && len(servers) == 0 {
+		servers = append(servers, leader)
+	}
+	for _, server := range servers {
+		a, err := r.ask(ctx, server, request{Base: &q})
+		if failed = cmp.Or(failed, err); a.Base != nil {
+			t.chain, t.extended = &chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base}, r.now().Now()
+			return nil
+		}
+	}
+	return failed
+}
+
+// abandon drops the task's chain, so that the next step starts a new base.
+func (t *task) abandon(reason error) error {
+	err := fmt.Errorf("the base of shard %d was not finished: %w", t.chain.Shard, reason)
+	t.chain = nil
+	return t.countFailure(err)
+}
+
+func (t *task) countFailure(err error) error {
+	if t.failures++; t.failures >= maxBaseFailures {
+		return unusable{err}
+	}
+	return err
+}
+
+func (r *run) readBackFailed(ctx context.Context, t *task, err error) error {
+	switch name := t.chain.Chain; {
+	case errors.Is(err, errOutgrown):
+		t.chain = nil
+		return nil
+	case !archive.IsUnreadable(err):
+		t.check = nil // read it again
+		return t.countFailure(err)
+	case t.reused:
+		t.chain = nil
+		return r.reportDamage(ctx, r.backup.ID, archive.Damage{name: err})
+	}
+	return t.abandon(err)
+}
+
+// startReadBack reads a chain in the background, so that a large one delays neither shipping nor the other shards. It
+// then keeps reading new segments, which leaves few for commit.
+func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
+	ctx, from, check := j.life, r.paced(r.at, readBackCost).Chain(name), &readBack{}
+	r.node.Run(func() {
+		j.readers <- struct{}{}
+		check.err = r.readWholeChain(ctx, from, reused, check)
+		<-j.readers
+		check.done.Store(true)
+		for check.err == nil && r.wait(ctx, extendPaces*r.pace) {
+			if has, err := from.Contents(ctx); err == nil {
+				_ = check.readRest(ctx, has) // commit meets the same error
+			}
+		}
+	})
+	return check
+}
+
+func (r *run) readWholeChain(ctx context.Context, from archive.Chain, reused bool, check *readBack) error {
+	has, err := from.Contents(ctx)
+	if err != nil {
+		return err
+	}
+	// A restore reads at most one and a half times the state, and no chain keeps an old key in use.
+	if reused && (has.LogBytes > has.BaseBytes/2 || has.Segments() > maxSegments || has.Key != has.KeyVersion() ||
+		r.node.Now().Sub(has.Created()) > maxBaseAge) {
+		return errOutgrown
+	}
+	end, err := endOf(ctx, has)
+	if err != nil {
+		return err
+	}
+	check.bytes = has.BaseBytes + has.LogBytes
+	check.through.Store(end.Index)
+	return has.ReadBack(ctx, end)
+}
+
+func (b *readBack) readRest(ctx context.Context, has archive.Contents) error {
+	through, err := has.ReadBackAfter(ctx, b.through.Load())
+	b.through.Store(through)
+	return err
+}
+
+// advanceLog extends a chain to a cut if this is the job's final step or the chain has fallen far behind.
+func (r *run) advanceLog(ctx context.Context, j *job, t *task, to archive.ShardCut, final bool) error {
+	c, now := t.chain, r.now().Now()
+	if c.Index > to.Index && c.Sum == 0 && !t.reused {
+		return nil // a follower may have applied more than is visible
+	}
+	if t.extended.IsZero() {
+		t.extended = now
+	}
+	if !final && to.Index < c.Index+extendEntries && now.Sub(t.extended) < extendPaces*r.pace {
+		return nil
+	}
+	err := r.flush(ctx, c)
+	if err == nil {
+		err = r.extend(ctx, r.at.address(r.at.JobName(j.ID)), c, to)
+	}
+	if errors.Is(err, errGap) {
+		r.node.Log.Info("starting a new base: the shard's log no longer reaches back to the archive", "shard", to.Shard)
+		return nil
+	} else if err == nil {
+		t.extended = now
+	}
+	return err
+}
+
+// commit reads back the last segments of each chain, and writes the backup.
+func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
+	b, chains := archive.Backup{ID: j.ID, Cluster: r.at.ID}, map[uint16]*chain{}
+	for id, t := range j.tasks {
+		chains[id] = t.chain
+	}
+	b.Cut, _ = onChains(cut, chains)
+	var mu sync.Mutex
 	err := each(b.Shards, func(to archive.ShardCut) error {
+		t := j.tasks[to.Shard]
 		has, err := r.at.Chain(to.Chain).Contents(ctx)
 		if err == nil {
-			err = has.Reaches(to)
+			err = cmp.Or(has.Reaches(to), t.check.readRest(ctx, has))
 		}
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		if isUseless(err) {
-			j.chains[to.Shard].ended = true
+		if archive.IsUnreadable(err) {
+			return cmp.Or(r.readBackFailed(ctx, t, err), err)
 		}
-		before, continued := j.before[to.Chain]
-		if !continued {
+		mu.Lock()
+		defer mu.Unlock()
+		b.Bytes += has.BaseBytes + has.LogBytes
+		b.Added += has.BaseBytes + has.LogBytes
+		b.Key = min(cmp.Or(b.Key, has.Key), has.Key)
+		if t.reused {
+			b.Added -= t.check.bytes
+		} else {
 			b.Bases++
 		}
-		b.Bytes += has.BaseBytes + has.LogBytes
-		b.Added += has.BaseBytes + has.LogBytes - before
-		b.Key = min(cmp.Or(b.Key, has.Key), has.Key)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := r.at.PutBackup(ctx, b); err != nil {
+	if err := r.at.CheckClaim(ctx, r.writer); err != nil {
 		return err
 	}
-	if _, err := r.at.Backup(ctx, b.ID); err != nil {
-		return err
+	faultpoint.Reach(ctx, faultpoint.BackupCommitting)
+	written := r.at.PutBackup(ctx, b)
+	if written != nil && !errors.Is(written, archive.ErrExists) {
+		return written
 	}
-	r.backup, r.chains, r.written, r.heard = &b, j.chains, b.Cut, b.Time
-	r.restorable(b.Time)
+	if _, err := r.at.Backup(ctx, b.ID); errors.Is(err, archive.ErrDamaged) {
+		return unusable{err}
+	} else if err != nil {
+		return err
+	} else if written != nil {
+		return errReplaced // a deposed leader, or an attempt that seemed to fail, wrote it with another cut
+	}
+	faultpoint.Reach(ctx, faultpoint.BackupCommitted)
+	r.backup, r.chains, r.written, r.heard = &b, chains, b.Cut, b.Time
+	r.health.wrote(archive.Moment{Backup: b, Cut: b.Cut}, b.Time, r.now().Now())
+	r.health.trust(b.ID, r.now().Now(), trustPaces*r.pace)
+	r.checkNow.Store(true)
 	r.forget(b.Time)
 	return nil
 }
 
-// conclude tidies the archive, and tells the plan of the backup that the job has written.
-func (r *run) conclude(ctx context.Context, schedule *Schedule) error {
+// conclude records the job's backup in the plan.
+func (r *run) conclude(ctx context.Context, p Plan) error {
 	b := r.backup
-	if err := r.at.EndJobsBut(ctx, ""); err != nil {
-		return err
-	}
-	tidying, cancel := context.WithTimeout(ctx, stepPatience/2)
-	defer cancel()
-	var err error
-	if schedule != nil && schedule.Archive == r.location {
-		all, unreadable, failed := r.at.Backups(tidying)
-		err = failed
-		for _, old := range archive.Expired(all, unreadable, b.Time.Add(-schedule.Keep)) {
-			r.node.Log.Info("an old backup is deleted", "backup", old)
-			err = errors.Join(err, r.at.Delete(tidying, old))
-		}
-	}
-	if _, failed := r.at.Sweep(tidying, r.now().Now()); err != nil || failed != nil {
-		r.node.Log.Warn("the archive keeps what no backup needs, until the next backup", "error", errors.Join(err, failed))
-	}
-	r.node.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(), "bytes", b.Bytes, "added", b.Added)
+	r.cleanUp(ctx, p)
+	r.node.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(),
+		"bytes", b.Bytes, "added", b.Added)
 	return r.change(ctx, func(p *Plan) error {
 		p.Last = &Outcome{ID: b.ID, Archive: r.location, Time: b.Time, Kind: b.Kind(), Bytes: b.Bytes, Added: b.Added}
 		if p.Failed = nil; p.Job != nil && p.Job.ID == b.ID {
@@ -273,39 +412,56 @@ func (r *run) conclude(ctx context.Context, schedule *Schedule) error {
 	})
 }
 
-// judge gives a job up whose archive cannot be used, or whose steps have all failed for long.
-func (r *run) judge(asked Job, err error) {
-	j, now := r.follow(asked), r.now().Now()
-	if err == nil {
-		j.well = now
-	}
-	if err == nil || r.life.Err() != nil || !errors.As(err, new(unusable)) && now.Sub(j.well) < stallMost*r.pace {
+// cleanUp removes the job's own marker. It also prunes an archive without a schedule, whose run ends with the job. A
+// failure does not fail the backup, because the credentials need not allow deletion.
+func (r *run) cleanUp(ctx context.Context, p Plan) {
+	if p.appendOnly(r.location) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.node.Ctx, callPatience) // the run ends with its job
+	ctx, cancel := context.WithTimeout(ctx, stepPatience/2)
+	defer cancel()
+	err := r.at.EndJob(ctx, r.job.ID)
+	if err == nil && !p.schedules(r.location) {
+		err = r.prune(ctx, time.Time{}, 0)
+	}
+	if err != nil {
+		r.node.Log.Warn("unused objects remain in the archive; vertebra backup prune deletes them", "error", err)
+	}
+}
+
+// failIfHopeless ends the job if the error of its last step is permanent, or if its steps have failed for too long.
+func (r *run) failIfHopeless(p Plan, err error) {
+	j, now := r.job, r.now().Now()
+	if err == nil {
+		j.lastSuccess = now
+	}
+	permanent := errors.As(err, new(unusable)) || j.prepared.IsZero() && errors.Is(err, archive.ErrRejected)
+	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.pace {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.node.Ctx, callPatience) // the run may end with its job
 	defer cancel()
 	r.node.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
 	r.meters.failures.Inc()
-	_ = r.change(ctx, func(p *Plan) error { // or else the next step fails again
+	unrecorded := r.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID == j.ID {
 			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.node.Now(), Error: err.Error()}
 		}
 		return nil
 	})
-	if r.at.archive != nil && r.at.EndJob(ctx, j.ID) == nil {
-		_, _ = r.at.Sweep(ctx, now) // what fails again and again must not fill the archive; the next backup sweeps too
+	if unrecorded == nil && r.opened { // otherwise another leader, or another copy, may still be running the job
+		r.cleanUp(ctx, p)
 	}
 }
 
-// progress is how far the job is. The goroutine of the steps calls it.
 func (j *job) progress() *JobProgress {
-	p := &JobProgress{ID: j.ID, Shards: len(j.chains)}
-	for _, c := range j.chains {
-		if c != nil && !c.ended && c.writer == "" {
+	p := &JobProgress{ID: j.ID, Shards: len(j.tasks)}
+	for _, t := range j.tasks {
+		if t.verified() {
 			p.Whole++
 		}
-		if c != nil {
-			p.Bytes += c.progress.Bytes
+		if t.chain != nil && !t.reused {
+			p.Bytes += t.chain.progress.Bytes
 		}
 	}
 	return p

@@ -1,9 +1,14 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -23,6 +28,24 @@ type Plan struct {
 	// Last is the last backup that succeeded, and Failed a later one that did not.
 	Last   *Outcome `json:"last,omitempty"`
 	Failed *Outcome `json:"failed,omitempty"`
+	// Verified is the result of the schedule's last verification.
+	Verified *Verification `json:"verified,omitempty"`
+}
+
+func (p Plan) schedules(location string) bool {
+	return p.Schedule != nil && p.Schedule.Archive == location
+}
+
+func (p Plan) appendOnly(location string) bool { return p.schedules(location) && p.Schedule.AppendOnly }
+
+// Verification is the result of reading the newest backup in full and restoring one of its shards.
+type Verification struct {
+	Time   time.Time `json:"time"`
+	Backup string    `json:"backup"`
+	Shard  uint16    `json:"shard"`
+	Error  string    `json:"error,omitempty"`
+	// Succeeded is the time of the last verification without an error.
+	Succeeded time.Time `json:"succeeded,omitzero"`
 }
 
 // Schedule has a cluster ship its logs to an archive all the time, take backups there, and delete old ones.
@@ -35,7 +58,14 @@ type Schedule struct {
 	Rate int64 `json:"rate,omitempty"`
 	// Since is when it was set.
 	Since time.Time `json:"since,omitzero"`
+	// VerifyEvery is the time between verifications. Zero means one day, and a negative value disables them.
+	VerifyEvery time.Duration `json:"verifyEvery,omitempty"`
+	// If AppendOnly is set, nodes never delete from the archive, and an operator prunes it from elsewhere.
+	AppendOnly bool `json:"appendOnly,omitempty"`
 }
+
+// VerifyInterval returns the time between verifications, or 0 if they are disabled.
+func (s Schedule) VerifyInterval() time.Duration { return max(0, cmp.Or(s.VerifyEvery, 24*time.Hour)) }
 
 // Job is one backup to be taken.
 type Job struct {
@@ -70,8 +100,8 @@ type getter interface {
 	Get(record.Key) (record.Record, bool, error)
 }
 
-func readPlan(v getter) (p Plan, version uint64, err error) {
-	stored, found, err := v.Get(PlanKey())
+func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error) {
+	stored, found, err := v.Get(key)
 	if found && err == nil {
 		err = json.Unmarshal(stored.Body, &p)
 	}
@@ -89,22 +119,30 @@ func (s *Service) plan() (Plan, error) {
 		return Plan{}, err
 	}
 	defer view.Close()
-	p, _, err := readPlan(view)
+	p, _, err := readRecord[Plan](view, PlanKey())
 	return p, err
 }
 
 // change changes the plan. The function may be called more than once.
 func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
-	key := PlanKey()
-	_, err := s.node.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		p, version, err := readPlan(v)
+	return updateRecord(ctx, s.node, PlanKey(), change)
+}
+
+// updateRecord changes a JSON record of the control group. If the value stays the same, it is a linearizable read.
+func updateRecord[T any](ctx context.Context, node *control.Control, key record.Key, change func(*T) error) error {
+	_, err := node.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+		value, version, err := readRecord[T](v, key)
 		if err != nil {
 			return m, err
 		}
-		if err := change(&p); err != nil {
+		before, err := json.Marshal(value)
+		if err = cmp.Or(err, change(&value)); err != nil {
 			return m, err
 		}
-		body, err := json.Marshal(p)
+		body, err := json.Marshal(value)
+		if bytes.Equal(body, before) {
+			return m, nil
+		}
 		m.Reads = []record.Read{{Key: key, Version: version}}
 		m.Writes = []record.Write{{Key: key, Version: version + 1, Body: body}}
 		return m, err
@@ -119,13 +157,13 @@ func refuse(format string, args ...any) error {
 // admit checks what jobs and schedules share, and gives the archive its one form.
 func (s *Service) admit(ctx context.Context, location *string, rate int64) (err error) {
 	if !strings.Contains(*location, "://") && !filepath.IsAbs(*location) {
-		return refuse("the folder of an archive is named from the root: each node has a working directory of its own")
+		return refuse("the archive must be an absolute path, because each node has its own working directory")
 	}
 	if *location, err = archive.Normalize(*location); err != nil {
 		return refuse("%v", err)
 	}
 	if rate != 0 && rate < minRate {
-		return refuse("a rate is %d KiB a second at least", minRate>>10)
+		return refuse("the rate must be at least %d KiB per second", minRate>>10)
 	}
 	if err := s.node.AwaitControl(ctx); err != nil {
 		return err
@@ -133,12 +171,52 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if e := s.node.Directory.Load(); e.Version < shard.VersionBackups {
 		for _, n := range s.members() {
 			if known, said := e.Knows[n.ID]; said && known < shard.VersionBackups {
-				return refuse("%s runs a build that takes no part in backups: upgrade it first", n.ID)
+				return refuse("%s runs a build that does not support backups: upgrade it first", n.ID)
 			}
 		}
-		return refuse("not all nodes have said that their builds take part in backups: upgrade them, or wait a moment if the cluster has just started")
+		return refuse("some nodes have not confirmed that they support backups: " +
+			"upgrade them, or wait a moment if the cluster has just started")
 	}
 	return nil
+}
+
+// isInside reports whether a path, which need not exist, is a directory or lies below it.
+func isInside(path, dir string) bool {
+	outer, err := os.Stat(dir)
+	for ; err == nil && filepath.IsAbs(path) && path != filepath.Dir(path); path = filepath.Dir(path) {
+		if resolved, err := filepath.EvalSymlinks(path); err == nil {
+			path = resolved
+		}
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, outer) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkDirectory rejects an archive inside the data directory, and optionally one that does not exist. A hung mount
+// delays it for probePatience at most, and is reported by the requests that follow.
+func (s *Service) checkDirectory(location string, mustExist bool) error {
+	if !filepath.IsAbs(location) {
+		return nil
+	}
+	result := make(chan error, 1)
+	go func() {
+		switch _, err := os.Stat(location); {
+		case isInside(location, s.config.DataDir):
+			result <- refuse("the archive must be outside the node's data directory, or it would be lost with the node")
+		case mustExist && errors.Is(err, fs.ErrNotExist):
+			result <- refuse("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Server))
+		default:
+			result <- nil
+		}
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-s.now().After(probePatience):
+		return nil
+	}
 }
 
 const (
@@ -154,6 +232,11 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 	if err := s.admit(ctx, &job.Archive, job.Rate); err != nil {
 		return job, err
 	}
+	if p, _ := s.plan(); !p.schedules(job.Archive) { // a schedule that was accepted keeps working
+		if err := s.checkDirectory(job.Archive, false); err != nil {
+			return job, err
+		}
+	}
 	job.ID = archive.NewID(s.node.Now())
 	return job, s.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID != job.ID {
@@ -166,12 +249,12 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 
 // Cancel gives up the backup that is being taken, and returns its id.
 func (s *Service) Cancel(ctx context.Context) (id string, err error) {
-	location := ""
+	location, appendOnly := "", false
 	err = s.change(ctx, func(p *Plan) error {
 		if p.Job == nil {
 			return refuse("no backup is being taken")
 		}
-		id, location = p.Job.ID, p.Job.Archive
+		id, location, appendOnly = p.Job.ID, p.Job.Archive, p.appendOnly(p.Job.Archive)
 		p.Job, p.Failed = nil, &Outcome{ID: id, Archive: p.Job.Archive, Time: s.node.Now(), Error: "it was cancelled"}
 		return nil
 	})
@@ -180,35 +263,91 @@ func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probePatience)
 	defer cancel()
-	if at, err := s.open(ctx, location); err == nil {
-		_ = at.EndJob(ctx, id) // or else the next job removes it
+	if at, err := s.open(ctx, location); err == nil && !appendOnly {
+		_ = at.EndJob(ctx, id) // otherwise it is pruned later
 	}
 	return id, nil
 }
 
-// SetSchedule sets the cluster's schedule, or with nil ends it. It is refused unless all nodes that are up reach the archive.
+// SetSchedule replaces the cluster's schedule, or ends it if to is nil. It rejects a new archive unless every live node
+// can reach it.
 func (s *Service) SetSchedule(ctx context.Context, to *Schedule) error {
 	if to != nil {
-		if to.Every < minEvery || to.Keep <= 0 {
-			return refuse("backups are %v apart at least, and are kept for some time", minEvery)
+		if to.Every < minEvery || to.Keep <= 0 || to.VerifyEvery > 0 && to.VerifyEvery < minEvery {
+			return refuse("backups and verifications must be %v apart at least, and the retention period must be positive", minEvery)
 		}
 		if err := s.admit(ctx, &to.Archive, to.Rate); err != nil {
 			return err
 		}
+		if (to.AppendOnly || to.VerifyEvery != 0) && s.node.Directory.Load().Version < shard.VersionJournal {
+			return refuse("upgrade all nodes before you set --append-only or --verify-every")
+		}
 		to.Since = s.node.Now()
-		at, err := s.open(ctx, to.Archive)
+		p, err := s.plan()
+		if err == nil && !p.schedules(to.Archive) { // the settings of a full or unreachable archive can still be changed
+			err = s.tryArchive(ctx, *to)
+		}
 		if err != nil {
 			return err
 		}
-		trial := archive.NewID(to.Since)
-		err = s.probeAll(ctx, at, trial)
-		_ = at.EndJob(ctx, trial) // or else the next job removes it
-		if err != nil {
-			return refuse("%v", err)
-		}
 	}
 	return s.change(ctx, func(p *Plan) error {
+		if to == nil || !p.schedules(to.Archive) || to.VerifyInterval() == 0 {
+			p.Verified = nil
+		}
 		p.Schedule = to
 		return nil
 	})
+}
+
+// tryArchive checks that the cluster can use an archive for a new schedule.
+func (s *Service) tryArchive(ctx context.Context, to Schedule) error {
+	if err := s.checkDirectory(to.Archive, true); err != nil {
+		return err
+	}
+	at, err := s.open(ctx, to.Archive)
+	if err != nil {
+		return err
+	}
+	probing, cancel := context.WithTimeout(ctx, probePatience)
+	defer cancel()
+	trial := archive.NewID(to.Since)
+	err = s.probeAll(probing, at, trial)
+	if !to.AppendOnly {
+		ending, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = at.EndJob(ending, trial) // otherwise it is pruned later
+	}
+	if err == nil {
+		if _, failed := s.checkOwner(probing, at, false); errors.Is(failed, errForeign) {
+			err = failed
+		}
+	}
+	if err != nil {
+		return refuse("%v", err)
+	}
+	_, err = s.updateOwnership(ctx, func(o *ownership) {
+		if o.Archive == to.Archive { // the operator may have emptied it on purpose
+			o.Archive, o.Cluster = "", ""
+		}
+	})
+	return err
+}
+
+// CountExpired returns how many of the cluster's backups a schedule would delete as soon as it is set.
+func (s *Service) CountExpired(ctx context.Context, under Schedule) (int, error) {
+	if err := s.admit(ctx, &under.Archive, 0); err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	defer cancel()
+	at, err := s.open(ctx, under.Archive)
+	if err != nil {
+		return 0, err
+	}
+	count, err := at.CountExpired(ctx, s.node.Now().Add(-under.Keep))
+	if err != nil {
+		return 0, refuse("cannot list the archive: %v", err)
+	}
+	return count, nil
 }

@@ -1,8 +1,10 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -28,6 +30,10 @@ type Progress struct {
 	// Problem is why shipping or the job did not get on at the last try.
 	Problem string       `json:"problem,omitempty"`
 	Job     *JobProgress `json:"job,omitempty"`
+	// Risks describes conditions of the schedule's archive that need attention.
+	Risks []string `json:"risks,omitempty"`
+	// If set, OverdueSince is since when the archive has held data that retention should have deleted.
+	OverdueSince time.Time `json:"overdueSince,omitzero"`
 }
 
 // JobProgress is how far a job is.
@@ -53,14 +59,12 @@ func (s *Service) progress() *Progress {
 		if r == nil {
 			return of
 		}
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.standing
+		return r.health.report()
 	}
 	var all Progress
 	if p.Schedule != nil {
-		of := standing(p.Schedule.Archive)
-		all.Restorable, all.Problem = of.Restorable, of.Problem
+		all = standing(p.Schedule.Archive)
+		all.Job = nil
 	}
 	if p.Job != nil {
 		of := standing(p.Job.Archive)
@@ -98,6 +102,9 @@ func (r Report) Describe(status *placement.Status) {
 	if r.Schedule == nil {
 		return
 	}
+	for _, text := range r.Risks() {
+		status.Notice(placement.Problem{Severity: placement.Risk, Text: text})
+	}
 	text := ""
 	if r.Failed != nil && r.Failed.Archive == r.Schedule.Archive {
 		text = fmt.Sprintf("backup %s has failed: %s", r.Failed.ID, r.Failed.Error)
@@ -105,13 +112,14 @@ func (r Report) Describe(status *placement.Status) {
 	if p := r.Progress; p != nil {
 		status.Backups.Restorable = p.Restorable
 		switch behind := r.At.Sub(p.Restorable) > lagMost && r.At.Sub(r.Schedule.Since) > lagMost; {
+		case slices.Contains(p.Risks, p.Problem): // already shown
 		case behind && p.Problem != "" && p.Restorable.IsZero():
-			text = "the archive of backups is not written: " + p.Problem
+			text = "cannot write to the backup archive: " + p.Problem
 		case behind && p.Problem != "":
 			text = fmt.Sprintf("nothing is restorable since %s: %s", p.Restorable.UTC().Format(time.DateTime), p.Problem)
 		case behind && !p.Restorable.IsZero() && r.Job != nil:
 			text = fmt.Sprintf("nothing is restorable since %s, until backup %s is taken", p.Restorable.UTC().Format(time.DateTime), r.Job.ID)
-		case behind && !p.Restorable.IsZero() && r.At.Sub(p.Restorable) > lagMost+archive.IdleCutEvery: // a new leader knows only the last cut that was written
+		case behind && !p.Restorable.IsZero() && r.At.Sub(p.Restorable) > lagMost+archive.IdleCutEvery:
 			text = fmt.Sprintf("nothing is restorable since %s: the archive is slow to answer", p.Restorable.UTC().Format(time.DateTime))
 		}
 	}
@@ -120,30 +128,63 @@ func (r Report) Describe(status *placement.Status) {
 	}
 }
 
+// Risks returns what an operator must know about the schedule's archive, apart from failed jobs and delays.
+func (r Report) Risks() (risks []string) {
+	if r.Schedule == nil {
+		return nil
+	}
+	if v := r.Verified; v != nil && v.Error != "" {
+		risks = append(risks, fmt.Sprintf("verification of backup %s failed: %s", v.Backup, v.Error))
+	}
+	if r.Progress == nil {
+		return risks
+	}
+	limit, advice := maxOverdue, "see the log of the control group's leader"
+	if r.Schedule.AppendOnly {
+		limit, advice = maxOverdueAppendOnly, "run vertebra backup prune"
+	}
+	if since := r.Progress.OverdueSince; !since.IsZero() && r.At.Sub(since) > limit {
+		risks = append(risks, fmt.Sprintf("the archive has held expired data since %s: %s", archive.Stamp(since), advice))
+	}
+	return append(risks, r.Progress.Risks...)
+}
+
 // meters are the metrics of backups.
 type meters struct {
-	written                    *prometheus.CounterVec
-	failures                   prometheus.Counter
-	holds                      prometheus.Histogram
-	last, restorable, interval *prometheus.Desc
+	written                                         *prometheus.CounterVec
+	failures, damage                                prometheus.Counter
+	holds                                           prometheus.Histogram
+	last, restorable, interval                      *prometheus.Desc
+	verified, verifyFailed, verifyInterval, overdue *prometheus.Desc
 }
 
 func newMeters() meters {
+	gauge := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
 	return meters{
 		written: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vertebra_backup_written_bytes_total", Help: "Bytes that this node has written to archives, of bases and of the log.",
+			Name: "vertebra_backup_written_bytes_total", Help: "Bytes of bases and of log that this node wrote to archives.",
 		}, []string{"kind"}),
 		failures: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "vertebra_backup_failures_total", Help: "Backups that were given up while this node led the control group.",
+			Name: "vertebra_backup_failures_total", Help: "Backups that failed while this node led the control group.",
+		}),
+		damage: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_backup_damage_total", Help: "Times this node found missing or corrupt objects in the newest backup.",
 		}),
 		holds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "vertebra_backup_hold_seconds", Help: "How long this node waited for all leaders to hold for a cut. Acknowledgements wait about as long.",
+			Name:    "vertebra_backup_hold_seconds",
+			Help:    "Time for all shard leaders to pause for a cut. Write acknowledgements wait about as long.",
 			Buckets: prometheus.ExponentialBucketsRange(0.001, shard.HoldMost.Seconds(), 8),
 		}),
-		last: prometheus.NewDesc("vertebra_backup_last_timestamp_seconds", "The moment of the cluster's last good backup; 0 before the first.", nil, nil),
-		restorable: prometheus.NewDesc("vertebra_backup_restorable_timestamp_seconds",
-			"The newest moment that the archive of the schedule has. Only the leader of the control group has it.", nil, nil),
-		interval: prometheus.NewDesc("vertebra_backup_interval_seconds", "The time between scheduled backups; absent without a schedule.", nil, nil),
+		last: gauge("vertebra_backup_last_timestamp_seconds", "Time of the last successful backup; 0 before the first."),
+		restorable: gauge("vertebra_backup_restorable_timestamp_seconds",
+			"Newest time that can be restored from the schedule's archive. Only the control group's leader reports it."),
+		interval: gauge("vertebra_backup_interval_seconds", "Time between scheduled backups; absent without a schedule."),
+		verified: gauge("vertebra_backup_verified_timestamp_seconds",
+			"Time of the last successful verification and trial restore; 0 before the first."),
+		verifyFailed:   gauge("vertebra_backup_verify_failed", "1 if the last verification or trial restore failed."),
+		verifyInterval: gauge("vertebra_backup_verify_interval_seconds", "Time between verifications; absent if disabled."),
+		overdue: gauge("vertebra_backup_retention_overdue_seconds",
+			"How long the archive has held data that should be deleted. Only the control group's leader reports it."),
 	}
 }
 
@@ -151,7 +192,10 @@ func newMeters() meters {
 func (s *Service) Describe(to chan<- *prometheus.Desc) {
 	m := &s.meters
 	m.written.Describe(to)
-	for _, d := range []*prometheus.Desc{m.failures.Desc(), m.holds.Desc(), m.last, m.restorable, m.interval} {
+	for _, d := range []*prometheus.Desc{
+		m.failures.Desc(), m.damage.Desc(), m.holds.Desc(), m.last, m.restorable, m.interval,
+		m.verified, m.verifyFailed, m.verifyInterval, m.overdue,
+	} {
 		to <- d
 	}
 }
@@ -161,6 +205,7 @@ func (s *Service) Collect(to chan<- prometheus.Metric) {
 	m := &s.meters
 	m.written.Collect(to)
 	to <- m.failures
+	to <- m.damage
 	to <- m.holds
 	gauge := func(d *prometheus.Desc, value float64) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value)
@@ -169,15 +214,25 @@ func (s *Service) Collect(to chan<- prometheus.Metric) {
 	if err != nil {
 		return // what cannot be told is left out
 	}
-	last := int64(0)
-	if p.Last != nil {
-		last = p.Last.Time.UnixMilli()
+	seconds := func(t time.Time) float64 { return float64(max(0, t.UnixMilli())) / 1000 }
+	gauge(m.last, seconds(cmp.Or(p.Last, &Outcome{}).Time))
+	if p.Schedule == nil {
+		return
 	}
-	gauge(m.last, float64(last)/1000)
-	if p.Schedule != nil {
-		gauge(m.interval, p.Schedule.Every.Seconds())
+	gauge(m.interval, p.Schedule.Every.Seconds())
+	if every := p.Schedule.VerifyInterval(); every > 0 {
+		last, failed := cmp.Or(p.Verified, &Verification{}), 0.0
+		if last.Error != "" {
+			failed = 1
+		}
+		gauge(m.verifyInterval, every.Seconds())
+		gauge(m.verified, seconds(last.Succeeded))
+		gauge(m.verifyFailed, failed)
 	}
-	if progress := s.progress(); progress != nil && !progress.Restorable.IsZero() {
-		gauge(m.restorable, float64(progress.Restorable.UnixMilli())/1000)
+	if progress, now := s.progress(), s.node.Now(); progress != nil {
+		gauge(m.overdue, now.Sub(cmp.Or(progress.OverdueSince, now)).Seconds())
+		if !progress.Restorable.IsZero() {
+			gauge(m.restorable, seconds(progress.Restorable))
+		}
 	}
 }

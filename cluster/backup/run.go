@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,36 +18,46 @@ import (
 	"vertebra/storage/record"
 )
 
-// run is what the leader of the control group does for one archive. One goroutine makes cuts, so that a slow archive leaves no
-// second without one. Another takes them, and in each step
+// run is the work that the leader of the control group does for one archive. It starts from the archive's contents, and
+// may be stopped at any time.
 //
-//  1. ships: where the archive is the schedule's, it extends the chains of the newest backup to the cuts, and writes the cuts
-//  2. brings the job on, where there is one for this archive (job.go), or asks for one that is due
+// One goroutine makes cuts, so that a slow archive leaves no second without one. Others maintain the archive
+// (maintenance.go). The main goroutine claims the archive (ownership.go), and then in each step
 //
-// It begins from what the archive has, and may end at any time.
+//  1. ships the log and the cuts, if this is the schedule's archive (ship.go);
+//  2. advances the job for this archive (job.go), or requests one if a backup is due.
 type run struct {
 	*Service
 	location string
-	life     context.Context // ends with stop
+	life     context.Context // cancelled by stop
 	stop     context.CancelFunc
+	at       place // set once, before other goroutines start
+	health   health
+	// checkNow and pruneNow make the maintenance loops run early.
+	checkNow, pruneNow atomic.Bool
 
-	// These belong to the goroutine of the steps.
-	at place
-	// backup is the newest one, or nil; chains are its own, and written is the last cut on them that the archive has.
-	backup  *archive.Backup
-	chains  map[uint16]*chain
-	written archive.Cut
-	shipped time.Time // when the log was last shipped
-	heard   time.Time // the moment of the last backup that the run has written, or has looked for in the archive
-	job     *job
+	// The main goroutine owns the fields from here to mu.
+	writer archive.Writer
+	// opened is set while the run has a valid claim and has read the archive, which it last did at openedAt.
+	opened   bool
+	openedAt time.Time
+	once     struct{ cuts, maintenance, conflict bool }
+	marked   time.Time // the Since of the schedule whose archive was last recorded in ownership
+	// backup is the newest backup or nil, chains are its chains, and written is the last cut on them in the archive.
+	backup         *archive.Backup
+	chains         map[uint16]*chain
+	written        archive.Cut
+	journalObjects int       // the number that this run has written
+	shipped        time.Time // when the log was last shipped
+	heard          time.Time // the time of the last backup that the run wrote or looked for
+	job            *job
 
 	mu sync.Mutex
-	// cuts are those that were not shipped, the oldest first; the last one stays. cutErr is why there is no later one.
+	// cuts holds the unshipped cuts, oldest first, and always the last one. cutErr is why there is no later one.
 	cuts   []timedCut
 	cutErr error
-	// keep is what the archive lacks of the logs.
-	keep     map[uint16]uint64
-	standing Progress
+	// keep is the index from which replicas must keep each shard's log.
+	keep map[uint16]uint64
 }
 
 // timedCut is a cut, and when it was begun by the machine's clock.
@@ -70,35 +80,55 @@ const (
 )
 
 func (r *run) loop() {
-	ctx, opened, said := r.life, false, ""
-	for ctx.Err() == nil {
-		stepping, cancel := context.WithTimeout(ctx, stepPatience)
-		p, err := r.plan()
-		// A deposed leader may finish its backup after this one has read the archive.
-		if last := r.lastIn(p); err == nil && (!opened || last.After(r.heard)) {
-			if err = r.recall(stepping); err == nil {
-				r.heard = last
-				// No cut before this: it would tell the replicas that the archive needs nothing of the past.
-				opened = opened || r.node.Run(func() { r.cutLoop(ctx) })
-			} else if p.Job != nil && p.Job.Archive == r.location {
-				r.judge(*p.Job, err)
-			}
-		}
-		if err == nil {
-			err = r.step(stepping, p)
-		}
-		cancel()
-		if problem := r.publish(err); problem != said && ctx.Err() == nil {
-			if said = problem; problem != "" {
+	for logged := ""; r.life.Err() == nil; {
+		err := r.openAndStep()
+		if problem := r.publish(err); problem != logged && r.life.Err() == nil {
+			if logged = problem; problem != "" {
 				r.node.Log.Warn("backups are held up", "archive", r.location, "error", problem)
 			}
 		}
-		if opened && p.Job != nil && err == nil {
-			r.wait(ctx, r.pace/4)
+		if r.job != nil && err == nil {
+			r.wait(r.life, r.pace/4)
 		} else {
-			r.wait(ctx, r.pace)
+			r.wait(r.life, r.pace)
 		}
 	}
+}
+
+func (r *run) openAndStep() error {
+	ctx, cancel := context.WithTimeout(r.life, stepPatience)
+	defer cancel()
+	p, err := r.plan()
+	if err != nil {
+		return err
+	}
+	if p.Job != nil && p.Job.Archive == r.location {
+		r.follow(p.Job)
+	} else {
+		r.follow(nil)
+	}
+	// A deposed leader may finish its backup after this one has read the archive.
+	if last := r.lastIn(p); !r.opened || last.After(r.heard) {
+		err := r.reopen(ctx, p)
+		if r.opened = err == nil; !r.opened {
+			r.openFailed(ctx, p, err)
+			return err
+		}
+		r.heard, r.openedAt = last, r.now().Now()
+	}
+	if scheduled := p.schedules(r.location); scheduled && !p.Schedule.Since.Equal(r.marked) {
+		if _, err := r.updateOwnership(ctx, func(o *ownership) { o.Archive, o.Cluster = r.location, r.at.ID }); err != nil {
+			return err
+		}
+		r.marked = p.Schedule.Since
+	}
+	err = r.step(ctx, p)
+	r.opened = !mustReopen(err)
+	return err
+}
+
+func mustReopen(err error) bool {
+	return errors.Is(err, archive.ErrSuperseded) || errors.Is(err, errReplaced)
 }
 
 // lastIn returns the moment of a plan's last backup; zero unless that is in the run's archive.
@@ -109,38 +139,90 @@ func (r *run) lastIn(p Plan) time.Time {
 	return p.Last.Time
 }
 
-// recall reads from the archive what the newest backup is, and how far its chains are.
-func (r *run) recall(ctx context.Context) (err error) {
-	if r.at, err = r.open(ctx, r.location); err != nil {
-		return err
-	}
-	backups, _, err := r.at.Backups(ctx)
-	if err != nil {
-		return unusable{fmt.Errorf("%s cannot read the archive: %w", nodeOf(r.node.Server), err)}
-	} else if len(backups) == 0 {
-		return nil
-	}
-	newest := backups[len(backups)-1]
-	chains := map[uint16]*chain{}
-	for _, of := range newest.Shards {
-		c, _, err := readChain(ctx, r.at.Chain(of.Chain))
-		if isUseless(err) {
-			r.node.Log.Warn("the last backup cannot be continued, and a shard gets a new base", "backup", newest.ID, "error", err)
-			c = &chain{ShardCut: of, ended: true}
-		} else if err != nil {
+// reopen claims the archive, and finds its newest backup and the ends of that backup's chains.
+func (r *run) reopen(ctx context.Context, p Plan) (err error) {
+	r.health.reset()
+	if r.at.archive == nil {
+		if r.at, err = r.open(ctx, r.location); err != nil {
 			return err
 		}
-		chains[of.Shard] = c
 	}
-	if r.written, _, err = r.at.Around(ctx, newest, time.Time{}); isUseless(err) {
-		r.written = newest.Cut
-	} else if err != nil {
+	current, err := r.checkOwner(ctx, r.at, p.schedules(r.location))
+	if err != nil {
 		return err
 	}
-	r.backup, r.chains = &newest, chains
-	r.restorable(r.written.Time)
-	r.publish(nil)
+	backup, err := r.at.NewestBackup(ctx)
+	if err != nil {
+		return err
+	}
+	var written archive.Cut
+	var journalDamage error
+	if backup != nil {
+		if written, _, err = r.at.Around(ctx, *backup, time.Time{}); archive.IsUnreadable(err) {
+			written, journalDamage, err = backup.Cut, err, nil
+		}
+		if err == nil && current.Token != "" && current != r.writer {
+			err = r.checkNotBehind(ctx, r.at, current, written)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.health.setRisk(riskOwnership, "")
+	if !r.once.maintenance { // before the claim, for which a full archive has no space
+		r.once.maintenance = r.node.Run(r.monitorLoop) && r.node.Run(r.verifyLoop) && r.node.Run(r.pruneLoop)
+	}
+	if err := r.claimArchive(ctx, current); err != nil {
+		return err
+	}
+	if err := r.resume(ctx, backup, written, journalDamage); err != nil {
+		return err
+	}
+	// An earlier cut would have told the replicas that the archive needs none of their logs.
+	r.once.cuts = r.once.cuts || r.node.Run(func() { r.cutLoop(r.life) })
 	return nil
+}
+
+// resume continues from the last cut of a backup, which may be nil.
+func (r *run) resume(ctx context.Context, backup *archive.Backup, written archive.Cut, journalDamage error) error {
+	ends, err := r.at.Resume(ctx, written)
+	if err != nil {
+		return err
+	}
+	r.backup, r.written, r.chains = backup, written, map[uint16]*chain{}
+	for i, of := range written.Shards {
+		of.Mark, of.Journal = ends[i], archive.JournalRange{}
+		r.chains[of.Shard] = &chain{ShardCut: of, ended: of.Index == 0}
+	}
+	if r.job != nil {
+		r.job.prepared = time.Time{} // its tasks refer to the previous chains
+	}
+	if now := r.now().Now(); backup != nil {
+		upTo := written.Time
+		if written.Idle {
+			upTo = time.Time{} // unknown until the next cut; an old time would look like a delay
+		}
+		r.health.wrote(archive.Moment{Backup: *backup, Cut: written}, upTo, now)
+		if journalDamage != nil {
+			r.health.addDamage(archive.Damage{archive.JournalDamage: journalDamage}, now)
+		}
+		r.checkNow.Store(true)
+	}
+	r.publishClaims()
+	return nil
+}
+
+func (r *run) openFailed(ctx context.Context, p Plan, err error) {
+	if errors.Is(err, errForeign) || errors.Is(err, errUnmarked) {
+		r.health.setRisk(riskOwnership, err.Error())
+	}
+	if errors.Is(err, errForeign) {
+		r.chains = nil // lets the replicas compact their logs
+		r.once.conflict = r.once.conflict || r.at.PutConflict(ctx, r.node.Now()) == nil
+	}
+	if r.job != nil {
+		r.failIfHopeless(p, err)
+	}
 }
 
 func (r *run) cutLoop(ctx context.Context) {
@@ -203,15 +285,21 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 	r.mu.Lock()
 	cuts, cutErr := slices.Clone(r.cuts), r.cutErr
 	r.mu.Unlock()
-	scheduled := p.Schedule != nil && p.Schedule.Archive == r.location
-	ships := scheduled && r.backup != nil && len(cuts) > 0
-	busy := p.Job != nil
-	if !busy || p.Job.Archive != r.location {
-		p.Job, r.job = nil, nil
+	_, damage := r.health.current()
+	for _, c := range r.chains {
+		c.ended = c.ended || damage[c.Chain] != nil
 	}
-	// With a job each step ships: the cuts before the job's own belong to the backup before.
-	if now := r.now().Now(); ships && (p.Job != nil || now.Sub(r.shipped) >= shipEvery*r.pace) {
-		if err = r.ship(ctx, cuts); err == nil {
+	if len(cuts) > 0 && cuts[len(cuts)-1].began.Before(r.openedAt) {
+		cuts = nil // the chains may be ahead of all of them
+	}
+	scheduled := p.schedules(r.location)
+	ships := scheduled && r.backup != nil && len(cuts) > 0
+	// The cuts before a job's final one belong to the previous backup.
+	if now := r.now().Now(); ships && (r.job != nil && r.job.ready || now.Sub(r.shipped) >= shipEvery*r.pace) {
+		err = r.ship(ctx, cuts, damage[archive.JournalDamage] != nil)
+		if mustReopen(err) {
+			return err
+		} else if err == nil || r.job != nil && errors.Is(err, errGap) {
 			r.shipped = now
 		}
 	}
@@ -219,20 +307,20 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 		r.forget(cuts[len(cuts)-1].Time)
 	}
 	switch {
-	case p.Job != nil:
+	case r.job != nil:
 		failed := cutErr
 		if len(cuts) > 0 {
-			failed = cmp.Or(r.advance(ctx, *p.Job, p.Schedule, cuts[len(cuts)-1]), cutErr)
+			failed = cmp.Or(r.advance(ctx, p, cuts[len(cuts)-1]), cutErr)
 		}
-		r.judge(*p.Job, failed)
+		r.failIfHopeless(p, failed)
 		if errors.Is(err, errGap) {
-			return failed // the job mends that
+			return failed // the job closes the gap
 		}
 		return cmp.Or(failed, err)
-	case scheduled && !busy && r.isDue(p):
-		_, refused := r.Create(ctx, Job{Archive: r.location, Rate: p.Schedule.Rate})
-		if refused != nil {
-			r.node.Log.Info("a backup that is due has to wait", "error", refused)
+	case scheduled && p.Job == nil && r.isDue(p):
+		if _, err := r.Create(ctx, Job{Archive: r.location, Rate: p.Schedule.Rate}); err != nil {
+			r.node.Log.Info("cannot start the scheduled backup yet", "error", err)
+			return err
 		}
 	}
 	return cmp.Or(err, cutErr)
@@ -244,70 +332,21 @@ func (r *run) isDue(p Plan) bool {
 	if p.Failed != nil && p.Failed.Archive == r.location && now.Sub(p.Failed.Time) < retryAfter*r.pace {
 		return false
 	}
+	return r.needsBase() || now.Sub(r.backup.Time) >= p.Schedule.Every
+}
+
+// needsBase reports whether shipping cannot continue without a new backup.
+func (r *run) needsBase() bool {
 	for _, c := range r.chains {
 		if c.ended {
 			return true
 		}
 	}
-	return r.backup == nil || now.Sub(r.backup.Time) >= p.Schedule.Every
-}
-
-// ship extends the chains of the newest backup to the last of some cuts, and then writes those that tell something new.
-func (r *run) ship(ctx context.Context, cuts []timedCut) error {
-	name, last := r.at.BackupName(r.backup.ID), cuts[len(cuts)-1]
-	// A backup may be deleted, or written again by a deposed leader, and its chains are then not safe from a sweep.
-	if stored, err := r.at.Backup(ctx, r.backup.ID); isUseless(err) || err == nil && !stored.Time.Equal(r.backup.Time) {
-		r.backup, r.chains = nil, nil
-		return fmt.Errorf("%s is not as it was written: %w", name, errGap)
-	} else if err != nil {
-		return err
-	}
-	if len(last.Shards) != len(r.chains) || slices.ContainsFunc(last.Shards, func(of archive.ShardCut) bool { return r.chains[of.Shard] == nil }) {
-		for id, c := range r.chains {
-			at := slices.IndexFunc(last.Shards, func(of archive.ShardCut) bool { return of.Shard == id })
-			c.ended = c.ended || at < 0 || last.Shards[at].Low != c.Low || last.Shards[at].High != c.High
-		}
-		return fmt.Errorf("the cluster has other shards than its last backup: %w", errGap)
-	}
-	if err := each(last.Shards, func(to archive.ShardCut) error { return r.extend(ctx, r.at.address(name), r.chains[to.Shard], to) }); err != nil {
-		return err
-	}
-	var news []archive.Cut
-	newest := r.written
-	for _, cut := range cuts {
-		named, ok := onChains(cut.Cut, r.chains)
-		if ok && named.Time.After(newest.Time) && (!slices.Equal(named.Shards, newest.Shards) || named.Time.Sub(newest.Time) >= archive.IdleCutEvery) {
-			news, newest = append(news, named), named
-		}
-	}
-	if len(news) > 0 {
-		if err := r.at.PutCuts(ctx, r.backup.ID, news); err != nil {
-			return err
-		}
-	}
-	r.written = newest
-	if named, _ := onChains(last.Cut, r.chains); slices.Equal(named.Shards, newest.Shards) {
-		r.restorable(last.Time)
-	}
-	r.forget(last.Time)
-	return nil
-}
-
-// onChains returns a cut with the names of the chains that have it, and false where they are of other shards.
-func onChains(cut archive.Cut, chains map[uint16]*chain) (archive.Cut, bool) {
-	cut.Shards = slices.Clone(cut.Shards)
-	for i, of := range cut.Shards {
-		c := chains[of.Shard]
-		if c == nil || c.Low != of.Low || c.High != of.High {
-			return cut, false
-		}
-		cut.Shards[i].Chain = c.Chain
-	}
-	return cut, true
+	return r.backup == nil
 }
 
 // each does something for all shards, some at once. An error does not end the others; one that no further try mends is returned first.
-func each(shards []archive.ShardCut, do func(archive.ShardCut) error) error {
+func each[T any](shards []T, do func(T) error) error {
 	errs := make([]error, len(shards))
 	var group errgroup.Group
 	group.SetLimit(atOnce)
@@ -328,35 +367,43 @@ func (r *run) forget(before time.Time) {
 	r.cuts = slices.DeleteFunc(r.cuts, func(c timedCut) bool { return c.Time.Before(before) })
 }
 
-func (r *run) restorable(upTo time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.standing.Restorable = upTo
-}
-
-// publish tells the other goroutines what the archive lacks and how the run stands. It returns the error as it is shown.
-func (r *run) publish(err error) (problem string) {
+// publishClaims sets the indexes from which the next cut tells replicas to keep their logs.
+func (r *run) publishClaims() {
 	keep := map[uint16]uint64{}
-	lacks := func(chains map[uint16]*chain) {
-		for id, c := range chains {
-			if c != nil && !c.ended && (keep[id] == 0 || c.Index < keep[id]) {
-				keep[id] = c.Index
+	need := func(id uint16, from uint64) {
+		if from != 0 {
+			keep[id] = min(cmp.Or(keep[id], from), from)
+		}
+	}
+	for id, c := range r.chains {
+		if !c.ended {
+			need(id, c.Index)
+		}
+	}
+	if r.job != nil {
+		for id, t := range r.job.tasks {
+			if t.chain == nil {
+				need(id, t.reserved)
+			} else if !t.chain.ended {
+				need(id, t.chain.Index)
 			}
 		}
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keep = keep
+}
+
+// publish shares the result of a step with the other goroutines, and returns the text of its error.
+func (r *run) publish(err error) (problem string) {
+	r.publishClaims()
 	var progress *JobProgress
-	if lacks(r.chains); r.job != nil {
-		lacks(r.job.chains)
-		for id, from := range r.job.reserved {
-			keep[id] = min(cmp.Or(keep[id], from), from)
-		}
+	if r.job != nil {
 		progress = r.job.progress()
 	}
 	if err != nil {
 		problem = err.Error()
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.keep, r.standing.Problem, r.standing.Job = keep, problem, progress
+	r.health.update(func(h *health) { h.progress.Problem, h.progress.Job = problem, progress })
 	return problem
 }

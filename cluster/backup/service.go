@@ -18,25 +18,43 @@ import (
 
 // Service is a node's part in backups. Its methods may be called from any goroutine.
 type Service struct {
-	node *control.Control
-	keys *sealed.Keyring
+	node   *control.Control
+	config Config
 	// pace is the time between cuts; all other intervals of a run are multiples of it.
 	pace time.Duration
 
 	cutter cutter
 	source source
 	meters meters
+	// trial is held during a trial restore.
+	trial sync.Mutex
 
 	mu sync.Mutex
 	// archives are open ones by their location, and runs what this node does for each while it leads the control group.
 	archives map[string]*archive.Archive
 	runs     map[string]*run
+	// retryLogged is when a retry was last logged.
+	retryLogged time.Time
 }
 
-// New returns the service of a node. Objects are sealed with its keys, which may be nil. A pace of 0 is a second.
-func New(node *control.Control, keys *sealed.Keyring, pace time.Duration) *Service {
+// Config configures a Service.
+type Config struct {
+	// If set, Keys encrypt the objects.
+	Keys *sealed.Keyring
+	// Pace is the time between cuts; 0 means one second.
+	Pace time.Duration
+	// DataDir is the node's data directory, in which no archive may lie.
+	DataDir string
+	// TrialRestore restores one shard into a scratch store and discards it. It is not called concurrently.
+	TrialRestore func(context.Context, archive.Contents, archive.ShardCut) error
+	// If set, WrapStore wraps the store of each archive, below the retries.
+	WrapStore func(location string, s archive.Store) archive.Store
+}
+
+// New returns the backup service of a node.
+func New(node *control.Control, config Config) *Service {
 	return &Service{
-		node: node, keys: keys, pace: cmp.Or(pace, time.Second), meters: newMeters(),
+		node: node, config: config, pace: cmp.Or(config.Pace, time.Second), meters: newMeters(),
 		cutter:   cutter{turn: make(chan struct{}, 1)},
 		source:   source{claims: map[string]claims{}},
 		archives: map[string]*archive.Archive{}, runs: map[string]*run{},
@@ -101,15 +119,32 @@ func (s *Service) archiveAt(location string) (*archive.Archive, error) {
 	if a := s.archives[location]; a != nil {
 		return a, nil
 	}
-	a, err := archive.Open(location, s.keys)
+	a, err := archive.Open(location, s.config.Keys)
 	if err != nil {
 		return nil, err
 	}
+	if s.config.WrapStore != nil {
+		a = a.WithStore(func(store archive.Store) archive.Store { return s.config.WrapStore(location, store) })
+	}
+	a = a.WithRetryLog(func(err error) { s.noteRetry(location, err) })
 	if len(s.archives) >= maxArchives {
 		clear(s.archives)
 	}
 	s.archives[location] = a
 	return a, nil
+}
+
+// noteRetry shows a failed request in the status while a step waits for it, and logs at most one a minute.
+func (s *Service) noteRetry(location string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.runs[location]; r != nil {
+		r.health.update(func(h *health) { h.progress.Problem = err.Error() })
+	}
+	if now := s.now().Now(); now.Sub(s.retryLogged) >= time.Minute {
+		s.retryLogged = now
+		s.node.Log.Warn("archive request failed; will retry", "archive", location, "error", err)
+	}
 }
 
 // place is this cluster's part of an archive.
@@ -162,8 +197,9 @@ func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 		asking.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, probePatience)
 			defer cancel()
-			if _, err := s.ask(ctx, server, request{Probe: &probe}); !errors.Is(err, errSilent) {
-				errs[i] = err
+			a, err := s.ask(ctx, server, request{Probe: &probe})
+			if err != nil && !errors.Is(err, errSilent) && !a.Temporary {
+				errs[i] = unusable{err}
 			}
 		})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -35,8 +36,6 @@ const (
 	claimLapse = 10 * time.Minute
 	// baseLapse is how long a base is written on that no leader asks about: longer than it takes another to go on.
 	baseLapse = time.Minute
-	// partPatience bounds the writing of a part.
-	partPatience = 5 * time.Minute
 )
 
 // claim has the replicas here keep their logs for an archive, beside what they keep for others.
@@ -75,9 +74,10 @@ func (s *Service) reach(ctx context.Context, at address) (place, error) {
 	}
 	switch err := a.Probe(ctx, at.Probe); {
 	case errors.Is(err, archive.ErrMissing):
-		return place{}, fmt.Errorf("it does not see in %s what another node wrote there: all nodes must reach the same archive under that name", at.Archive)
+		return place{}, fmt.Errorf("cannot find an object that another node wrote to %s: "+
+			"all nodes must reach the same archive under that name", at.Archive)
 	case errors.Is(err, archive.ErrKey):
-		return place{}, fmt.Errorf("its encryption keys do not open what another node wrote: all nodes need the same keys (%w)", err)
+		return place{}, fmt.Errorf("cannot decrypt another node's object: all nodes need the same keys (%w)", err)
 	case err != nil:
 		return place{}, err
 	}
@@ -106,10 +106,30 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 	}
 	bytes, err := at.Chain(q.Chain).PutSegment(ctx, q.After, entries)
 	s.meters.written.WithLabelValues("log").Add(float64(bytes))
+	if errors.Is(err, archive.ErrExists) {
+		return &shipped{Gap: true}, nil
+	}
 	if err == nil && filepath.IsAbs(q.Archive) {
 		_, err = s.reach(ctx, q.address) // a folder may have been unmounted meanwhile, and the segment be on this machine's disk
 	}
 	return &shipped{Last: entries[len(entries)-1].Mark(), Bytes: bytes}, err
+}
+
+// readFragment returns entries for the leader to write to the journal.
+func (s *Service) readFragment(q fetchRequest) (*fetched, error) {
+	limit := min(q.Limit, maxFragmentBytes)
+	entries, err := consensus.ReadRange(s.node.Store.Log(uint32(q.Shard)), q.After, q.Through, limit)
+	if err != nil {
+		return nil, err
+	}
+	if n := len(entries); n == 0 || entries[n-1].Index < q.Through.Index || len(entries[n-1].Data) > limit {
+		return &fetched{}, nil
+	}
+	if _, err := Decode(entries); err != nil {
+		return nil, err
+	}
+	segment, err := archive.EncodeSegment(q.After, entries)
+	return &fetched{segment}, err
 }
 
 // errNotReplayed: an entry does more than change the state of its own shard. The chain ends before it, and a new base follows.
@@ -213,10 +233,10 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 		asked := w.asked
 		s.source.mu.Unlock()
 		switch {
-		case s.now().Now().Sub(asked) > baseLapse:
-			return errors.New("no node has asked about the base any more")
+		case s.abandoned(w.job, s.now().Now().Sub(asked)):
+			return errors.New("the leader has stopped asking about the base")
 		case s.node.Disk.IsReadOnly():
-			return errors.New("its disk has too little room to keep a snapshot")
+			return errors.New("its disk has too little space to keep a snapshot")
 		}
 		return s.node.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
 	}
@@ -231,12 +251,11 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 			return err
 		}
 		began := s.now().Now()
-		putting, cancel := context.WithTimeout(ctx, partPatience)
-		bytes, err := to.PutPart(putting, number, part)
-		cancel()
+		bytes, err := to.PutPart(ctx, number, part)
 		if err != nil {
 			return err
 		}
+		faultpoint.Reach(ctx, faultpoint.BackupPartWritten)
 		s.meters.written.WithLabelValues("base").Add(float64(bytes))
 		s.source.mu.Lock()
 		w.progress.Bytes, w.progress.Total = w.progress.Bytes+info.Bytes, manifest.Bytes()
@@ -245,7 +264,15 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 			return context.Cause(ctx)
 		}
 	}
-	putting, cancel := context.WithTimeout(ctx, partPatience)
-	defer cancel()
-	return to.PutBase(putting, manifest, key)
+	return to.PutBase(ctx, manifest, key)
+}
+
+// abandoned reports whether a base that no leader has asked about for the given time should be stopped. While its job
+// is still in the plan, the leader may just be waiting for the archive.
+func (s *Service) abandoned(job string, silence time.Duration) bool {
+	if silence <= baseLapse {
+		return false
+	}
+	p, err := s.plan()
+	return err != nil || p.Job == nil || p.Job.ID != job || silence > claimLapse
 }

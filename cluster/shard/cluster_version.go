@@ -64,6 +64,8 @@ const (
 	VersionUnidentified
 	// VersionNumericLots makes every node keep a dispensed lot or code that is sent as a JSON number.
 	VersionNumericLots
+	// VersionJournal ships the logs of all shards in one archive object, and added settings to the backup schedule.
+	VersionJournal
 
-	VersionNewest = VersionNumericLots
+	VersionNewest = VersionJournal
 )

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,12 +9,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"vertebra/api/framework/service"
 	"vertebra/cluster"
@@ -22,26 +25,26 @@ import (
 )
 
 func backupCommand(p *program) *cobra.Command {
-	cmd := group("backup", "Take backups while the cluster serves, look after them, and restore one",
-		createBackupCommand(p), backupStatusCommand(p), cancelBackupCommand(p), scheduleCommand(p),
-		listBackupsCommand(p), verifyBackupsCommand(p), deleteBackupCommand(p), restoreCommand(p), personAsOfCommand(p))
-	cmd.Long = `Take backups while the cluster serves, look after them, and restore one.
+	cmd := group("backup", "Take, verify, prune and restore backups",
+		createBackupCommand(p), backupStatusCommand(p), cancelBackupCommand(p), scheduleCommand(p), listBackupsCommand(p),
+		verifyBackupsCommand(p), deleteBackupCommand(p), pruneBackupsCommand(p), restoreCommand(p), personAsOfCommand(p))
+	cmd.Long = `Take, verify, prune and restore backups. The cluster keeps serving during a backup.
 
-ARCHIVE is a folder that every node reaches under the same name, or
+ARCHIVE is a directory that is mounted at the same path on every node, or
 s3://BUCKET/PREFIX, with ?endpoint=https://HOST:PORT for a server other than Amazon's.
 
-create, status, cancel and schedule ask the cluster. The others read the archive
-themselves, and need no cluster.`
+create, status, cancel and schedule contact the cluster. The other commands access
+the archive directly, and work without a cluster.`
 	return cmd
 }
 
-// backupCalls are the calls of the admin port about backups. A backup copies all that is held of everybody, so they go the
-// way of the calls that the access log has.
+// backupCalls returns the admin routes for backups. They are audited, because a backup copies every patient's data.
 //
 //	GET  /admin/v1/backup            a backup.Report
 //	POST /admin/v1/backup/create     {"archive", "full", "rate"}
 //	POST /admin/v1/backup/cancel     {}
-//	POST /admin/v1/backup/schedule   {"archive", "every", "keep", "rate"}, or null to end it
+//	POST /admin/v1/backup/schedule   {"archive", "every", "keep", "rate", "verifyEvery", "appendOnly"}, or null
+//	POST /admin/v1/backup/expired    a schedule; returns {"expired"}, the number of backups that it would delete
 func backupCalls(backups *backup.Service) []service.OperatorCall {
 	call := func(pattern string, do func(context.Context, io.Reader) (any, error)) service.OperatorCall {
 		return service.OperatorCall{Pattern: pattern, Most: maxClusterBytes, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
@@ -78,11 +81,23 @@ func backupCalls(backups *backup.Service) []service.OperatorCall {
 			}
 			return schedule, err
 		}),
+		call("POST /admin/v1/backup/expired", func(ctx context.Context, body io.Reader) (any, error) {
+			var schedule backup.Schedule
+			if err := service.DecodeOperation(body, &schedule); err != nil {
+				return nil, err
+			}
+			count, err := backups.CountExpired(ctx, schedule)
+			return expiredBackups{count}, err
+		}),
 	}
 }
 
+type expiredBackups struct {
+	Count int `json:"expired"`
+}
+
 const (
-	rateUsage = "most that a node writes of bases in a second, such as 20MiB (default: the pace of copies between nodes)"
+	rateUsage = "maximum bytes per second at which a node uploads snapshots, such as 20MiB, or off"
 	// backupPoll is how often a command asks at first how its backup stands, and backupSilence how long it goes on without an answer.
 	backupPoll    = 250 * time.Millisecond
 	backupSilence = 2 * time.Minute
@@ -94,12 +109,12 @@ func target(location, rate string) (string, int64, error) {
 	if err != nil {
 		return "", 0, misuse(err)
 	}
-	if rate == "" {
+	if rate == "" || rate == "off" {
 		return location, 0, nil
 	}
 	bytes, err := humanize.ParseBytes(strings.TrimSuffix(strings.TrimSpace(rate), "/s"))
 	if err != nil || bytes == 0 || bytes > 1<<50 {
-		return "", 0, misuse(&settingError{"rate", "is bytes in a second, such as 20MiB"})
+		return "", 0, misuse(&settingError{"rate", "must be bytes per second, such as 20MiB"})
 	}
 	return location, int64(bytes), nil
 }
@@ -109,7 +124,7 @@ func createBackupCommand(p *program) *cobra.Command {
 	var job backup.Job
 	var rate string
 	var detach bool
-	cmd := command("create ARCHIVE", "Take a backup of one moment of all shards, and wait until it is whole", cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
+	cmd := command("create ARCHIVE", "Take a consistent backup of all shards, and wait for it to finish", cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
 		if job.Archive, job.Rate, err = target(args[0], rate); err != nil {
 			return err
 		}
@@ -137,16 +152,16 @@ func createBackupCommand(p *program) *cobra.Command {
 					fmt.Fprintln(o.stderr, said)
 				}
 			case time.Since(heard) > backupSilence:
-				return errors.Join(fmt.Errorf("it is not known what became of backup %s: see vertebra backup status, and vertebra backup list", job.ID), err)
+				return errors.Join(fmt.Errorf("the outcome of backup %s is unknown: see vertebra backup status and vertebra backup list", job.ID), err)
 			}
 			select {
 			case <-time.After(poll):
 			case <-ctx.Done():
-				return fmt.Errorf("backup %s goes on: vertebra backup status shows it, and vertebra backup cancel ends it", job.ID)
+				return fmt.Errorf("backup %s continues: vertebra backup status shows it, and vertebra backup cancel ends it", job.ID)
 			}
 		}
 	})
-	cmd.Flags().BoolVar(&job.Full, "full", false, "copy the state of every shard, also where the log since the last backup would do")
+	cmd.Flags().BoolVar(&job.Full, "full", false, "copy every shard in full, even if its log since the last backup would suffice")
 	cmd.Flags().StringVar(&rate, "rate", "", rateUsage)
 	cmd.Flags().BoolVar(&detach, "detach", false, "do not wait for the backup")
 	o.flags(cmd.Flags())
@@ -184,7 +199,7 @@ func printJSON(out io.Writer, value any) error {
 func backupStatusCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
 	var asJSON bool
-	cmd := command("status", "Say what the last good backup is, how far one under way is, and what the schedule is", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("status", "Show the last backup, the backup in progress, and the schedule", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var r backup.Report
 		if err := o.call(ctx, http.MethodGet, "backup", nil, &r); err != nil {
 			return err
@@ -210,7 +225,14 @@ func backupStatusCommand(p *program) *cobra.Command {
 		if r.Progress != nil && !r.Progress.Restorable.IsZero() {
 			lines = append(lines, "restorable up to "+archive.Stamp(r.Progress.Restorable))
 		}
-		if r.Progress != nil && r.Job == nil && r.Progress.Problem != "" {
+		if v := r.Verified; v != nil && v.Error == "" {
+			lines = append(lines, fmt.Sprintf("verified at %s, with a trial restore of shard %d", archive.Stamp(v.Time), v.Shard))
+		}
+		risks := r.Risks()
+		for _, risk := range risks {
+			lines = append(lines, "RISK "+risk)
+		}
+		if r.Progress != nil && r.Job == nil && r.Progress.Problem != "" && !slices.Contains(risks, r.Progress.Problem) {
 			lines = append(lines, "held up: "+r.Progress.Problem)
 		}
 		_, err := fmt.Fprintln(o.stdout, strings.Join(lines, "\n"))
@@ -223,7 +245,7 @@ func backupStatusCommand(p *program) *cobra.Command {
 
 func cancelBackupCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	cmd := command("cancel", "Give up the backup that is being taken", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+	cmd := command("cancel", "Cancel the backup in progress", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		var job backup.Job
 		if err := o.call(ctx, http.MethodPost, "backup/cancel", struct{}{}, &job); err != nil {
 			return err
@@ -268,37 +290,119 @@ func (d longDuration) String() string {
 func (longDuration) Type() string { return "duration" }
 
 func describeSchedule(s backup.Schedule) string {
-	return fmt.Sprintf("the log is shipped to %s, with a backup every %v; any moment of the last %v is kept", s.Archive, longDuration(s.Every), longDuration(s.Keep))
+	text := fmt.Sprintf("the log is shipped to %s, with a backup every %v; any moment of the last %v is kept",
+		s.Archive, longDuration(s.Every), longDuration(s.Keep))
+	if s.VerifyEvery > 0 {
+		text += fmt.Sprintf("\nthe newest backup is verified every %v", longDuration(s.VerifyEvery))
+	} else if s.VerifyEvery < 0 {
+		text += "\nperiodic verification is off"
+	}
+	if s.AppendOnly {
+		text += "\nthe nodes never delete: run vertebra backup prune regularly on another machine"
+	}
+	return text
+}
+
+// scheduleFlags holds the flags of `backup schedule`.
+type scheduleFlags struct {
+	every, keep          longDuration
+	rate, verifyEvery    string
+	appendOnly, off, yes bool
+}
+
+func (f *scheduleFlags) register(flags *pflag.FlagSet) {
+	f.every, f.keep = longDuration(day), longDuration(14*day)
+	flags.Var(&f.every, "every", "time between backups")
+	flags.Var(&f.keep, "keep", "how far back a restore must be possible; older backups of this cluster are deleted")
+	flags.StringVar(&f.rate, "rate", "", rateUsage)
+	flags.StringVar(&f.verifyEvery, "verify-every", "1d", "time between full reads with a trial restore of one shard, or off")
+	flags.BoolVar(&f.appendOnly, "append-only", false, "never delete from the archive; run vertebra backup prune elsewhere")
+	flags.BoolVar(&f.off, "off", false, "end the schedule")
+	flags.BoolVar(&f.yes, "yes", false, "confirm a --keep that deletes more than three backups")
+}
+
+// apply returns the current schedule, which may be nil, with the settings that were given explicitly.
+func (f *scheduleFlags) apply(flags *pflag.FlagSet, location string, current *backup.Schedule) (backup.Schedule, error) {
+	s := *cmp.Or(current, &backup.Schedule{})
+	location, rate, err := target(location, f.rate)
+	if err != nil {
+		return s, err
+	}
+	s.Archive = location
+	if current == nil || flags.Changed("every") {
+		s.Every = time.Duration(f.every)
+	}
+	if current == nil || flags.Changed("keep") {
+		s.Keep = time.Duration(f.keep)
+	}
+	if f.rate != "" {
+		s.Rate = rate
+	}
+	if flags.Changed("append-only") {
+		s.AppendOnly = f.appendOnly
+	}
+	if f.verifyEvery == "off" {
+		s.VerifyEvery = -1
+	} else if flags.Changed("verify-every") && (*longDuration)(&s.VerifyEvery).Set(f.verifyEvery) != nil {
+		return s, misuse(&settingError{"verify-every", "must be a time such as 6h or 7d, or off"})
+	}
+	return s, nil
+}
+
+// maxUnconfirmedDeletions is the number of backups that a change of the schedule may delete without --yes.
+const maxUnconfirmedDeletions = 3
+
+// confirmDeletions reports how many backups a new schedule deletes, and requires --yes if they are many or unknown.
+func (f *scheduleFlags) confirmDeletions(ctx context.Context, o *operator, old *backup.Schedule, s backup.Schedule) error {
+	same := old != nil && old.Archive == s.Archive
+	if s.AppendOnly || same && !old.AppendOnly && s.Keep >= old.Keep {
+		return nil
+	}
+	var expired expiredBackups
+	switch err := o.call(ctx, http.MethodPost, "backup/expired", s, &expired); {
+	case err != nil && same && !f.yes: // the node itself rejects a new archive that it cannot list
+		return misuse(fmt.Errorf("cannot count the backups that --keep %v deletes (%v): add --yes to continue",
+			longDuration(s.Keep), err))
+	case expired.Count > maxUnconfirmedDeletions && !f.yes:
+		return misuse(fmt.Errorf("--keep %v would delete %d backups (m is minutes, d is days): add --yes to confirm",
+			longDuration(s.Keep), expired.Count))
+	case expired.Count > 0:
+		fmt.Fprintf(o.stderr, "--keep %v deletes %d of the backups\n", longDuration(s.Keep), expired.Count)
+	}
+	return nil
 }
 
 func scheduleCommand(p *program) *cobra.Command {
 	o := &operator{program: p}
-	every, keep := longDuration(day), longDuration(14*day)
-	var rate string
-	var off bool
-	cmd := command("schedule ARCHIVE", "Have the cluster ship its log all the time, take backups, and delete old ones", cobra.MaximumNArgs(1), func(ctx context.Context, args []string) (err error) {
-		if off == (len(args) == 1) {
+	var f scheduleFlags
+	var cmd *cobra.Command
+	const short = "Ship the log continuously, take and verify backups, and delete old ones"
+	cmd = command("schedule ARCHIVE", short, cobra.MaximumNArgs(1), func(ctx context.Context, args []string) error {
+		if f.off == (len(args) == 1) {
 			return misuse(errors.New("name an archive, or end the schedule with --off; vertebra backup status shows it"))
 		}
 		var schedule *backup.Schedule
 		text := "there is no schedule, and the log is not shipped; the archive stays as it is"
-		if !off {
-			schedule = &backup.Schedule{Every: time.Duration(every), Keep: time.Duration(keep)}
-			if schedule.Archive, schedule.Rate, err = target(args[0], rate); err != nil {
+		if !f.off {
+			var current backup.Report
+			unreachable := o.call(ctx, http.MethodGet, "backup", nil, &current)
+			s, err := f.apply(cmd.Flags(), args[0], current.Schedule)
+			if err = cmp.Or(err, unreachable); err != nil {
 				return err
 			}
-			text = describeSchedule(*schedule)
+			if err := f.confirmDeletions(ctx, o, current.Schedule, s); err != nil {
+				return err
+			}
+			schedule, text = &s, describeSchedule(s)
 		}
 		if err := o.call(ctx, http.MethodPost, "backup/schedule", schedule, new(any)); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintln(o.stdout, text)
+		_, err := fmt.Fprintln(o.stdout, text)
 		return err
 	})
-	cmd.Flags().Var(&every, "every", "time between backups")
-	cmd.Flags().Var(&keep, "keep", "how far back a restore must be possible; older backups of this cluster in the archive are deleted")
-	cmd.Flags().StringVar(&rate, "rate", "", rateUsage)
-	cmd.Flags().BoolVar(&off, "off", false, "end the schedule")
+	cmd.Long = short + ".\n\nSettings that you leave out keep their current values. The defaults apply to a new schedule."
+	f.register(cmd.Flags())
 	o.flags(cmd.Flags())
 	return cmd
 }

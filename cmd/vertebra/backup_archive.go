@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -21,7 +23,8 @@ import (
 func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, args []string) error) *cobra.Command {
 	var source keySource
 	name := "backup " + strings.Fields(use)[0]
-	cmd := command(use, short, args, func(ctx context.Context, args []string) error {
+	var cmd *cobra.Command
+	cmd = command(use, short, args, func(ctx context.Context, args []string) error {
 		keys, err := source.open(ctx)
 		if err != nil {
 			return misuse(err)
@@ -30,7 +33,11 @@ func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx c
 		if err != nil {
 			return misuse(err)
 		}
-		switch err := run(ctx, a, keys, args); {
+		err = run(ctx, a.WithRetryLog(retryPrinter(cmd.ErrOrStderr())), keys, args)
+		if warning := a.VersioningWarning(); warning != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+		}
+		switch {
 		case err == nil, errors.As(err, new(*statusError)):
 			return err
 		case archive.IsFinding(err):
@@ -43,6 +50,20 @@ func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx c
 	})
 	source.flags(cmd.Flags())
 	return cmd
+}
+
+// retryPrinter returns a function that prints retried errors, at most one every few seconds.
+func retryPrinter(out io.Writer) func(error) {
+	var mu sync.Mutex
+	var last time.Time
+	return func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(last) > answerPatience {
+			last = time.Now()
+			fmt.Fprintf(out, "%v; retrying\n", err)
+		}
+	}
 }
 
 // backupsIn reads the backups of an archive, or the one with an id. It fails where there is none.
@@ -117,7 +138,7 @@ func listBackupsCommand(p *program) *cobra.Command {
 }
 
 func verifyBackupsCommand(p *program) *cobra.Command {
-	return archiveCommand("verify ARCHIVE [BACKUP]", "Read all that backups need, and name what is missing or damaged", cobra.RangeArgs(1, 2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+	return archiveCommand("verify ARCHIVE [BACKUP]", "Read backups in full, and report missing or damaged objects", cobra.RangeArgs(1, 2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
 		backups, unreadable, err := backupsIn(ctx, a, args)
 		if err != nil {
 			return err
@@ -155,7 +176,7 @@ func verifyBackupsCommand(p *program) *cobra.Command {
 
 func deleteBackupCommand(p *program) *cobra.Command {
 	var force bool
-	cmd := archiveCommand("delete ARCHIVE BACKUP", "Delete a backup, the log that follows it, and what no other backup needs", cobra.ExactArgs(2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+	cmd := archiveCommand("delete ARCHIVE BACKUP", "Delete a backup, the log that follows it, and the objects that no other backup needs", cobra.ExactArgs(2), func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
 		backups, unreadable, err := backupsIn(ctx, a, args)
 		if err != nil {
 			return err
@@ -173,22 +194,73 @@ func deleteBackupCommand(p *program) *cobra.Command {
 			return err
 		}
 		if len(all) > 0 && all[len(all)-1].ID == doomed.ID && !force {
-			return fmt.Errorf("%s is the newest backup of its cluster: --force deletes it all the same", doomed.ID)
+			return fmt.Errorf("%s is the newest backup of its cluster: --force deletes it anyway", doomed.ID)
 		}
 		if err := of.Delete(ctx, doomed.ID); err != nil {
 			return err
 		}
-		freed, err := of.Sweep(ctx, time.Now())
-		if errors.Is(err, archive.ErrNotSwept) {
+		pruned, err := of.Prune(ctx, archive.Retention{Pause: surveyPause})
+		if errors.Is(err, archive.ErrNotPruned) {
 			_, err = fmt.Fprintf(p.stdout, "%s is deleted; %v\n", doomed.ID, err)
 			return err
 		}
 		if err != nil {
-			return fmt.Errorf("%s is deleted, and some of its objects are left until the next backup: %w", doomed.ID, err)
+			return fmt.Errorf("%s is deleted, but some of its objects remain until the archive is pruned: %w", doomed.ID, err)
 		}
-		_, err = io.WriteString(p.stdout, doomed.ID+" is deleted, and "+bytesText(freed)+" are free\n")
+		_, err = io.WriteString(p.stdout, doomed.ID+" is deleted, and "+bytesText(pruned.Bytes)+" are free\n")
 		return err
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "delete the newest backup of a cluster too, and one that cannot be read")
+	cmd.Flags().BoolVar(&force, "force", false, "delete it even if it is the cluster's newest backup or cannot be read")
+	return cmd
+}
+
+// surveyPause is the time between the two listings that must agree before anything is deleted.
+const surveyPause = time.Second
+
+func pruneBackupsCommand(p *program) *cobra.Command {
+	var keep longDuration
+	var only string
+	var dryRun bool
+	run := func(ctx context.Context, a *archive.Archive, _ *sealed.Keyring, args []string) error {
+		clusters, err := a.Clusters(ctx)
+		clusters = slices.DeleteFunc(clusters, func(c archive.Cluster) bool { return only != "" && !strings.EqualFold(c.ID, only) })
+		switch {
+		case err != nil:
+			return err
+		case len(clusters) == 0:
+			return fmt.Errorf("there is no backup of %s in %s", cmp.Or(only, "any cluster"), args[0])
+		case len(clusters) > 1:
+			return misuse(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", archive.ErrSeveral))
+		}
+		since := time.Now().Add(-time.Duration(keep))
+		if dryRun {
+			survey, err := clusters[0].Survey(ctx, since)
+			if err != nil {
+				return err
+			}
+			for _, id := range survey.Expired {
+				fmt.Fprintln(p.stdout, id, "would be deleted")
+			}
+			_, err = fmt.Fprintf(p.stdout, "expired backups: %d; nothing was deleted\n", len(survey.Expired))
+			return err
+		}
+		pruned, err := clusters[0].Prune(ctx, archive.Retention{Since: since, Pause: surveyPause})
+		for _, id := range pruned.Backups {
+			fmt.Fprintln(p.stdout, id, "is deleted")
+		}
+		fmt.Fprintf(p.stdout, "deleted backups: %d; freed %s\n", len(pruned.Backups), bytesText(pruned.Bytes))
+		return err
+	}
+	cmd := archiveCommand("prune ARCHIVE --keep DURATION", "Delete expired backups and unused objects", cobra.ExactArgs(1), run)
+	cmd.Long = `Delete expired backups and unused objects.
+
+Use this with an append-only schedule, on a machine whose credentials allow deletion.
+It is safe while the cluster is writing. A backup is deleted only after a newer one
+has been read in full, so the newest backup always remains.`
+	cmd.Flags().Var(&keep, "keep", "how far back a restore must stay possible, such as 14d")
+	cmd.Flags().Lookup("keep").DefValue = "0" // hides the default in the help
+	cmd.Flags().StringVar(&only, "cluster", "", "ID of the cluster, if the archive has several")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the expired backups, and delete nothing")
+	_ = cmd.MarkFlagRequired("keep") // fails only if the flag does not exist
 	return cmd
 }

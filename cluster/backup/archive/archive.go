@@ -11,48 +11,60 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
 
-// The errors of objects. Each comes with the object's name.
+// These errors are wrapped with the name of the object.
 var (
-	// ErrMissing: there is no such object.
+	// ErrMissing means that the object does not exist.
 	ErrMissing = errors.New("it is missing")
-	// ErrDamaged: the object is not what was written under its name.
+	// ErrDamaged means that the object differs from what was written.
 	ErrDamaged = errors.New("it is damaged")
-	// ErrKey: the keys do not open the object.
+	// ErrKey means that the keys cannot decrypt the object.
 	ErrKey = errors.New("the keys do not fit")
-	// ErrNewer: a newer build wrote it.
+	// ErrNewer means that the object has a format that this release cannot read.
 	ErrNewer = errors.New("a newer build is needed")
+	// ErrExists means that the name is taken by a different object.
+	ErrExists = errors.New("it already exists")
+	// ErrRejected matches errors that a retry cannot fix, such as a missing permission or a full disk.
+	ErrRejected = errors.New("the archive rejected the request")
 )
 
-// store keeps objects under names with slashes. It is safe for concurrent use.
-type store interface {
-	// put writes an object whole and durably, or not at all.
-	put(ctx context.Context, name string, content []byte) error
-	// get returns ErrMissing where there is none.
-	get(ctx context.Context, name string) ([]byte, error)
-	// list returns the objects and folders directly in a folder, in the order of their names; none where it does not exist.
-	list(ctx context.Context, folder string) ([]item, error)
-	// remove removes objects, and their folders where these become empty. One that is not there is no error.
-	remove(ctx context.Context, names ...string) error
-}
-
-// item is an object or a folder, by its name within its own folder.
-type item struct {
-	name   string
-	bytes  int64
-	folder bool
-}
-
-// maxObjectBytes bounds what is read as one object. The largest is a part of a snapshot, of some 32 MiB.
-const maxObjectBytes = 256 << 20
-
-// Archive is an open folder or bucket. It is safe for concurrent use.
+// Archive is an open directory or bucket. It is safe for concurrent use.
 type Archive struct {
-	store store
-	keys  *sealed.Keyring
+	store  retrier
+	keys   *sealed.Keyring
+	bucket *bucket // nil for a directory
+	pace   func(ctx context.Context, bytes int) error
+}
+
+// WithStore returns a copy of the archive that sends each attempt at a request to wrap's result.
+func (a Archive) WithStore(wrap func(Store) Store) *Archive {
+	a.store.store = wrap(a.store.store)
+	return &a
+}
+
+// WithRetryLog returns a copy of the archive that calls log, from any goroutine, before it retries a request.
+func (a Archive) WithRetryLog(log func(error)) *Archive {
+	a.store.onRetry = log
+	return &a
+}
+
+// WithPace returns a copy of the archive that calls pace after reading each object.
+func (a Archive) WithPace(pace func(ctx context.Context, bytes int) error) *Archive {
+	a.pace = pace
+	return &a
+}
+
+// VersioningWarning returns a message for the operator if deletions have turned out to free no space, or else "".
+func (a *Archive) VersioningWarning() string {
+	if a.bucket == nil || !a.bucket.versioned.Load() {
+		return ""
+	}
+	return "the bucket is versioned, so deleted backups remain until a lifecycle rule expires noncurrent versions"
 }
 
 // Normalize returns the one form of a location, which is a folder or s3://BUCKET/PREFIX. A folder is made absolute.
@@ -80,10 +92,10 @@ func Open(location string, keys *sealed.Keyring) (*Archive, error) {
 	}
 	rest, isBucket := strings.CutPrefix(location, "s3://")
 	if !isBucket {
-		return &Archive{newFolder(location), keys}, nil
+		return &Archive{store: retrier{store: newFolder(location)}, keys: keys}, nil
 	}
 	bucket, err := openBucket(rest)
-	return &Archive{bucket, keys}, err
+	return &Archive{store: retrier{store: bucket}, keys: keys, bucket: bucket}, err
 }
 
 // An object is
@@ -96,10 +108,17 @@ func Open(location string, keys *sealed.Keyring) (*Archive, error) {
 const (
 	objectMagic  = "vertebra archive"
 	objectFormat = 1
+	// journalFormat has the same envelope. It makes releases without journals report ErrNewer instead of ErrDamaged.
+	journalFormat = 2
 )
 
-// put writes an object, and returns how many bytes it takes.
+// put creates an object and returns its stored size. It also succeeds if an object with the same content exists, as
+// happens when a response is lost and the request is retried.
 func (a *Archive) put(ctx context.Context, name string, content []byte) (int64, error) {
+	return a.putFormat(ctx, name, objectFormat, content)
+}
+
+func (a *Archive) putFormat(ctx context.Context, name string, format byte, content []byte) (int64, error) {
 	body := append(record.AppendBytes(make([]byte, 0, len(name)+len(content)+binary.MaxVarintLen32), name), content...)
 	id := ""
 	if a.keys != nil {
@@ -111,20 +130,36 @@ func (a *Archive) put(ctx context.Context, name string, content []byte) (int64, 
 		body = seal(body)
 	}
 	object := make([]byte, 0, len(objectMagic)+len(id)+len(body)+2*sha256.Size)
-	object = append(append(object, objectMagic...), objectFormat)
+	object = append(append(object, objectMagic...), format)
 	object = append(record.AppendBytes(object, id), body...)
 	sum := sha256.Sum256(object)
 	object = append(object, sum[:]...)
-	if err := a.store.put(ctx, name, object); err != nil {
+	err := a.store.create(ctx, name, object)
+	if errors.Is(err, ErrExists) {
+		if stored, failed := a.get(ctx, name); failed == nil && bytes.Equal(stored, content) {
+			err = nil
+		} else if failed != nil && !IsUnreadable(failed) {
+			err = failed
+		}
+	}
+	if err != nil {
 		return 0, fmt.Errorf("writing %s: %w", name, err)
 	}
 	return int64(len(object)), nil
 }
 
+// get reads an object. It reports it as missing or damaged only if a second request agrees.
 func (a *Archive) get(ctx context.Context, name string) (content []byte, err error) {
-	object, err := a.store.get(ctx, name)
-	if err == nil {
-		content, err = decodeObject(name, object, a.keys)
+	for range 2 {
+		if content, err = a.store.get(ctx, name); err == nil {
+			content, err = decodeObject(name, content, a.keys)
+		}
+		if !IsFinding(err) {
+			break
+		}
+	}
+	if err == nil && a.pace != nil {
+		err = a.pace(ctx, len(content))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -138,7 +173,7 @@ func decodeObject(name string, object []byte, keys *sealed.Keyring) ([]byte, err
 		return nil, ErrDamaged
 	}
 	r := record.Cutter{Rest: object[len(objectMagic):end]}
-	if format := r.Byte(); format != objectFormat {
+	if format := r.Byte(); format != objectFormat && format != journalFormat {
 		return nil, fmt.Errorf("%w: it is of format %d", ErrNewer, format)
 	}
 	switch id := string(r.Bytes()); {
@@ -181,3 +216,21 @@ func (a *Archive) getJSON(ctx context.Context, name string, into any) error {
 
 // IsFinding reports whether an error says that the archive lacks something or has it wrong, and not that it could not be read.
 func IsFinding(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) }
+
+// IsUnreadable reports whether err means that this process cannot read an object, however often it tries.
+func IsUnreadable(err error) bool {
+	return IsFinding(err) || errors.Is(err, ErrKey) || errors.Is(err, ErrNewer)
+}
+
+// forEach calls do for 0 to n-1, at most limit at a time, and stops at the first error.
+func forEach(ctx context.Context, n, limit int, do func(ctx context.Context, i int) error) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(limit)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return do(running, i) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}

@@ -106,9 +106,13 @@ func FuzzDecodeSegment(f *testing.F) {
 	must(c.PutSegment(f.Context(), consensus.Mark{Index: 1, Term: 1}, entries(2, 4, "x")))
 	f.Add(must(c.archive.get(f.Context(), c.segmentName(span{2, 4}))))
 	f.Add(must(c.archive.store.get(f.Context(), c.segmentName(span{2, 4}))))
+	f.Add([]byte("\x00\x04[{}]\x01a\x01b"))
+	f.Add(fmt.Appendf(nil, segmentPattern, 2, 4))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, _ = decodeObject("a", data, nil)
-		if after, found, err := decodeSegment(data); err == nil && found[0].Index != after.Index+1 {
+		_, _ = decodeCuts("a", data)
+		parseSegmentName(string(data))
+		if after, found, err := DecodeSegment(data); err == nil && found[0].Index != after.Index+1 {
 			t.Errorf("%v follows %v", found[0], after)
 		}
 	})
@@ -264,21 +268,8 @@ func TestFindWhatWasShippedPastABackup(t *testing.T) {
 	}
 }
 
-func TestExpired(t *testing.T) {
-	var backups []Backup
-	for _, at := range []float64{0, 10, 20} {
-		backups = append(backups, Backup{ID: NewID(minute(at)), Cut: Cut{Time: minute(at)}})
-	}
-	unreadable := []Unreadable{{ID: NewID(minute(15))}, {ID: NewID(minute(25))}}
-	all := []string{backups[0].ID, backups[1].ID, unreadable[0].ID}
-	for since, want := range map[float64]int{-1: 0, 0: 0, 9: 0, 10: 1, 19: 1, 20: 3, 1000: 3} {
-		if got := Expired(backups, unreadable, minute(since)); !slices.Equal(got, all[:want]) {
-			t.Errorf("since minute %v: %v, want %v", since, got, all[:want])
-		}
-	}
-	if got := Expired(nil, unreadable, minute(1000)); len(got) > 0 {
-		t.Error(got)
-	}
+func overwrite(ctx context.Context, a *Archive, name string, content []byte) error {
+	return errors.Join(a.store.remove(ctx, name), a.store.create(ctx, name, content))
 }
 
 // lifeOfAnArchive writes, verifies, damages and sweeps, in a folder or a bucket.
@@ -287,7 +278,7 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 	if found, _, err := a.Backups(ctx); err != nil || len(found) > 0 {
 		t.Fatalf("an empty archive has %v: %v", found, err)
 	}
-	old, shared := newChain(t, c, "job", span{11, 12}), newChain(t, c, "job", span{11, 12}, span{13, 20})
+	old, shared := newChain(t, c, NewID(noon), span{11, 12}), newChain(t, c, NewID(noon), span{11, 12}, span{13, 20})
 	first, second := putBackup(t, c, cutAt(old, 12), 0, 1), putBackup(t, c, cutAt(shared, 12), 10)
 	third := putBackup(t, c, cutAt(shared, 20), 20, 21, 22, 23)
 	findings := func(b Backup) []error {
@@ -303,29 +294,34 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 	for _, name := range []string{shared.partName(1), shared.folder + "/base", shared.segmentName(span{13, 20}), cuts[0]} {
 		sound := must(a.store.get(ctx, name))
 		for how, harm := range map[string]func() error{
-			"cut short": func() error { return a.store.put(ctx, name, sound[:len(sound)-1]) },
-			"swapped":   func() error { return a.store.put(ctx, name, must(a.store.get(ctx, old.partName(1)))) },
+			"cut short": func() error { return overwrite(ctx, a, name, sound[:len(sound)-1]) },
+			"swapped":   func() error { return overwrite(ctx, a, name, must(a.store.get(ctx, old.partName(1)))) },
 			"missing":   func() error { return a.store.remove(ctx, name) },
 		} {
 			check(t, harm())
 			if found := findings(third); len(found) != 1 && (how != "missing" || name != cuts[0]) { // without it there are fewer moments
 				t.Errorf("%s is %s: %v", name, how, found)
 			}
-			check(t, a.store.put(ctx, name, sound))
+			check(t, overwrite(ctx, a, name, sound))
 		}
 	}
 
-	check(t, errors.Join(c.Delete(ctx, first.ID), c.Delete(ctx, second.ID), c.PutJob(ctx, NewID(noon), noon)))
-	if _, err := c.Sweep(ctx, noon.Add(time.Hour)); !errors.Is(err, ErrNotSwept) {
-		t.Errorf("beside a job: %v", err)
+	if err := c.PutBackup(ctx, Backup{ID: third.ID}); !errors.Is(err, ErrExists) {
+		t.Errorf("overwriting a backup: %v", err)
 	}
-	stranger := &Archive{a.store, keys(9, "z")}
-	if _, err := stranger.Cluster("c1").Sweep(ctx, noon.Add(jobLapse)); !errors.Is(err, ErrNotSwept) {
+	check(t, c.PutBackup(ctx, third)) // as after a lost response
+	if later := must(a.store.listAfter(ctx, c.ID+"/backups", second.ID)); len(later) != 1 || later[0].Name != third.ID {
+		t.Errorf("listed after the second backup: %v", later)
+	}
+	checkClaims(t, c)
+
+	wrongKeys, retention := &Archive{store: a.store, keys: keys(9, "z")}, Retention{Since: minute(20)}
+	if _, err := wrongKeys.Cluster("c1").Prune(ctx, retention); !errors.Is(err, ErrNotPruned) {
 		t.Errorf("with other keys: %v", err)
 	}
 	must(old.Contents(ctx))
-	if freed, err := c.Sweep(ctx, noon.Add(jobLapse)); err != nil || freed == 0 {
-		t.Errorf("%d bytes: %v", freed, err)
+	if pruned, err := c.Prune(ctx, retention); err != nil || pruned.Bytes == 0 || len(pruned.Backups) != 2 {
+		t.Errorf("%+v: %v", pruned, err)
 	}
 	if _, err := old.Contents(ctx); !errors.Is(err, ErrMissing) {
 		t.Errorf("a chain that no backup names: %v", err)
@@ -337,4 +333,23 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 
 func TestAFolder(t *testing.T) {
 	lifeOfAnArchive(t, must(Open(filepath.Join(t.TempDir(), "new", "folder"), nil)))
+}
+
+// checkClaims lets several writers race for one epoch, and then supersedes the winner.
+func checkClaims(t *testing.T, c Cluster) {
+	ctx, errs := t.Context(), make([]error, 8)
+	check(t, forEach(ctx, len(errs), len(errs), func(ctx context.Context, i int) error {
+		errs[i] = c.Claim(ctx, Writer{Epoch: 1, Token: fmt.Sprint(i)})
+		return nil
+	}))
+	winner := must(c.Writer(ctx))
+	for i, err := range errs {
+		if won := winner.Token == fmt.Sprint(i); won && err != nil || !won && !errors.Is(err, ErrSuperseded) {
+			t.Errorf("writer %d got %v, and %+v won", i, err, winner)
+		}
+	}
+	check(t, c.Claim(ctx, Writer{Epoch: 2, Token: "next"}))
+	if err := c.CheckClaim(ctx, winner); !errors.Is(err, ErrSuperseded) {
+		t.Errorf("the previous writer got %v", err)
+	}
 }

@@ -23,6 +23,8 @@ type Cut struct {
 	Version int `json:"version"`
 	// Shards are in the order of their numbers, the control group first.
 	Shards []ShardCut `json:"shards"`
+	// Idle is set if nothing has changed since the previous cut. The next cut may then be IdleHeartbeat away.
+	Idle bool `json:"idle,omitempty"`
 }
 
 // ShardCut is one shard in a cut.
@@ -33,6 +35,8 @@ type ShardCut struct {
 	consensus.Mark
 	// Chain names the chain that has the shard, once the cut is in an archive.
 	Chain string `json:"chain,omitempty"`
+	// Journal locates the entries that were not yet in a segment when the cut was written.
+	Journal JournalRange `json:"journal,omitzero"`
 }
 
 // Backup is a cut whose chains are whole.
@@ -76,6 +80,12 @@ func NewID(at time.Time) string {
 	return at.UTC().Format(idTime) + "-" + strings.ToLower(rand.Text()[:4])
 }
 
+// timeOfID returns the time with which an ID starts, or the zero time.
+func timeOfID(id string) time.Time {
+	at, _ := time.Parse(idTime, id[:min(len(id), len(idTime))])
+	return at
+}
+
 // Cluster is one cluster's part of an archive. A cluster that was restored or recovered has a new id.
 type Cluster struct {
 	archive *Archive
@@ -90,8 +100,8 @@ func (a *Archive) Cluster(id string) Cluster { return Cluster{a, path.Base(id)} 
 func (a *Archive) Clusters(ctx context.Context) (clusters []Cluster, err error) {
 	items, err := a.store.list(ctx, "")
 	for _, found := range items {
-		if found.folder && clusterPattern.MatchString(found.name) {
-			clusters = append(clusters, a.Cluster(found.name))
+		if found.Folder && clusterPattern.MatchString(found.Name) {
+			clusters = append(clusters, a.Cluster(found.Name))
 		}
 	}
 	return clusters, err
@@ -101,8 +111,8 @@ func (a *Archive) Clusters(ctx context.Context) (clusters []Cluster, err error) 
 func (c Cluster) ids(ctx context.Context, folder string) (ids []string, err error) {
 	items, err := c.archive.store.list(ctx, path.Join(c.ID, folder))
 	for _, found := range items {
-		if idPattern.MatchString(found.name) {
-			ids = append(ids, found.name)
+		if idPattern.MatchString(found.Name) {
+			ids = append(ids, found.Name)
 		}
 	}
 	return ids, err
@@ -140,19 +150,54 @@ type Unreadable struct {
 // Backups reads the cluster's backups, the oldest first.
 func (c Cluster) Backups(ctx context.Context) (backups []Backup, unreadable []Unreadable, err error) {
 	ids, err := c.ids(ctx, "backups")
-	for _, id := range ids {
-		switch b, err := c.Backup(ctx, id); {
-		case err == nil:
-			backups = append(backups, b)
-		case errors.Is(err, ErrMissing): // deleted since the listing
-		case errors.Is(err, ErrDamaged), errors.Is(err, ErrKey), errors.Is(err, ErrNewer):
-			unreadable = append(unreadable, Unreadable{c.ID, id, err})
-		default:
-			return nil, nil, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.readBackups(ctx, ids)
+}
+
+// readBackups reads listed backups. A missing one counts as deleted only if a new listing omits it too.
+func (c Cluster) readBackups(ctx context.Context, ids []string) (backups []Backup, unreadable []Unreadable, err error) {
+	all, errs, listed := make([]Backup, len(ids)), make([]error, len(ids)), ids
+	err = forEach(ctx, len(ids), readAhead, func(ctx context.Context, i int) error {
+		if all[i], errs[i] = c.Backup(ctx, ids[i]); IsUnreadable(errs[i]) {
+			return nil
+		}
+		return errs[i]
+	})
+	if err == nil && errors.Is(errors.Join(errs...), ErrMissing) {
+		listed, err = c.ids(ctx, "backups")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, id := range ids {
+		if errs[i] == nil {
+			backups = append(backups, all[i])
+		} else if !errors.Is(errs[i], ErrMissing) || slices.Contains(listed, id) {
+			unreadable = append(unreadable, Unreadable{c.ID, id, errs[i]})
 		}
 	}
 	slices.SortStableFunc(backups, func(a, b Backup) int { return a.Time.Compare(b.Time) })
-	return backups, unreadable, err
+	return backups, unreadable, nil
+}
+
+// NewestBackup returns the cluster's newest backup, or nil if there is none or it is unreadable. It reads the last few
+// by ID, because clock skew can order IDs differently from cuts.
+func (c Cluster) NewestBackup(ctx context.Context) (*Backup, error) {
+	ids, err := c.ids(ctx, "backups")
+	if err != nil {
+		return nil, err
+	}
+	backups, unreadable, err := c.readBackups(ctx, ids[max(0, len(ids)-readAhead):])
+	if len(backups) == 0 {
+		return nil, err
+	}
+	newest := &backups[len(backups)-1]
+	if slices.ContainsFunc(unreadable, func(u Unreadable) bool { return u.ID > newest.ID }) {
+		return nil, nil
+	}
+	return newest, nil
 }
 
 // Backups reads the backups of all clusters, the oldest first.
@@ -179,8 +224,8 @@ func (c Cluster) cutNames(ctx context.Context, backup string) (names []string, t
 	folder := path.Join(c.ID, "cuts", backup)
 	items, err := c.archive.store.list(ctx, folder)
 	for _, found := range items {
-		if at, err := time.Parse(cutsTime, found.name); err == nil {
-			names, times = append(names, folder+"/"+found.name), append(times, at)
+		if at, err := time.Parse(cutsTime, found.Name); err == nil {
+			names, times = append(names, folder+"/"+found.Name), append(times, at)
 		}
 	}
 	return names, times, err
@@ -199,10 +244,11 @@ func (c Cluster) Around(ctx context.Context, b Backup, at time.Time) (before Cut
 	if len(names) == 0 {
 		return b.Cut, next, nil
 	}
-	var cuts []Cut
-	if err := c.archive.getJSON(ctx, names[len(names)-1], &cuts); err != nil {
+	cuts, err := c.archive.getCuts(ctx, names[len(names)-1])
+	if err != nil {
 		return before, next, err
 	}
+	c.markIncomplete(cuts, b.ID, names)
 	before = b.Cut
 	for _, cut := range cuts {
 		if !at.IsZero() && cut.Time.After(at) {
@@ -213,9 +259,20 @@ func (c Cluster) Around(ctx context.Context, b Backup, at time.Time) (before Cut
 	return before, next, nil
 }
 
-// IdleCutEvery is how often a cluster in which nothing changes writes a cut all the same. So a longer time without one is a
-// time of which the archive knows nothing.
-const IdleCutEvery = time.Minute
+// An idle cluster still writes cuts, so that a restore can tell an idle period from one in which the archive was not
+// written: the first after IdleCutEvery, and then one every IdleHeartbeat.
+const (
+	IdleCutEvery  = time.Minute
+	IdleHeartbeat = 15 * time.Minute
+)
+
+// Interval returns how long after this cut the next one is written if nothing changes.
+func (c Cut) Interval() time.Duration {
+	if c.Idle {
+		return IdleHeartbeat
+	}
+	return IdleCutEvery
+}
 
 // Moment is a cut that can be restored.
 type Moment struct {
@@ -276,7 +333,7 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 		if err != nil {
 			return m, err
 		}
-		if want.At.IsZero() || want.At.Sub(found.Cut.Time) <= 2*IdleCutEvery {
+		if want.At.IsZero() || want.At.Sub(found.Cut.Time) <= found.Cut.Interval()+IdleCutEvery {
 			fits, m = append(fits, id), found
 		}
 		if found.Cut.Time.After(before) {
@@ -288,6 +345,8 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	switch {
 	case len(fits) > 1:
 		return m, fmt.Errorf("%w, %s", ErrSeveral, strings.Join(fits, " and "))
+	case len(fits) == 1 && want.Cluster == "":
+		return m, a.Cluster(fits[0]).checkUndisputed(ctx, m.Cut.Time)
 	case len(fits) == 1:
 		return m, nil
 	case next.IsZero():

@@ -31,11 +31,20 @@ func TestABucket(t *testing.T) {
 	var putting errgroup.Group
 	putting.SetLimit(readAhead)
 	for i := range many {
-		putting.Go(func() error { return root.store.put(t.Context(), fmt.Sprintf("many/%04d", i), []byte{1}) })
+		putting.Go(func() error { return root.store.create(t.Context(), fmt.Sprintf("many/%04d", i), []byte{1}) })
 	}
 	check(t, putting.Wait())
-	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (item{"1099", 1, false}) {
+	if items := must(root.store.list(t.Context(), "many")); len(items) != many || items[many-1] != (Item{"1099", 1, false}) {
 		t.Errorf("%d objects are listed", len(items))
+	}
+	var names []string
+	for i := range many {
+		names = append(names, fmt.Sprintf("many/%04d", i))
+	}
+	check(t, root.bucket.removeBatch(t.Context(), names[:2]))
+	check(t, root.store.remove(t.Context(), names[2:]...))
+	if left := must(root.store.list(t.Context(), "many")); len(left) > 0 {
+		t.Errorf("%d objects were not deleted", len(left))
 	}
 
 	// Neither must look like an archive that is empty.

@@ -10,7 +10,9 @@ import (
 	"iter"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/minio/minlz"
 
@@ -32,6 +34,8 @@ func (c Cluster) Chain(name string) Chain {
 	return Chain{c.archive, name, path.Join(c.ID, "shards", path.Base(name))}
 }
 
+func (c Chain) cluster() Cluster { return c.archive.Cluster(path.Dir(path.Dir(c.folder))) }
+
 // NewChain names a chain that a job begins for a shard.
 func (c Cluster) NewChain(shard uint16, job string) Chain {
 	return c.Chain(fmt.Sprintf("%05d-%s-%s", shard, job, strings.ToLower(rand.Text()[:8])))
@@ -41,8 +45,8 @@ func (c Cluster) NewChain(shard uint16, job string) Chain {
 func (c Cluster) ChainsOf(ctx context.Context, job string) (chains []Chain, err error) {
 	items, err := c.archive.store.list(ctx, path.Join(c.ID, "shards"))
 	for _, found := range items {
-		if found.folder && strings.Contains(found.name, "-"+job+"-") {
-			chains = append(chains, c.Chain(found.name))
+		if found.Folder && strings.Contains(found.Name, "-"+job+"-") {
+			chains = append(chains, c.Chain(found.Name))
 		}
 	}
 	return chains, err
@@ -83,10 +87,36 @@ func (c Chain) PutBase(ctx context.Context, m storage.Manifest, key uint32) erro
 	return c.archive.putJSON(ctx, c.folder+"/base", base{m.AppendBinary(nil), key})
 }
 
-// PutSegment writes the entries that follow one, and returns how many bytes they take:
-//
-//	index, term and sum of the entry before, as uvarints | a block of MinLZ with, for each entry: term, length, data
+// Created returns when the job that started the chain was requested.
+func (c Chain) Created() time.Time { return timeOfID(jobOfChain(c.Name)) }
+
+// jobOfChain returns the job ID in a chain's name.
+func jobOfChain(name string) string {
+	_, rest, _ := strings.Cut(name, "-")
+	return rest[:max(0, strings.LastIndexByte(rest, '-'))]
+}
+
+// PutSegment writes the entries that follow a mark, and returns their stored size. It returns ErrExists if the chain
+// has a damaged segment or different entries for the same range.
 func (c Chain) PutSegment(ctx context.Context, after consensus.Mark, entries []consensus.Logged) (int64, error) {
+	content, err := EncodeSegment(after, entries)
+	if err != nil {
+		return 0, err
+	}
+	s := span{after.Index + 1, after.Index + uint64(len(entries))}
+	bytes, err := c.archive.put(ctx, c.segmentName(s), content)
+	if errors.Is(err, ErrExists) { // another leader may have encoded the same entries differently
+		if last, failed := c.lastEntry(ctx, s); failed == nil && last == entries[len(entries)-1].Mark() {
+			return 0, nil
+		}
+	}
+	return bytes, err
+}
+
+// EncodeSegment encodes the entries that follow a mark:
+//
+//	index, term and sum of the mark, as uvarints | a MinLZ block with the term, length and data of each entry
+func EncodeSegment(after consensus.Mark, entries []consensus.Logged) ([]byte, error) {
 	var head, plain []byte
 	for _, n := range []uint64{after.Index, after.Term, after.Sum} {
 		head = binary.AppendUvarint(head, n)
@@ -94,11 +124,7 @@ func (c Chain) PutSegment(ctx context.Context, after consensus.Mark, entries []c
 	for _, entry := range entries {
 		plain = record.AppendBytes(binary.AppendUvarint(plain, entry.Term), entry.Data)
 	}
-	content, err := minlz.AppendEncoded(head, plain, minlz.LevelFastest)
-	if err != nil {
-		return 0, err
-	}
-	return c.archive.put(ctx, c.segmentName(span{after.Index + 1, after.Index + uint64(len(entries))}), content)
+	return minlz.AppendEncoded(head, plain, minlz.LevelFastest)
 }
 
 // SegmentBytes is where a segment ends at the latest. With the entry that exceeds it, it fits one block of MinLZ.
@@ -113,7 +139,43 @@ func (c Chain) segmentName(s span) string {
 	return c.folder + "/" + fmt.Sprintf(segmentPattern, s.first, s.last)
 }
 
-func decodeSegment(content []byte) (after consensus.Mark, entries []consensus.Logged, err error) {
+// parseSegmentName is the inverse of segmentPattern. It avoids fmt.Sscanf, which is slow for a million names.
+func parseSegmentName(name string) (s span, ok bool) {
+	rest, ok := strings.CutPrefix(name, "log-")
+	if !ok || len(rest) != 33 || rest[16] != '-' {
+		return s, false
+	}
+	first, errFirst := strconv.ParseUint(rest[:16], 16, 64)
+	last, errLast := strconv.ParseUint(rest[17:], 16, 64)
+	return span{first, last}, errFirst == nil && errLast == nil
+}
+
+// segment is a listed segment.
+type segment struct {
+	span
+	bytes int64
+}
+
+// contiguous returns the segments of a listing that continue from a log index without a gap. They may overlap, because
+// two leaders may have shipped the same entries.
+func contiguous(items []Item, end uint64) (segments []segment) {
+	var all []segment
+	for _, found := range items {
+		if s, ok := parseSegmentName(found.Name); ok && s.last > end {
+			all = append(all, segment{s, found.Bytes})
+		}
+	}
+	slices.SortFunc(all, func(a, b segment) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last)) })
+	for _, s := range all {
+		if s.first <= end+1 && s.last > end {
+			segments, end = append(segments, s), s.last
+		}
+	}
+	return segments
+}
+
+// DecodeSegment is the inverse of EncodeSegment. A segment has at least one entry.
+func DecodeSegment(content []byte) (after consensus.Mark, entries []consensus.Logged, err error) {
 	r := record.Cutter{Rest: content}
 	after = consensus.Mark{Index: r.Uvarint(), Term: r.Uvarint(), Sum: r.Uvarint()}
 	if size, err := minlz.DecodedLen(r.Rest); r.Bad || err != nil || size > minlz.MaxBlockSize {
@@ -139,8 +201,8 @@ type Contents struct {
 	Key uint32
 	// BaseBytes and LogBytes are what base and segments take in the archive.
 	BaseBytes, LogBytes int64
-	// segments lead from the base as far as there is no gap. Two leaders may have shipped ranges that overlap.
-	segments []span
+	// segments continue from the base up to the first gap.
+	segments []segment
 }
 
 // Contents lists a chain. ErrMissing: it has no base, or the base lacks a part.
@@ -157,14 +219,12 @@ func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 	if err != nil {
 		return has, err
 	}
-	var spans []span
 	parts := map[string]bool{}
 	for _, found := range items {
-		var s span
-		if _, err := fmt.Sscanf(found.name, segmentPattern, &s.first, &s.last); err == nil {
-			spans, has.LogBytes = append(spans, s), has.LogBytes+found.bytes
-		} else {
-			parts[c.folder+"/"+found.name], has.BaseBytes = true, has.BaseBytes+found.bytes
+		if strings.HasPrefix(found.Name, "log-") {
+			has.LogBytes += found.Bytes
+		} else if !strings.HasPrefix(found.Name, ".") {
+			parts[c.folder+"/"+found.Name], has.BaseBytes = true, has.BaseBytes+found.Bytes
 		}
 	}
 	for number := range has.Manifest.Parts {
@@ -172,12 +232,7 @@ func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 			return has, fmt.Errorf("%s: %w", c.partName(number), ErrMissing)
 		}
 	}
-	slices.SortFunc(spans, func(a, b span) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last)) })
-	for _, s := range spans {
-		if end := has.End(); s.first <= end+1 && s.last > end {
-			has.segments = append(has.segments, s)
-		}
-	}
+	has.segments = contiguous(items, has.Manifest.Index)
 	return has, nil
 }
 
@@ -197,12 +252,16 @@ func (c Contents) Tail(ctx context.Context) (consensus.Mark, error) {
 	if len(c.segments) == 0 {
 		return consensus.Mark{Index: c.Manifest.Index, Term: c.Manifest.Term}, nil
 	}
-	name := c.segmentName(c.segments[len(c.segments)-1])
+	return c.lastEntry(ctx, c.segments[len(c.segments)-1].span)
+}
+
+func (c Chain) lastEntry(ctx context.Context, s span) (consensus.Mark, error) {
+	name := c.segmentName(s)
 	content, err := c.archive.get(ctx, name)
 	if err != nil {
 		return consensus.Mark{}, err
 	}
-	_, entries, err := decodeSegment(content)
+	_, entries, err := DecodeSegment(content)
 	if err != nil {
 		return consensus.Mark{}, fmt.Errorf("%s: %w", name, err)
 	}
@@ -211,11 +270,20 @@ func (c Contents) Tail(ctx context.Context) (consensus.Mark, error) {
 
 // Reaches returns nil if the chain is of a shard as a cut has it, and its listing has all entries up to the cut.
 func (c Contents) Reaches(to ShardCut) error {
+	err := c.segmentsReach(to)
+	if err == nil && c.End() < to.Index && to.Journal.incomplete {
+		return c.cluster().missingFromJournal(to)
+	}
+	return err
+}
+
+// segmentsReach is like Reaches, but assumes that the journal is complete.
+func (c Contents) segmentsReach(to ShardCut) error {
 	m := &c.Manifest
 	if uint16(m.Shard) != to.Shard || m.Low != to.Low || m.High != to.High || m.Index > to.Index {
 		return fmt.Errorf("%s/base: %w: it is not the one of shard %d", c.folder, ErrDamaged, to.Shard)
 	}
-	if c.End() < to.Index {
+	if c.End() < min(to.Index, to.segmentsEnd().Index) {
 		return fmt.Errorf("%s: the segment with entry %d: %w", c.folder, c.End()+1, ErrMissing)
 	}
 	return nil
@@ -224,19 +292,19 @@ func (c Contents) Reaches(to ShardCut) error {
 // Replay gives the entries from the base up to a cut to a function, a segment at a time. It checks that each segment goes on
 // from the entry before it, and that the last entry is the cut's: segments of another history are refused.
 func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensus.Logged) error) error {
-	if err := c.Reaches(to); err != nil {
+	if err := c.segmentsReach(to); err != nil {
 		return err
 	}
 	var names []string
 	for i := 0; i < len(c.segments) && c.Manifest.Index < to.Index && (i == 0 || c.segments[i-1].last < to.Index); i++ {
-		names = append(names, c.segmentName(c.segments[i]))
+		names = append(names, c.segmentName(c.segments[i].span))
 	}
 	at, read := consensus.Mark{Index: c.Manifest.Index, Term: c.Manifest.Term}, 0
 	for content, err := range c.archive.getAll(ctx, names, readAhead) {
 		if err != nil {
 			return err
 		}
-		joint, entries, err := decodeSegment(content)
+		joint, entries, err := DecodeSegment(content)
 		for ; len(entries) > 0 && entries[0].Index <= at.Index; entries = entries[1:] {
 			joint = entries[0].Mark()
 		}
@@ -248,6 +316,18 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 			return err
 		}
 		at, read = entries[len(entries)-1].Mark(), read+1
+	}
+	if at.Index < to.Index {
+		rest := &tail{to: to, end: at}
+		if err := c.cluster().readTails(ctx, []*tail{rest}); err != nil {
+			return err
+		}
+		if at = rest.end; at.Index < to.Index {
+			return cmp.Or(rest.damage, c.cluster().missingFromJournal(to))
+		}
+		if err := apply(rest.entries); err != nil {
+			return err
+		}
 	}
 	if !at.Is(to.Mark) {
 		return fmt.Errorf("%s: %w: entry %d is not the one of the cut", c.folder, ErrDamaged, to.Index)

@@ -5,25 +5,33 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
 
 	"vertebra/storage"
 )
 
-// folder is a store in a folder of this machine, which is usually mounted from another.
+// folder is a Store in a local directory, which is usually a network mount.
 type folder struct {
 	root string
-	// calls has a place for each call of the file system that is under way.
+	// calls holds one token for each file system call in flight.
 	calls chan struct{}
 }
 
-// folderCalls bounds the calls under way, and so the threads that a mount takes which hangs.
-const folderCalls = 32
+const (
+	// maxFolderCalls limits the calls in flight, and so the threads that a hung mount can block.
+	maxFolderCalls = 32
+	// syncBytes is how much of an object is synced at a time, so that a slow mount is not mistaken for a hung one.
+	syncBytes = 8 << 20
+)
 
-func newFolder(root string) *folder { return &folder{root, make(chan struct{}, folderCalls)} }
+func newFolder(root string) *folder { return &folder{root, make(chan struct{}, maxFolderCalls)} }
 
-// inTime runs a call of the file system, and returns when the context ends although the call may not.
-func inTime[T any](ctx context.Context, f *folder, call func() (T, error)) (none T, _ error) {
+// interruptibly runs a file system call, and returns when the context is done even if the call still blocks.
+func interruptibly[T any](ctx context.Context, f *folder, call func() (T, error)) (none T, _ error) {
 	select {
 	case f.calls <- struct{}{}:
 	case <-ctx.Done():
@@ -33,89 +41,149 @@ func inTime[T any](ctx context.Context, f *folder, call func() (T, error)) (none
 	done := make(chan error, 1)
 	go func() {
 		defer func() { <-f.calls }()
-		var err error
-		result, err = call()
+		err := context.Cause(ctx) // select may have chosen the token although ctx was done
+		if err == nil {
+			result, err = call()
+		}
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		return result, err
+		return result, classifyFileError(err)
 	case <-ctx.Done():
 		return none, context.Cause(ctx)
 	}
 }
 
+// classifyFileError marks the errors that last until an operator intervenes.
+func classifyFileError(err error) error {
+	for _, permanent := range []error{
+		fs.ErrPermission, syscall.ENOTDIR, syscall.EISDIR, syscall.ENOTEMPTY, syscall.EROFS, syscall.ENOSPC,
+		syscall.EDQUOT, syscall.EFBIG, syscall.ENAMETOOLONG, syscall.ELOOP, syscall.EINVAL,
+	} {
+		if errors.Is(err, permanent) {
+			return rejection{err}
+		}
+	}
+	return err
+}
+
 func (f *folder) path(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
 
-func (f *folder) put(ctx context.Context, name string, content []byte) error {
-	_, err := inTime(ctx, f, func() (none struct{}, _ error) {
+// Create implements Store.
+func (f *folder) Create(ctx context.Context, name string, content []byte) error {
+	_, err := interruptibly(ctx, f, func() (none struct{}, _ error) {
 		dir := filepath.Dir(f.path(name))
 		if err := storage.MakeFolder(storage.MachineFS(), dir); err != nil {
 			return none, err
 		}
-		draft, err := os.CreateTemp(dir, ".draft-") // a name of its own: two nodes may write the same object
+		draft, err := os.CreateTemp(dir, ".draft-") // a unique name, because two nodes may write the same object
 		if err != nil {
 			return none, err
 		}
-		_, err = draft.Write(content)
-		if err = errors.Join(err, draft.Sync(), draft.Close()); err == nil {
-			err = os.Rename(draft.Name(), f.path(name))
+		for chunk := range slices.Chunk(content, syncBytes) {
+			_, err = draft.Write(chunk)
+			if err = errors.Join(err, draft.Sync(), context.Cause(ctx)); err != nil {
+				break
+			}
+			reportProgress(ctx)
 		}
-		if err != nil {
-			_ = os.Remove(draft.Name()) // or else it goes with its folder
-			return none, err
+		if err = errors.Join(err, draft.Close()); err == nil {
+			err = linkExclusively(draft.Name(), f.path(name))
 		}
-		return none, storage.SyncFolders(storage.MachineFS(), dir)
+		_ = os.Remove(draft.Name())                  // a leftover is pruned with its directory
+		if err == nil || errors.Is(err, ErrExists) { // an earlier attempt may have linked it and failed to sync
+			if err := storage.SyncFolders(storage.MachineFS(), dir); err != nil {
+				return none, err
+			}
+		}
+		return none, err
 	})
 	return err
 }
 
-func (f *folder) get(ctx context.Context, name string) ([]byte, error) {
-	return inTime(ctx, f, func() (content []byte, err error) {
-		info, err := os.Stat(f.path(name))
-		if err == nil && info.Size() > maxObjectBytes {
-			return nil, ErrDamaged
+// linkExclusively gives a file its final name unless that is taken. On a file system without hard links, the check and
+// the rename are separate steps.
+func linkExclusively(draft, name string) error {
+	err := os.Link(draft, name)
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission) {
+		if _, err = os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+			return os.Rename(draft, name)
+		} else if err == nil {
+			return ErrExists
 		}
-		if content, err = os.ReadFile(f.path(name)); errors.Is(err, fs.ErrNotExist) {
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return ErrExists
+	}
+	return err
+}
+
+// Get implements Store.
+func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
+	return interruptibly(ctx, f, func() ([]byte, error) {
+		file, err := os.Open(f.path(name))
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil, ErrMissing
+		} else if err != nil {
+			return nil, err
 		}
-		return content, err
+		defer file.Close()
+		info, err := file.Stat()
+		if err != nil {
+			return nil, err
+		}
+		return readObject(progressReader{file, ctx}, info.Size())
 	})
 }
 
-func (f *folder) list(ctx context.Context, dir string) ([]item, error) {
-	return inTime(ctx, f, func() (items []item, _ error) {
+// List implements Store.
+func (f *folder) List(ctx context.Context, dir, after string) ([]Item, error) {
+	return interruptibly(ctx, f, func() (items []Item, _ error) {
 		entries, err := os.ReadDir(f.path(dir))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 		for _, entry := range entries {
+			if entry.Name() <= after {
+				continue
+			}
 			info, err := entry.Info()
 			if errors.Is(err, fs.ErrNotExist) {
-				continue // a draft that has got its name
+				continue // a draft that has since been removed
 			} else if err != nil {
 				return nil, err
 			}
-			items = append(items, item{entry.Name(), info.Size(), entry.IsDir()})
+			reportProgress(ctx)
+			items = append(items, Item{entry.Name(), info.Size(), entry.IsDir()})
 		}
 		return items, nil
 	})
 }
 
-func (f *folder) remove(ctx context.Context, names ...string) error {
-	_, err := inTime(ctx, f, func() (none struct{}, _ error) {
+// Remove implements Store. It also removes the emptied directory of a chain or journal. Directories that are used
+// again, such as jobs, stay in place, because NFS clients cache the absence of a name.
+func (f *folder) Remove(ctx context.Context, names ...string) error {
+	_, err := interruptibly(ctx, f, func() (none struct{}, _ error) {
 		dirs := map[string]bool{}
 		for _, name := range names {
+			if ctx.Err() != nil {
+				return none, context.Cause(ctx)
+			}
 			if err := os.Remove(f.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return none, err
 			}
-			dirs[filepath.Dir(f.path(name))] = true
+			reportProgress(ctx)
+			dirs[path.Dir(name)] = true
 		}
 		for dir := range dirs {
-			if err := storage.SyncFolders(storage.MachineFS(), dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			err := storage.SyncFolders(storage.MachineFS(), f.path(dir))
+			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return none, err
 			}
-			_ = os.Remove(dir) // which fails unless it is empty
+			if strings.Count(dir, "/") >= 2 {
+				_ = os.Remove(f.path(dir)) // fails unless it is empty
+			}
 		}
 		return none, nil
 	})

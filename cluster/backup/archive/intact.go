@@ -53,7 +53,7 @@ func (s intactSearch) newestAfter(ctx context.Context, b Backup) (Cut, error) {
 	for len(names) > 0 && err == nil {
 		middle := len(names) / 2
 		var cuts []Cut
-		if err = s.cluster.archive.getJSON(ctx, names[middle], &cuts); IsFinding(err) {
+		if cuts, err = s.cluster.archive.getCuts(ctx, names[middle]); IsFinding(err) {
 			names, err = slices.Delete(names, middle, middle+1), nil
 			continue
 		}
