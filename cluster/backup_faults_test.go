@@ -39,7 +39,7 @@ func noise(seed, bytes int) []byte {
 	return b
 }
 
-// crashing is a disk that keeps what a loss of power would have left of it, whenever a file is renamed or removed.
+// crashing is a disk that saves the result of a power failure whenever a file is renamed or removed.
 type crashing struct {
 	*storage.CrashableFS
 	mu      sync.Mutex
@@ -58,7 +58,7 @@ func (c *crashing) Remove(name string) error {
 	return c.CrashableFS.Remove(name)
 }
 
-// Link implements storage.FS. Pebble's takes the lock against clones twice, so a clone in between would wait for ever. So does Lock.
+// Link implements storage.FS. Pebble's Link and Lock take the clone lock twice, so a concurrent clone would deadlock.
 func (c *crashing) Link(from, to string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,13 +78,13 @@ func (c *crashing) crash() {
 	c.crashes = append(c.crashes, storage.CrashClone(c.CrashableFS, 0, 1))
 }
 
-// A sequence is a client that makes one write after the other, each with an event for its mailbox. Write i goes to the i-th of
-// its subjects in turn, which are in all shards. So a cluster as it was at one moment has exactly the first n writes.
+// A sequence is a client that writes serially, with one event for its mailbox in each write. It cycles through subjects
+// in all shards, so a consistent restore contains exactly its first n writes.
 type sequence struct {
 	name string
 
 	mu sync.Mutex
-	// begun and acknowledged are the times of the writes, the first one first.
+	// begun and acknowledged hold the times of the writes, in order.
 	begun, acknowledged []time.Time
 }
 
@@ -94,7 +94,7 @@ func (s *sequence) subject(write int) record.Subject {
 	return record.Subject(fmt.Sprint(s.name, "-", write%sequenceSubjects))
 }
 
-// run writes until the context ends, each time through a node that is up. A write is repeated until it is acknowledged.
+// run writes until ctx is done, retrying each write until it is acknowledged.
 func (s *sequence) run(ctx context.Context, t testing.TB, node func() *Node) {
 	for write := 0; ctx.Err() == nil; write++ {
 		var id record.RequestID
@@ -132,7 +132,7 @@ func (s *sequence) between(at time.Time) (least, most int) {
 	return least, most
 }
 
-// check holds a restored cluster against the history.
+// check compares a restored cluster with the client's history.
 func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 	t.Helper()
 	count, versions := 0, make([]int, sequenceSubjects)
@@ -149,7 +149,7 @@ func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 	if least, most := s.between(at); count < least || count > most {
 		t.Errorf("%s: %d writes are restored; at %s %d were acknowledged and %d begun", s.name, count, archive.Stamp(at), least, most)
 	}
-	// A delivery that was queued at that moment is given by a timer, for which Delivered does not wait.
+	// A timer makes the deliveries that were queued at the cut, and Delivered does not wait for it.
 	until(t, "the queued deliveries are given", func() bool { return len(inbox(t, n, record.Subject("box-"+s.name))) >= count })
 	var events []int
 	for _, line := range inbox(t, n, record.Subject("box-"+s.name)) {
@@ -162,7 +162,7 @@ func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 	}
 }
 
-// writeSequences has clients write until the function that it returns is called.
+// writeSequences runs clients until the returned function is called.
 func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequence, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writing sync.WaitGroup
@@ -174,9 +174,9 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 	return all, func() { cancel(); writing.Wait() }
 }
 
-// TestRestoresUnderFaults has clients write while nodes end, are cut off and hand over, replicas are made anew, shards are split
-// and the archive is away. Backups are taken meanwhile, and the log is shipped. Each round restores the backup and a moment at
-// random, and checks both against the clients' histories.
+// TestRestoresUnderFaults takes backups and ships the log while clients write, nodes stop or are partitioned, leaders
+// move, replicas are rebuilt, shards split and the archive is unreachable. Each round restores the backup and a random
+// moment, and compares both with the clients' histories.
 func TestRestoresUnderFaults(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		random, location := rand.New(rand.NewPCG(*backupSeed, 0)), t.TempDir()
@@ -234,7 +234,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 				}
 			}},
 			{"the archive is away", func(int, *Node) {
-				// A write that is under way may make the folder again.
+				// A write in progress may recreate the directory.
 				if os.Rename(location, location+"-away") == nil {
 					until(t, "it is a file", func() bool { return errors.Join(os.RemoveAll(location), os.WriteFile(location, nil, 0o600)) == nil })
 					goOn()
@@ -288,7 +288,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 	})
 }
 
-// distant is a connection on which what is sent takes a while.
+// distant is a connection that delays each write.
 type distant struct {
 	net.Conn
 	t testing.TB
@@ -299,8 +299,9 @@ func (d distant) Write(p []byte) (int, error) {
 	return d.Conn.Write(p)
 }
 
-// A client writes one shard after the other, and one leader hears of each cut later than the others. No cut has a write without
-// one that was acknowledged before it began. The planted bug takes each shard's V in turn and holds nothing.
+// A client writes to the shards in turn, and one leader receives each hold later than the others. No cut may contain a
+// write without all writes that were acknowledged before it started. As a control, the test reads each shard's visible
+// index without a hold, and expects that cut to be inconsistent.
 func TestACutIsOneMoment(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards = 3 })
@@ -374,8 +375,7 @@ func TestACutIsOneMoment(t *testing.T) {
 	})
 }
 
-// While a leader holds, writes are applied and not acknowledged. A hold that has lapsed, or whose leader has lost its term, does
-// not count.
+// During a hold, writes are applied but not acknowledged. A hold is invalid if it expires or its leader is deposed.
 func TestAHold(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })

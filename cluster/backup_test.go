@@ -21,7 +21,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// backsUp has a node make cuts often, and copy at full speed.
+// backsUp makes a node cut often and copy at full speed.
 func backsUp(c *Config) { c.backupPace, c.CopyBytesPerSecond = 100*time.Millisecond, -1 }
 
 func openArchive(t testing.TB, location string, keys *sealed.Keyring) *archive.Archive {
@@ -33,13 +33,13 @@ func openArchive(t testing.TB, location string, keys *sealed.Keyring) *archive.A
 	return a
 }
 
-// askBackup asks for a backup, and returns its id.
+// askBackup requests a backup and returns its ID.
 func askBackup(t testing.TB, n *Node, job backup.Job) string {
 	t.Helper()
 	until(t, "the nodes have told their builds", func() bool { return n.Writes(shard.VersionBackups) })
 	whenLed(t, func() error {
 		_, err := n.Backups.Create(t.Context(), job)
-		if errors.As(err, new(*RefusedError)) { // an earlier try has got through, or the schedule was sooner
+		if errors.As(err, new(*RefusedError)) { // an earlier attempt or the schedule has started one
 			return nil
 		}
 		return err
@@ -124,8 +124,8 @@ func noFindings(t testing.TB, n *Node) {
 	}
 }
 
-// A backup of three nodes with encrypted disks is read from followers and is encrypted too. The next one is the log alone. Either
-// is restored under other keys into a cluster that knows nothing of the old one, and that other nodes join.
+// A backup of three encrypted nodes is encrypted too, and the next one contains only log. Both can be restored under
+// different keys, into a cluster that has forgotten the old nodes and that new nodes can join.
 func TestBackupAndRestore(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 120
@@ -187,7 +187,7 @@ func TestBackupAndRestore(t *testing.T) {
 	})
 }
 
-// aloneWithPeople starts a node without a network that has some people.
+// aloneWithPeople starts a standalone node and populates it.
 func aloneWithPeople(t *testing.T, people int, changes ...func(*Config)) *Node {
 	config := testConfig(t.TempDir())
 	for _, change := range append([]func(*Config){compactOften, backsUp}, changes...) {
@@ -212,7 +212,7 @@ func TestABackupTakesNewBases(t *testing.T) {
 			outcome := takeBackup(t, n, job)
 			r := restorationOf(t, a, archive.Choice{Backup: outcome.ID})
 			var fresh []int
-			for _, s := range r.Moment.Cut.Shards[1:] { // the control group is so small that its log soon outweighs it
+			for _, s := range r.Moment.Cut.Shards[1:] { // skip the control group, whose log soon outgrows its base
 				if strings.Contains(s.Chain, outcome.ID) {
 					fresh = append(fresh, int(s.Shard))
 				}
@@ -298,7 +298,7 @@ func TestNoBackupWithAnOlderBuild(t *testing.T) {
 	})
 }
 
-// A backup that is slowed down outlives its node's restart, and keeps the bases that were whole.
+// A slow backup survives a restart of its node, and keeps its completed bases.
 func TestABackupGoesOn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, location := aloneWithPeople(t, 0), t.TempDir()
@@ -330,11 +330,11 @@ func TestABackupGoesOn(t *testing.T) {
 	})
 }
 
-// A backup that is cancelled leaves nothing that keeps the archive from being swept.
+// A cancelled backup leaves no marker that would prevent pruning.
 func TestABackupIsCancelled(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, job := aloneWithPeople(t, 1, func(c *Config) { c.CopyBytesPerSecond = 32 }), backup.Job{Archive: t.TempDir()}
-		decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // the throttle lets this take hours
+		decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // hours at this rate
 			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
 		})
 		id := askBackup(t, n, job)
@@ -354,7 +354,8 @@ func TestABackupIsCancelled(t *testing.T) {
 	})
 }
 
-// A schedule takes backups by its time and deletes old ones. While the archive is away the status says so, and the log is kept.
+// A schedule takes backups on time and deletes old ones. While the archive is unreachable, the status reports it and
+// the log is kept.
 func TestScheduledBackups(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, location := aloneWithPeople(t, 10), t.TempDir()
@@ -414,7 +415,7 @@ func TestScheduledBackups(t *testing.T) {
 	})
 }
 
-// The power goes at some write of a restore. No node starts on what is left, and the same restore ends it.
+// The power fails during a restore. No node starts on the partial result, and repeating the restore completes it.
 func TestARestoreGoesOn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 20
@@ -443,7 +444,7 @@ func TestARestoreGoesOn(t *testing.T) {
 			r.FS = disk.crashes[i]
 			config := testConfig(r.Dir)
 			config.NodeID, config.FS = r.NodeID, r.FS
-			if done, err := Start(t.Context(), config); err == nil { // the power went after the last step
+			if done, err := Start(t.Context(), config); err == nil { // the power failed after the last step
 				everyone(t, []*Node{done}, people)
 				closeNode(t, done)
 				continue
@@ -480,7 +481,8 @@ func TestInspectAcrossEras(t *testing.T) {
 	})
 }
 
-// A deposed leader finishes its backup after the next one has read the archive. The log is shipped behind that backup from then on.
+// A deposed leader finishes its backup after the next leader has read the archive. Shipping then continues from that
+// backup.
 func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, location := aloneWithPeople(t, 10), t.TempDir()
@@ -489,7 +491,7 @@ func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := openArchive(t, location, nil)
-		// shipped writes people, and returns the archive's newest moment once that has them.
+		// shipped writes people, and returns the archive's newest moment once it includes them.
 		shipped := func(people int) archive.Moment {
 			populate(t, n, people)
 			written := n.Now()
@@ -513,7 +515,7 @@ func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 			body, failed := json.Marshal(plan)
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}}}, errors.Join(err, failed)
 		})
-		shipped(25) // a step that was under way may have shipped these behind the backup before
+		shipped(25) // a step in progress may have shipped these under the previous backup
 		if m = shipped(30); m.Backup.ID != late.ID {
 			t.Errorf("the log is shipped behind %s, and the last backup is %s", m.Backup.ID, late.ID)
 		}

@@ -12,29 +12,29 @@ import (
 	"vertebra/consensus"
 )
 
-// request is a shard.CallBackup. One member is set.
+// request is the body of a shard.CallBackup. Exactly one field is set.
 type request struct {
 	Hold *holdRequest `json:"hold,omitempty"`
-	// Release is the id of a hold.
+	// Release is the ID of the hold to end.
 	Release uint64       `json:"release,omitempty"`
 	Probe   *address     `json:"probe,omitempty"`
 	Base    *baseRequest `json:"base,omitempty"`
 	Ship    *shipRequest `json:"ship,omitempty"`
 	// Fetch requires shard.VersionJournal.
 	Fetch *fetchRequest `json:"fetch,omitempty"`
-	// Progress asks the leader of the control group how its runs stand.
+	// Progress asks the leader of the control group for the status of its runs.
 	Progress bool `json:"progress,omitempty"`
 }
 
-// answer has the members that belong to the request, or an error.
+// answer is the response to a request. It has the matching field set, or an error.
 type answer struct {
-	// Held are the shards that the node leads and holds; after a release, those of them that count.
+	// Held lists the shards that the node leads and is holding. After a release, it lists those whose hold was valid.
 	Held     []archive.ShardCut `json:"held,omitempty"`
 	Base     *baseProgress      `json:"base,omitempty"`
 	Shipped  *shipped           `json:"shipped,omitempty"`
 	Fetched  *fetched           `json:"fetched,omitempty"`
 	Progress *Progress          `json:"progress,omitempty"`
-	// Error is in words for an operator.
+	// Error is a message for the operator.
 	Error string `json:"error,omitempty"`
 	// Temporary is set if the error is a timeout, so that a later request may succeed.
 	Temporary bool `json:"temporary,omitempty"`
@@ -42,39 +42,40 @@ type answer struct {
 
 type holdRequest struct {
 	ID uint64 `json:"id"`
-	// Archive is where the cut goes, and Keep from which index on it lacks the log of each shard. Of a shard that is not named it
-	// needs what is written from now on. Without an archive no log is kept.
+	// If Archive is set, replicas keep their logs for it: from the index in Keep, or from now on for a shard that Keep
+	// omits.
 	Archive string            `json:"archive,omitempty"`
 	Keep    map[uint16]uint64 `json:"keep,omitempty"`
 }
 
-// address is a cluster's part of an archive, and an object there that the node which asks has written.
+// address identifies a cluster's part of an archive. Probe names an object there that the requesting node wrote.
 type address struct {
 	Archive string `json:"archive"`
 	Cluster string `json:"cluster"`
 	Probe   string `json:"probe"`
 }
 
-// baseRequest asks how the base of a chain stands. Without a chain it begins one, unless the node is writing one already.
+// baseRequest polls the progress of a chain's base. If Chain is empty it starts a base, unless the node is already
+// writing one.
 type baseRequest struct {
 	address
 	Job   string `json:"job"`
 	Rate  int64  `json:"rate,omitempty"`
 	Shard uint16 `json:"shard"`
 	Chain string `json:"chain,omitempty"`
-	// AtLeast is the log index from which all replicas keep their log: the base must not be older.
+	// AtLeast is the index from which all replicas keep their logs. The base must not be older.
 	AtLeast uint64 `json:"atLeast,omitempty"`
 }
 
-// baseProgress is how a base stands that is being written. An answer without one says that the node is not writing it.
+// baseProgress describes a base that is being written. A response without one means that the node is not writing it.
 type baseProgress struct {
-	// ShardCut is where the base is.
+	// ShardCut has the chain's name and the log position of the snapshot.
 	archive.ShardCut
-	// Bytes of Total are read from the shard. Total is 0 until the shard has been measured.
+	// Bytes of Total have been read from the shard. Total is 0 until the shard has been measured.
 	Bytes, Total uint64
 }
 
-// shipRequest asks for one segment: the entries behind After, no further than Through.
+// shipRequest asks a node to write one segment, with the entries after After and up to Through at most.
 type shipRequest struct {
 	address
 	Shard   uint16         `json:"shard"`
@@ -83,7 +84,7 @@ type shipRequest struct {
 	Through consensus.Mark `json:"through"`
 }
 
-// shipped is the segment that was written. Without one, Gap says that the node will never have these entries.
+// shipped describes the segment that was written. If there is none, Gap means that the node can never write it.
 type shipped struct {
 	Last  consensus.Mark `json:"last"`
 	Bytes int64          `json:"bytes,omitempty"`
@@ -103,13 +104,13 @@ type fetched struct {
 	Segment []byte `json:"segment,omitempty"`
 }
 
-// errSilent: the node was not reached, or is not ready.
+// errSilent means that a node is unreachable or not ready.
 var errSilent = errors.New("does not answer")
 
-// callPatience bounds a call, which writes a segment at most.
+// callPatience is the timeout of a request, which writes at most one segment.
 const callPatience = 20 * time.Second
 
-// ask asks a node, which may be this one. Its errors name the node.
+// ask sends a request to a node, which may be this one. Its errors name the node.
 func (s *Service) ask(ctx context.Context, server string, q request) (a answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callPatience)
 	defer cancel()
@@ -124,7 +125,7 @@ func (s *Service) ask(ctx context.Context, server string, q request) (a answer, 
 	return a, nil
 }
 
-// Answer answers a shard.CallBackup.
+// Answer handles a shard.CallBackup.
 func (s *Service) Answer(ctx context.Context, body []byte) ([]byte, error) {
 	return shard.AnswerJSON(body, func(q request) (answer, error) {
 		ctx, cancel := context.WithTimeout(ctx, callPatience)
@@ -159,13 +160,13 @@ func (s *Service) answer(ctx context.Context, q request) (a answer) {
 	return a
 }
 
-// nodeOf is the id of a server's node.
+// nodeOf returns the node ID in a server name.
 func nodeOf(server string) string {
 	node, _, _ := strings.Cut(server, "@")
 	return node
 }
 
-// replicas are those that this node holds.
+// replicas returns this node's open replicas.
 func (s *Service) replicas() map[uint16]shard.Source {
 	held := map[uint16]shard.Source{}
 	for _, of := range s.node.Shards() {

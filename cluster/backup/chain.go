@@ -14,16 +14,16 @@ import (
 	"vertebra/consensus"
 )
 
-// chain is what a run knows of a chain in the archive. One goroutine at a time uses it.
+// chain is a run's state for one chain in the archive. Only one goroutine uses it at a time.
 type chain struct {
-	// ShardCut has its name and slots, and the last entry that it has.
+	// ShardCut has the chain's name, its slots, and its last entry in a segment or the journal.
 	archive.ShardCut
-	// writer is the server that is writing the base, with progress; "" once the base is whole.
+	// writer is the server that is writing the base, or "" once the base is complete.
 	writer   string
 	progress baseProgress
 	// shipper is the server that wrote the last segment, and is asked first.
 	shipper string
-	// ended: no replica has the log that would go on from it.
+	// ended is set if the chain cannot be extended; see errGap.
 	ended      bool
 	journalled journalled
 }
@@ -89,8 +89,8 @@ func endOf(ctx context.Context, has archive.Contents) (archive.ShardCut, error) 
 	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, Mark: last, Chain: has.Name}, err
 }
 
-// sources lists the servers that a shard may be copied from, the best first: followers that are neither slow nor short of room,
-// then other followers, and the leader last.
+// sources returns the servers from which a shard can be copied. Followers that are slow or short of disk space come
+// last among the followers.
 func (s *Service) sources(id uint16) (followers []string, leader string) {
 	for _, of := range s.node.Shards() {
 		if uint16(of.ID) == id {
@@ -129,10 +129,11 @@ func (s *Service) logSources(id uint16, preferred string) []string {
 // still has the log.
 var errGap = errors.New("the archived log cannot be continued without a new base")
 
-// extend has segments written until a chain reaches a cut, which was made after the chain's last segment.
+// extend asks replicas to write segments until a chain reaches a cut. The cut must have started after the chain was
+// last extended.
 func (r *run) extend(ctx context.Context, at address, c *chain, to archive.ShardCut) error {
 	if c.Low != to.Low || c.High != to.High || c.Index >= to.Index && !c.Is(to.Mark) {
-		c.ended = true // the shard was split or merged, or has gone back
+		c.ended = true // the shard was split, merged or rolled back
 	}
 	for !c.ended && c.Index < to.Index {
 		if err := r.flush(ctx, c); err != nil {

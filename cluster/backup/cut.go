@@ -20,32 +20,34 @@ import (
 
 // A cut is made in three steps:
 //
-//  1. every node is asked to hold: the leader of each shard stops raising V, and answers with its term and V
-//  2. when the leaders of all shards have answered, the time is noted and all are released
-//  3. the cut counts if each leader held until the release, and proves after it that it leads in the same term
+//   1. Every node is asked to hold. Each shard's leader stops advancing its visible index, and returns it with its
+//     term.
+//   2. When the leaders of all shards have responded, the time is recorded and all are released.
+//   3. The cut is valid if each leader held until the release, and afterwards confirms that it leads in the same term.
 //
-// So at the noted time no shard had shown more than its V. Time stamps could not do this: the clocks of leaders differ, and
-// a cut by them may have a delivery without its event.
+// At the recorded time, no shard had therefore exposed anything beyond its index in the cut. Timestamps cannot
+// guarantee this: leaders' clocks differ, so a cut by timestamp could contain a delivery without its event.
 
-// cutter lets a node make one cut at a time.
+// cutter serialises the cuts of a node.
 type cutter struct {
-	// turn is taken for a cut, and guards the rest.
+	// turn is held during a cut, and guards the other fields.
 	turn chan struct{}
-	// rested is when writes have had their time since the last hold.
+	// rested is the earliest time for the next hold.
 	rested time.Time
 	last   time.Time // of the last cut
 }
 
 const (
-	// restFactor is how many times as long as a hold writes go on before the next one, up to restMost paces.
+	// The pause between holds is restFactor times the duration of the last one, and at most restMost paces.
 	restFactor = 50
 	restMost   = 4
-	// holdPatience is how long leaders may take to answer. They release themselves soon after.
+	// holdPatience is how long leaders may take to respond. They release themselves soon afterwards.
 	holdPatience = shard.HoldMost * 4 / 5
 )
 
-// Cut returns one moment of all shards: it has every write that was acknowledged before the call, and no effect of a write that
-// it lacks. Acknowledgements wait for about a round trip to the farthest leader. It fails while a shard has no leader.
+// Cut returns a consistent point in time across all shards. It includes every write that was acknowledged before the
+// call, and no effect of a write that it excludes. Acknowledgements wait for about one round trip to the farthest
+// leader. Cut fails while any shard has no leader.
 func (s *Service) Cut(ctx context.Context) (archive.Cut, error) { return s.cut(ctx, holdRequest{}) }
 
 func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err error) {
@@ -68,11 +70,11 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	answers, released := make(chan held, len(servers)), make(chan struct{})
 	proofs := make(chan held, len(servers))
 	for _, server := range servers {
-		// Each node is released when it has answered, however late: a release must not overtake its hold.
+		// A node is released only after it has responded, however late, so that a release cannot overtake its hold.
 		s.node.Run(func() {
 			ctx, cancel := context.WithTimeout(s.node.Ctx, shard.ProofPatience)
 			defer cancel()
-			a, _ := s.ask(ctx, server, request{Hold: &q}) // a node that is silent leads nothing that counts
+			a, _ := s.ask(ctx, server, request{Hold: &q}) // an unreachable node contributes no shards
 			if answers <- (held{server, a.Held}); len(a.Held) > 0 {
 				<-released
 				a, _ = s.ask(ctx, server, request{Release: q.ID})
@@ -96,7 +98,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 		}
 	}
 	faultpoint.Reach(ctx, faultpoint.CutHeld)
-	// Rounded up, so that the time as it is printed names this cut. The times of cuts never go back.
+	// Round up, so that the printed time selects this cut.
 	cut.Time = s.node.Now().Add(time.Millisecond).Truncate(time.Millisecond)
 	close(released)
 	took := s.now().Now().Sub(began)
@@ -131,7 +133,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	return cut, nil
 }
 
-// covers returns nil if some shards have every slot exactly once, that of the control group included.
+// covers returns nil if the shards cover every slot exactly once, including the control slot.
 func covers(shards map[uint16]archive.ShardCut) error {
 	next := record.Slot(0)
 	for _, of := range slices.SortedFunc(maps.Values(shards), func(a, b archive.ShardCut) int { return cmp.Compare(a.Low, b.Low) }) {
@@ -151,7 +153,7 @@ func covers(shards map[uint16]archive.ShardCut) error {
 	return nil
 }
 
-// hold holds the shards that this node leads, and has all its replicas keep their logs.
+// hold freezes the visible index of the shards that this node leads, and makes all its replicas keep their logs.
 func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 	replicas := s.replicas()
 	if q.Archive != "" {
@@ -165,9 +167,9 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 		of := archive.ShardCut{Shard: id, Mark: consensus.Mark{Index: visible, Term: term}}
 		b := r.State.Bounds()
 		if of.Low, of.High = b.Low, b.High; visible < b.Since {
-			continue // it had other slots at V
+			continue // it had different slots at that index
 		}
-		if entry, found, _ := consensus.ReadLogged(s.node.Store.Log(uint32(id)), visible); found { // else the sum is not known
+		if entry, found, _ := consensus.ReadLogged(s.node.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
 			of.Sum = entry.Mark().Sum
 		}
 		held = append(held, of)
@@ -175,7 +177,7 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 	return held
 }
 
-// release ends a hold, and returns the shards for which it counts.
+// release ends a hold, and returns the shards for which it was valid.
 func (s *Service) release(ctx context.Context, id uint64) (proved []archive.ShardCut) {
 	var mu sync.Mutex
 	var proving sync.WaitGroup

@@ -19,11 +19,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// Plan is what operators have asked for, and what came of it.
+// Plan is the replicated record of requested backups and their results.
 type Plan struct {
-	// Schedule is nil where backups are taken only when asked for.
+	// Schedule is nil if backups are taken only on request.
 	Schedule *Schedule `json:"schedule,omitempty"`
-	// Job is the backup that is being taken. There is one at a time.
+	// Job is the backup in progress. There is at most one.
 	Job *Job `json:"job,omitempty"`
 	// Last is the last backup that succeeded, and Failed a later one that did not.
 	Last   *Outcome `json:"last,omitempty"`
@@ -48,15 +48,16 @@ type Verification struct {
 	Succeeded time.Time `json:"succeeded,omitzero"`
 }
 
-// Schedule has a cluster ship its logs to an archive all the time, take backups there, and delete old ones.
+// Schedule makes a cluster ship its logs to an archive continuously, take and verify backups there, and delete old
+// ones.
 type Schedule struct {
 	Archive string `json:"archive"`
 	// Every is the time between backups, and Keep how far back a restore must be possible.
 	Every time.Duration `json:"every"`
 	Keep  time.Duration `json:"keep"`
-	// Rate is that of its jobs.
+	// Rate is the Job.Rate of scheduled backups.
 	Rate int64 `json:"rate,omitempty"`
-	// Since is when it was set.
+	// Since is when the schedule was last set.
 	Since time.Time `json:"since,omitzero"`
 	// VerifyEvery is the time between verifications. Zero means one day, and a negative value disables them.
 	VerifyEvery time.Duration `json:"verifyEvery,omitempty"`
@@ -67,31 +68,31 @@ type Schedule struct {
 // VerifyInterval returns the time between verifications, or 0 if they are disabled.
 func (s Schedule) VerifyInterval() time.Duration { return max(0, cmp.Or(s.VerifyEvery, 24*time.Hour)) }
 
-// Job is one backup to be taken.
+// Job is a request for one backup.
 type Job struct {
-	// ID becomes the backup's.
+	// ID becomes the backup's ID.
 	ID      string `json:"id,omitempty"`
 	Archive string `json:"archive"`
-	// Full: every shard gets a new base.
+	// If Full is set, every shard gets a new base.
 	Full bool `json:"full,omitempty"`
-	// Rate bounds the bytes a second that a node writes of bases; 0 leaves that to the node's throttle.
+	// If set, Rate limits the bytes per second at which each node uploads bases.
 	Rate int64 `json:"rate,omitempty"`
 }
 
-// Outcome is what came of a job.
+// Outcome is the result of a job.
 type Outcome struct {
 	ID      string `json:"id"`
 	Archive string `json:"archive"`
-	// Time is the moment of the backup, or when the job failed.
+	// Time is the time of the backup's cut, or of the failure.
 	Time time.Time `json:"time"`
-	// Kind, Bytes and Added are those of archive.Backup.
+	// Kind, Bytes and Added are copied from the archive.Backup.
 	Kind  string `json:"kind,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"`
 	Added int64  `json:"added,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-// PlanKey is the record of the plan.
+// PlanKey returns the key of the Plan in the control group.
 func PlanKey() record.Key {
 	return record.Key{Subject: record.ControlPrefix + "backups", Table: record.Settings}
 }
@@ -108,7 +109,7 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 	return p, stored.Version, err
 }
 
-// plan is the plan as far as it is applied on this node. It needs no other.
+// plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
 	r := s.node.Numbered(0).Held.Load()
 	if r == nil || r.State.AppliedIndex() == 0 {
@@ -123,7 +124,7 @@ func (s *Service) plan() (Plan, error) {
 	return p, err
 }
 
-// change changes the plan. The function may be called more than once.
+// change updates the plan. It may call the function more than once.
 func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
 	return updateRecord(ctx, s.node, PlanKey(), change)
 }
@@ -154,7 +155,7 @@ func refuse(format string, args ...any) error {
 	return &control.RefusedError{Reason: fmt.Sprintf(format, args...)}
 }
 
-// admit checks what jobs and schedules share, and gives the archive its one form.
+// admit validates the settings that jobs and schedules share, and normalises the location.
 func (s *Service) admit(ctx context.Context, location *string, rate int64) (err error) {
 	if !strings.Contains(*location, "://") && !filepath.IsAbs(*location) {
 		return refuse("the archive must be an absolute path, because each node has its own working directory")
@@ -226,8 +227,8 @@ const (
 	minEvery = time.Minute
 )
 
-// Create asks for a backup and returns the job, which has its id. Report says what becomes of it. A *control.RefusedError says
-// why none can be taken.
+// Create requests a backup and returns the job with its ID. Report shows its progress and result. Create returns a
+// *control.RefusedError if no backup can be taken.
 func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 	if err := s.admit(ctx, &job.Archive, job.Rate); err != nil {
 		return job, err
@@ -247,7 +248,7 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 	})
 }
 
-// Cancel gives up the backup that is being taken, and returns its id.
+// Cancel cancels the backup in progress and returns its ID.
 func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 	location, appendOnly := "", false
 	err = s.change(ctx, func(p *Plan) error {

@@ -14,20 +14,21 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// Report is all that an operator is shown of backups.
+// Report is the backup status that operators see.
 type Report struct {
-	// At is when it was made, in cluster time.
+	// At is the cluster time of the report.
 	At time.Time `json:"at"`
 	Plan
-	// Progress is nil while the leader of the control group does not answer.
+	// Progress is nil while the leader of the control group is unreachable.
 	Progress *Progress `json:"progress,omitempty"`
 }
 
-// Progress is what only the leader of the control group knows.
+// Progress is the part of the status that only the leader of the control group has.
 type Progress struct {
-	// Restorable is the newest moment that the schedule's archive has; zero where that is not known.
+	// Restorable is the newest time that can be restored from the schedule's archive. It is zero until the leader has
+	// checked the archive, and while the newest backup is damaged.
 	Restorable time.Time `json:"restorable,omitzero"`
-	// Problem is why shipping or the job did not get on at the last try.
+	// Problem is the error of the last attempt to ship or to advance the job.
 	Problem string       `json:"problem,omitempty"`
 	Job     *JobProgress `json:"job,omitempty"`
 	// Risks describes conditions of the schedule's archive that need attention.
@@ -36,17 +37,17 @@ type Progress struct {
 	OverdueSince time.Time `json:"overdueSince,omitzero"`
 }
 
-// JobProgress is how far a job is.
+// JobProgress is the progress of a job.
 type JobProgress struct {
 	ID string `json:"id"`
-	// Whole of Shards have their base.
+	// Whole is the number of Shards whose chain has been written and read back.
 	Whole  int `json:"whole"`
 	Shards int `json:"shards"`
-	// Bytes is how much of their state was copied.
+	// Bytes is the amount of shard state copied so far.
 	Bytes uint64 `json:"bytes"`
 }
 
-// progress is how the runs of this node stand; nil where it does not lead the control group.
+// progress returns the status of this node's runs, or nil if it does not lead the control group.
 func (s *Service) progress() *Progress {
 	p, err := s.plan()
 	if r := s.replicas()[0]; err != nil || r.Replica == nil || !r.Established() {
@@ -75,7 +76,7 @@ func (s *Service) progress() *Progress {
 	return &all
 }
 
-// Report says how backups stand, as far as this node knows. It needs no majority.
+// Report returns the backup status as this node knows it. It works without a quorum.
 func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if r.Plan, err = s.plan(); err != nil {
 		return r, err
@@ -83,17 +84,17 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if leader := s.node.Numbered(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		a, _ := s.ask(ctx, leader, request{Progress: true}) // the report says that it is silent
+		a, _ := s.ask(ctx, leader, request{Progress: true}) // on failure Progress stays nil
 		r.Progress = a.Progress
 	}
 	r.At = s.node.Now()
 	return r, nil
 }
 
-// lagMost is how far the archive of a schedule may be behind before the status says so.
+// lagMost is how far the schedule's archive may lag before the status shows a risk.
 const lagMost = time.Minute
 
-// Describe adds to the status of a cluster how old its last backup is, and what is wrong with its schedule.
+// Describe adds the age of the last backup, and any problems with the schedule, to a cluster status.
 func (r Report) Describe(status *placement.Status) {
 	status.Backups = &placement.Backups{}
 	if r.Last != nil {
@@ -149,7 +150,7 @@ func (r Report) Risks() (risks []string) {
 	return append(risks, r.Progress.Risks...)
 }
 
-// meters are the metrics of backups.
+// meters holds the backup metrics.
 type meters struct {
 	written                                         *prometheus.CounterVec
 	failures, damage                                prometheus.Counter
@@ -212,7 +213,7 @@ func (s *Service) Collect(to chan<- prometheus.Metric) {
 	}
 	p, err := s.plan()
 	if err != nil {
-		return // what cannot be told is left out
+		return // omit unknown values
 	}
 	seconds := func(t time.Time) float64 { return float64(max(0, t.UnixMilli())) / 1000 }
 	gauge(m.last, seconds(cmp.Or(p.Last, &Outcome{}).Time))

@@ -60,22 +60,22 @@ type run struct {
 	keep map[uint16]uint64
 }
 
-// timedCut is a cut, and when it was begun by the machine's clock.
+// timedCut is a cut and its start time on the machine's clock.
 type timedCut struct {
 	archive.Cut
 	began time.Time
 }
 
 const (
-	// shipEvery is after how many paces the log is shipped.
+	// shipEvery is the number of paces between shipments of the log.
 	shipEvery = 3
-	// maxCuts bounds the cuts that wait for the archive. Beyond it every other one is dropped.
+	// maxCuts limits the cuts that wait for the archive. At the limit, every second one is dropped.
 	maxCuts = 1024
-	// atOnce is how many shards are worked on at once.
+	// atOnce is the number of shards that are processed concurrently.
 	atOnce = 16
-	// stepPatience bounds a step. One that has much log to ship goes on in the next.
+	// stepPatience is the timeout of a step. The next step continues unfinished work.
 	stepPatience = 2 * time.Minute
-	// retryAfter is after how many paces a scheduled backup is tried again.
+	// retryAfter is the number of paces before failed scheduled work is retried.
 	retryAfter = 60
 )
 
@@ -131,7 +131,7 @@ func mustReopen(err error) bool {
 	return errors.Is(err, archive.ErrSuperseded) || errors.Is(err, errReplaced)
 }
 
-// lastIn returns the moment of a plan's last backup; zero unless that is in the run's archive.
+// lastIn returns the time of the plan's last backup if it is in the run's archive, or else zero.
 func (r *run) lastIn(p Plan) time.Time {
 	if p.Last == nil || p.Last.Archive != r.location {
 		return time.Time{}
@@ -226,7 +226,7 @@ func (r *run) openFailed(ctx context.Context, p Plan, err error) {
 }
 
 func (r *run) cutLoop(ctx context.Context) {
-	var placed []archive.ShardCut // the last cut's that was held against the placement
+	var placed []archive.ShardCut // the shards last compared with the placement
 	for ctx.Err() == nil {
 		began, next := r.now().Now(), r.now().After(r.pace)
 		r.mu.Lock()
@@ -260,8 +260,8 @@ func sameSlots(a, b archive.ShardCut) bool {
 	return a.Shard == b.Shard && a.Low == b.Low && a.High == b.High
 }
 
-// isPlaced returns nil if the control group of a cut knows the shards that the cut has. For a moment after a split it does not,
-// and a cluster that was restored from then would not open the new shard.
+// isPlaced returns nil if the control group, as of a cut, lists the same shards as the cut. Just after a split it does
+// not, and a cluster restored from that cut would not open the new shard.
 func (r *run) isPlaced(cut archive.Cut) error {
 	replica := r.replicas()[0]
 	if replica.Replica == nil {
@@ -326,7 +326,7 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 	return cmp.Or(err, cutErr)
 }
 
-// isDue reports whether the schedule asks for a backup: by its time, or because shipping cannot go on without one.
+// isDue reports whether the schedule needs a backup, because of its interval or because shipping cannot continue.
 func (r *run) isDue(p Plan) bool {
 	now := r.node.Now()
 	if p.Failed != nil && p.Failed.Archive == r.location && now.Sub(p.Failed.Time) < retryAfter*r.pace {
@@ -345,7 +345,8 @@ func (r *run) needsBase() bool {
 	return r.backup == nil
 }
 
-// each does something for all shards, some at once. An error does not end the others; one that no further try mends is returned first.
+// each calls do for every shard, several at a time, even if some calls fail. It prefers to return an error that a retry
+// cannot fix.
 func each[T any](shards []T, do func(T) error) error {
 	errs := make([]error, len(shards))
 	var group errgroup.Group
@@ -353,7 +354,7 @@ func each[T any](shards []T, do func(T) error) error {
 	for i, of := range shards {
 		group.Go(func() error { errs[i] = do(of); return nil })
 	}
-	_ = group.Wait() // errs has them
+	_ = group.Wait() // the errors are in errs
 	if grave := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(unusable)) }); grave >= 0 {
 		return errs[grave]
 	}

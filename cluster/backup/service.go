@@ -16,7 +16,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// Service is a node's part in backups. Its methods may be called from any goroutine.
+// Service is a node's backup service. It is safe for concurrent use.
 type Service struct {
 	node   *control.Control
 	config Config
@@ -30,7 +30,7 @@ type Service struct {
 	trial sync.Mutex
 
 	mu sync.Mutex
-	// archives are open ones by their location, and runs what this node does for each while it leads the control group.
+	// archives and runs are keyed by location. Only the leader of the control group has runs.
 	archives map[string]*archive.Archive
 	runs     map[string]*run
 	// retryLogged is when a retry was last logged.
@@ -61,7 +61,8 @@ func New(node *control.Control, config Config) *Service {
 	}
 }
 
-// Tend has a run for each archive that the plan names, while this node leads the control group. It returns when ctx ends.
+// Tend keeps a run going for each archive in the plan while this node leads the control group. It returns when ctx is
+// done.
 func (s *Service) Tend(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
@@ -96,7 +97,7 @@ func (s *Service) Tend(ctx context.Context) {
 	}
 }
 
-// wait returns false when the context ends first.
+// wait sleeps for d. It returns false if ctx is done first.
 func (s *Service) wait(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-s.now().After(d):
@@ -106,13 +107,13 @@ func (s *Service) wait(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// now is the machine's clock, by which intervals are measured.
+// now returns the machine's clock, which measures intervals.
 func (s *Service) now() shard.Clock { return s.node.Clock.Base }
 
-// maxArchives bounds the archives that stay open.
+// maxArchives limits the number of cached archives.
 const maxArchives = 8
 
-// archiveAt returns an open archive, so that connections to it are used again.
+// archiveAt returns a cached archive, so that its connections are reused.
 func (s *Service) archiveAt(location string) (*archive.Archive, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -166,15 +167,15 @@ func (s *Service) open(ctx context.Context, location string) (at place, err erro
 	return place{a.Cluster(id), a, location}, nil
 }
 
-// address is how other nodes find the place. They read the probe before they write.
+// address returns the place's address for other nodes, which read the probe object before they write.
 func (at place) address(probe string) address { return address{at.location, at.ID, probe} }
 
-// members are the nodes that were not removed.
+// members returns the nodes that have not been removed.
 func (s *Service) members() []placement.Node {
 	return slices.DeleteFunc(slices.Clone(s.node.Directory.Load().Nodes), func(n placement.Node) bool { return n.State == placement.Removed })
 }
 
-// up are the servers of the members that answer, as far as is known.
+// up returns the server names of the members that are believed to be alive.
 func (s *Service) up() (servers []string) {
 	for _, n := range s.members() {
 		if server := n.Server(); server.String() == s.node.Server || s.node.Peers.Alive(server) {
@@ -184,8 +185,8 @@ func (s *Service) up() (servers []string) {
 	return servers
 }
 
-// probeAll writes the note of a job and has every node that is up read it. So a folder is refused that is local to each node,
-// and so are keys that differ from node to node. A node that does not answer is checked when it is asked to write.
+// probeAll writes a job's marker and makes every live node read it. This rejects a directory that is local to each
+// node, and keys that differ between nodes. A node that does not respond is checked when it is asked to write.
 func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 	if err := at.PutJob(ctx, job, s.now().Now()); err != nil {
 		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.node.Server), err)
@@ -207,5 +208,5 @@ func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 	return cmp.Or(errs...)
 }
 
-// probePatience is within the time that an operator's call has.
+// probePatience is shorter than the timeout of an operator's request.
 const probePatience = 3 * time.Second

@@ -17,12 +17,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// source is a node as backups are copied from it. It remembers nothing that has to outlive it.
+// source is the state of a node that backups are copied from. None of it needs to survive a restart.
 type source struct {
 	mu sync.Mutex
-	// claims are what each archive lacks of the logs.
+	// claims records, for each archive, the log entries that it still needs.
 	claims map[string]claims
-	// writing is the one base that the node writes at a time, or wrote last.
+	// writing is the current or most recent base. A node writes one at a time.
 	writing *baseWriter
 }
 
@@ -32,13 +32,14 @@ type claims struct {
 }
 
 const (
-	// claimLapse is how long a log is kept for an archive without news of it.
+	// claimLapse is how long logs are kept for an archive after the last cut that asked for them.
 	claimLapse = 10 * time.Minute
-	// baseLapse is how long a base is written on that no leader asks about: longer than it takes another to go on.
+	// baseLapse is how long a node keeps writing a base that no leader polls. It exceeds the time to elect a new
+	// leader.
 	baseLapse = time.Minute
 )
 
-// claim has the replicas here keep their logs for an archive, beside what they keep for others.
+// claim makes the local replicas keep their logs for an archive, in addition to the claims of other archives.
 func (s *Service) claim(q holdRequest, replicas map[uint16]shard.Source) {
 	now := s.now().Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(claimLapse)}
@@ -66,7 +67,7 @@ func (s *Service) claim(q holdRequest, replicas map[uint16]shard.Source) {
 	}
 }
 
-// reach returns the archive at an address, if this node sees there what the node that asks has written.
+// reach opens the archive at an address, and checks that this node can read the requesting node's probe object.
 func (s *Service) reach(ctx context.Context, at address) (place, error) {
 	a, err := s.archiveAt(at.Archive)
 	if err != nil {
@@ -110,7 +111,7 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 		return &shipped{Gap: true}, nil
 	}
 	if err == nil && filepath.IsAbs(q.Archive) {
-		_, err = s.reach(ctx, q.address) // a folder may have been unmounted meanwhile, and the segment be on this machine's disk
+		_, err = s.reach(ctx, q.address) // if the share was just unmounted, the segment went to the local disk
 	}
 	return &shipped{Last: entries[len(entries)-1].Mark(), Bytes: bytes}, err
 }
@@ -132,10 +133,10 @@ func (s *Service) readFragment(q fetchRequest) (*fetched, error) {
 	return &fetched{segment}, err
 }
 
-// errNotReplayed: an entry does more than change the state of its own shard. The chain ends before it, and a new base follows.
+// errNotReplayed means that an entry affects more than its own shard. The chain ends before it, and a new base follows.
 var errNotReplayed = errors.New("an entry cannot be applied to one shard by itself")
 
-// Decode returns entries of a chain as the store applies them.
+// Decode converts archived entries to the form that the store applies.
 func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
 	var entries []consensus.Entry
 	for _, l := range logged {
@@ -162,7 +163,7 @@ func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
 	return batch, err
 }
 
-// baseWriter writes one base. Its members below job are guarded by source.mu.
+// baseWriter is the state of one base upload. source.mu guards the fields after stop.
 type baseWriter struct {
 	job  string
 	stop context.CancelCauseFunc
@@ -173,8 +174,8 @@ type baseWriter struct {
 	err      error
 }
 
-// base says how a base stands, or begins one. It returns nil where the node is not writing it: it has ended, or the node is
-// busy with another or not far enough.
+// base starts a base or returns its progress. It returns nil if the node is not writing it, because it has finished, is
+// busy with another, or has not applied enough of the log.
 func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error) {
 	var at place
 	var err error
@@ -225,8 +226,8 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 	return new(w.progress), nil
 }
 
-// writeBase reads the shard twice at the pace of the node's scheduler: once for the manifest, once for the parts. The snapshot
-// keeps files that the store has replaced, so it is given up when the disk runs out of room.
+// writeBase reads the shard twice, paced by the scheduler: once for the manifest and once for the parts. The snapshot
+// pins obsolete files, so it is abandoned when disk space runs low.
 func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64) error {
 	snapshot.Pace = func(bytes int) error {
 		s.source.mu.Lock()

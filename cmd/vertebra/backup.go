@@ -98,12 +98,13 @@ type expiredBackups struct {
 
 const (
 	rateUsage = "maximum bytes per second at which a node uploads snapshots, such as 20MiB, or off"
-	// backupPoll is how often a command asks at first how its backup stands, and backupSilence how long it goes on without an answer.
+	// backupPoll is the initial interval at which `backup create` polls, and backupSilence is how long it waits without
+	// news of its job.
 	backupPoll    = 250 * time.Millisecond
 	backupSilence = 2 * time.Minute
 )
 
-// target reads the archive and the rate of a command that has the cluster write.
+// target parses the archive argument and the --rate flag.
 func target(location, rate string) (string, int64, error) {
 	location, err := archive.Normalize(location)
 	if err != nil {
@@ -135,9 +136,9 @@ func createBackupCommand(p *program) *cobra.Command {
 			_, err := fmt.Fprintf(o.stdout, "backup %s is being taken\n", job.ID)
 			return err
 		}
-		// A node may hear of the job a moment after another has answered, so only an outcome ends the wait.
+		// The polled node may not have applied the job yet, so only an outcome ends the wait.
 		heard, said, told := time.Now(), "", time.Now()
-		for poll := backupPoll; ; poll = min(poll+backupPoll/5, 4*backupPoll) { // each call is a line of the access log
+		for poll := backupPoll; ; poll = min(poll+backupPoll/5, 4*backupPoll) { // each poll is audited
 			var r backup.Report
 			err := o.call(ctx, http.MethodGet, "backup", nil, &r)
 			switch {
@@ -174,7 +175,7 @@ func describeOutcome(o backup.Outcome) string {
 	return fmt.Sprintf("%s of %s in %s: %s, %s, of which %s are new", o.ID, archive.Stamp(o.Time), o.Archive, o.Kind, bytesText(o.Bytes), bytesText(o.Added))
 }
 
-// describeJob says how far the job of a report is.
+// describeJob describes the progress of a report's job.
 func describeJob(r backup.Report) string {
 	text := fmt.Sprintf("backup %s is being taken to %s", r.Job.ID, r.Job.Archive)
 	if r.Progress == nil {
@@ -259,7 +260,7 @@ func cancelBackupCommand(p *program) *cobra.Command {
 
 const day = 24 * time.Hour
 
-// longDuration is a flag of a duration that may be in days.
+// longDuration is a duration flag that also accepts days.
 type longDuration time.Duration
 
 // Set implements pflag.Value.

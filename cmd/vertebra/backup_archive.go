@@ -18,8 +18,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// archiveCommand makes a command that works on the archive which its first argument names. What the archive lacks or has
-// damaged ends it with the status of findings.
+// archiveCommand returns a command that opens the archive named by its first argument. A missing or corrupt object
+// makes it exit with exitFindings.
 func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, args []string) error) *cobra.Command {
 	var source keySource
 	name := "backup " + strings.Fields(use)[0]
@@ -66,7 +66,7 @@ func retryPrinter(out io.Writer) func(error) {
 	}
 }
 
-// backupsIn reads the backups of an archive, or the one with an id. It fails where there is none.
+// backupsIn reads all backups in an archive, or the one whose ID is the second argument. It fails if there is none.
 func backupsIn(ctx context.Context, a *archive.Archive, args []string) ([]archive.Backup, []archive.Unreadable, error) {
 	backups, unreadable, err := a.Backups(ctx)
 	if err == nil && len(backups)+len(unreadable) == 0 {
@@ -89,7 +89,7 @@ type listedBackup struct {
 	ID      string    `json:"id"`
 	Cluster string    `json:"cluster"`
 	Time    time.Time `json:"time"`
-	// Until is the newest cut that follows it.
+	// Until is the time of the newest cut in the backup's journal.
 	Until time.Time `json:"until"`
 	Kind  string    `json:"kind"`
 	Bytes int64     `json:"bytes"`
@@ -185,7 +185,7 @@ func deleteBackupCommand(p *program) *cobra.Command {
 			unreadable = append(unreadable, archive.Unreadable{Cluster: b.Cluster, ID: b.ID})
 		}
 		doomed := unreadable[0]
-		if doomed.Err != nil && !archive.IsFinding(doomed.Err) && !force { // it may be whole
+		if doomed.Err != nil && !archive.IsFinding(doomed.Err) && !force { // it may be intact
 			return fmt.Errorf("%w (--force deletes it unread)", doomed.Err)
 		}
 		of := a.Cluster(doomed.Cluster)

@@ -24,11 +24,11 @@ import (
 	"vertebra/lab/labbucket"
 )
 
-// pageWalk runs the commands of a page as a reader would, with names of this machine in place of the page's.
+// pageWalk runs the commands of a documentation page, substituting local paths.
 type pageWalk struct {
 	t      *testing.T
 	binary string
-	// admin is of the node that is asked, and names are what stands for the page's folders, ids and times.
+	// admin is the node's admin address, and names maps the page's paths, IDs and times to real ones.
 	admin string
 	names map[string]string
 }
@@ -36,7 +36,7 @@ type pageWalk struct {
 func (w *pageWalk) run(stdin string, arguments ...string) (status int, out string) {
 	var said lockedBuffer
 	p := program{stdout: &said, stderr: &said, stdin: strings.NewReader(stdin), environ: []string{"VERTEBRA_ADMIN=" + w.admin}}
-	ctx, cancel := context.WithTimeout(w.t.Context(), 3*time.Minute) // --wait has no end of its own
+	ctx, cancel := context.WithTimeout(w.t.Context(), 3*time.Minute) // --wait has no timeout
 	defer cancel()
 	return p.run(ctx, arguments), said.String()
 }
@@ -52,12 +52,12 @@ func (w *pageWalk) must(arguments ...string) string {
 
 var (
 	consolePattern = regexp.MustCompile("(?s)```console\n(.*?)```")
-	// varyingPattern: words with a digit or a slash, and units.
+	// varyingPattern matches units, and words that contain a digit or a slash.
 	varyingPattern = regexp.MustCompile(`\S*[0-9/]\S*|\b(B|KiB|MiB)\b`)
 )
 
-// walk runs each command, and looks for the lines that the page shows below it. before is told of a command first, and
-// reports whether it has dealt with it.
+// walk runs each command and checks the output that the page shows for it. It calls before first, and skips the command
+// if that returns true.
 func (w *pageWalk) walk(page string, before func(command string) (done bool)) {
 	shape := func(line string) string {
 		return strings.Join(strings.Fields(varyingPattern.ReplaceAllString(line, "")), " ")
@@ -85,7 +85,7 @@ func (w *pageWalk) walk(page string, before func(command string) (done bool)) {
 	}
 }
 
-// shipped returns when the archive has all that was acknowledged, and a time that names that moment.
+// shipped waits until the archive has every acknowledged write, and returns that time.
 func (w *pageWalk) shipped() string {
 	now := time.Now()
 	var r backup.Report
@@ -95,8 +95,8 @@ func (w *pageWalk) shipped() string {
 	return archive.Stamp(r.Progress.Restorable)
 }
 
-// TestBackupPages runs docs/backup.md and the runbook's section on real processes. In between, a person gets another
-// phone number before the moment that is restored and again after it, and a webhook is told of each change.
+// TestBackupPages runs docs/backup.md and the runbook's section against real processes. A patient's phone number
+// changes before and after the restored moment, and a webhook receives each change.
 func TestBackupPages(t *testing.T) {
 	_, noWeed := exec.LookPath("weed")
 	if noWeed != nil {
@@ -214,7 +214,7 @@ func TestBackupPages(t *testing.T) {
 	}
 }
 
-// madeUp returns a file of made-up people.
+// madeUp returns synthetic patients in the format that `load` reads.
 func (w *pageWalk) madeUp(count int) string {
 	out, err := exec.Command(w.binary, "generate", "--patients", fmt.Sprint(count)).Output()
 	if err != nil {

@@ -16,15 +16,15 @@ import (
 	"vertebra/lab/freeport"
 )
 
-// The credentials that the server takes, and the bucket that it has.
+// The server's credentials and its only bucket.
 const (
 	accessKey = "vertebra-test"
 	secretKey = "vertebra-test-secret"
 	Bucket    = "backups"
 )
 
-// Start runs a server with one bucket until the test ends, and returns its endpoint. It puts the credentials into the
-// environment, so the test must not be a parallel one. The test is skipped where there is no weed in PATH.
+// Start runs a server with one bucket until the test ends, and returns its endpoint. It sets the credentials in the
+// environment, so the test must not be parallel. It skips the test if weed is not in PATH.
 func Start(t *testing.T) (endpoint string) {
 	t.Helper()
 	program, err := exec.LookPath("weed")

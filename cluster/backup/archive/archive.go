@@ -67,7 +67,8 @@ func (a *Archive) VersioningWarning() string {
 	return "the bucket is versioned, so deleted backups remain until a lifecycle rule expires noncurrent versions"
 }
 
-// Normalize returns the one form of a location, which is a folder or s3://BUCKET/PREFIX. A folder is made absolute.
+// Normalize returns the canonical form of a location, which is a directory or s3://BUCKET/PREFIX. It makes a path
+// absolute.
 func Normalize(location string) (string, error) {
 	location = strings.TrimSpace(location)
 	scheme, rest, isURL := strings.Cut(location, "://")
@@ -83,8 +84,8 @@ func Normalize(location string) (string, error) {
 	return "", fmt.Errorf("%s:// is not known: an archive is a folder or s3://BUCKET/PREFIX", scheme)
 }
 
-// Open returns the archive at a location, and touches nothing yet. With keys every object is encrypted, and one in the clear
-// is refused: it could be a forgery.
+// Open returns the archive at a location without accessing it. If keys are given, objects are encrypted, and an
+// unencrypted one is rejected as a possible forgery.
 func Open(location string, keys *sealed.Keyring) (*Archive, error) {
 	location, err := Normalize(location)
 	if err != nil {
@@ -98,13 +99,13 @@ func Open(location string, keys *sealed.Keyring) (*Archive, error) {
 	return &Archive{store: retrier{store: bucket}, keys: keys, bucket: bucket}, err
 }
 
-// An object is
+// An object has this layout:
 //
-//	magic | format byte | uvarint length, id of the data key | body | SHA-256 of all before
+//	magic | format byte | uvarint length, ID of the data key | body | SHA-256 of everything before
 //	body: uvarint length, the object's name | content
 //
-// The body is sealed where the id is not empty. The checksum tells damage from a wrong key; the name keeps one object from
-// standing in for another.
+// The body is encrypted if the ID is not empty. The checksum distinguishes corruption from a wrong key, and the name
+// prevents one object from being substituted for another.
 const (
 	objectMagic  = "vertebra archive"
 	objectFormat = 1
@@ -214,7 +215,8 @@ func (a *Archive) getJSON(ctx context.Context, name string, into any) error {
 	return err
 }
 
-// IsFinding reports whether an error says that the archive lacks something or has it wrong, and not that it could not be read.
+// IsFinding reports whether err means that an object is missing or corrupt, rather than that the archive could not be
+// read.
 func IsFinding(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) }
 
 // IsUnreadable reports whether err means that this process cannot read an object, however often it tries.

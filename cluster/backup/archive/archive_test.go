@@ -33,7 +33,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// keyText is a source of one key: its version, and the letter that it is made of.
+// keyText is a source of one key, which consists of a repeated letter.
 type keyText struct {
 	version int
 	letter  string
@@ -118,7 +118,7 @@ func FuzzDecodeSegment(f *testing.F) {
 	})
 }
 
-// entries are a history: equal letters make equal entries.
+// entries returns part of a log. Different values of history give different entries.
 func entries(first, last uint64, history string) (all []consensus.Logged) {
 	for index := first; index <= last; index++ {
 		all = append(all, consensus.Logged{Index: index, Term: 1, Data: fmt.Append(nil, history, index)})
@@ -272,7 +272,7 @@ func overwrite(ctx context.Context, a *Archive, name string, content []byte) err
 	return errors.Join(a.store.remove(ctx, name), a.store.create(ctx, name, content))
 }
 
-// lifeOfAnArchive writes, verifies, damages and sweeps, in a folder or a bucket.
+// lifeOfAnArchive writes, verifies, corrupts and prunes an archive in a directory or a bucket.
 func lifeOfAnArchive(t *testing.T, a *Archive) {
 	ctx, c := t.Context(), a.Cluster("c1")
 	if found, _, err := a.Backups(ctx); err != nil || len(found) > 0 {
@@ -299,7 +299,7 @@ func lifeOfAnArchive(t *testing.T, a *Archive) {
 			"missing":   func() error { return a.store.remove(ctx, name) },
 		} {
 			check(t, harm())
-			if found := findings(third); len(found) != 1 && (how != "missing" || name != cuts[0]) { // without it there are fewer moments
+			if found := findings(third); len(found) != 1 && (how != "missing" || name != cuts[0]) { // only its own cuts are lost
 				t.Errorf("%s is %s: %v", name, how, found)
 			}
 			check(t, overwrite(ctx, a, name, sound))

@@ -15,13 +15,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Cut is one moment of a cluster: a log index for each shard, such that no client had been shown more of any.
+// Cut is a consistent point in time: a log index for each shard, beyond which nothing had been visible to any client.
 type Cut struct {
-	// Time is the cluster's. The cut has every write that was acknowledged before it.
+	// Time is in cluster time. The cut includes every write that was acknowledged before it.
 	Time time.Time `json:"time"`
-	// Version is the cluster version: a build has to know it to read the shards.
+	// Version is the cluster version, which a release must support to read the shards.
 	Version int `json:"version"`
-	// Shards are in the order of their numbers, the control group first.
+	// Shards is sorted by shard number, so the control group is first.
 	Shards []ShardCut `json:"shards"`
 	// Idle is set if nothing has changed since the previous cut. The next cut may then be IdleHeartbeat away.
 	Idle bool `json:"idle,omitempty"`
@@ -33,29 +33,29 @@ type ShardCut struct {
 	Low   record.Slot `json:"low"`
 	High  record.Slot `json:"high"`
 	consensus.Mark
-	// Chain names the chain that has the shard, once the cut is in an archive.
+	// Chain is the name of the shard's chain. It is set when the cut is archived.
 	Chain string `json:"chain,omitempty"`
 	// Journal locates the entries that were not yet in a segment when the cut was written.
 	Journal JournalRange `json:"journal,omitzero"`
 }
 
-// Backup is a cut whose chains are whole.
+// Backup is a cut whose chains are complete.
 type Backup struct {
-	// ID begins with the time at which the backup was asked for.
+	// ID starts with the time at which the backup was requested.
 	ID string `json:"id"`
-	// Cluster is the id of the cluster.
+	// Cluster is the cluster's ID.
 	Cluster string `json:"cluster"`
 	Cut
-	// Bytes is what a restore reads, and Added how much of that the backup wrote.
+	// Bytes is the amount that a restore reads, and Added is the part of it that this backup wrote.
 	Bytes int64 `json:"bytes"`
 	Added int64 `json:"added"`
-	// Bases is how many shards got a new base: all in a full backup.
+	// Bases is the number of shards that got a new base, which is all of them in a full backup.
 	Bases int `json:"bases"`
-	// Key is the oldest version of the key that the backup needs; 0 in the clear.
+	// Key is the oldest key version that the backup needs, or 0 if it is not encrypted.
 	Key uint32 `json:"key,omitempty"`
 }
 
-// Kind says whether the backup is full or incremental.
+// Kind returns "full" or "incremental".
 func (b Backup) Kind() string {
 	if b.Bases == len(b.Shards) {
 		return "full"
@@ -69,13 +69,13 @@ const (
 	cutsTime = "20060102T150405.000Z"
 )
 
-// Other files, such as drafts and what an operator's tools leave behind, are passed over.
+// Names that do not match, such as drafts and files left by other tools, are ignored.
 var (
 	idPattern      = regexp.MustCompile(`^\d{8}T\d{6}Z-[a-z0-9]{4}$`)
 	clusterPattern = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
 )
 
-// NewID returns the id of a backup that is asked for at a time.
+// NewID returns an ID for a backup that is requested at the given time.
 func NewID(at time.Time) string {
 	return at.UTC().Format(idTime) + "-" + strings.ToLower(rand.Text()[:4])
 }
@@ -93,10 +93,10 @@ type Cluster struct {
 	ID string
 }
 
-// Cluster returns the part of a cluster.
+// Cluster returns the part of the archive that belongs to a cluster.
 func (a *Archive) Cluster(id string) Cluster { return Cluster{a, path.Base(id)} }
 
-// Clusters lists the parts that there are.
+// Clusters lists the clusters in the archive.
 func (a *Archive) Clusters(ctx context.Context) (clusters []Cluster, err error) {
 	items, err := a.store.list(ctx, "")
 	for _, found := range items {
@@ -107,7 +107,7 @@ func (a *Archive) Clusters(ctx context.Context) (clusters []Cluster, err error) 
 	return clusters, err
 }
 
-// ids lists the objects or folders in a folder that are named by ids.
+// ids lists the children of a folder whose names are IDs.
 func (c Cluster) ids(ctx context.Context, folder string) (ids []string, err error) {
 	items, err := c.archive.store.list(ctx, path.Join(c.ID, folder))
 	for _, found := range items {
@@ -118,13 +118,14 @@ func (c Cluster) ids(ctx context.Context, folder string) (ids []string, err erro
 	return ids, err
 }
 
-// BackupName is the name of the object of a backup.
+// BackupName returns the name of a backup's object.
 func (c Cluster) BackupName(id string) string { return path.Join(c.ID, "backups", id) }
 
-// JobName is the name of the object that stands while a backup is being taken.
+// JobName returns the name of the marker of a backup in progress.
 func (c Cluster) JobName(id string) string { return path.Join(c.ID, "jobs", id) }
 
-// Probe reads an object and drops it. A node that succeeds sees the same archive as the node that wrote it, and has its key.
+// Probe reads and discards an object. Success shows that this node sees the same archive as the writer, and has its
+// key.
 func (a *Archive) Probe(ctx context.Context, name string) error {
 	_, err := a.get(ctx, name)
 	return err
@@ -136,7 +137,7 @@ func (c Cluster) Backup(ctx context.Context, id string) (b Backup, err error) {
 	return b, err
 }
 
-// PutBackup writes a backup, after all that it needs.
+// PutBackup commits a backup whose chains are complete. It returns ErrExists if a different backup has the same ID.
 func (c Cluster) PutBackup(ctx context.Context, b Backup) error {
 	return c.archive.putJSON(ctx, c.BackupName(b.ID), b)
 }
@@ -214,12 +215,12 @@ func (a *Archive) Backups(ctx context.Context) (backups []Backup, unreadable []U
 	return backups, unreadable, err
 }
 
-// PutCuts writes cuts that follow a backup, after the segments that they need. The object is named by the first.
+// PutCuts adds cuts to a backup's journal. The entries that they need must already be in the archive.
 func (c Cluster) PutCuts(ctx context.Context, backup string, cuts []Cut) error {
 	return c.archive.putJSON(ctx, path.Join(c.ID, "cuts", backup, cuts[0].Time.UTC().Format(cutsTime)), cuts)
 }
 
-// cutNames lists the objects with the cuts that follow a backup, and the time of the first cut in each.
+// cutNames lists the objects of a backup's journal, and the time of the first cut in each.
 func (c Cluster) cutNames(ctx context.Context, backup string) (names []string, times []time.Time, err error) {
 	folder := path.Join(c.ID, "cuts", backup)
 	items, err := c.archive.store.list(ctx, folder)
@@ -231,8 +232,8 @@ func (c Cluster) cutNames(ctx context.Context, backup string) (names []string, t
 	return names, times, err
 }
 
-// Around returns, of a backup's own cut and those that follow it, the newest at or before a time, and the time of the next; that
-// is zero where there is none. The zero time asks for the newest of all.
+// Around searches a backup and its journal for the newest cut at or before a time, or the newest of all if the time is
+// zero. It also returns the time of the next cut, or zero if there is none.
 func (c Cluster) Around(ctx context.Context, b Backup, at time.Time) (before Cut, next time.Time, err error) {
 	names, times, err := c.cutNames(ctx, b.ID)
 	if err != nil {
@@ -276,24 +277,26 @@ func (c Cut) Interval() time.Duration {
 
 // Moment is a cut that can be restored.
 type Moment struct {
-	// Backup is the one that the cut is, or follows.
+	// Backup is the backup that the cut belongs to.
 	Backup Backup
 	Cut    Cut
 }
 
-// Choice says which moment is wanted. The zero value is the newest.
+// Choice selects a moment. The zero value selects the newest.
 type Choice struct {
-	// Backup is the id of a backup, and At a time; at most one of them is given.
+	// At most one of Backup, an ID, and At is set.
 	Backup string
 	At     time.Time
-	// Cluster is the id of the cluster. It is needed where the backups of several come into question.
+	// Cluster is a cluster ID. It is required if several clusters match, or if a conflict between two copies of one was
+	// recorded.
 	Cluster string
 }
 
-// ErrSeveral: a Choice has to name the cluster.
+// ErrSeveral means that the Choice must name a cluster.
 var ErrSeveral = errors.New("the archive has backups of several clusters")
 
-// Find returns the moment that is wanted. Where the archive has nothing of a time, the error names the nearest that it has.
+// Find returns the chosen moment. If the archive does not cover the requested time, the error names the nearest
+// moments.
 func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	all, unreadable, err := a.Backups(ctx)
 	if err != nil {
@@ -302,7 +305,7 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	all = slices.DeleteFunc(all, func(b Backup) bool {
 		return want.Cluster != "" && b.Cluster != want.Cluster || want.Backup != "" && b.ID != want.Backup
 	})
-	// upTo are the backups of each cluster at or before the time, and next is the first one after it.
+	// upTo holds each cluster's backups at or before the time, and next is the time of the first one after it.
 	upTo := map[string][]Backup{}
 	var next time.Time
 	for _, b := range all {
@@ -312,7 +315,7 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 			next = b.Time
 		}
 	}
-	for _, bad := range unreadable { // one that might be the right one is not passed over in silence
+	for _, bad := range unreadable { // never silently skip a backup that might be the right one
 		later := bad.ID > m.Backup.ID && (want.At.IsZero() || bad.ID < want.At.UTC().Add(time.Second).Format(idTime))
 		if (want.Cluster == "" || want.Cluster == bad.Cluster) && (bad.ID == want.Backup || want.Backup == "" && later) {
 			return m, bad.Err
@@ -355,8 +358,8 @@ func (a *Archive) Find(ctx context.Context, want Choice) (m Moment, err error) {
 	return m, fmt.Errorf("the archive has nothing of that time: the nearest moments are %s and %s", Stamp(before), Stamp(next))
 }
 
-// momentAt is Around for the last of some backups. It also looks behind the backup before: a new leader ships the log there until
-// it hears that the deposed one has finished the last, and older builds did so until their next backup.
+// momentAt calls Around for the last of the backups. It also searches the journal of the one before, which a new leader
+// extends until it learns that the deposed leader finished a backup. Older releases did so until their next backup.
 func (c Cluster) momentAt(ctx context.Context, backups []Backup, at time.Time) (m Moment, next time.Time, err error) {
 	m.Backup = backups[len(backups)-1]
 	if m.Cut, next, err = c.Around(ctx, m.Backup, at); err != nil || len(backups) == 1 {
@@ -365,7 +368,7 @@ func (c Cluster) momentAt(ctx context.Context, backups []Backup, at time.Time) (
 	earlier := backups[len(backups)-2]
 	_, times, err := c.cutNames(ctx, earlier.ID)
 	if err != nil || len(times) == 0 || !times[len(times)-1].After(m.Backup.Time) {
-		return m, next, err // nothing of it is read, so damage there does not stand in the way
+		return m, next, err // it is not read, so damage there does not matter
 	}
 	cut, after, err := c.Around(ctx, earlier, at)
 	if cut.Time.After(m.Cut.Time) {
@@ -374,7 +377,7 @@ func (c Cluster) momentAt(ctx context.Context, backups []Backup, at time.Time) (
 	return m, sooner(next, after), err
 }
 
-// sooner returns the first of two times, of which the zero time is none.
+// sooner returns the earlier of two times, ignoring a zero time.
 func sooner(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -382,5 +385,5 @@ func sooner(a, b time.Time) time.Time {
 	return a
 }
 
-// Stamp is the time of a cut as it is shown, which names the same cut when it is given back.
+// Stamp formats the time of a cut, precisely enough to select the same cut again.
 func Stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -20,14 +20,14 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// bucketLocation is what s3://BUCKET/PREFIX?endpoint=URL&region=NAME says.
+// bucketLocation is a parsed s3://BUCKET/PREFIX?endpoint=URL&region=NAME.
 type bucketLocation struct {
 	bucket, prefix, region string
-	// endpoint is nil for Amazon's.
+	// endpoint is nil for Amazon S3.
 	endpoint *url.URL
 }
 
-// parseBucket reads what stands behind s3://. Its errors repeat none of that: it may hold a secret by mistake.
+// parseBucket parses the text after s3://. Its errors never quote the text, which may contain a secret by mistake.
 func parseBucket(text string) (at bucketLocation, err error) {
 	text, options, _ := strings.Cut(text, "?")
 	at.bucket, at.prefix, _ = strings.Cut(text, "/")
@@ -60,7 +60,7 @@ func parseBucket(text string) (at bucketLocation, err error) {
 	return at, nil
 }
 
-// String is the one form of the location.
+// String returns the canonical form of the location.
 func (at bucketLocation) String() string {
 	var options []string
 	if at.endpoint != nil {

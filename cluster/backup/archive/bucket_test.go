@@ -22,12 +22,12 @@ func TestABucket(t *testing.T) {
 	}
 
 	root := open(labbucket.Bucket)
-	large := bytes.Repeat([]byte("0123456789abcdef"), 34<<16) // as the largest part, which the library would upload in pieces
+	large := bytes.Repeat([]byte("0123456789abcdef"), 34<<16) // the largest part, which would default to multipart
 	must(root.put(t.Context(), "large", large))
 	if got := must(root.get(t.Context(), "large")); !bytes.Equal(got, large) {
 		t.Errorf("%d bytes of %d", len(got), len(large))
 	}
-	const many = 1100 // a listing has a thousand on a page
+	const many = 1100 // more than one page of a listing
 	var putting errgroup.Group
 	putting.SetLimit(readAhead)
 	for i := range many {
@@ -47,7 +47,7 @@ func TestABucket(t *testing.T) {
 		t.Errorf("%d objects were not deleted", len(left))
 	}
 
-	// Neither must look like an archive that is empty.
+	// Neither error may look like an empty archive.
 	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || IsFinding(err) {
 		t.Errorf("a bucket that is not there: %v", err)
 	}

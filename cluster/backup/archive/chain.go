@@ -21,7 +21,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Chain is the state of one shard at a log index, its base, and the shard's log from there on in segments.
+// Chain is a snapshot of one shard, called its base, followed by the shard's log in segments.
 type Chain struct {
 	archive *Archive
 	// Name is SHARD-JOB-RANDOM. No two attempts at a base share one.
@@ -36,12 +36,12 @@ func (c Cluster) Chain(name string) Chain {
 
 func (c Chain) cluster() Cluster { return c.archive.Cluster(path.Dir(path.Dir(c.folder))) }
 
-// NewChain names a chain that a job begins for a shard.
+// NewChain returns a chain with a new name. It writes nothing.
 func (c Cluster) NewChain(shard uint16, job string) Chain {
 	return c.Chain(fmt.Sprintf("%05d-%s-%s", shard, job, strings.ToLower(rand.Text()[:8])))
 }
 
-// ChainsOf lists the chains that a job has begun, whether they have a base or not.
+// ChainsOf lists the chains that a job has started, including those with an incomplete base.
 func (c Cluster) ChainsOf(ctx context.Context, job string) (chains []Chain, err error) {
 	items, err := c.archive.store.list(ctx, path.Join(c.ID, "shards"))
 	for _, found := range items {
@@ -52,7 +52,7 @@ func (c Cluster) ChainsOf(ctx context.Context, job string) (chains []Chain, err 
 	return chains, err
 }
 
-// KeyVersion is the version of the key that objects are encrypted with now; 0 without keys.
+// KeyVersion returns the key version with which new objects are encrypted, or 0 without keys.
 func (c Chain) KeyVersion() uint32 {
 	if c.archive.keys == nil {
 		return 0
@@ -62,12 +62,12 @@ func (c Chain) KeyVersion() uint32 {
 
 func (c Chain) partName(number int) string { return fmt.Sprintf("%s/part-%06d", c.folder, number) }
 
-// PutPart writes a part of the base, and returns how many bytes it takes.
+// PutPart writes a part of the base and returns its stored size.
 func (c Chain) PutPart(ctx context.Context, number int, part []byte) (int64, error) {
 	return c.archive.put(ctx, c.partName(number), part)
 }
 
-// Parts yields some parts of the base, in the order asked for.
+// Parts yields the given parts of the base, in that order.
 func (c Chain) Parts(ctx context.Context, numbers []int) iter.Seq2[[]byte, error] {
 	names := make([]string, len(numbers))
 	for i, number := range numbers {
@@ -76,13 +76,13 @@ func (c Chain) Parts(ctx context.Context, numbers []int) iter.Seq2[[]byte, error
 	return c.archive.getAll(ctx, names, 2)
 }
 
-// base is the object that makes a chain one.
+// base is the object that marks a chain's snapshot as complete.
 type base struct {
 	Manifest []byte `json:"manifest"`
 	Key      uint32 `json:"key,omitempty"`
 }
 
-// PutBase writes the manifest, after all parts. key is the version of the key when the first part was written.
+// PutBase writes the manifest, which must follow all parts. key is the key version of the first part.
 func (c Chain) PutBase(ctx context.Context, m storage.Manifest, key uint32) error {
 	return c.archive.putJSON(ctx, c.folder+"/base", base{m.AppendBinary(nil), key})
 }
@@ -127,7 +127,8 @@ func EncodeSegment(after consensus.Mark, entries []consensus.Logged) ([]byte, er
 	return minlz.AppendEncoded(head, plain, minlz.LevelFastest)
 }
 
-// SegmentBytes is where a segment ends at the latest. With the entry that exceeds it, it fits one block of MinLZ.
+// SegmentBytes is the size at which a segment ends. Including the entry that exceeds it, a segment fits in one MinLZ
+// block.
 const SegmentBytes = 4 << 20
 
 // span is the first and the last log index of a segment.
@@ -193,19 +194,19 @@ func DecodeSegment(content []byte) (after consensus.Mark, entries []consensus.Lo
 	return after, entries, nil
 }
 
-// Contents is what a chain had when it was listed.
+// Contents is a listing of a chain.
 type Contents struct {
 	Chain
 	Manifest storage.Manifest
-	// Key is the oldest version of the key that the chain needs; 0 in the clear.
+	// Key is the oldest key version that the chain needs, or 0 if it is not encrypted.
 	Key uint32
-	// BaseBytes and LogBytes are what base and segments take in the archive.
+	// BaseBytes and LogBytes are the stored sizes of the base and the segments.
 	BaseBytes, LogBytes int64
 	// segments continue from the base up to the first gap.
 	segments []segment
 }
 
-// Contents lists a chain. ErrMissing: it has no base, or the base lacks a part.
+// Contents lists a chain. It returns ErrMissing if the base or one of its parts is missing.
 func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 	var b base
 	if err := c.archive.getJSON(ctx, c.folder+"/base", &b); err != nil {
@@ -236,10 +237,10 @@ func (c Chain) Contents(ctx context.Context) (has Contents, err error) {
 	return has, nil
 }
 
-// Segments is how many segments a restore to the chain's end reads.
+// Segments returns the number of segments that a restore to the chain's end reads.
 func (c Contents) Segments() int { return len(c.segments) }
 
-// End is the log index that the chain reaches without a gap.
+// End returns the log index that the segments reach without a gap. The journal may have later entries.
 func (c Contents) End() uint64 {
 	if len(c.segments) == 0 {
 		return c.Manifest.Index
@@ -268,7 +269,7 @@ func (c Chain) lastEntry(ctx context.Context, s span) (consensus.Mark, error) {
 	return entries[len(entries)-1].Mark(), nil
 }
 
-// Reaches returns nil if the chain is of a shard as a cut has it, and its listing has all entries up to the cut.
+// Reaches returns nil if the chain matches the shard of a cut, and the listings show every object up to the cut.
 func (c Contents) Reaches(to ShardCut) error {
 	err := c.segmentsReach(to)
 	if err == nil && c.End() < to.Index && to.Journal.incomplete {
@@ -289,8 +290,8 @@ func (c Contents) segmentsReach(to ShardCut) error {
 	return nil
 }
 
-// Replay gives the entries from the base up to a cut to a function, a segment at a time. It checks that each segment goes on
-// from the entry before it, and that the last entry is the cut's: segments of another history are refused.
+// Replay passes the entries from the base up to a cut to apply, in batches. It rejects entries of another history by
+// checking that each segment continues from the previous entry, and that the last entry is the cut's.
 func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensus.Logged) error) error {
 	if err := c.segmentsReach(to); err != nil {
 		return err
@@ -335,10 +336,10 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 	return nil
 }
 
-// readAhead is how many requests for small objects are under way at once.
+// readAhead is the number of concurrent requests for small objects.
 const readAhead = 16
 
-// getAll yields objects in order, while it fetches some that come next. It ends after an error.
+// getAll yields objects in order while prefetching the next ones. It stops after an error.
 func (a *Archive) getAll(ctx context.Context, names []string, ahead int) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
