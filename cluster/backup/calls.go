@@ -104,20 +104,20 @@ type fetched struct {
 	Segment []byte `json:"segment,omitempty"`
 }
 
-// errSilent means that a node is unreachable or not ready.
-var errSilent = errors.New("does not answer")
+// errUnreachable means that a node is unreachable or not ready.
+var errUnreachable = errors.New("does not answer")
 
-// callPatience is the timeout of a request, which writes at most one segment.
-const callPatience = 20 * time.Second
+// callTimeout is the timeout of a request, which writes at most one segment.
+const callTimeout = 20 * time.Second
 
 // ask sends a request to a node, which may be this one. Its errors name the node.
 func (s *Service) ask(ctx context.Context, server string, q request) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callPatience)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if server == s.node.Server {
 		a = s.answer(ctx, q)
 	} else if s.node.Ask(ctx, server, shard.CallBackup, q, &a) != nil {
-		return answer{}, fmt.Errorf("%s %w", nodeOf(server), errSilent)
+		return answer{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
 	}
 	if a.Error != "" {
 		return a, fmt.Errorf("%s: %s", nodeOf(server), a.Error)
@@ -128,7 +128,7 @@ func (s *Service) ask(ctx context.Context, server string, q request) (a answer, 
 // Answer handles a shard.CallBackup.
 func (s *Service) Answer(ctx context.Context, body []byte) ([]byte, error) {
 	return shard.AnswerJSON(body, func(q request) (answer, error) {
-		ctx, cancel := context.WithTimeout(ctx, callPatience)
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		return s.answer(ctx, q), nil
 	})

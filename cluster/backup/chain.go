@@ -51,7 +51,7 @@ func (r *run) flush(ctx context.Context, c *chain) error {
 		return nil
 	}
 	bytes, err := r.at.Chain(c.Chain).PutSegment(ctx, c.journalled.After, c.journalled.entries)
-	r.meters.written.WithLabelValues("log").Add(float64(bytes))
+	r.metrics.written.WithLabelValues("log").Add(float64(bytes))
 	if errors.Is(err, archive.ErrExists) {
 		c.ended = true
 		return fmt.Errorf("%w: %w", errGap, err)

@@ -38,11 +38,11 @@ type cutter struct {
 }
 
 const (
-	// The pause between holds is restFactor times the duration of the last one, and at most restMost paces.
-	restFactor = 50
-	restMost   = 4
-	// holdPatience is how long leaders may take to respond. They release themselves soon afterwards.
-	holdPatience = shard.HoldMost * 4 / 5
+	// The pause between holds is restFactor times the duration of the last one, and at most maxRestPaces paces.
+	restFactor   = 50
+	maxRestPaces = 4
+	// holdTimeout is how long leaders may take to respond. They release themselves soon afterwards.
+	holdTimeout = shard.HoldMost * 4 / 5
 )
 
 // Cut returns a consistent point in time across all shards. It includes every write that was acknowledged before the
@@ -84,7 +84,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	}
 
 	shards, leaders := map[uint16]archive.ShardCut{}, map[uint16]string{}
-	late := s.now().After(holdPatience)
+	late := s.now().After(holdTimeout)
 	for waiting := len(servers); waiting > 0 && covers(shards) != nil; waiting-- {
 		select {
 		case a := <-answers:
@@ -102,8 +102,8 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	cut.Time = s.node.Now().Add(time.Millisecond).Truncate(time.Millisecond)
 	close(released)
 	took := s.now().Now().Sub(began)
-	c.rested = s.now().Now().Add(min(restFactor*took, restMost*s.pace))
-	s.meters.holds.Observe(took.Seconds())
+	c.rested = s.now().Now().Add(min(restFactor*took, maxRestPaces*s.pace))
+	s.metrics.holds.Observe(took.Seconds())
 	if err := covers(shards); err != nil {
 		return cut, err
 	}
@@ -118,7 +118,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 			}
 			for id, server := range leaders {
 				if server == a.server {
-					return cut, fmt.Errorf("%s has not proved that it led shard %d throughout", nodeOf(server), id)
+					return cut, fmt.Errorf("%s did not confirm that it led shard %d during the cut", nodeOf(server), id)
 				}
 			}
 		case <-ctx.Done():

@@ -206,7 +206,7 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 	if c.writer != "" {
 		q.Chain = c.Chain
 		a, err := r.ask(ctx, c.writer, request{Base: &q})
-		if errors.Is(err, errSilent) && slices.Contains(r.up(), c.writer) {
+		if errors.Is(err, errUnreachable) && slices.Contains(r.up(), c.writer) {
 			return err
 		}
 		if a.Base != nil {
@@ -418,7 +418,7 @@ func (r *run) cleanUp(ctx context.Context, p Plan) {
 	if p.appendOnly(r.location) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepPatience/2)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout/2)
 	defer cancel()
 	err := r.at.EndJob(ctx, r.job.ID)
 	if err == nil && !p.schedules(r.location) {
@@ -439,10 +439,10 @@ func (r *run) failIfHopeless(p Plan, err error) {
 	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.pace {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.node.Ctx, callPatience) // the run may end with its job
+	ctx, cancel := context.WithTimeout(r.node.Ctx, callTimeout) // the run may end with its job
 	defer cancel()
 	r.node.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
-	r.meters.failures.Inc()
+	r.metrics.failures.Inc()
 	unrecorded := r.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID == j.ID {
 			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.node.Now(), Error: err.Error()}

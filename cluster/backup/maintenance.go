@@ -92,7 +92,7 @@ func (r *run) reportDamage(ctx context.Context, backup string, damage archive.Da
 		return err
 	}
 	if r.health.addDamage(damage, r.now().Now()) {
-		r.meters.damage.Inc()
+		r.metrics.damage.Inc()
 		r.node.Log.Error("the archive has lost or corrupted an object; writing the data again",
 			"archive", r.location, "error", damage.Err())
 	}

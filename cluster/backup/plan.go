@@ -151,20 +151,20 @@ func updateRecord[T any](ctx context.Context, node *control.Control, key record.
 	return err
 }
 
-func refuse(format string, args ...any) error {
+func reject(format string, args ...any) error {
 	return &control.RefusedError{Reason: fmt.Sprintf(format, args...)}
 }
 
 // admit validates the settings that jobs and schedules share, and normalises the location.
 func (s *Service) admit(ctx context.Context, location *string, rate int64) (err error) {
 	if !strings.Contains(*location, "://") && !filepath.IsAbs(*location) {
-		return refuse("the archive must be an absolute path, because each node has its own working directory")
+		return reject("the archive must be an absolute path, because each node has its own working directory")
 	}
 	if *location, err = archive.Normalize(*location); err != nil {
-		return refuse("%v", err)
+		return reject("%v", err)
 	}
 	if rate != 0 && rate < minRate {
-		return refuse("the rate must be at least %d KiB per second", minRate>>10)
+		return reject("the rate must be at least %d KiB per second", minRate>>10)
 	}
 	if err := s.node.AwaitControl(ctx); err != nil {
 		return err
@@ -172,10 +172,10 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if e := s.node.Directory.Load(); e.Version < shard.VersionBackups {
 		for _, n := range s.members() {
 			if known, said := e.Knows[n.ID]; said && known < shard.VersionBackups {
-				return refuse("%s runs a build that does not support backups: upgrade it first", n.ID)
+				return reject("%s runs a build that does not support backups: upgrade it first", n.ID)
 			}
 		}
-		return refuse("some nodes have not confirmed that they support backups: " +
+		return reject("some nodes have not confirmed that they support backups: " +
 			"upgrade them, or wait a moment if the cluster has just started")
 	}
 	return nil
@@ -196,7 +196,7 @@ func isInside(path, dir string) bool {
 }
 
 // checkDirectory rejects an archive inside the data directory, and optionally one that does not exist. A hung mount
-// delays it for probePatience at most, and is reported by the requests that follow.
+// delays it for probeTimeout at most, and is reported by the requests that follow.
 func (s *Service) checkDirectory(location string, mustExist bool) error {
 	if !filepath.IsAbs(location) {
 		return nil
@@ -205,9 +205,9 @@ func (s *Service) checkDirectory(location string, mustExist bool) error {
 	go func() {
 		switch _, err := os.Stat(location); {
 		case isInside(location, s.config.DataDir):
-			result <- refuse("the archive must be outside the node's data directory, or it would be lost with the node")
+			result <- reject("the archive must be outside the node's data directory, or it would be lost with the node")
 		case mustExist && errors.Is(err, fs.ErrNotExist):
-			result <- refuse("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Server))
+			result <- reject("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Server))
 		default:
 			result <- nil
 		}
@@ -215,7 +215,7 @@ func (s *Service) checkDirectory(location string, mustExist bool) error {
 	select {
 	case err := <-result:
 		return err
-	case <-s.now().After(probePatience):
+	case <-s.now().After(probeTimeout):
 		return nil
 	}
 }
@@ -241,7 +241,7 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 	job.ID = archive.NewID(s.node.Now())
 	return job, s.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID != job.ID {
-			return refuse("backup %s is being taken: wait for it, or cancel it", p.Job.ID)
+			return reject("backup %s is being taken: wait for it, or cancel it", p.Job.ID)
 		}
 		p.Job = &job
 		return nil
@@ -253,7 +253,7 @@ func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 	location, appendOnly := "", false
 	err = s.change(ctx, func(p *Plan) error {
 		if p.Job == nil {
-			return refuse("no backup is being taken")
+			return reject("no backup is being taken")
 		}
 		id, location, appendOnly = p.Job.ID, p.Job.Archive, p.appendOnly(p.Job.Archive)
 		p.Job, p.Failed = nil, &Outcome{ID: id, Archive: p.Job.Archive, Time: s.node.Now(), Error: "it was cancelled"}
@@ -262,7 +262,7 @@ func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	if at, err := s.open(ctx, location); err == nil && !appendOnly {
 		_ = at.EndJob(ctx, id) // otherwise it is pruned later
@@ -275,13 +275,13 @@ func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 func (s *Service) SetSchedule(ctx context.Context, to *Schedule) error {
 	if to != nil {
 		if to.Every < minEvery || to.Keep <= 0 || to.VerifyEvery > 0 && to.VerifyEvery < minEvery {
-			return refuse("backups and verifications must be %v apart at least, and the retention period must be positive", minEvery)
+			return reject("backups and verifications must be %v apart at least, and the retention period must be positive", minEvery)
 		}
 		if err := s.admit(ctx, &to.Archive, to.Rate); err != nil {
 			return err
 		}
 		if (to.AppendOnly || to.VerifyEvery != 0) && s.node.Directory.Load().Version < shard.VersionJournal {
-			return refuse("upgrade all nodes before you set --append-only or --verify-every")
+			return reject("upgrade all nodes before you set --append-only or --verify-every")
 		}
 		to.Since = s.node.Now()
 		p, err := s.plan()
@@ -310,7 +310,7 @@ func (s *Service) tryArchive(ctx context.Context, to Schedule) error {
 	if err != nil {
 		return err
 	}
-	probing, cancel := context.WithTimeout(ctx, probePatience)
+	probing, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	trial := archive.NewID(to.Since)
 	err = s.probeAll(probing, at, trial)
@@ -325,7 +325,7 @@ func (s *Service) tryArchive(ctx context.Context, to Schedule) error {
 		}
 	}
 	if err != nil {
-		return refuse("%v", err)
+		return reject("%v", err)
 	}
 	_, err = s.updateOwnership(ctx, func(o *ownership) {
 		if o.Archive == to.Archive { // the operator may have emptied it on purpose
@@ -340,7 +340,7 @@ func (s *Service) CountExpired(ctx context.Context, under Schedule) (int, error)
 	if err := s.admit(ctx, &under.Archive, 0); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	at, err := s.open(ctx, under.Archive)
 	if err != nil {
@@ -348,7 +348,7 @@ func (s *Service) CountExpired(ctx context.Context, under Schedule) (int, error)
 	}
 	count, err := at.CountExpired(ctx, s.node.Now().Add(-under.Keep))
 	if err != nil {
-		return 0, refuse("cannot list the archive: %v", err)
+		return 0, reject("cannot list the archive: %v", err)
 	}
 	return count, nil
 }

@@ -91,8 +91,8 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	return r, nil
 }
 
-// lagMost is how far the schedule's archive may lag before the status shows a risk.
-const lagMost = time.Minute
+// maxLag is how far the schedule's archive may lag before the status shows a risk.
+const maxLag = time.Minute
 
 // Describe adds the age of the last backup, and any problems with the schedule, to a cluster status.
 func (r Report) Describe(status *placement.Status) {
@@ -112,7 +112,7 @@ func (r Report) Describe(status *placement.Status) {
 	}
 	if p := r.Progress; p != nil {
 		status.Backups.Restorable = p.Restorable
-		switch behind := r.At.Sub(p.Restorable) > lagMost && r.At.Sub(r.Schedule.Since) > lagMost; {
+		switch behind := r.At.Sub(p.Restorable) > maxLag && r.At.Sub(r.Schedule.Since) > maxLag; {
 		case slices.Contains(p.Risks, p.Problem): // already shown
 		case behind && p.Problem != "" && p.Restorable.IsZero():
 			text = "cannot write to the backup archive: " + p.Problem
@@ -120,7 +120,7 @@ func (r Report) Describe(status *placement.Status) {
 			text = fmt.Sprintf("nothing is restorable since %s: %s", p.Restorable.UTC().Format(time.DateTime), p.Problem)
 		case behind && !p.Restorable.IsZero() && r.Job != nil:
 			text = fmt.Sprintf("nothing is restorable since %s, until backup %s is taken", p.Restorable.UTC().Format(time.DateTime), r.Job.ID)
-		case behind && !p.Restorable.IsZero() && r.At.Sub(p.Restorable) > lagMost+archive.IdleCutEvery:
+		case behind && !p.Restorable.IsZero() && r.At.Sub(p.Restorable) > maxLag+archive.IdleCutEvery:
 			text = fmt.Sprintf("nothing is restorable since %s: the archive is slow to answer", p.Restorable.UTC().Format(time.DateTime))
 		}
 	}
@@ -150,8 +150,8 @@ func (r Report) Risks() (risks []string) {
 	return append(risks, r.Progress.Risks...)
 }
 
-// meters holds the backup metrics.
-type meters struct {
+// metrics holds the backup metrics.
+type metrics struct {
 	written                                         *prometheus.CounterVec
 	failures, damage                                prometheus.Counter
 	holds                                           prometheus.Histogram
@@ -159,9 +159,9 @@ type meters struct {
 	verified, verifyFailed, verifyInterval, overdue *prometheus.Desc
 }
 
-func newMeters() meters {
+func newMetrics() metrics {
 	gauge := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
-	return meters{
+	return metrics{
 		written: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_backup_written_bytes_total", Help: "Bytes of bases and of log that this node wrote to archives.",
 		}, []string{"kind"}),
@@ -191,7 +191,7 @@ func newMeters() meters {
 
 // Describe implements prometheus.Collector.
 func (s *Service) Describe(to chan<- *prometheus.Desc) {
-	m := &s.meters
+	m := &s.metrics
 	m.written.Describe(to)
 	for _, d := range []*prometheus.Desc{
 		m.failures.Desc(), m.damage.Desc(), m.holds.Desc(), m.last, m.restorable, m.interval,
@@ -203,7 +203,7 @@ func (s *Service) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (s *Service) Collect(to chan<- prometheus.Metric) {
-	m := &s.meters
+	m := &s.metrics
 	m.written.Collect(to)
 	to <- m.failures
 	to <- m.damage

@@ -71,10 +71,10 @@ const (
 	shipEvery = 3
 	// maxCuts limits the cuts that wait for the archive. At the limit, every second one is dropped.
 	maxCuts = 1024
-	// atOnce is the number of shards that are processed concurrently.
-	atOnce = 16
-	// stepPatience is the timeout of a step. The next step continues unfinished work.
-	stepPatience = 2 * time.Minute
+	// parallelShards is the number of shards that are processed concurrently.
+	parallelShards = 16
+	// stepTimeout is the timeout of a step. The next step continues unfinished work.
+	stepTimeout = 2 * time.Minute
 	// retryAfter is the number of paces before failed scheduled work is retried.
 	retryAfter = 60
 )
@@ -96,7 +96,7 @@ func (r *run) loop() {
 }
 
 func (r *run) openAndStep() error {
-	ctx, cancel := context.WithTimeout(r.life, stepPatience)
+	ctx, cancel := context.WithTimeout(r.life, stepTimeout)
 	defer cancel()
 	p, err := r.plan()
 	if err != nil {
@@ -350,7 +350,7 @@ func (r *run) needsBase() bool {
 func each[T any](shards []T, do func(T) error) error {
 	errs := make([]error, len(shards))
 	var group errgroup.Group
-	group.SetLimit(atOnce)
+	group.SetLimit(parallelShards)
 	for i, of := range shards {
 		group.Go(func() error { errs[i] = do(of); return nil })
 	}

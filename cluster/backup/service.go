@@ -23,9 +23,9 @@ type Service struct {
 	// pace is the time between cuts; all other intervals of a run are multiples of it.
 	pace time.Duration
 
-	cutter cutter
-	source source
-	meters meters
+	cutter  cutter
+	source  source
+	metrics metrics
 	// trial is held during a trial restore.
 	trial sync.Mutex
 
@@ -54,7 +54,7 @@ type Config struct {
 // New returns the backup service of a node.
 func New(node *control.Control, config Config) *Service {
 	return &Service{
-		node: node, config: config, pace: cmp.Or(config.Pace, time.Second), meters: newMeters(),
+		node: node, config: config, pace: cmp.Or(config.Pace, time.Second), metrics: newMetrics(),
 		cutter:   cutter{turn: make(chan struct{}, 1)},
 		source:   source{claims: map[string]claims{}},
 		archives: map[string]*archive.Archive{}, runs: map[string]*run{},
@@ -196,10 +196,10 @@ func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 	var asking sync.WaitGroup
 	for i, server := range servers {
 		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, probePatience)
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
 			a, err := s.ask(ctx, server, request{Probe: &probe})
-			if err != nil && !errors.Is(err, errSilent) && !a.Temporary {
+			if err != nil && !errors.Is(err, errUnreachable) && !a.Temporary {
 				errs[i] = unusable{err}
 			}
 		})
@@ -208,5 +208,5 @@ func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 	return cmp.Or(errs...)
 }
 
-// probePatience is shorter than the timeout of an operator's request.
-const probePatience = 3 * time.Second
+// probeTimeout is shorter than the timeout of an operator's request.
+const probeTimeout = 3 * time.Second

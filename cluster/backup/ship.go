@@ -157,7 +157,7 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 	for id, j := range next {
 		c := r.chains[id]
 		c.journalled, c.Mark = j, j.entries[len(j.entries)-1].Mark()
-		r.meters.written.WithLabelValues("log").Add(float64(len(fragments[c.Chain])))
+		r.metrics.written.WithLabelValues("log").Add(float64(len(fragments[c.Chain])))
 	}
 	return nil
 }

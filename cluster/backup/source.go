@@ -32,17 +32,17 @@ type claims struct {
 }
 
 const (
-	// claimLapse is how long logs are kept for an archive after the last cut that asked for them.
-	claimLapse = 10 * time.Minute
-	// baseLapse is how long a node keeps writing a base that no leader polls. It exceeds the time to elect a new
+	// logClaimTTL is how long logs are kept for an archive after the last cut that asked for them.
+	logClaimTTL = 10 * time.Minute
+	// basePollTimeout is how long a node keeps writing a base that no leader polls. It exceeds the time to elect a new
 	// leader.
-	baseLapse = time.Minute
+	basePollTimeout = time.Minute
 )
 
 // claim makes the local replicas keep their logs for an archive, in addition to the claims of other archives.
 func (s *Service) claim(q holdRequest, replicas map[uint16]shard.Source) {
 	now := s.now().Now()
-	renewed := claims{map[uint16]uint64{}, now.Add(claimLapse)}
+	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
 		if renewed.from[id] = max(r.Visible.Load(), 1); q.Keep[id] != 0 {
 			renewed.from[id] = min(renewed.from[id], q.Keep[id])
@@ -106,7 +106,7 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 		return nil, err
 	}
 	bytes, err := at.Chain(q.Chain).PutSegment(ctx, q.After, entries)
-	s.meters.written.WithLabelValues("log").Add(float64(bytes))
+	s.metrics.written.WithLabelValues("log").Add(float64(bytes))
 	if errors.Is(err, archive.ErrExists) {
 		return &shipped{Gap: true}, nil
 	}
@@ -257,7 +257,7 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 			return err
 		}
 		faultpoint.Reach(ctx, faultpoint.BackupPartWritten)
-		s.meters.written.WithLabelValues("base").Add(float64(bytes))
+		s.metrics.written.WithLabelValues("base").Add(float64(bytes))
 		s.source.mu.Lock()
 		w.progress.Bytes, w.progress.Total = w.progress.Bytes+info.Bytes, manifest.Bytes()
 		s.source.mu.Unlock()
@@ -271,9 +271,9 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 // abandoned reports whether a base that no leader has asked about for the given time should be stopped. While its job
 // is still in the plan, the leader may just be waiting for the archive.
 func (s *Service) abandoned(job string, silence time.Duration) bool {
-	if silence <= baseLapse {
+	if silence <= basePollTimeout {
 		return false
 	}
 	p, err := s.plan()
-	return err != nil || p.Job == nil || p.Job.ID != job || silence > claimLapse
+	return err != nil || p.Job == nil || p.Job.ID != job || silence > logClaimTTL
 }

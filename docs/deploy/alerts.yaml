@@ -175,6 +175,34 @@ groups:
         annotations:
           summary: "There is no schedule of backups, and no backup of the last seven days."
           description: "Schedule backups as the runbook says."
+      - alert: VertebraBackupVerifyFailed
+        expr: max by (job) (vertebra_backup_verify_failed) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest backup failed its verification or trial restore."
+          description: "vertebra backup status shows the error."
+      - alert: VertebraBackupNotVerified
+        expr: time() - max by (job) (vertebra_backup_verified_timestamp_seconds > 0) > 2 * max by (job) (vertebra_backup_verify_interval_seconds)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup has been verified for two intervals of --verify-every."
+          description: "See vertebra backup status, and the log of the control group's leader."
+      - alert: VertebraArchiveDamaged
+        expr: sum by (job) (increase(vertebra_backup_damage_total[1h])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup archive has lost or corrupted objects."
+          description: "Check for lifecycle rules, and run vertebra backup verify."
+      - alert: VertebraArchiveNotPruned
+        expr: max by (job) (vertebra_backup_retention_overdue_seconds) > 2 * 86400
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Expired backups have not been deleted for two days."
+          description: "Run vertebra backup prune, which reports what prevents it."
       - alert: VertebraLogNotShipped
         expr: time() - max by (job) (vertebra_backup_restorable_timestamp_seconds) > 60 or max by (job) (vertebra_backup_interval_seconds) unless max by (job) (vertebra_backup_restorable_timestamp_seconds)
         for: 10m

@@ -37,6 +37,11 @@ tests:
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
       - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_verify_failed{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_verified_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_backup_verify_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
+      - {series: 'vertebra_backup_damage_total{job="vertebra",instance="n1"}', values: 0+1x90}
+      - {series: 'vertebra_backup_retention_overdue_seconds{job="vertebra",instance="n1"}', values: 200000x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra-2",instance="m1"}', values: -700000x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -68,6 +73,10 @@ tests:
           - {labels: '{alertname="VertebraRevocationsOverdue"}', value: 1}
           - {labels: '{alertname="VertebraBackupOld"}', value: 1}
           - {labels: '{alertname="VertebraBackupMissing"}', value: 1}
+          - {labels: '{alertname="VertebraBackupVerifyFailed"}', value: 1}
+          - {labels: '{alertname="VertebraBackupNotVerified"}', value: 1}
+          - {labels: '{alertname="VertebraArchiveDamaged"}', value: 1}
+          - {labels: '{alertname="VertebraArchiveNotPruned"}', value: 1}
           - {labels: '{alertname="VertebraLogNotShipped"}', value: 1}
   - name: all is well, though counters have risen earlier
     interval: 1m
@@ -105,6 +114,11 @@ tests:
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
       - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
+      - {series: 'vertebra_backup_verify_failed{job="vertebra",instance="n1"}', values: 0x90}
+      - {series: 'vertebra_backup_verified_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
+      - {series: 'vertebra_backup_verify_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
+      - {series: 'vertebra_backup_damage_total{job="vertebra",instance="n1"}', values: 2x90}
+      - {series: 'vertebra_backup_retention_overdue_seconds{job="vertebra",instance="n1"}', values: 600x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m

@@ -175,7 +175,7 @@ func decodeObject(name string, object []byte, keys *sealed.Keyring) ([]byte, err
 	}
 	r := record.Cutter{Rest: object[len(objectMagic):end]}
 	if format := r.Byte(); format != objectFormat && format != journalFormat {
-		return nil, fmt.Errorf("%w: it is of format %d", ErrNewer, format)
+		return nil, fmt.Errorf("%w: it has format %d", ErrNewer, format)
 	}
 	switch id := string(r.Bytes()); {
 	case r.Bad:
@@ -187,7 +187,7 @@ func decodeObject(name string, object []byte, keys *sealed.Keyring) ([]byte, err
 	case id != "":
 		open, err := keys.OpenFile(id)
 		if err != nil {
-			return nil, fmt.Errorf("%w: it is encrypted with version %d, which is missing or another key", ErrKey, sealed.VersionOf(id))
+			return nil, fmt.Errorf("%w: it is encrypted with version %d, which is missing or different", ErrKey, sealed.VersionOf(id))
 		}
 		if r.Rest, err = open(r.Rest); err != nil {
 			return nil, ErrDamaged

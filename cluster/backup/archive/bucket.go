@@ -41,7 +41,7 @@ func parseBucket(text string) (at bucketLocation, err error) {
 	}
 	query, err := url.ParseQuery(options)
 	if err != nil {
-		return at, errors.New("the options of the bucket are not understood: write ?endpoint=URL&region=NAME")
+		return at, errors.New("invalid bucket options: write ?endpoint=URL&region=NAME")
 	}
 	for name := range query {
 		if name != "endpoint" && name != "region" {

@@ -282,7 +282,7 @@ func (c Contents) Reaches(to ShardCut) error {
 func (c Contents) segmentsReach(to ShardCut) error {
 	m := &c.Manifest
 	if uint16(m.Shard) != to.Shard || m.Low != to.Low || m.High != to.High || m.Index > to.Index {
-		return fmt.Errorf("%s/base: %w: it is not the one of shard %d", c.folder, ErrDamaged, to.Shard)
+		return fmt.Errorf("%s/base: %w: it does not match shard %d", c.folder, ErrDamaged, to.Shard)
 	}
 	if c.End() < min(to.Index, to.segmentsEnd().Index) {
 		return fmt.Errorf("%s: the segment with entry %d: %w", c.folder, c.End()+1, ErrMissing)
@@ -310,7 +310,7 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 			joint = entries[0].Mark()
 		}
 		if err != nil || len(entries) == 0 || !joint.Is(at) {
-			return fmt.Errorf("%s: %w: it does not go on from entry %d", names[read], ErrDamaged, at.Index)
+			return fmt.Errorf("%s: %w: it does not continue from entry %d", names[read], ErrDamaged, at.Index)
 		}
 		entries = entries[:min(uint64(len(entries)), to.Index-at.Index)]
 		if err := apply(entries); err != nil {
@@ -331,7 +331,7 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 		}
 	}
 	if !at.Is(to.Mark) {
-		return fmt.Errorf("%s: %w: entry %d is not the one of the cut", c.folder, ErrDamaged, to.Index)
+		return fmt.Errorf("%s: %w: entry %d does not match the cut", c.folder, ErrDamaged, to.Index)
 	}
 	return nil
 }
