@@ -44,7 +44,7 @@ func FindLater(ctx context.Context, a *archive.Archive, m archive.Moment, isNewe
 			continue
 		}
 		created, descends, err := descent(ctx, a, first, m.Backup.Cluster)
-		if err != nil && !isUnreadable(err) {
+		if err != nil && !archive.IsUnreadable(err) {
 			return nil, err
 		}
 		created = cmp.Or(created, first.Time)
@@ -64,11 +64,6 @@ func FindLater(ctx context.Context, a *archive.Archive, m archive.Moment, isNewe
 
 // forkTolerance is how far the clock of the machine that ran a restore or recovery may be behind the cluster's.
 const forkTolerance = 5 * time.Minute
-
-// isUnreadable reports whether an object cannot be read however often it is requested.
-func isUnreadable(err error) bool {
-	return archive.IsFinding(err) || errors.Is(err, archive.ErrKey) || errors.Is(err, archive.ErrNewer)
-}
 
 // candidates returns the oldest backup of each cluster that may descend from m's, in order of time. Every restore and
 // recovery starts a later era, which rules out most other clusters without reading their data.

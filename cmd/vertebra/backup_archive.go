@@ -168,7 +168,8 @@ func verifyBackupsCommand(p *program) *cobra.Command {
 			report(bad.ID, bad.Err)
 		}
 		if unsound > 0 {
-			return &statusError{exitFindings, fmt.Errorf("backup verify: %d of %d backups are not whole: take one with --full", unsound, len(backups)+len(unreadable))}
+			damage := fmt.Errorf("backup verify: %d of %d backups are not whole: take one with --full", unsound, len(backups)+len(unreadable))
+			return &statusError{exitFindings, withNewestIntact(ctx, a, damage, archive.Choice{}, nil)}
 		}
 		return nil
 	})

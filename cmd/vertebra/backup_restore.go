@@ -159,7 +159,12 @@ func (r *restoring) suggestIntact(ctx context.Context, damage error, include fun
 	if !r.Moment.Cut.Time.IsZero() {
 		want.Cluster, want.At = r.Moment.Backup.Cluster, r.Moment.Cut.Time
 	}
-	clusters, err := r.Archive.Clusters(ctx)
+	return withNewestIntact(ctx, r.Archive, damage, want, include)
+}
+
+// withNewestIntact appends a line to damage for each chosen cluster, with its newest intact point in time.
+func withNewestIntact(ctx context.Context, a *archive.Archive, damage error, want archive.Choice, include func(archive.ShardCut) bool) error {
+	clusters, err := a.Clusters(ctx)
 	advice := []error{damage, err}
 	for _, c := range clusters {
 		if want.Cluster != "" && c.ID != want.Cluster {
@@ -171,9 +176,9 @@ func (r *restoring) suggestIntact(ctx context.Context, damage error, include fun
 			if m.Cut.Time.Equal(m.Backup.Time) {
 				option += " (or --backup " + m.Backup.ID + ")"
 			}
-			err = fmt.Errorf("the newest intact point in time before the damage is --cluster %s %s", c.ID, option)
+			err = fmt.Errorf("the newest intact point in time is --cluster %s %s", c.ID, option)
 		} else if err == nil {
-			err = fmt.Errorf("cluster %s has no earlier intact point in time", c.ID)
+			err = fmt.Errorf("cluster %s has no intact point in time", c.ID)
 		}
 		advice = append(advice, err)
 	}

@@ -65,6 +65,7 @@ func TestCommandsWithAGrowingArchive(t *testing.T) {
 	objects, err := filepath.Glob(filepath.Join(location, "*", "backups", second))
 	check(err)
 	check(os.Truncate(objects[0], 10))
+	expect(ctx, exitFindings, "--backup "+first, "backup", "verify", location)
 	expect(ctx, exitFindings, "--backup "+first, restore("damaged")...)
 	expect(ctx, 0, "are not reapplied from cluster", append(restore("damaged"), "--backup", first)...)
 }

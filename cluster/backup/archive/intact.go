@@ -39,10 +39,13 @@ type intactSearch struct {
 	chains   map[string]readableChain
 }
 
-// readableChain says whether a chain's base can be read, and up to which index its log can.
+// readableChain describes how much of a chain can be read.
 type readableChain struct {
 	base bool
-	end  uint64
+	// end is the last entry before any gap or damage.
+	end consensus.Mark
+	// allSegments is true if no segment is corrupt, so that a restore would continue in the journal.
+	allSegments bool
 }
 
 // newestAfter returns the newest acceptable cut that follows a backup, or else the backup's own.
@@ -75,6 +78,7 @@ func (s intactSearch) accepts(ctx context.Context, cut Cut) (bool, error) {
 	if !s.notAfter.IsZero() && cut.Time.After(s.notAfter) {
 		return false, nil
 	}
+	var tails []*tail
 	for _, shard := range cut.Shards {
 		if s.include != nil && !s.include(shard) {
 			continue
@@ -87,11 +91,18 @@ func (s intactSearch) accepts(ctx context.Context, cut Cut) (bool, error) {
 			}
 			s.chains[shard.Chain] = chain
 		}
-		if !chain.base || chain.end < shard.Index {
+		if !chain.base {
 			return false, nil
 		}
+		if chain.end.Index < shard.Index {
+			if !chain.allSegments || chain.end.Index < shard.segmentsEnd().Index {
+				return false, nil
+			}
+			tails = append(tails, &tail{to: shard, end: chain.end})
+		}
 	}
-	return true, nil
+	err := s.cluster.readTails(ctx, tails)
+	return err == nil && !slices.ContainsFunc(tails, func(t *tail) bool { return !t.end.Is(t.to.Mark) }), err
 }
 
 // readChain reads a shard's chain up to its end or the first error.
@@ -109,11 +120,12 @@ func (s intactSearch) readChain(ctx context.Context, shard ShardCut) (readable r
 			return readable, err
 		}
 	}
-	readable = readableChain{true, has.Manifest.Index}
+	readable = readableChain{base: true, end: consensus.Mark{Index: has.Manifest.Index, Term: has.Manifest.Term}}
 	shard.Index = has.End() // Replay rejects this mark in the end, but only after it has checked every segment
 	err = has.Replay(ctx, shard, func(entries []consensus.Logged) error {
-		readable.end += uint64(len(entries))
+		readable.end = entries[len(entries)-1].Mark()
 		return nil
 	})
+	readable.allSegments = readable.end.Index == has.End()
 	return readable, err
 }
