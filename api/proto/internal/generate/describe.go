@@ -22,7 +22,7 @@ func describe(path string) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	document["info"] = object{"title": "Vertebra", "version": "v1",
-		"description": "FHIR R4 services of a Vertebra node. The same services answer over gRPC."}
+		"description": "FHIR R4 services of a Vertebra node. The same services are available over gRPC."}
 	document["consumes"] = []string{"application/fhir+json", "application/json", "application/json-patch+json"}
 	document["produces"] = []string{"application/fhir+json"}
 	document["definitions"] = object{
@@ -59,8 +59,8 @@ func describeOperation(method string, operation object) {
 		good = "201"
 	}
 	operation["responses"] = object{
-		good:      object{"description": "The resource. X-Request-ID and X-Correlation-ID are repeated; Vertebra-Position says what was seen.", "schema": resource},
-		"default": object{"description": "What is wrong.", "schema": object{"$ref": "#/definitions/OperationOutcome"}},
+		good:      object{"description": "The resource. X-Request-ID and X-Correlation-ID are echoed, and Vertebra-Position is the position of the data.", "schema": resource},
+		"default": object{"description": "An error.", "schema": object{"$ref": "#/definitions/OperationOutcome"}},
 	}
 }
 
@@ -70,8 +70,8 @@ func headers(method string, operation object) []any {
 		return object{"name": name, "in": "header", "type": "string", "required": required, "description": description}
 	}
 	all := []any{
-		header("X-Request-ID", "A UUID. A retry with the same one, and the same body, gets the first answer again.", true),
-		header("X-Correlation-ID", "Repeated in the answer.", false),
+		header("X-Request-ID", "A UUID. A retry with the same one, and the same body, gets the original response.", true),
+		header("X-Correlation-ID", "Echoed in the response.", false),
 		header("Authorization", "Bearer and a token.", false),
 		header("NHSD-Session-URID", "The user's role, for users with several.", false),
 		header("X-Sync-Wait", "Seconds to wait, 0.25 to 29; 10 otherwise.", false),
@@ -79,7 +79,7 @@ func headers(method string, operation object) []any {
 	if method == "get" {
 		return append(all,
 			header("Cache-Control", "max-age=5: any replica no older than five seconds. Nothing or no-cache: linearizable.", false),
-			header("Vertebra-Position", "At least this position: of an earlier answer.", false))
+			header("Vertebra-Position", "A position from an earlier response. The read is at least as new.", false))
 	}
 	if id, _ := operation["operationId"].(string); method == "patch" || strings.HasSuffix(id, "_ReplaceCoverage") {
 		all = append(all, header("If-Match", "The version that is changed, as its ETag.", true))

@@ -25,11 +25,11 @@ const (
 
 type FindAccessesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// https://fhir.nhs.uk/Id/nhs-number|N: the caller's own.
+	// The caller's own NHS number, as https://fhir.nhs.uk/Id/nhs-number|N.
 	Patient *string `protobuf:"bytes,1,opt,name=patient,proto3,oneof" json:"patient,omitempty"`
 	// ge or le with a day or an instant, such as ge2026-11-01; up to one of each.
 	Date []string `protobuf:"bytes,2,rep,name=date,proto3" json:"date,omitempty"`
-	// Other parameters, which are refused.
+	// Any other parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,16 +27,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AccessRecord tells people who looked at their own record.
+// AccessRecord shows patients the accesses to their own record.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id and x-correlation-id in; x-correlation-id out. An
-// error is a gRPC status whose one detail is a google.api.HttpBody with the
-// OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id and
+// x-correlation-id, and responses use x-correlation-id. A gRPC error has one status detail: a google.api.HttpBody with
+// the OperationOutcome.
 type AccessRecordClient interface {
-	// Find the accesses to the caller's own record, newest first: a searchset of
-	// AuditEvents. They name the organisation and the application, not the member of staff.
-	// An access is there about a second after it was answered. Patients only.
+	// List the accesses to the caller's own record, newest first, as a searchset of AuditEvents. Each names the
+	// organisation and the application, but not the member of staff. An access appears after about a second. Patients
+	// only.
 	FindAccesses(ctx context.Context, in *FindAccessesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -62,16 +61,15 @@ func (c *accessRecordClient) FindAccesses(ctx context.Context, in *FindAccessesR
 // All implementations must embed UnimplementedAccessRecordServer
 // for forward compatibility.
 //
-// AccessRecord tells people who looked at their own record.
+// AccessRecord shows patients the accesses to their own record.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id and x-correlation-id in; x-correlation-id out. An
-// error is a gRPC status whose one detail is a google.api.HttpBody with the
-// OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id and
+// x-correlation-id, and responses use x-correlation-id. A gRPC error has one status detail: a google.api.HttpBody with
+// the OperationOutcome.
 type AccessRecordServer interface {
-	// Find the accesses to the caller's own record, newest first: a searchset of
-	// AuditEvents. They name the organisation and the application, not the member of staff.
-	// An access is there about a second after it was answered. Patients only.
+	// List the accesses to the caller's own record, newest first, as a searchset of AuditEvents. Each names the
+	// organisation and the application, but not the member of staff. An access appears after about a second. Patients
+	// only.
 	FindAccesses(context.Context, *FindAccessesRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedAccessRecordServer()
 }

@@ -76,9 +76,9 @@ type ListDeathsRequest struct {
 	Reason *string `protobuf:"bytes,2,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
 	// 1 to 200; 50 by default.
 	Limit *string `protobuf:"bytes,3,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// What the page before had as next.
+	// The value of next from the previous page.
 	After *string `protobuf:"bytes,4,opt,name=after,proto3,oneof" json:"after,omitempty"`
-	// Other parameters, and further values of these: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -254,7 +254,7 @@ type ReadDeathFiguresRequest struct {
 	From *string `protobuf:"bytes,1,opt,name=from,proto3,oneof" json:"from,omitempty"`
 	// The last day.
 	To *string `protobuf:"bytes,2,opt,name=to,proto3,oneof" json:"to,omitempty"`
-	// Other parameters, and further values of these: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,23 +31,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Deaths takes registrars' events, finds the person that each is about, and records the
-// death. What finds no person is listed for the national back office. Bodies are
-// application/json.
+// Deaths accepts registrars' events, matches each to a patient, and records the death. Unmatched registrations are
+// queued for the national back office. Bodies are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is {"errors":[{"field":"…","message":"…"}]} over HTTP, and over gRPC a
-// status whose one detail is a google.api.HttpBody with an OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome. Over HTTP, an error is {"errors":[{"field":"…","message":"…"}]}.
 type DeathsClient interface {
 	// Register a death, or correct or cancel a registration. Registrars only.
 	RegisterDeath(ctx context.Context, in *RegisterDeathRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// List registrations, oldest first, with the people that each may mean. Back office only.
+	// List registrations, oldest first, with their candidate patients. Back office only.
 	ListDeaths(ctx context.Context, in *ListDeathsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read one registration. Back office only.
 	ReadDeath(ctx context.Context, in *ReadDeathRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Say whose death an unresolved registration is, or dismiss it. Back office only.
+	// Assign an unresolved registration to a patient, or dismiss it. Back office only.
 	ResolveDeath(ctx context.Context, in *ResolveDeathRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Count how the registrations of some days were matched. Back office only.
+	// Get matching statistics for a range of days. Back office only.
 	ReadDeathFigures(ctx context.Context, in *ReadDeathFiguresRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -113,23 +111,21 @@ func (c *deathsClient) ReadDeathFigures(ctx context.Context, in *ReadDeathFigure
 // All implementations must embed UnimplementedDeathsServer
 // for forward compatibility.
 //
-// Deaths takes registrars' events, finds the person that each is about, and records the
-// death. What finds no person is listed for the national back office. Bodies are
-// application/json.
+// Deaths accepts registrars' events, matches each to a patient, and records the death. Unmatched registrations are
+// queued for the national back office. Bodies are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is {"errors":[{"field":"…","message":"…"}]} over HTTP, and over gRPC a
-// status whose one detail is a google.api.HttpBody with an OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome. Over HTTP, an error is {"errors":[{"field":"…","message":"…"}]}.
 type DeathsServer interface {
 	// Register a death, or correct or cancel a registration. Registrars only.
 	RegisterDeath(context.Context, *RegisterDeathRequest) (*httpbody.HttpBody, error)
-	// List registrations, oldest first, with the people that each may mean. Back office only.
+	// List registrations, oldest first, with their candidate patients. Back office only.
 	ListDeaths(context.Context, *ListDeathsRequest) (*httpbody.HttpBody, error)
 	// Read one registration. Back office only.
 	ReadDeath(context.Context, *ReadDeathRequest) (*httpbody.HttpBody, error)
-	// Say whose death an unresolved registration is, or dismiss it. Back office only.
+	// Assign an unresolved registration to a patient, or dismiss it. Back office only.
 	ResolveDeath(context.Context, *ResolveDeathRequest) (*httpbody.HttpBody, error)
-	// Count how the registrations of some days were matched. Back office only.
+	// Get matching statistics for a range of days. Back office only.
 	ReadDeathFigures(context.Context, *ReadDeathFiguresRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedDeathsServer()
 }

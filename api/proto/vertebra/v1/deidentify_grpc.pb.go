@@ -28,21 +28,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Deidentify turns what identifies a person into pseudonyms of one domain, and back
-// for whoever may. Bodies are application/json:
-// {"domain","type","values":[...],"purpose"}, answered {"values":[...]} in the same
-// order. A release whose purpose is research or planning is without those who opted out.
-// A pseudonym stands for a number, not for a person: two numbers that were merged have two.
-// To count people, read who they are first, and send the numbers that they have now.
+// Deidentify converts identifiers to the pseudonyms of a domain, and back for authorised callers. A request is the JSON
+// object {"domain","type","values":[...],"purpose"}, and the response is {"values":[...]} in the same order. Releases
+// for research or planning exclude patients with an opt-out.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id in; x-correlation-id out. An error
-// is a gRPC status whose one detail is a google.api.HttpBody with the OperationOutcome.
+// A pseudonym represents an NHS number, so two merged numbers have different pseudonyms. To count patients, first
+// resolve each number to the surviving one.
+//
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id and
+// x-correlation-id, and responses use x-correlation-id. A gRPC error has one status detail: a google.api.HttpBody with
+// the OperationOutcome.
 type DeidentifyClient interface {
-	// Make pseudonyms. Needs the permission deid:pseudonymise:<domain>.
+	// Convert identifiers to pseudonyms. Requires the scope deid:pseudonymise:<domain>.
 	Pseudonymise(ctx context.Context, in *PseudonymiseRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Turn pseudonyms back. Needs the permission deid:reidentify:<domain>, and is written
-	// down before it is answered.
+	// Convert pseudonyms back to identifiers. Requires the scope deid:reidentify:<domain>. The request is audited before
+	// the response is sent.
 	Reidentify(ctx context.Context, in *ReidentifyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -78,21 +78,21 @@ func (c *deidentifyClient) Reidentify(ctx context.Context, in *ReidentifyRequest
 // All implementations must embed UnimplementedDeidentifyServer
 // for forward compatibility.
 //
-// Deidentify turns what identifies a person into pseudonyms of one domain, and back
-// for whoever may. Bodies are application/json:
-// {"domain","type","values":[...],"purpose"}, answered {"values":[...]} in the same
-// order. A release whose purpose is research or planning is without those who opted out.
-// A pseudonym stands for a number, not for a person: two numbers that were merged have two.
-// To count people, read who they are first, and send the numbers that they have now.
+// Deidentify converts identifiers to the pseudonyms of a domain, and back for authorised callers. A request is the JSON
+// object {"domain","type","values":[...],"purpose"}, and the response is {"values":[...]} in the same order. Releases
+// for research or planning exclude patients with an opt-out.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id in; x-correlation-id out. An error
-// is a gRPC status whose one detail is a google.api.HttpBody with the OperationOutcome.
+// A pseudonym represents an NHS number, so two merged numbers have different pseudonyms. To count patients, first
+// resolve each number to the surviving one.
+//
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id and
+// x-correlation-id, and responses use x-correlation-id. A gRPC error has one status detail: a google.api.HttpBody with
+// the OperationOutcome.
 type DeidentifyServer interface {
-	// Make pseudonyms. Needs the permission deid:pseudonymise:<domain>.
+	// Convert identifiers to pseudonyms. Requires the scope deid:pseudonymise:<domain>.
 	Pseudonymise(context.Context, *PseudonymiseRequest) (*httpbody.HttpBody, error)
-	// Turn pseudonyms back. Needs the permission deid:reidentify:<domain>, and is written
-	// down before it is answered.
+	// Convert pseudonyms back to identifiers. Requires the scope deid:reidentify:<domain>. The request is audited before
+	// the response is sent.
 	Reidentify(context.Context, *ReidentifyRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedDeidentifyServer()
 }

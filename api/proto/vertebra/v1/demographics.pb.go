@@ -68,8 +68,7 @@ func (x *ReadPatientRequest) GetNhsNumber() string {
 	return ""
 }
 
-// The fields are the FHIR search parameters, as text exactly as the client wrote
-// it: the rules name what is wrong with a value, so nothing is parsed before them.
+// The FHIR search parameters. They are unparsed strings, so that the service can report an invalid value precisely.
 type SearchPatientsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Family name; wildcard * from the third character on.
@@ -90,9 +89,9 @@ type SearchPatientsRequest struct {
 	GeneralPractitioner *string `protobuf:"bytes,8,opt,name=general_practitioner,json=general-practitioner,proto3,oneof" json:"general_practitioner,omitempty"`
 	// Internal use.
 	ManagingOrganization *string `protobuf:"bytes,9,opt,name=managing_organization,json=managing-organization,proto3,oneof" json:"managing_organization,omitempty"`
-	// Exact, whatever the case.
+	// Exact match, ignoring case.
 	Email *string `protobuf:"bytes,10,opt,name=email,proto3,oneof" json:"email,omitempty"`
-	// Exact.
+	// Exact match.
 	Phone *string `protobuf:"bytes,11,opt,name=phone,proto3,oneof" json:"phone,omitempty"`
 	// true: homophones, transposed and shortened names; previous values are matched too.
 	FuzzyMatch *string `protobuf:"bytes,12,opt,name=fuzzy_match,json=_fuzzy-match,proto3,oneof" json:"fuzzy_match,omitempty"`
@@ -102,10 +101,9 @@ type SearchPatientsRequest struct {
 	IncludeHistory *string `protobuf:"bytes,14,opt,name=include_history,json=_history,proto3,oneof" json:"include_history,omitempty"`
 	// 1 to 50.
 	MaxResults *string `protobuf:"bytes,15,opt,name=max_results,json=_max-results,proto3,oneof" json:"max_results,omitempty"`
-	// Accepted and without effect.
+	// Accepted but ignored.
 	History *string `protobuf:"bytes,16,opt,name=history,proto3,oneof" json:"history,omitempty"`
-	// Parameters that have no field here, and further values of those that may be given
-	// once: kept so that the answer can name them.
+	// Unknown and wrongly repeated parameters, kept so that the error can name them.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -260,7 +258,7 @@ func (x *SearchPatientsRequest) GetFurther() []*Parameter {
 	return nil
 }
 
-// A parameter of a request as the client wrote it.
+// An unparsed request parameter.
 type Parameter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -416,7 +414,7 @@ type ProcessBirthDetailsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A transaction Bundle.
 	Body *httpbody.HttpBody `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
-	// true: create although somebody similar is known.
+	// If true, create the patient even if a similar one exists.
 	IgnorePotentialMatches *string `protobuf:"bytes,2,opt,name=ignore_potential_matches,proto3,oneof" json:"ignore_potential_matches,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -515,7 +513,7 @@ type ReadCoverageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The NHS number of the person covered; the only parameter allowed.
 	SubscriberIdentifier *string `protobuf:"bytes,1,opt,name=subscriber_identifier,json=subscriber:identifier,proto3,oneof" json:"subscriber_identifier,omitempty"`
-	// Every other parameter of the request: kept so that it can be refused.
+	// Any other parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

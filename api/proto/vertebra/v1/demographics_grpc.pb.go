@@ -34,34 +34,30 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Demographics holds who a person is: FHIR R4 Patient, RelatedPerson and
-// Coverage, found by NHS number or traced by what is known of the person.
+// Demographics stores patients' personal details as FHIR R4 Patient, RelatedPerson and Coverage resources. Patients can
+// be read by NHS number, or found by their details. Responses contain the stored FHIR JSON.
 //
-// Answers are the FHIR JSON as it is stored. What HTTP says in headers, native
-// gRPC says in metadata of the same name in lower case: authorization,
-// x-request-id (required, a UUID), x-correlation-id, nhsd-session-urid, if-match,
-// cache-control, vertebra-position and x-sync-wait in; etag, age, cache-control,
-// vertebra-position and notification-id out. An error is a gRPC status whose one
-// detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id (a required
+// UUID), x-correlation-id, nhsd-session-urid, if-match, cache-control, vertebra-position and x-sync-wait. Responses use
+// etag, age, cache-control, vertebra-position and notification-id. A gRPC error has one status detail: a
+// google.api.HttpBody with the OperationOutcome.
 type DemographicsClient interface {
-	// Retrieve a person by NHS number.
+	// Read a patient by NHS number.
 	//
-	// A superseded number is answered with the record that is retained: its id differs
-	// from the one asked for.
+	// A superseded number returns the surviving record, whose id differs from the requested number.
 	ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Trace people.
+	// Search for patients.
 	//
-	// Needs family and birthdate, or with _fuzzy-match three of the names, dates and places
-	// that the contract lists. More than _max-results is answered with TOO_MANY_MATCHES.
+	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
+	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
 	SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Change a person's record.
+	// Update a patient.
 	//
-	// The body is {"patches":[...]} with JSON Patch operations; If-Match names the version
-	// that they were made for.
+	// The body is {"patches":[...]} with JSON Patch operations. If-Match names the version that they apply to.
 	PatchPatient(ctx context.Context, in *PatchPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Create a person and allocate an NHS number.
 	CreatePatient(ctx context.Context, in *CreatePatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Create a person at birth out of a transaction Bundle.
+	// Register a newborn from a transaction Bundle.
 	ProcessBirthDetails(ctx context.Context, in *ProcessBirthDetailsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List the people related to a person.
 	ReadRelatedPersons(ctx context.Context, in *ReadRelatedPersonsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -163,34 +159,30 @@ func (c *demographicsClient) ReplaceCoverage(ctx context.Context, in *ReplaceCov
 // All implementations must embed UnimplementedDemographicsServer
 // for forward compatibility.
 //
-// Demographics holds who a person is: FHIR R4 Patient, RelatedPerson and
-// Coverage, found by NHS number or traced by what is known of the person.
+// Demographics stores patients' personal details as FHIR R4 Patient, RelatedPerson and Coverage resources. Patients can
+// be read by NHS number, or found by their details. Responses contain the stored FHIR JSON.
 //
-// Answers are the FHIR JSON as it is stored. What HTTP says in headers, native
-// gRPC says in metadata of the same name in lower case: authorization,
-// x-request-id (required, a UUID), x-correlation-id, nhsd-session-urid, if-match,
-// cache-control, vertebra-position and x-sync-wait in; etag, age, cache-control,
-// vertebra-position and notification-id out. An error is a gRPC status whose one
-// detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id (a required
+// UUID), x-correlation-id, nhsd-session-urid, if-match, cache-control, vertebra-position and x-sync-wait. Responses use
+// etag, age, cache-control, vertebra-position and notification-id. A gRPC error has one status detail: a
+// google.api.HttpBody with the OperationOutcome.
 type DemographicsServer interface {
-	// Retrieve a person by NHS number.
+	// Read a patient by NHS number.
 	//
-	// A superseded number is answered with the record that is retained: its id differs
-	// from the one asked for.
+	// A superseded number returns the surviving record, whose id differs from the requested number.
 	ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error)
-	// Trace people.
+	// Search for patients.
 	//
-	// Needs family and birthdate, or with _fuzzy-match three of the names, dates and places
-	// that the contract lists. More than _max-results is answered with TOO_MANY_MATCHES.
+	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
+	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
 	SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error)
-	// Change a person's record.
+	// Update a patient.
 	//
-	// The body is {"patches":[...]} with JSON Patch operations; If-Match names the version
-	// that they were made for.
+	// The body is {"patches":[...]} with JSON Patch operations. If-Match names the version that they apply to.
 	PatchPatient(context.Context, *PatchPatientRequest) (*httpbody.HttpBody, error)
 	// Create a person and allocate an NHS number.
 	CreatePatient(context.Context, *CreatePatientRequest) (*httpbody.HttpBody, error)
-	// Create a person at birth out of a transaction Bundle.
+	// Register a newborn from a transaction Bundle.
 	ProcessBirthDetails(context.Context, *ProcessBirthDetailsRequest) (*httpbody.HttpBody, error)
 	// List the people related to a person.
 	ReadRelatedPersons(context.Context, *ReadRelatedPersonsRequest) (*httpbody.HttpBody, error)

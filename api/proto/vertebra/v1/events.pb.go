@@ -201,9 +201,9 @@ func (x *SubscribeSignalsRequest) GetBody() *httpbody.HttpBody {
 
 type ListSignalsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id behind which the page begins.
+	// The ID after which the page starts.
 	ContinueFrom *string `protobuf:"bytes,1,opt,name=continue_from,proto3,oneof" json:"continue_from,omitempty"`
-	// Other parameters, which mean nothing, and further values of this one, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

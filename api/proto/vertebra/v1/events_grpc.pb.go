@@ -30,19 +30,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventMessages tells organisations what happened, in FHIR STU3 messages to their
-// mailboxes: who asked for it, about one person or about those whom a rule chooses.
+// EventMessages delivers events to organisations' mailboxes as FHIR STU3 messages. A subscription covers one patient,
+// or the patients that a rule selects.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, fromasid, toasid, interactionid, x-request-id and
-// x-correlation-id in; location and x-correlation-id out. An error is a gRPC status
-// whose one detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, fromasid, toasid,
+// interactionid, x-request-id and x-correlation-id. Responses use location and x-correlation-id. A gRPC error has one
+// status detail: a google.api.HttpBody with the OperationOutcome.
 type EventMessagesClient interface {
-	// Ask to be told.
+	// Create a subscription.
 	CreateSubscription(ctx context.Context, in *CreateSubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Read what was asked for.
+	// Read a subscription.
 	ReadSubscription(ctx context.Context, in *SubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Ask no more. There is no update: delete and create.
+	// Delete a subscription. To change one, delete it and create another.
 	DeleteSubscription(ctx context.Context, in *SubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Publish an event: a message Bundle of at most 3 MB.
 	PublishMessage(ctx context.Context, in *PublishMessageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -100,19 +99,18 @@ func (c *eventMessagesClient) PublishMessage(ctx context.Context, in *PublishMes
 // All implementations must embed UnimplementedEventMessagesServer
 // for forward compatibility.
 //
-// EventMessages tells organisations what happened, in FHIR STU3 messages to their
-// mailboxes: who asked for it, about one person or about those whom a rule chooses.
+// EventMessages delivers events to organisations' mailboxes as FHIR STU3 messages. A subscription covers one patient,
+// or the patients that a rule selects.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, fromasid, toasid, interactionid, x-request-id and
-// x-correlation-id in; location and x-correlation-id out. An error is a gRPC status
-// whose one detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, fromasid, toasid,
+// interactionid, x-request-id and x-correlation-id. Responses use location and x-correlation-id. A gRPC error has one
+// status detail: a google.api.HttpBody with the OperationOutcome.
 type EventMessagesServer interface {
-	// Ask to be told.
+	// Create a subscription.
 	CreateSubscription(context.Context, *CreateSubscriptionRequest) (*httpbody.HttpBody, error)
-	// Read what was asked for.
+	// Read a subscription.
 	ReadSubscription(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error)
-	// Ask no more. There is no update: delete and create.
+	// Delete a subscription. To change one, delete it and create another.
 	DeleteSubscription(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error)
 	// Publish an event: a message Bundle of at most 3 MB.
 	PublishMessage(context.Context, *PublishMessageRequest) (*httpbody.HttpBody, error)
@@ -273,11 +271,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventSignals tells applications what happened by references: CloudEvents to a
-// mailbox or a queue. Errors are JSON of the service's own: {"errors"} or
-// {"validationErrors"}.
+// EventSignals notifies applications with CloudEvents that refer to the changed data, addressed to a mailbox or a
+// queue. An error is a JSON object with the field errors or validationErrors.
 type EventSignalsClient interface {
-	// Ask to be told.
+	// Create a subscription.
 	SubscribeSignals(ctx context.Context, in *SubscribeSignalsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List the application's own subscriptions.
 	ListSignals(ctx context.Context, in *ListSignalsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -285,9 +282,9 @@ type EventSignalsClient interface {
 	ReadSignals(ctx context.Context, in *SubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Change a subscription.
 	ReplaceSignals(ctx context.Context, in *ReplaceSignalsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Ask no more.
+	// Delete a subscription.
 	UnsubscribeSignals(ctx context.Context, in *SubscriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// List the events that there are.
+	// List the event types.
 	ListEventTypes(ctx context.Context, in *ListEventTypesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
 	PublishSignal(ctx context.Context, in *PublishSignalRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -375,11 +372,10 @@ func (c *eventSignalsClient) PublishSignal(ctx context.Context, in *PublishSigna
 // All implementations must embed UnimplementedEventSignalsServer
 // for forward compatibility.
 //
-// EventSignals tells applications what happened by references: CloudEvents to a
-// mailbox or a queue. Errors are JSON of the service's own: {"errors"} or
-// {"validationErrors"}.
+// EventSignals notifies applications with CloudEvents that refer to the changed data, addressed to a mailbox or a
+// queue. An error is a JSON object with the field errors or validationErrors.
 type EventSignalsServer interface {
-	// Ask to be told.
+	// Create a subscription.
 	SubscribeSignals(context.Context, *SubscribeSignalsRequest) (*httpbody.HttpBody, error)
 	// List the application's own subscriptions.
 	ListSignals(context.Context, *ListSignalsRequest) (*httpbody.HttpBody, error)
@@ -387,9 +383,9 @@ type EventSignalsServer interface {
 	ReadSignals(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error)
 	// Change a subscription.
 	ReplaceSignals(context.Context, *ReplaceSignalsRequest) (*httpbody.HttpBody, error)
-	// Ask no more.
+	// Delete a subscription.
 	UnsubscribeSignals(context.Context, *SubscriptionRequest) (*httpbody.HttpBody, error)
-	// List the events that there are.
+	// List the event types.
 	ListEventTypes(context.Context, *ListEventTypesRequest) (*httpbody.HttpBody, error)
 	// Publish a CloudEvent, or a signal of version 1.
 	PublishSignal(context.Context, *PublishSignalRequest) (*httpbody.HttpBody, error)

@@ -22,15 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// How fresh a read has to be. Empty is linearizable: every write acknowledged
-// before the read began is seen. Over HTTP, and in the metadata of a unary gRPC
-// call, the same is said with cache-control and vertebra-position.
+// The consistency of a read. An empty message means linearizable: the read sees every write acknowledged before it
+// began. HTTP and unary gRPC calls use the cache-control and vertebra-position headers for the same purpose.
 type Freshness struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Any replica may answer that is no older than this. Absent or zero: linearizable,
-	// unless at_least is given.
+	// The maximum staleness of the replica that serves the read. If it is absent or zero, and at_least is not set, the
+	// read is linearizable.
 	MaxAge *durationpb.Duration `protobuf:"bytes,1,opt,name=max_age,json=maxAge,proto3" json:"max_age,omitempty"`
-	// At least this position. Together with max_age both hold; alone nothing more is promised.
+	// The read includes at least this position. If max_age is also set, both apply. Otherwise staleness is unbounded.
 	AtLeast       *Position `protobuf:"bytes,2,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -80,8 +79,7 @@ func (x *Freshness) GetAtLeast() *Position {
 	return nil
 }
 
-// A place in the log of each shard that a client has seen or written: given
-// back, it makes sure that the client reads its own writes.
+// A log position in each shard that a client has read or written. Sending it back gives read-your-writes consistency.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Opaque. It is the text of the Vertebra-Position header.

@@ -169,9 +169,9 @@ type SearchImmunizationsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/nhs-number|NUMBER
 	PatientIdentifier *string `protobuf:"bytes,1,opt,name=patient_identifier,json=patient.identifier,proto3,oneof" json:"patient_identifier,omitempty"`
-	// Vaccine types, with commas between them: FLU,COVID.
+	// Comma-separated vaccine types, such as FLU,COVID.
 	Target *string `protobuf:"bytes,2,opt,name=target,json=-immunization.target,proto3,oneof" json:"target,omitempty"`
-	// In place of types, diseases: http://snomed.info/sct|14189004.
+	// Diseases, instead of vaccine types: http://snomed.info/sct|14189004.
 	TargetDisease *string `protobuf:"bytes,3,opt,name=target_disease,json=target-disease,proto3,oneof" json:"target_disease,omitempty"`
 	// The first day, YYYY-MM-DD.
 	DateFrom *string `protobuf:"bytes,4,opt,name=date_from,json=-date.from,proto3,oneof" json:"date_from,omitempty"`
@@ -179,11 +179,11 @@ type SearchImmunizationsRequest struct {
 	DateTo *string `protobuf:"bytes,5,opt,name=date_to,json=-date.to,proto3,oneof" json:"date_to,omitempty"`
 	// Immunization:patient. The Patient is included either way.
 	Include *string `protobuf:"bytes,6,opt,name=include,json=_include,proto3,oneof" json:"include,omitempty"`
-	// In place of a person, the supplier's own id of a vaccination: SYSTEM|VALUE.
+	// The supplier's identifier for a vaccination, instead of a patient: SYSTEM|VALUE.
 	Identifier *string `protobuf:"bytes,7,opt,name=identifier,proto3,oneof" json:"identifier,omitempty"`
 	// With identifier: id,meta for the id and the version alone.
 	Elements *string `protobuf:"bytes,8,opt,name=elements,json=_elements,proto3,oneof" json:"elements,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -285,7 +285,7 @@ func (x *SearchImmunizationsRequest) GetFurther() []*Parameter {
 type SearchImmunizationsByFormRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Body  *httpbody.HttpBody     `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
-	// Parameters of the URL, which count as those of the body do.
+	// URL parameters, which are treated like those in the body.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,25 +32,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Immunisations holds what a person has been vaccinated with, by whom and when: one FHIR R4
-// Immunization for each dose.
+// Immunisations stores vaccinations, as one FHIR R4 Immunization per dose.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, e-tag (required by UpdateImmunization)
-// in; location, e-tag and vertebra-position out. An error is a gRPC status whose one detail
-// is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id and e-tag (required by UpdateImmunization). Responses use location, e-tag and vertebra-position. A
+// gRPC error has one status detail: a google.api.HttpBody with the OperationOutcome.
 type ImmunisationsClient interface {
-	// Record a vaccination. The answer is 201 without a body; Location names the record.
+	// Record a vaccination. The response is 201 with a Location header and no body.
 	CreateImmunization(ctx context.Context, in *CreateImmunizationRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read a vaccination. The header E-Tag is its version.
 	ReadImmunization(ctx context.Context, in *ImmunizationRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Correct a vaccination, or restore a deleted one. The header E-Tag names the version that is replaced.
 	UpdateImmunization(ctx context.Context, in *UpdateImmunizationRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Delete a vaccination that was recorded in error. The answer is 204.
+	// Delete a vaccination that was recorded in error. The response is 204.
 	DeleteImmunization(ctx context.Context, in *ImmunizationRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Find a person's vaccinations, or the one with a supplier's identifier.
 	SearchImmunizations(ctx context.Context, in *SearchImmunizationsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// The same search, with the parameters in a body of application/x-www-form-urlencoded.
+	// Search for vaccinations, with the parameters in an application/x-www-form-urlencoded body.
 	SearchImmunizationsByForm(ctx context.Context, in *SearchImmunizationsByFormRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -126,25 +124,23 @@ func (c *immunisationsClient) SearchImmunizationsByForm(ctx context.Context, in 
 // All implementations must embed UnimplementedImmunisationsServer
 // for forward compatibility.
 //
-// Immunisations holds what a person has been vaccinated with, by whom and when: one FHIR R4
-// Immunization for each dose.
+// Immunisations stores vaccinations, as one FHIR R4 Immunization per dose.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, e-tag (required by UpdateImmunization)
-// in; location, e-tag and vertebra-position out. An error is a gRPC status whose one detail
-// is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id and e-tag (required by UpdateImmunization). Responses use location, e-tag and vertebra-position. A
+// gRPC error has one status detail: a google.api.HttpBody with the OperationOutcome.
 type ImmunisationsServer interface {
-	// Record a vaccination. The answer is 201 without a body; Location names the record.
+	// Record a vaccination. The response is 201 with a Location header and no body.
 	CreateImmunization(context.Context, *CreateImmunizationRequest) (*httpbody.HttpBody, error)
 	// Read a vaccination. The header E-Tag is its version.
 	ReadImmunization(context.Context, *ImmunizationRequest) (*httpbody.HttpBody, error)
 	// Correct a vaccination, or restore a deleted one. The header E-Tag names the version that is replaced.
 	UpdateImmunization(context.Context, *UpdateImmunizationRequest) (*httpbody.HttpBody, error)
-	// Delete a vaccination that was recorded in error. The answer is 204.
+	// Delete a vaccination that was recorded in error. The response is 204.
 	DeleteImmunization(context.Context, *ImmunizationRequest) (*httpbody.HttpBody, error)
 	// Find a person's vaccinations, or the one with a supplier's identifier.
 	SearchImmunizations(context.Context, *SearchImmunizationsRequest) (*httpbody.HttpBody, error)
-	// The same search, with the parameters in a body of application/x-www-form-urlencoded.
+	// Search for vaccinations, with the parameters in an application/x-www-form-urlencoded body.
 	SearchImmunizationsByForm(context.Context, *SearchImmunizationsByFormRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedImmunisationsServer()
 }

@@ -22,7 +22,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What kind of record.
+// A kind of record.
 type Kind int32
 
 const (
@@ -36,7 +36,7 @@ const (
 	// FHIR Bundle of DocumentReference: the pointers to the person's records elsewhere, of the
 	// types that the caller's application may see on behalf of its organisation.
 	Kind_KIND_POINTERS Kind = 4
-	// FHIR Bundle of the summary care record; an OperationOutcome where the person refuses it.
+	// FHIR Bundle of the summary care record, or an OperationOutcome if the patient has denied access.
 	Kind_KIND_SUMMARY Kind = 5
 	// FHIR Bundle of Immunization: the vaccinations of the types that the caller may search for.
 	Kind_KIND_IMMUNISATIONS Kind = 6
@@ -91,11 +91,11 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_vertebra_v1_locator_proto_rawDescGZIP(), []int{0}
 }
 
-// Says what is wanted of one person.
+// The records to read for one patient.
 type Selection struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NhsNumber string                 `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
-	// None: every kind that the caller may see.
+	// If empty, every kind that the caller may see.
 	Kinds         []Kind `protobuf:"varint,2,rep,packed,name=kinds,proto3,enum=vertebra.v1.Kind" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -339,16 +339,16 @@ func (x *GetManyResponse) GetResults() []*Result {
 	return nil
 }
 
-// What is held about one person, all of it as it was at one position.
+// One patient's records, all from the same position.
 type Held struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The person's number: not the one asked for when that was superseded.
+	// The surviving NHS number, which differs from the requested one if that was superseded.
 	NhsNumber string `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
 	// In the order of the kinds asked for, or of Kind.
 	Records []*Record `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
-	// At least this position holds the records.
+	// A position that includes these records.
 	Position *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// How old the answer may be at most; absent when it is linearizable.
+	// An upper bound on staleness. Absent for a linearizable read.
 	Age           *durationpb.Duration `protobuf:"bytes,4,opt,name=age,proto3" json:"age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,7 +416,7 @@ func (x *Held) GetAge() *durationpb.Duration {
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Kind                   `protobuf:"varint,1,opt,name=kind,proto3,enum=vertebra.v1.Kind" json:"kind,omitempty"`
-	// The FHIR JSON; empty in the answer to a put, whose client has it.
+	// The FHIR JSON. Empty in the response to a put.
 	Json []byte `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
 	// The version that If-Match is compared with; 0 when the kind has none.
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
@@ -606,7 +606,7 @@ func (x *WriteResponse) GetHeld() *Held {
 
 type StreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Chosen by the client; the answer carries it.
+	// A client-chosen ID, echoed in the response.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// For the reads of the batch.
 	Freshness *Freshness `protobuf:"bytes,2,opt,name=freshness,proto3" json:"freshness,omitempty"`
@@ -749,7 +749,7 @@ type isOperation_Operation interface {
 }
 
 type Operation_Get struct {
-	// Read what is held about a person.
+	// Read a patient's records.
 	Get *Selection `protobuf:"bytes,1,opt,name=get,proto3,oneof"`
 }
 
@@ -769,8 +769,8 @@ func (*Operation_PutPerson) isOperation_Operation() {}
 
 func (*Operation_PatchPerson) isOperation_Operation() {}
 
-// Creates the person whom the record's own id names, or replaces that record. A
-// record equal to what is stored changes nothing, so a load may be started again.
+// Creates or replaces the record identified in the JSON. Storing an identical record has no effect, so a load can be
+// restarted.
 type PutPerson struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A Patient, or {"resource": Patient, "pds": {...}} with previous and hidden values, or a
@@ -821,11 +821,11 @@ func (x *PutPerson) GetJson() []byte {
 type PatchPerson struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NhsNumber string                 `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
-	// The version that the patches were made for.
+	// The version that the patches apply to.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// {"patches":[...]}.
 	Json []byte `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"`
-	// A UUID; a retry with the same one gets the first answer again.
+	// A UUID. A retry with the same ID gets the original response.
 	RequestId     string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -891,11 +891,11 @@ func (x *PatchPerson) GetRequestId() string {
 
 type StreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the batch that this answers.
+	// The ID of the request batch.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// One per operation, in the same order.
 	Results []*Result `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
-	// At least this position holds everything that the batch read and wrote.
+	// A position that includes all the batch's reads and writes.
 	Position      *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -952,7 +952,7 @@ func (x *StreamResponse) GetPosition() *Position {
 	return nil
 }
 
-// The answer to one operation.
+// The result of one operation.
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Result:
@@ -1024,7 +1024,7 @@ type isResult_Result interface {
 }
 
 type Result_Held struct {
-	// What was read, or the record as the write left it.
+	// The records that were read, or the record after the write.
 	Held *Held `protobuf:"bytes,1,opt,name=held,proto3,oneof"`
 }
 
@@ -1074,7 +1074,7 @@ func (*LeadersRequest) Descriptor() ([]byte, []int) {
 
 type LeadersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their slots. Who is led elsewhere, or by nobody at the moment, is left out.
+	// Sorted by slot. Shards with no leader, or with one in another data centre, are omitted.
 	Leaders       []*Leader `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1117,8 +1117,8 @@ func (x *LeadersResponse) GetLeaders() []*Leader {
 	return nil
 }
 
-// Leads the people of a range of slots. A person's slot is the 64-bit xxHash, with seed 0, of the ten
-// digits of the NHS number, modulo 4,096.
+// The leader of a range of slots. A patient's slot is the 64-bit xxHash, with seed 0, of the ten digits of the NHS
+// number, modulo 4,096.
 type Leader struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	FirstSlot uint32                 `protobuf:"varint,1,opt,name=first_slot,json=firstSlot,proto3" json:"first_slot,omitempty"`
@@ -1180,16 +1180,16 @@ func (x *Leader) GetAddress() string {
 	return ""
 }
 
-// Why one operation was refused or not carried out.
+// The reason why an operation failed.
 type Error struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A google.rpc.Code.
 	Code int32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
-	// The status that HTTP answers with.
+	// The equivalent HTTP status.
 	HttpStatus int32 `protobuf:"varint,2,opt,name=http_status,json=httpStatus,proto3" json:"http_status,omitempty"`
 	// The OperationOutcome, FHIR JSON.
 	Outcome []byte `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// Set when the same operation may be tried again: how long to wait.
+	// If set, the operation may be retried after this delay.
 	RetryAfter    *durationpb.Duration `protobuf:"bytes,4,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,25 +30,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Locator is the way in for heavy clients: records by NHS number, many at a
-// time, over one stream. The rules of access and the filters are those of the
-// FHIR services; so are the errors, each as an OperationOutcome.
+// Locator is the API for high-volume clients. It reads and writes records by NHS number, in batches or over a stream.
+// Access rules, redaction and OperationOutcome errors are the same as in the FHIR services.
 //
-// The caller is told by the authorization metadata of the call.
+// The authorization metadata identifies the caller.
 type LocatorClient interface {
-	// Get everything held about one person, or chosen kinds of it, at one position.
+	// Get all of a patient's records, or selected kinds, from one snapshot.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
-	// The same for several people. Each has its own answer or its own error, in the order asked for.
+	// Get the records of several patients. Each has its own result or error, in request order.
 	GetMany(ctx context.Context, in *GetManyRequest, opts ...grpc.CallOption) (*GetManyResponse, error)
-	// One write, as Stream carries it out: for clients that have one at a time.
+	// Perform a single write, with the same behaviour as in Stream.
 	Write(ctx context.Context, in *WriteRequest, opts ...grpc.CallOption) (*WriteResponse, error)
-	// A stream of batches of reads and writes. Every batch is answered once, with the
-	// batch's id; answers come as they are ready, not in the order of the batches. Within a
-	// batch the operations on one NHS number are carried out in order; nothing else is
-	// promised about order. The server reads no further batch while too many are unanswered.
+	// Stream batches of reads and writes. Each batch gets one response with its ID, and responses may be out of order.
+	// The only ordering guarantee is between operations on the same NHS number within a batch. The server stops reading
+	// while too many batches are in flight.
 	Stream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StreamRequest, StreamResponse], error)
-	// Which people are led in this node's data centre, and at which node. Any node takes every write;
-	// one that is sent to its leader's is answered sooner and costs the cluster less.
+	// List the shard leaders in this node's data centre. Any node accepts any write, but sending it to the leader is
+	// faster and cheaper.
 	Leaders(ctx context.Context, in *LeadersRequest, opts ...grpc.CallOption) (*LeadersResponse, error)
 }
 
@@ -117,25 +115,23 @@ func (c *locatorClient) Leaders(ctx context.Context, in *LeadersRequest, opts ..
 // All implementations must embed UnimplementedLocatorServer
 // for forward compatibility.
 //
-// Locator is the way in for heavy clients: records by NHS number, many at a
-// time, over one stream. The rules of access and the filters are those of the
-// FHIR services; so are the errors, each as an OperationOutcome.
+// Locator is the API for high-volume clients. It reads and writes records by NHS number, in batches or over a stream.
+// Access rules, redaction and OperationOutcome errors are the same as in the FHIR services.
 //
-// The caller is told by the authorization metadata of the call.
+// The authorization metadata identifies the caller.
 type LocatorServer interface {
-	// Get everything held about one person, or chosen kinds of it, at one position.
+	// Get all of a patient's records, or selected kinds, from one snapshot.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
-	// The same for several people. Each has its own answer or its own error, in the order asked for.
+	// Get the records of several patients. Each has its own result or error, in request order.
 	GetMany(context.Context, *GetManyRequest) (*GetManyResponse, error)
-	// One write, as Stream carries it out: for clients that have one at a time.
+	// Perform a single write, with the same behaviour as in Stream.
 	Write(context.Context, *WriteRequest) (*WriteResponse, error)
-	// A stream of batches of reads and writes. Every batch is answered once, with the
-	// batch's id; answers come as they are ready, not in the order of the batches. Within a
-	// batch the operations on one NHS number are carried out in order; nothing else is
-	// promised about order. The server reads no further batch while too many are unanswered.
+	// Stream batches of reads and writes. Each batch gets one response with its ID, and responses may be out of order.
+	// The only ordering guarantee is between operations on the same NHS number within a batch. The server stops reading
+	// while too many batches are in flight.
 	Stream(grpc.BidiStreamingServer[StreamRequest, StreamResponse]) error
-	// Which people are led in this node's data centre, and at which node. Any node takes every write;
-	// one that is sent to its leader's is answered sooner and costs the cluster less.
+	// List the shard leaders in this node's data centre. Any node accepts any write, but sending it to the leader is
+	// faster and cheaper.
 	Leaders(context.Context, *LeadersRequest) (*LeadersResponse, error)
 	mustEmbedUnimplementedLocatorServer()
 }

@@ -25,7 +25,7 @@ const (
 
 type CreatePointerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A DocumentReference; its id does not count.
+	// A DocumentReference. Its id is ignored.
 	Body          *httpbody.HttpBody `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -214,7 +214,7 @@ func (x *DeletePointerRequest) GetId() string {
 
 type ReadPointerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The pointer's id: the holder's ODS code, a hyphen, and what the holder calls it.
+	// The pointer's ID: the custodian's ODS code, a hyphen, and the custodian's local ID.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -373,9 +373,9 @@ type SearchPointersRequest struct {
 	CustodianIdentifier *string `protobuf:"bytes,2,opt,name=custodian_identifier,json=custodian:identifier,proto3,oneof" json:"custodian_identifier,omitempty"`
 	// system|code.
 	Type *string `protobuf:"bytes,3,opt,name=type,proto3,oneof" json:"type,omitempty"`
-	// Accepted and without effect: all that is found is answered at once.
+	// Accepted but ignored, because results are not paged.
 	NextPageToken *string `protobuf:"bytes,4,opt,name=next_page_token,json=next-page-token,proto3,oneof" json:"next_page_token,omitempty"`
-	// Every other parameter of the request: kept so that it can be refused.
+	// Any other parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

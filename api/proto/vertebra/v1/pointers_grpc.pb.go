@@ -33,31 +33,29 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PointerProducer is where organisations keep pointers to the records that they
-// hold about people: FHIR R4 DocumentReference. Each sees and changes its own only.
+// PointerProducer lets organisations publish pointers to the patient records that they hold, as FHIR R4
+// DocumentReferences. An organisation can see and change only its own. A successful write returns an OperationOutcome.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: x-request-id, nhsd-correlation-id, nhsd-connection-metadata and
-// nhsd-client-rp-details, all required, as the gateway in front sets them. A write
-// is answered with an OperationOutcome that says what was done.
+// Over gRPC, HTTP headers are metadata with lower-case names. Behind a gateway, requests require x-request-id,
+// nhsd-correlation-id, nhsd-connection-metadata and nhsd-client-rp-details.
 type PointerProducerClient interface {
-	// Create a pointer under an id that the server makes.
+	// Create a pointer with a server-assigned ID.
 	//
-	// One that relates to others with the code replaces deletes them in the same moment.
+	// Pointers that it relates to with the code "replaces" are deleted atomically.
 	CreatePointer(ctx context.Context, in *CreatePointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Create a pointer under an id of the client's own.
+	// Create a pointer with a client-assigned ID.
 	//
-	// It never overwrites: an id that is taken is answered 409.
+	// It never overwrites a pointer. If the ID exists, the response is 409.
 	UpsertPointer(ctx context.Context, in *UpsertPointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Search the organisation's own pointers about a person.
 	SearchOwnPointers(ctx context.Context, in *SearchOwnPointersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// The same search, its parameters in a JSON object.
+	// Search for pointers, with the parameters in a JSON body.
 	SearchOwnPointersByBody(ctx context.Context, in *SearchByBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read one of the organisation's own pointers.
 	ReadOwnPointer(ctx context.Context, in *ReadPointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Change what a pointer says; whom it is about, and of which type, stays.
+	// Update a pointer. Its patient and type cannot change.
 	UpdatePointer(ctx context.Context, in *UpdatePointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Delete a pointer for good.
+	// Delete a pointer permanently.
 	DeletePointer(ctx context.Context, in *DeletePointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -143,31 +141,29 @@ func (c *pointerProducerClient) DeletePointer(ctx context.Context, in *DeletePoi
 // All implementations must embed UnimplementedPointerProducerServer
 // for forward compatibility.
 //
-// PointerProducer is where organisations keep pointers to the records that they
-// hold about people: FHIR R4 DocumentReference. Each sees and changes its own only.
+// PointerProducer lets organisations publish pointers to the patient records that they hold, as FHIR R4
+// DocumentReferences. An organisation can see and change only its own. A successful write returns an OperationOutcome.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: x-request-id, nhsd-correlation-id, nhsd-connection-metadata and
-// nhsd-client-rp-details, all required, as the gateway in front sets them. A write
-// is answered with an OperationOutcome that says what was done.
+// Over gRPC, HTTP headers are metadata with lower-case names. Behind a gateway, requests require x-request-id,
+// nhsd-correlation-id, nhsd-connection-metadata and nhsd-client-rp-details.
 type PointerProducerServer interface {
-	// Create a pointer under an id that the server makes.
+	// Create a pointer with a server-assigned ID.
 	//
-	// One that relates to others with the code replaces deletes them in the same moment.
+	// Pointers that it relates to with the code "replaces" are deleted atomically.
 	CreatePointer(context.Context, *CreatePointerRequest) (*httpbody.HttpBody, error)
-	// Create a pointer under an id of the client's own.
+	// Create a pointer with a client-assigned ID.
 	//
-	// It never overwrites: an id that is taken is answered 409.
+	// It never overwrites a pointer. If the ID exists, the response is 409.
 	UpsertPointer(context.Context, *UpsertPointerRequest) (*httpbody.HttpBody, error)
 	// Search the organisation's own pointers about a person.
 	SearchOwnPointers(context.Context, *SearchOwnPointersRequest) (*httpbody.HttpBody, error)
-	// The same search, its parameters in a JSON object.
+	// Search for pointers, with the parameters in a JSON body.
 	SearchOwnPointersByBody(context.Context, *SearchByBodyRequest) (*httpbody.HttpBody, error)
 	// Read one of the organisation's own pointers.
 	ReadOwnPointer(context.Context, *ReadPointerRequest) (*httpbody.HttpBody, error)
-	// Change what a pointer says; whom it is about, and of which type, stays.
+	// Update a pointer. Its patient and type cannot change.
 	UpdatePointer(context.Context, *UpdatePointerRequest) (*httpbody.HttpBody, error)
-	// Delete a pointer for good.
+	// Delete a pointer permanently.
 	DeletePointer(context.Context, *DeletePointerRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedPointerProducerServer()
 }
@@ -398,19 +394,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PointerConsumer is where organisations find out which records about a person
-// exist elsewhere: of the types that they are permitted to see, whoever holds them.
+// PointerConsumer lets organisations find a patient's records at any custodian, limited to the types that they may see.
 //
-// Headers and metadata are those of PointerProducer.
+// Headers and metadata are the same as for PointerProducer.
 type PointerConsumerClient interface {
 	// Search the pointers about a person.
 	SearchPointers(ctx context.Context, in *SearchPointersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// The same search, its parameters in a JSON object.
+	// Search for pointers, with the parameters in a JSON body.
 	SearchPointersByBody(ctx context.Context, in *SearchByBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read one pointer.
 	ReadPointer(ctx context.Context, in *ReadPointerRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Count the pointers about a person. It stands behind ReadPointer, whose path fits
-	// too: of two routes the later one is taken.
+	// Count a patient's pointers. This method must be declared after ReadPointer, whose path also matches, because the
+	// later route wins.
 	CountPointers(ctx context.Context, in *CountPointersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -466,19 +461,18 @@ func (c *pointerConsumerClient) CountPointers(ctx context.Context, in *CountPoin
 // All implementations must embed UnimplementedPointerConsumerServer
 // for forward compatibility.
 //
-// PointerConsumer is where organisations find out which records about a person
-// exist elsewhere: of the types that they are permitted to see, whoever holds them.
+// PointerConsumer lets organisations find a patient's records at any custodian, limited to the types that they may see.
 //
-// Headers and metadata are those of PointerProducer.
+// Headers and metadata are the same as for PointerProducer.
 type PointerConsumerServer interface {
 	// Search the pointers about a person.
 	SearchPointers(context.Context, *SearchPointersRequest) (*httpbody.HttpBody, error)
-	// The same search, its parameters in a JSON object.
+	// Search for pointers, with the parameters in a JSON body.
 	SearchPointersByBody(context.Context, *SearchByBodyRequest) (*httpbody.HttpBody, error)
 	// Read one pointer.
 	ReadPointer(context.Context, *ReadPointerRequest) (*httpbody.HttpBody, error)
-	// Count the pointers about a person. It stands behind ReadPointer, whose path fits
-	// too: of two routes the later one is taken.
+	// Count a patient's pointers. This method must be declared after ReadPointer, whose path also matches, because the
+	// later route wins.
 	CountPointers(context.Context, *CountPointersRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedPointerConsumerServer()
 }

@@ -29,7 +29,7 @@ type FindConsentRequest struct {
 	Patient *string `protobuf:"bytes,1,opt,name=patient,proto3,oneof" json:"patient,omitempty"`
 	// The id of a preference.
 	Id *string `protobuf:"bytes,2,opt,name=id,json=_id,proto3,oneof" json:"id,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -133,7 +133,7 @@ func (x *CreateConsentRequest) GetBody() *httpbody.HttpBody {
 
 type ReadConsentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id that was answered when it was made.
+	// The ID returned on creation.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,23 +32,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Preferences holds whether a person's confidential data may be used for more than
-// the person's own care: the national data opt-out, a FHIR STU3 Consent. A Consent
-// that is active is an opt-out; inactive, or none, means that data may be shared.
+// Preferences stores the national data opt-out, which controls the use of confidential data beyond a patient's own
+// care. An active FHIR STU3 Consent is an opt-out. With an inactive one, or none, data may be shared.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-session-urid, if-match,
-// cache-control and vertebra-position in; location, etag, x-correlation-id, age and
-// vertebra-position out. An error is a gRPC status whose one detail is a
-// google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid, if-match, cache-control and vertebra-position. Responses use location, etag,
+// x-correlation-id, age and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody with the
+// OperationOutcome.
 type PreferencesClient interface {
-	// Find a person's preference: a searchset of none or one.
+	// Find a patient's preference. The searchset has at most one entry.
 	FindConsent(ctx context.Context, in *FindConsentRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Record the preference of a person who has none. The server makes the id.
+	// Record a patient's first preference. The server assigns the ID.
 	CreateConsent(ctx context.Context, in *CreateConsentRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read a preference.
 	ReadConsent(ctx context.Context, in *ReadConsentRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Change a preference. To clear an opt-out is to make it inactive.
+	// Update a preference. To withdraw an opt-out, make it inactive.
 	UpdateConsent(ctx context.Context, in *UpdateConsentRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read all versions of a preference, newest first.
 	ReadConsentHistory(ctx context.Context, in *ReadConsentRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -128,23 +126,21 @@ func (c *preferencesClient) ReadConsentVersion(ctx context.Context, in *ReadCons
 // All implementations must embed UnimplementedPreferencesServer
 // for forward compatibility.
 //
-// Preferences holds whether a person's confidential data may be used for more than
-// the person's own care: the national data opt-out, a FHIR STU3 Consent. A Consent
-// that is active is an opt-out; inactive, or none, means that data may be shared.
+// Preferences stores the national data opt-out, which controls the use of confidential data beyond a patient's own
+// care. An active FHIR STU3 Consent is an opt-out. With an inactive one, or none, data may be shared.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-session-urid, if-match,
-// cache-control and vertebra-position in; location, etag, x-correlation-id, age and
-// vertebra-position out. An error is a gRPC status whose one detail is a
-// google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid, if-match, cache-control and vertebra-position. Responses use location, etag,
+// x-correlation-id, age and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody with the
+// OperationOutcome.
 type PreferencesServer interface {
-	// Find a person's preference: a searchset of none or one.
+	// Find a patient's preference. The searchset has at most one entry.
 	FindConsent(context.Context, *FindConsentRequest) (*httpbody.HttpBody, error)
-	// Record the preference of a person who has none. The server makes the id.
+	// Record a patient's first preference. The server assigns the ID.
 	CreateConsent(context.Context, *CreateConsentRequest) (*httpbody.HttpBody, error)
 	// Read a preference.
 	ReadConsent(context.Context, *ReadConsentRequest) (*httpbody.HttpBody, error)
-	// Change a preference. To clear an opt-out is to make it inactive.
+	// Update a preference. To withdraw an opt-out, make it inactive.
 	UpdateConsent(context.Context, *UpdateConsentRequest) (*httpbody.HttpBody, error)
 	// Read all versions of a preference, newest first.
 	ReadConsentHistory(context.Context, *ReadConsentRequest) (*httpbody.HttpBody, error)

@@ -205,7 +205,7 @@ func (x *ValidateMessageRequest) GetBody() *httpbody.HttpBody {
 
 type DescribePrescriptionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Parameters, which mean nothing.
+	// Any parameters. They are ignored.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -350,7 +350,7 @@ type TrackPrescriptionsRequest struct {
 	BusinessStatus *string `protobuf:"bytes,4,opt,name=business_status,json=business-status,proto3,oneof" json:"business_status,omitempty"`
 	// When it was written: a date, with eq, le or ge.
 	AuthoredOn []string `protobuf:"bytes,5,rep,name=authored_on,json=authored-on,proto3" json:"authored_on,omitempty"`
-	// Other parameters, which mean nothing, and further values of these.
+	// Unknown parameters, which are ignored, and repeated values.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -524,7 +524,7 @@ type FindPrescriptionsRequest struct {
 	PrescriptionId *string `protobuf:"bytes,1,opt,name=prescription_id,json=prescriptionId,proto3,oneof" json:"prescription_id,omitempty"`
 	// The patient's NHS number.
 	NhsNumber *string `protobuf:"bytes,2,opt,name=nhs_number,json=nhsNumber,proto3,oneof" json:"nhs_number,omitempty"`
-	// Other parameters, which mean nothing, and further values of these.
+	// Unknown parameters, which are ignored, and repeated values.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -585,9 +585,9 @@ type ViewPrescriptionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The prescription's id.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The number of the issue; the current one when it is not said.
+	// The issue number. The default is the current issue.
 	IssueNumber *string `protobuf:"bytes,2,opt,name=issue_number,json=issueNumber,proto3,oneof" json:"issue_number,omitempty"`
-	// Other parameters, which mean nothing, and further values of these.
+	// Unknown parameters, which are ignored, and repeated values.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

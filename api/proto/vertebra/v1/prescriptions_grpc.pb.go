@@ -38,28 +38,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Prescriptions is the electronic prescription service: orders, what pharmacies do
-// with them, claims, cancellations, and what has become of them. All three of its
-// paths lead to the same prescriptions.
+// Prescriptions is the electronic prescription service. It covers ordering, dispensing, claims, cancellation and
+// tracking. Its three base paths share the same data. Requests and responses are FHIR JSON.
 //
-// Messages and answers are FHIR JSON. What HTTP says in headers, native gRPC says in
-// metadata of the same name in lower case: authorization, x-request-id,
-// x-correlation-id, nhsd-session-urid, cache-control, vertebra-position and
-// x-sync-wait in; x-correlation-id, age, cache-control and vertebra-position out. An
-// error is a gRPC status whose one detail is a google.api.HttpBody with the
-// OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid, cache-control, vertebra-position and x-sync-wait. Responses use
+// x-correlation-id, age, cache-control and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome.
 type PrescriptionsClient interface {
-	// Send a message: an order, a cancellation, or a dispense notification, as its
-	// MessageHeader says.
+	// Send an order, a cancellation or a dispense notification. The MessageHeader determines the type.
 	ProcessMessage(ctx context.Context, in *ProcessMessageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Get what is to be signed of an order.
+	// Get the digest of an order, for signing.
 	PrepareOrder(ctx context.Context, in *PrepareOrderRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Have the signatures of orders looked at.
+	// Verify the signatures of orders.
 	VerifySignature(ctx context.Context, in *VerifySignatureRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Have a message looked at as if it were sent. Nothing is done.
+	// Validate a message without processing it.
 	ValidateMessage(ctx context.Context, in *ValidateMessageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Say what the service can do. No token is needed, and /FHIR/R4 may be left out of
-	// the path.
+	// Read the CapabilityStatement. No token is needed, and /FHIR/R4 may be omitted from the path.
 	DescribePrescriptions(ctx context.Context, in *DescribePrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Release one prescription by its id, or all that are nominated and ready.
 	ReleasePrescriptions(ctx context.Context, in *ReleasePrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -69,12 +64,12 @@ type PrescriptionsClient interface {
 	TrackPrescriptions(ctx context.Context, in *TrackPrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Claim for a dispensed prescription.
 	SendClaim(ctx context.Context, in *SendClaimRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Say how far items are on their way to patients: a transaction of Tasks. It is
-	// also taken at /clinical-prescription-tracker.
+	// Report the progress of prescription items, as a transaction of Tasks. It is also served at
+	// /clinical-prescription-tracker.
 	UpdateStatus(ctx context.Context, in *UpdateStatusRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Find prescriptions for clinicians.
 	FindPrescriptions(ctx context.Context, in *FindPrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Look at one issue of a prescription, with its history.
+	// Read one issue of a prescription, with its history.
 	ViewPrescription(ctx context.Context, in *ViewPrescriptionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -210,28 +205,23 @@ func (c *prescriptionsClient) ViewPrescription(ctx context.Context, in *ViewPres
 // All implementations must embed UnimplementedPrescriptionsServer
 // for forward compatibility.
 //
-// Prescriptions is the electronic prescription service: orders, what pharmacies do
-// with them, claims, cancellations, and what has become of them. All three of its
-// paths lead to the same prescriptions.
+// Prescriptions is the electronic prescription service. It covers ordering, dispensing, claims, cancellation and
+// tracking. Its three base paths share the same data. Requests and responses are FHIR JSON.
 //
-// Messages and answers are FHIR JSON. What HTTP says in headers, native gRPC says in
-// metadata of the same name in lower case: authorization, x-request-id,
-// x-correlation-id, nhsd-session-urid, cache-control, vertebra-position and
-// x-sync-wait in; x-correlation-id, age, cache-control and vertebra-position out. An
-// error is a gRPC status whose one detail is a google.api.HttpBody with the
-// OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid, cache-control, vertebra-position and x-sync-wait. Responses use
+// x-correlation-id, age, cache-control and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome.
 type PrescriptionsServer interface {
-	// Send a message: an order, a cancellation, or a dispense notification, as its
-	// MessageHeader says.
+	// Send an order, a cancellation or a dispense notification. The MessageHeader determines the type.
 	ProcessMessage(context.Context, *ProcessMessageRequest) (*httpbody.HttpBody, error)
-	// Get what is to be signed of an order.
+	// Get the digest of an order, for signing.
 	PrepareOrder(context.Context, *PrepareOrderRequest) (*httpbody.HttpBody, error)
-	// Have the signatures of orders looked at.
+	// Verify the signatures of orders.
 	VerifySignature(context.Context, *VerifySignatureRequest) (*httpbody.HttpBody, error)
-	// Have a message looked at as if it were sent. Nothing is done.
+	// Validate a message without processing it.
 	ValidateMessage(context.Context, *ValidateMessageRequest) (*httpbody.HttpBody, error)
-	// Say what the service can do. No token is needed, and /FHIR/R4 may be left out of
-	// the path.
+	// Read the CapabilityStatement. No token is needed, and /FHIR/R4 may be omitted from the path.
 	DescribePrescriptions(context.Context, *DescribePrescriptionsRequest) (*httpbody.HttpBody, error)
 	// Release one prescription by its id, or all that are nominated and ready.
 	ReleasePrescriptions(context.Context, *ReleasePrescriptionsRequest) (*httpbody.HttpBody, error)
@@ -241,12 +231,12 @@ type PrescriptionsServer interface {
 	TrackPrescriptions(context.Context, *TrackPrescriptionsRequest) (*httpbody.HttpBody, error)
 	// Claim for a dispensed prescription.
 	SendClaim(context.Context, *SendClaimRequest) (*httpbody.HttpBody, error)
-	// Say how far items are on their way to patients: a transaction of Tasks. It is
-	// also taken at /clinical-prescription-tracker.
+	// Report the progress of prescription items, as a transaction of Tasks. It is also served at
+	// /clinical-prescription-tracker.
 	UpdateStatus(context.Context, *UpdateStatusRequest) (*httpbody.HttpBody, error)
 	// Find prescriptions for clinicians.
 	FindPrescriptions(context.Context, *FindPrescriptionsRequest) (*httpbody.HttpBody, error)
-	// Look at one issue of a prescription, with its history.
+	// Read one issue of a prescription, with its history.
 	ViewPrescription(context.Context, *ViewPrescriptionRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedPrescriptionsServer()
 }

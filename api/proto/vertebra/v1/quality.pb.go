@@ -77,9 +77,9 @@ type ListIssuesRequest struct {
 	Severity *string `protobuf:"bytes,3,opt,name=severity,proto3,oneof" json:"severity,omitempty"`
 	// 1 to 500; 100 by default.
 	Limit *string `protobuf:"bytes,4,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// What the page before had as next.
+	// The value of next from the previous page.
 	After *string `protobuf:"bytes,5,opt,name=after,proto3,oneof" json:"after,omitempty"`
-	// Other parameters, and further values of these: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -161,7 +161,7 @@ type SummariseIssuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The practice's ODS code.
 	Practice *string `protobuf:"bytes,1,opt,name=practice,proto3,oneof" json:"practice,omitempty"`
-	// Other parameters, and further values of this one: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,16 +30,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Quality says what is wrong with people's records: of one person, and of a practice's
-// patients. An issue is put right by correcting the record. Answers are application/json.
+// Quality reports data-quality issues for one patient or for a practice. Correcting the record resolves an issue.
+// Responses are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is {"errors":[{"field":"…","message":"…"}]} over HTTP, and over gRPC a
-// status whose one detail is a google.api.HttpBody with an OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome. Over HTTP, an error is {"errors":[{"field":"…","message":"…"}]}.
 type QualityClient interface {
 	// Read the issues of one person's record.
 	ReadIssues(ctx context.Context, in *PersonQualityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Confirm that a record is right. That counts for three years.
+	// Confirm that a record is correct. A confirmation lasts three years.
 	ConfirmRecord(ctx context.Context, in *PersonQualityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// List a practice's patients who have issues. For the practice and the back office.
 	ListIssues(ctx context.Context, in *ListIssuesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -99,16 +98,15 @@ func (c *qualityClient) SummariseIssues(ctx context.Context, in *SummariseIssues
 // All implementations must embed UnimplementedQualityServer
 // for forward compatibility.
 //
-// Quality says what is wrong with people's records: of one person, and of a practice's
-// patients. An issue is put right by correcting the record. Answers are application/json.
+// Quality reports data-quality issues for one patient or for a practice. Correcting the record resolves an issue.
+// Responses are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is {"errors":[{"field":"…","message":"…"}]} over HTTP, and over gRPC a
-// status whose one detail is a google.api.HttpBody with an OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome. Over HTTP, an error is {"errors":[{"field":"…","message":"…"}]}.
 type QualityServer interface {
 	// Read the issues of one person's record.
 	ReadIssues(context.Context, *PersonQualityRequest) (*httpbody.HttpBody, error)
-	// Confirm that a record is right. That counts for three years.
+	// Confirm that a record is correct. A confirmation lasts three years.
 	ConfirmRecord(context.Context, *PersonQualityRequest) (*httpbody.HttpBody, error)
 	// List a practice's patients who have issues. For the practice and the back office.
 	ListIssues(context.Context, *ListIssuesRequest) (*httpbody.HttpBody, error)

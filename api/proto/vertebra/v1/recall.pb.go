@@ -25,9 +25,9 @@ const (
 
 type FindRecipientsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A lot or batch number. Letter case, blanks and hyphens do not matter.
+	// A lot or batch number. Case, spaces and hyphens are ignored.
 	Lot *string `protobuf:"bytes,1,opt,name=lot,proto3,oneof" json:"lot,omitempty"`
-	// The SNOMED CT or dm+d code of a product. With lot, both have to fit.
+	// The SNOMED CT or dm+d code of a product. If lot is also set, both must match.
 	Medicine *string `protobuf:"bytes,2,opt,name=medicine,proto3,oneof" json:"medicine,omitempty"`
 	// The first day, as YYYY-MM-DD.
 	From *string `protobuf:"bytes,3,opt,name=from,proto3,oneof" json:"from,omitempty"`
@@ -35,9 +35,9 @@ type FindRecipientsRequest struct {
 	To *string `protobuf:"bytes,4,opt,name=to,proto3,oneof" json:"to,omitempty"`
 	// 1 to 1000; 100 by default.
 	Limit *string `protobuf:"bytes,5,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	// What the page before had as next.
+	// The value of next from the previous page.
 	After *string `protobuf:"bytes,6,opt,name=after,proto3,oneof" json:"after,omitempty"`
-	// Other parameters, and further values of these: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -125,11 +125,11 @@ func (x *FindRecipientsRequest) GetFurther() []*Parameter {
 type SearchRecordRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NhsNumber string                 `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
-	// Words that a record has to hold, all of them. Required.
+	// The words to find. A record must contain all of them. Required.
 	Content *string `protobuf:"bytes,2,opt,name=content,json=_content,proto3,oneof" json:"content,omitempty"`
-	// Only these, with commas: pointers, summary, vaccinations, prescriptions, referrals, activities.
+	// A comma-separated subset of pointers, summary, vaccinations, prescriptions, referrals and activities.
 	Sections *string `protobuf:"bytes,3,opt,name=sections,proto3,oneof" json:"sections,omitempty"`
-	// Other parameters, and further values of these: they are refused.
+	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,11 +27,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Recall finds everybody who was given a lot or a medicine. Answers are application/json.
+// Recall finds all patients that received a lot or a medicine. Responses are application/json, and errors are
+// OperationOutcomes.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is an OperationOutcome over HTTP, and over gRPC a status whose one
-// detail is a google.api.HttpBody with it.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome.
 type RecallClient interface {
 	// List the people who were given a lot or a medicine, by NHS number.
 	FindRecipients(ctx context.Context, in *FindRecipientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -59,11 +59,11 @@ func (c *recallClient) FindRecipients(ctx context.Context, in *FindRecipientsReq
 // All implementations must embed UnimplementedRecallServer
 // for forward compatibility.
 //
-// Recall finds everybody who was given a lot or a medicine. Answers are application/json.
+// Recall finds all patients that received a lot or a medicine. Responses are application/json, and errors are
+// OperationOutcomes.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case. An error is an OperationOutcome over HTTP, and over gRPC a status whose one
-// detail is a google.api.HttpBody with it.
+// Over gRPC, HTTP headers are metadata with lower-case names. A gRPC error has one status detail: a google.api.HttpBody
+// with the OperationOutcome.
 type RecallServer interface {
 	// List the people who were given a lot or a medicine, by NHS number.
 	FindRecipients(context.Context, *FindRecipientsRequest) (*httpbody.HttpBody, error)
@@ -143,10 +143,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RecordSearch finds text in all that is held about one person. Answers are application/json,
-// and errors are as those of Recall.
+// RecordSearch searches the text of one patient's records. Responses are application/json, and errors are the same as
+// for Recall.
 type RecordSearchClient interface {
-	// Find the records of a person that hold some words.
+	// Find a patient's records that contain the given words.
 	SearchRecord(ctx context.Context, in *SearchRecordRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -172,10 +172,10 @@ func (c *recordSearchClient) SearchRecord(ctx context.Context, in *SearchRecordR
 // All implementations must embed UnimplementedRecordSearchServer
 // for forward compatibility.
 //
-// RecordSearch finds text in all that is held about one person. Answers are application/json,
-// and errors are as those of Recall.
+// RecordSearch searches the text of one patient's records. Responses are application/json, and errors are the same as
+// for Recall.
 type RecordSearchServer interface {
-	// Find the records of a person that hold some words.
+	// Find a patient's records that contain the given words.
 	SearchRecord(context.Context, *SearchRecordRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedRecordSearchServer()
 }

@@ -167,7 +167,7 @@ type ReferralsOfPersonRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/nhs-number|NUMBER
 	Patient *string `protobuf:"bytes,1,opt,name=patient,json=patient:identifier,proto3,oneof" json:"patient,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -229,7 +229,7 @@ type SearchSlotsRequest struct {
 	Service *string `protobuf:"bytes,4,opt,name=service,json=Schedule.actor:HealthcareService,proto3,oneof" json:"service,omitempty"`
 	// From the link to the next page.
 	After *string `protobuf:"bytes,5,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -313,7 +313,7 @@ type SearchEncountersRequest struct {
 	Patient *string `protobuf:"bytes,1,opt,name=patient,json=patient:identifier,proto3,oneof" json:"patient,omitempty"`
 	// ge and a date or time; the last 96 hours otherwise.
 	Date *string `protobuf:"bytes,2,opt,name=date,proto3,oneof" json:"date,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -374,7 +374,7 @@ type SearchMessageDefinitionsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/dos-service-id|NUMBER
 	Context *string `protobuf:"bytes,1,opt,name=context,proto3,oneof" json:"context,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -430,7 +430,7 @@ type SearchHealthcareServicesRequest struct {
 	Identifier *string `protobuf:"bytes,1,opt,name=identifier,json=HealthcareService.identifier,proto3,oneof" json:"identifier,omitempty"`
 	// https://fhir.nhs.uk/Id/ods-organization-code|CODE
 	ProvidedBy *string `protobuf:"bytes,2,opt,name=provided_by,json=HealthcareService.providedBy,proto3,oneof" json:"provided_by,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -493,7 +493,7 @@ type SearchEndpointsRequest struct {
 	Identifier *string `protobuf:"bytes,1,opt,name=identifier,json=Endpoint.identifier,proto3,oneof" json:"identifier,omitempty"`
 	// SYSTEM|VALUE of a service that has the endpoint.
 	Service *string `protobuf:"bytes,2,opt,name=service,json=_has:HealthcareService.Identifier,proto3,oneof" json:"service,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -49,16 +49,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Referrals lets any service send a person to any other, and book a time there. Each referral and
-// booking is kept with the person, and each message is put into the other side's mailbox.
+// Referrals lets one care service refer a patient to another and book an appointment. Referrals and bookings are stored
+// with the patient, and each message is delivered to the other service's mailbox.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-end-user-organisation and, but for
-// the register, nhsd-target-identifier (all required), and if-match in; etag and
-// vertebra-position out. An error is a gRPC status whose one detail is a google.api.HttpBody
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests require authorization, x-request-id,
+// x-correlation-id, nhsd-end-user-organisation and, except for the service register, nhsd-target-identifier. They may
+// use if-match. Responses use etag and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody
 // with the OperationOutcome.
 type ReferralsClient interface {
-	// Refer, update, cancel or answer; book, change or cancel: a Bundle of type message.
+	// Send a message Bundle that creates, updates, cancels or responds to a referral, or that makes, changes or cancels a
+	// booking.
 	SendReferralMessage(ctx context.Context, in *ReferralsBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Find a person's referrals from or to the target service.
 	SearchReferrals(ctx context.Context, in *ReferralsOfPersonRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -70,19 +70,19 @@ type ReferralsClient interface {
 	ReadAppointment(ctx context.Context, in *ReferralsIDRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Book a slot of the target service without a message.
 	CreateAppointment(ctx context.Context, in *ReferralsBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Change or cancel a booking, or say whether the person came.
+	// Update or cancel a booking, or record attendance.
 	UpdateAppointment(ctx context.Context, in *ReferralsPutRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Find the free or busy times of the target service.
+	// Find the target service's free or busy slots.
 	SearchSlots(ctx context.Context, in *SearchSlotsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Offer times of the target service: a Bundle of type collection with 1 to 500 Slots.
+	// Publish slots for the target service, as a collection Bundle of 1 to 500 Slots.
 	OfferSlots(ctx context.Context, in *ReferralsBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Take a free time back.
+	// Withdraw a free slot.
 	DeleteSlot(ctx context.Context, in *ReferralsIDRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Find where a person has sought help lately.
+	// Find a patient's recent encounters.
 	SearchEncounters(ctx context.Context, in *SearchEncountersRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Note that a person has sought help, without a referral.
+	// Record an encounter without a referral.
 	NoteEncounter(ctx context.Context, in *ReferralsBodyRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Find which messages and use cases a service takes.
+	// Find the messages and use cases that a service accepts.
 	SearchMessageDefinitions(ctx context.Context, in *SearchMessageDefinitionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Find services in the register.
 	SearchHealthcareServices(ctx context.Context, in *SearchHealthcareServicesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -348,16 +348,16 @@ func (c *referralsClient) DeleteEndpoint(ctx context.Context, in *ReferralsIDReq
 // All implementations must embed UnimplementedReferralsServer
 // for forward compatibility.
 //
-// Referrals lets any service send a person to any other, and book a time there. Each referral and
-// booking is kept with the person, and each message is put into the other side's mailbox.
+// Referrals lets one care service refer a patient to another and book an appointment. Referrals and bookings are stored
+// with the patient, and each message is delivered to the other service's mailbox.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-end-user-organisation and, but for
-// the register, nhsd-target-identifier (all required), and if-match in; etag and
-// vertebra-position out. An error is a gRPC status whose one detail is a google.api.HttpBody
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests require authorization, x-request-id,
+// x-correlation-id, nhsd-end-user-organisation and, except for the service register, nhsd-target-identifier. They may
+// use if-match. Responses use etag and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody
 // with the OperationOutcome.
 type ReferralsServer interface {
-	// Refer, update, cancel or answer; book, change or cancel: a Bundle of type message.
+	// Send a message Bundle that creates, updates, cancels or responds to a referral, or that makes, changes or cancels a
+	// booking.
 	SendReferralMessage(context.Context, *ReferralsBodyRequest) (*httpbody.HttpBody, error)
 	// Find a person's referrals from or to the target service.
 	SearchReferrals(context.Context, *ReferralsOfPersonRequest) (*httpbody.HttpBody, error)
@@ -369,19 +369,19 @@ type ReferralsServer interface {
 	ReadAppointment(context.Context, *ReferralsIDRequest) (*httpbody.HttpBody, error)
 	// Book a slot of the target service without a message.
 	CreateAppointment(context.Context, *ReferralsBodyRequest) (*httpbody.HttpBody, error)
-	// Change or cancel a booking, or say whether the person came.
+	// Update or cancel a booking, or record attendance.
 	UpdateAppointment(context.Context, *ReferralsPutRequest) (*httpbody.HttpBody, error)
-	// Find the free or busy times of the target service.
+	// Find the target service's free or busy slots.
 	SearchSlots(context.Context, *SearchSlotsRequest) (*httpbody.HttpBody, error)
-	// Offer times of the target service: a Bundle of type collection with 1 to 500 Slots.
+	// Publish slots for the target service, as a collection Bundle of 1 to 500 Slots.
 	OfferSlots(context.Context, *ReferralsBodyRequest) (*httpbody.HttpBody, error)
-	// Take a free time back.
+	// Withdraw a free slot.
 	DeleteSlot(context.Context, *ReferralsIDRequest) (*httpbody.HttpBody, error)
-	// Find where a person has sought help lately.
+	// Find a patient's recent encounters.
 	SearchEncounters(context.Context, *SearchEncountersRequest) (*httpbody.HttpBody, error)
-	// Note that a person has sought help, without a referral.
+	// Record an encounter without a referral.
 	NoteEncounter(context.Context, *ReferralsBodyRequest) (*httpbody.HttpBody, error)
-	// Find which messages and use cases a service takes.
+	// Find the messages and use cases that a service accepts.
 	SearchMessageDefinitions(context.Context, *SearchMessageDefinitionsRequest) (*httpbody.HttpBody, error)
 	// Find services in the register.
 	SearchHealthcareServices(context.Context, *SearchHealthcareServicesRequest) (*httpbody.HttpBody, error)

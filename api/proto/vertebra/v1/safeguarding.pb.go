@@ -93,7 +93,7 @@ type FindPlansRequest struct {
 	Setting *string `protobuf:"bytes,2,opt,name=setting,proto3,oneof" json:"setting,omitempty"`
 	// unscheduled or scheduled.
 	Care *string `protobuf:"bytes,3,opt,name=care,proto3,oneof" json:"care,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

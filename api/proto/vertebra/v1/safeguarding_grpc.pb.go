@@ -28,20 +28,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Safeguarding holds which children are looked after or have a protection plan, for
-// those who treat them unexpectedly, and tells the local authority who asked. Bodies are
-// application/json.
+// Safeguarding shows staff in unscheduled care whether a child is looked after or has a protection plan, and notifies
+// the local authority of the query. Bodies are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-session-urid,
-// nhsd-end-user-organisation-ods (required by FindPlans) in; x-correlation-id and
-// vertebra-position out. An error is a gRPC status whose one detail is a
-// google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid and nhsd-end-user-organisation-ods (required by FindPlans). Responses use
+// x-correlation-id and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody with the
+// OperationOutcome.
 type SafeguardingClient interface {
 	// Upload a plan. Local authorities only.
 	StorePlan(ctx context.Context, in *StorePlanRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Find the plans of a child, or of an unborn child by its mother, and in unscheduled
-	// care who else asked lately. Users only.
+	// Find a child's plans, or an unborn child's by the mother's number. In unscheduled care, the response also lists
+	// recent queries. Users only.
 	FindPlans(ctx context.Context, in *FindPlansRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -77,20 +75,18 @@ func (c *safeguardingClient) FindPlans(ctx context.Context, in *FindPlansRequest
 // All implementations must embed UnimplementedSafeguardingServer
 // for forward compatibility.
 //
-// Safeguarding holds which children are looked after or have a protection plan, for
-// those who treat them unexpectedly, and tells the local authority who asked. Bodies are
-// application/json.
+// Safeguarding shows staff in unscheduled care whether a child is looked after or has a protection plan, and notifies
+// the local authority of the query. Bodies are application/json.
 //
-// What HTTP says in headers, native gRPC says in metadata of the same name in lower
-// case: authorization, x-request-id, x-correlation-id, nhsd-session-urid,
-// nhsd-end-user-organisation-ods (required by FindPlans) in; x-correlation-id and
-// vertebra-position out. An error is a gRPC status whose one detail is a
-// google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid and nhsd-end-user-organisation-ods (required by FindPlans). Responses use
+// x-correlation-id and vertebra-position. A gRPC error has one status detail: a google.api.HttpBody with the
+// OperationOutcome.
 type SafeguardingServer interface {
 	// Upload a plan. Local authorities only.
 	StorePlan(context.Context, *StorePlanRequest) (*httpbody.HttpBody, error)
-	// Find the plans of a child, or of an unborn child by its mother, and in unscheduled
-	// care who else asked lately. Users only.
+	// Find a child's plans, or an unborn child's by the mother's number. In unscheduled care, the response also lists
+	// recent queries. Users only.
 	FindPlans(context.Context, *FindPlansRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedSafeguardingServer()
 }

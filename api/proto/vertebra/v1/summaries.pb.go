@@ -33,7 +33,7 @@ type FindSummaryRequest struct {
 	Sort *string `protobuf:"bytes,3,opt,name=sort,json=_sort,proto3,oneof" json:"sort,omitempty"`
 	// 1.
 	Count *string `protobuf:"bytes,4,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -110,7 +110,7 @@ type GetSummaryRequest struct {
 	CompositionIdentifier *string `protobuf:"bytes,1,opt,name=composition_identifier,json=composition.identifier,proto3,oneof" json:"composition_identifier,omitempty"`
 	// https://fhir.nhs.uk/Id/nhs-number|N.
 	CompositionSubject *string `protobuf:"bytes,2,opt,name=composition_subject,json=composition.subject:Patient.identifier,proto3,oneof" json:"composition_subject,omitempty"`
-	// Other parameters, which mean nothing, and further values of these, which are refused.
+	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,16 +31,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Summaries holds the one summary of a person that is read first: a FHIR R4
-// document Bundle, who may see it, and the alerts raised when it is seen out of
-// turn.
+// Summaries stores each patient's summary care record as a FHIR R4 document Bundle, with the patient's permission to
+// view it and the alerts for exceptional access. Responses contain the stored FHIR JSON.
 //
-// Answers are the FHIR JSON as it is stored. What HTTP says in headers, native
-// gRPC says in metadata of the same name in lower case: authorization,
-// x-request-id, x-correlation-id, nhsd-session-urid (required by SetPermission),
-// nhsd-asid, cache-control, vertebra-position and x-sync-wait in; x-correlation-id,
-// age, cache-control and vertebra-position out. An error is a gRPC status whose one
-// detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid (required by SetPermission), nhsd-asid, cache-control, vertebra-position and
+// x-sync-wait. Responses use x-correlation-id, age, cache-control and vertebra-position. A gRPC error has one status
+// detail: a google.api.HttpBody with the OperationOutcome.
 type SummariesClient interface {
 	// Find out whether a person has a summary, and where it is.
 	FindSummary(ctx context.Context, in *FindSummaryRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -50,7 +47,7 @@ type SummariesClient interface {
 	UploadSummary(ctx context.Context, in *UploadSummaryRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Set whether a person's summary may be seen. Users only.
 	SetPermission(ctx context.Context, in *SetPermissionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Tell the privacy officer that a summary was looked at. Users only.
+	// Alert the privacy officer that a summary was viewed. Users only.
 	RaiseAlert(ctx context.Context, in *RaiseAlertRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
@@ -116,16 +113,13 @@ func (c *summariesClient) RaiseAlert(ctx context.Context, in *RaiseAlertRequest,
 // All implementations must embed UnimplementedSummariesServer
 // for forward compatibility.
 //
-// Summaries holds the one summary of a person that is read first: a FHIR R4
-// document Bundle, who may see it, and the alerts raised when it is seen out of
-// turn.
+// Summaries stores each patient's summary care record as a FHIR R4 document Bundle, with the patient's permission to
+// view it and the alerts for exceptional access. Responses contain the stored FHIR JSON.
 //
-// Answers are the FHIR JSON as it is stored. What HTTP says in headers, native
-// gRPC says in metadata of the same name in lower case: authorization,
-// x-request-id, x-correlation-id, nhsd-session-urid (required by SetPermission),
-// nhsd-asid, cache-control, vertebra-position and x-sync-wait in; x-correlation-id,
-// age, cache-control and vertebra-position out. An error is a gRPC status whose one
-// detail is a google.api.HttpBody with the OperationOutcome.
+// Over gRPC, HTTP headers are metadata with lower-case names. Requests use authorization, x-request-id,
+// x-correlation-id, nhsd-session-urid (required by SetPermission), nhsd-asid, cache-control, vertebra-position and
+// x-sync-wait. Responses use x-correlation-id, age, cache-control and vertebra-position. A gRPC error has one status
+// detail: a google.api.HttpBody with the OperationOutcome.
 type SummariesServer interface {
 	// Find out whether a person has a summary, and where it is.
 	FindSummary(context.Context, *FindSummaryRequest) (*httpbody.HttpBody, error)
@@ -135,7 +129,7 @@ type SummariesServer interface {
 	UploadSummary(context.Context, *UploadSummaryRequest) (*httpbody.HttpBody, error)
 	// Set whether a person's summary may be seen. Users only.
 	SetPermission(context.Context, *SetPermissionRequest) (*httpbody.HttpBody, error)
-	// Tell the privacy officer that a summary was looked at. Users only.
+	// Alert the privacy officer that a summary was viewed. Users only.
 	RaiseAlert(context.Context, *RaiseAlertRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedSummariesServer()
 }
