@@ -85,12 +85,15 @@ type survivor struct {
 
 // withBackups inserts backup faults into a schedule. Each directly precedes another fault, so that the two overlap.
 func withBackups(seed uint64, s shape, faults []fault) []fault {
-	d, kinds := dice(seed, "backups"), backupFaults()
+	d, kinds := dice(seed, "backups"), faultKinds()
 	for i := len(faults) - 1; i >= 0; i-- {
-		if d.IntN(2) == 0 {
+		if d.IntN(4) == 0 {
 			continue
 		}
 		name := oneOf(d, backupAsked, backupAsked, backupAsked, archiveAway, cutDelayed, cutDelayed, majorityLost, majorityLost)
+		if d.IntN(3) == 0 {
+			name = oneOf(d, archiveFaults()...).name
+		}
 		kind, next := kinds[slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == name })], &faults[i]
 		f := fault{Kind: name, After: next.After, Lasts: upTo(d, kind.longest).Round(time.Millisecond), Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
 		if name == cutDelayed {

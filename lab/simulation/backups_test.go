@@ -114,6 +114,9 @@ func (b *backups) work(w *world, ready func()) {
 		if at := slices.IndexFunc(b.Writes, func(one write) bool { return one.isBehind(newest.Cut) }); err == nil && at >= 0 {
 			return fmt.Errorf("its newest moment, %s, lacks %+v", archive.Stamp(newest.Cut.Time), b.Writes[at])
 		}
+		if err == nil {
+			_, err = cluster.RestoreBytes(w.ctx, w.openArchive(), newest)
+		}
 		return err
 	})
 	w.mu.Lock()

@@ -7,9 +7,9 @@ import _ "unsafe" // for go:linkname
 // locksAreWaits means that simulated time advances while goroutines wait for a lock.
 const locksAreWaits = true
 
-// isIdleInSynctest says for which reasons a goroutine may wait while time goes on. Package synctest leaves locks out, since
-// goroutines outside of the bubble may hold them. But databases hold locks while they write, and a simulated disk takes its
-// time: without this the first sync that others queue behind would never end. Nothing outside of the bubble holds a lock for long.
+// isIdleInSynctest lists the wait reasons during which simulated time may advance. Package synctest excludes locks,
+// because a goroutine outside the bubble might hold them. But databases hold locks during simulated syncs, so a
+// contended sync would never end. No goroutine outside the bubble holds a lock for long.
 //
 //go:linkname isIdleInSynctest runtime.isIdleInSynctest
 var isIdleInSynctest [47]bool

@@ -62,7 +62,7 @@ func (m *machine) run(ctx context.Context) error {
 	config := services.Complete(cluster.Config{
 		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.bad.FS, Beside: []string{accessFolder}, Network: network,
 		Shards: s.Shards, Voters: s.Voters, Grace: grace, ElectionTimeout: m.ElectionTimeout, ReadLeases: m.ReadLeases, AutoLeases: m.AutoLeases,
-		CacheBytes: 8 << 20, Logger: log, Clock: m.clock, OnFaultPoint: m.reachPoint,
+		CacheBytes: 8 << 20, Logger: log, Clock: m.clock, OnFaultPoint: m.reachPoint, WrapArchive: m.wrapArchive,
 	}.AsBuild(m.Knows, limits))
 	config.Timers[alarmTable] = ring
 	node, err := cluster.Start(ctx, config)

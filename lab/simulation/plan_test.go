@@ -33,6 +33,8 @@ type shape struct {
 	Rest int
 	// Backups gives the cluster an archive, and adds restores and recoveries after the run.
 	Backups bool `json:",omitempty"`
+	// ArchiveLatency is the longest delay of a request to a healthy archive.
+	ArchiveLatency time.Duration `json:",omitempty"`
 	settings
 }
 
@@ -149,6 +151,7 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	if o.backups {
 		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
+		p.Shape.ArchiveLatency = oneOf(dice(seed, "archive"), 0, 20*time.Millisecond, 100*time.Millisecond)
 	}
 	addPoints(p)
 	return p

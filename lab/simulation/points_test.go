@@ -169,7 +169,7 @@ func TestPlansCoverEveryPointAndBackupFault(t *testing.T) {
 			}
 		}
 	}
-	for _, kind := range backupFaults() {
+	for _, kind := range slices.Concat(backupFaults(), archiveFaults()) {
 		if !planned[kind.name] {
 			t.Errorf("no plan has the fault %q", kind.name)
 		}

@@ -38,7 +38,7 @@ const (
 
 // faultKinds returns every kind of fault.
 func faultKinds() []faultKind {
-	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults())
+	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults())
 }
 
 // blow is a fault that is being injected.

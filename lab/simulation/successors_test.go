@@ -42,7 +42,7 @@ func (b *backups) succeed(w *world) {
 	}
 }
 
-// moments selects the points in time to restore: one backup, two random cuts, and the first cut that looks inconsistent
+// moments selects the points in time to restore: the newest, one backup, one cut, and the first cut that looks inconsistent
 // from the positions of the writes. A position may be later than its write, so only a restore can decide.
 func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 	a := w.openArchive()
@@ -52,20 +52,30 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 		return nil
 	}
 	var all []archive.Moment
+	var restorable []string // backup ids
 	for _, of := range taken {
 		for at := of.Time; !at.IsZero(); {
 			m := archive.Moment{Backup: of}
 			if m.Cut, at, err = a.Cluster(of.Cluster).Around(w.ctx, of, at); err == nil {
 				_, err = cluster.RestoreBytes(w.ctx, a, m)
 			}
+			if errors.Is(err, archive.ErrMissing) && w.store.objectsLost.Load() {
+				continue // the newest point in time is restored below, and has no such excuse
+			}
 			if err != nil {
 				w.find("not restored", "the cut %s of backup %s: %v", archive.Stamp(m.Cut.Time), of.ID, err)
 				return nil
 			}
-			all = append(all, m)
+			if all = append(all, m); m.Cut.Time.Equal(of.Time) {
+				restorable = append(restorable, of.ID)
+			}
 		}
 	}
-	for _, want := range []archive.Choice{{Backup: oneOf(d, taken...).ID}, {At: oneOf(d, all...).Cut.Time}, {At: oneOf(d, all...).Cut.Time}} {
+	choices := []archive.Choice{{}}
+	if len(restorable) > 0 {
+		choices = append(choices, archive.Choice{Backup: oneOf(d, restorable...)}, archive.Choice{At: oneOf(d, all...).Cut.Time})
+	}
+	for _, want := range choices {
 		m, err := a.Find(w.ctx, want)
 		if err != nil || !want.At.IsZero() && m.Cut.Time.After(want.At) {
 			w.find("not restored", "%+v gives the moment %s: %v", want, archive.Stamp(m.Cut.Time), err)

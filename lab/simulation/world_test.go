@@ -37,6 +37,7 @@ type world struct {
 	healed chan struct{}
 	// archive is the backup directory, on the real disk.
 	archive string
+	store   archiveState
 
 	mu       sync.Mutex
 	findings []finding
