@@ -123,31 +123,36 @@ type endsRead struct {
 }
 
 // ended reports whether a token's session has been revoked. About once a second, one caller refreshes the cache from
-// the local replica of the control group. If that fails, the previous copy stays in use.
-func (s Store) ended(ctx context.Context, c access.Caller, now time.Time) bool {
+// the local replica of the control group. If that fails, the previous copy stays in use. Without one, ended returns the
+// error, so that a revoked token is not accepted.
+func (s Store) ended(ctx context.Context, c access.Caller, now time.Time) (bool, error) {
 	if userOf(c) == "" {
-		return false
+		return false, nil
 	}
-	if s.Cache == nil {
-		return s.readEnds(ctx, nil, now).ends.over(c)
+	var cached *endsRead
+	if s.Cache != nil {
+		cached = s.Cache.ends.Load()
 	}
-	held := s.Cache.ends.Load()
-	if held == nil || (now.Sub(held.read) > endsAge || now.Before(held.read)) && held.again.CompareAndSwap(false, true) {
-		held = s.readEnds(ctx, held, now)
-		s.Cache.ends.Store(held)
+	if cached != nil {
+		stale := now.Sub(cached.read) > endsAge || now.Before(cached.read)
+		if !stale || !cached.again.CompareAndSwap(false, true) {
+			return cached.ends.over(c), nil
+		}
 	}
-	return held.ends.over(c)
-}
-
-func (s Store) readEnds(ctx context.Context, held *endsRead, now time.Time) *endsRead {
-	read := &endsRead{read: now}
-	asHere := cluster.Freshness{Level: cluster.Positioned}
-	err := backend.Look(ctx, s.Cluster, endsKey.Subject, asHere, func(v backend.View) (err error) {
-		read.ends, _, err = endsTable.Get(v, endsKey)
+	fresh := &endsRead{read: now}
+	local := cluster.Freshness{Level: cluster.Positioned}
+	err := backend.Look(ctx, s.Cluster, endsKey.Subject, local, func(v backend.View) (err error) {
+		fresh.ends, _, err = endsTable.Get(v, endsKey)
 		return err
 	})
-	if err != nil && held != nil {
-		read.ends = held.ends
+	if err != nil {
+		if cached == nil {
+			return false, err
+		}
+		fresh.ends = cached.ends
 	}
-	return read
+	if s.Cache != nil {
+		s.Cache.ends.Store(fresh)
+	}
+	return fresh.ends.over(c), nil
 }

@@ -66,8 +66,11 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 		s.Cache.put(id, caller)
 	}
 	now := s.Cluster.Now()
-	if !caller.Expires.IsZero() && !caller.Expires.After(now) || s.ended(ctx, caller, now) {
+	if !caller.Expires.IsZero() && !caller.Expires.After(now) {
 		return access.Caller{}, false, nil
+	}
+	if revoked, err := s.ended(ctx, caller, now); revoked || err != nil {
+		return access.Caller{}, false, err
 	}
 	return caller, true, nil
 }
