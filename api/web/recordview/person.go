@@ -48,6 +48,8 @@ type personPage struct {
 type panel[T any] struct {
 	Calls []web.Answer
 	Items []T
+	// Truncated is set if there may be more items than the page has read.
+	Truncated bool
 }
 
 // Failed returns the last response if it was unsuccessful, and otherwise nil.

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"cmp"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,15 +54,18 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 	p := panel[referral]{Calls: slices.Clone(pointers.Calls)}
 	var requests []web.Request
 	for _, one := range pointers.Items {
-		if found := referralAddress.FindStringSubmatch(strings.Join(one.Addresses, "\n")); found != nil && len(requests) < mostReferrals {
+		if found := referralAddress.FindStringSubmatch(strings.Join(one.Addresses, "\n")); found != nil {
 			requests = append(requests, askReferrals(found[1]))
 		}
+	}
+	if len(requests) > mostReferrals {
+		requests, p.Truncated = requests[:mostReferrals], true
 	}
 	var failed []web.Answer
 	for _, answer := range client.DoAll(requests...) {
 		about := web.Texts(answer.Get("[subject.reference,participant.#.actor.reference]|@flatten"))
 		switch {
-		case answer.Status >= 500:
+		case answer.Status >= 500 || answer.Status == http.StatusTooManyRequests || answer.Cut:
 			failed = append(failed, answer)
 		case answer.OK() && slices.Contains(about, "Patient/"+number): // a pointer could name another patient's referral
 			p.Calls, p.Items = append(p.Calls, answer), append(p.Items, readReferral(gjson.ParseBytes(answer.Body)))
