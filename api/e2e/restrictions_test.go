@@ -93,7 +93,13 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 		}
 		_, _, found := askURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode="+url.QueryEscape("LS1 6AE"), "", "Authorization", "Bearer app")
 		for _, e := range gjson.Get(found, "entry").Array() {
-			if n := e.Get("resource.id").String(); slices.ContainsFunc(strings.Split(c.hidden, ""), func(letter string) bool { return merging[letter] == n }) {
+			if e.Get("resource.meta.security.0.code").Str == "V" {
+				// The name and the birth date find a very restricted patient, so the postcode must make no difference.
+				_, _, elsewhere := askURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=M11AE", "", "Authorization", "Bearer app")
+				if !strings.Contains(elsewhere, e.Raw) {
+					t.Errorf("%s: the search confirms the postcode: %s", c.what, found)
+				}
+			} else if n := e.Get("resource.id").String(); slices.ContainsFunc(strings.Split(c.hidden, ""), func(letter string) bool { return merging[letter] == n }) {
 				t.Errorf("%s: found by the postcode: %s", c.what, found)
 			}
 		}

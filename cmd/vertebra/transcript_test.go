@@ -158,6 +158,11 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 		p.edit(t, rest)
 	case mark == "until":
 		path, want, _ := strings.Cut(rest, " ")
+		defer func() {
+			if t.Failed() {
+				t.Logf("last response: %d %.1500s", p.status, p.body)
+			}
+		}()
 		testenv.Eventually(t, line, func() bool {
 			if p.sent = false; p.request.mailbox != "" { // a mailbox accepts each signature once
 				p.request.header.Set("Authorization", mailboxAuthorization(p.request.mailbox))

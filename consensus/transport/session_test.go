@@ -352,7 +352,11 @@ func TestBothDialAtOnce(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			net := newLattice()
 			wide(net, wan.Conditions{Delay: 10 * time.Millisecond})
-			a, b := echo(t, net, "a", nil), echo(t, net, "b", nil)
+			// With random backoff, the redials could collide any number of times.
+			jitter := func(share float64) func(*Config) {
+				return func(c *Config) { c.Jitter = func() float64 { return share } }
+			}
+			a, b := echo(t, net, "a", jitter(0)), echo(t, net, "b", jitter(1))
 			var wait sync.WaitGroup
 			keep := func(n *Node, to raft.ServerID, after time.Duration) {
 				<-time.After(after)

@@ -33,7 +33,7 @@ func TestEncoding(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	const mixed = header + plain + "9990000018,Ren\xe9e,1980-05-06\n9990000018,Ren\u00e9e,1980-05-06\n"
+	const mixed = header + plain + "9990000018,Ren\xe9e,1980-05-06\n9990000026,Ren\u00e9e,1980-05-06\n"
 	if _, faults, _, err := records(t, mixed, Options{Encoding: "utf-8"}); err != nil || len(faults) != 1 {
 		t.Errorf("the decoder of UTF-8 hides damage: %q %v", faults, err)
 	}
