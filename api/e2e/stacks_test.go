@@ -108,7 +108,7 @@ func stackOf(t *testing.T, reached string, call func()) (frames []string) {
 			}
 			frames = frame.FindAllString(stack, -1)
 			at := slices.IndexFunc(frames, func(f string) bool { return strings.HasPrefix(f, reached+"(") })
-			return frames[at:]
+			return slices.DeleteFunc(frames[at:], func(f string) bool { return strings.HasPrefix(f, "vertebra/api/e2e.") })
 		}
 	}
 	t.Fatal(fmt.Sprint("no call was seen in ", reached))
