@@ -62,7 +62,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		says      string
 	}{
 		{encrypted, "", exitUsage, "the data directory is encrypted: give --encryption-key-file"},
-		{encrypted, wrong, exitUsage, "not the one that the folder was encrypted with"},
+		{encrypted, wrong, exitUsage, "wrong encryption key"},
 		{encrypted, right, 0, "0 findings"},
 		{plain, "", 0, "0 findings"},
 		{plain, right, 0, "0 findings"},

@@ -67,7 +67,7 @@ func (f *fleet) printTry(ctx context.Context, s settings, node *running, admin *
 	if len(also) > 0 {
 		others = "  also at   " + strings.Join(also, " ") + "\n"
 	}
-	fmt.Fprintf(f.program.stdout, `vertebra: a sandbox of %s, %d made-up people, data %s
+	fmt.Fprintf(f.program.stdout, `vertebra: a sandbox of %s, %d synthetic patients, data %s
 
   browse    %s
   console   http://%s/console/

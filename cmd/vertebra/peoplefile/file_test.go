@@ -155,7 +155,7 @@ func TestDamagedResources(t *testing.T) {
 	for input, says := range map[string]string{
 		"[" + person(1) + ",\n" + person(2):                                  "begins in line 1",
 		"[" + person(1) + ",\n" + strings.TrimSuffix(person(2), `"n":1.50}`): "begins in line 2",
-		"[" + person(1) + ",\n}":                                             "line 2 is no JSON",
+		"[" + person(1) + ",\n}":                                             "line 2 is not valid JSON",
 		gzipped(t, "["+person(1)+"]")[:90]:                                   "was cut off",
 		strings.Repeat("[", 100):                                             "nested",
 	} {

@@ -97,7 +97,7 @@ func TestDamagedRows(t *testing.T) {
 		"9990000026,Secret,Jo,1980-05-06,F,\"1 High St,":   "a quotation mark is missing",
 		"9990000026,\"Secret\"x,Jo,1980-05-06,F,y,":        "a quotation mark is missing",
 		"9990000026,M\xfcller,Zoë,1980-05-06,F,y,":         "--encoding windows-1252",
-		"9990000026,\x1b[1mSecret,Jo,1980-05-06,F,y,":      "Surname has a character",
+		"9990000026,\x1b[1mSecret,Jo,1980-05-06,F,y,":      "Surname contains a control character",
 	} {
 		texts, faults, _, err := records(t, head+good+row+"\n"+good+good, Options{})
 		if err != nil || len(texts) != 3 || len(faults) != 1 || !strings.HasPrefix(faults[0], "3: ") || !strings.Contains(faults[0], says) || strings.Contains(faults[0], "Secret") {
