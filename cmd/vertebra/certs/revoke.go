@@ -22,7 +22,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		return fmt.Errorf("%w: %w", ErrFolder, err)
 	}
 	path := filepath.Join(dir, authority+"-crl.pem")
-	entries, err := revokedBefore(path, by.Leaf)
+	entries, others, err := revokedBefore(path, by.Leaf)
 	if err != nil {
 		return err
 	}
@@ -52,29 +52,31 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrFolder, err)
 	}
-	return putFile(path, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list}))
+	return putFile(path, append(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list}), others...))
 }
 
-func revokedBefore(path string, by *x509.Certificate) ([]x509.RevocationListEntry, error) {
+// revokedBefore returns the entries of the first CRL in a file, which by must have signed. It also returns the rest of
+// the file, which holds the other CA's CRL during a rotation.
+func revokedBefore(path string, by *x509.Certificate) (entries []x509.RevocationListEntry, others []byte, err error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	block, _ := pem.Decode(data)
+	block, others := pem.Decode(data)
 	if block == nil {
-		return nil, fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
+		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
 	}
 	list, err := x509.ParseRevocationList(block.Bytes)
 	if err == nil {
 		err = list.CheckSignatureFrom(by)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
+		return nil, nil, fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
 	}
-	return list.RevokedCertificateEntries, nil
+	return list.RevokedCertificateEntries, others, nil
 }
 
 // putFile replaces a file by renaming, so that readers never see a partial file.

@@ -222,3 +222,27 @@ func TestKeys(t *testing.T) {
 		t.Error("more keys than membership takes:", err, now, membership.ErrKeys)
 	}
 }
+
+// During a CA rotation, the CRL file holds a list from each CA. Revoking under one CA must keep the other's list.
+func TestRevokeKeepsOtherCRLs(t *testing.T) {
+	dir, other := makeFolder(t, options("n1", "n2")), makeFolder(t, options("n1"))
+	revoke := func(dir, name string) {
+		if err := Revoke(dir, "nodes", []string{name}, time.Now(), rand.Reader); err != nil {
+			t.Fatal(err)
+		}
+	}
+	revoke(dir, "n1")
+	revoke(other, "n1")
+	for _, name := range []string{"nodes-ca.pem", "nodes-crl.pem"} {
+		first, err1 := os.ReadFile(filepath.Join(dir, name))
+		second, err2 := os.ReadFile(filepath.Join(other, name))
+		if err := errors.Join(err1, err2, putFile(filepath.Join(dir, name), append(first, second...))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	revoke(dir, "n2")
+	trust, err := readTrusted(filepath.Join(dir, "nodes-ca.pem"), filepath.Join(dir, "nodes-crl.pem"), true)
+	if err != nil || len(trust.revoked) != 3 {
+		t.Errorf("%d certificates are revoked, want 3: %v", len(trust.revoked), err)
+	}
+}
