@@ -60,10 +60,10 @@ func services(e *Edge) edge.Services {
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
 	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
-	prescribing := operations.Service()
-	prescribing.Backfills = []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}
+	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
+		Backfills: []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}}
 	policy := VisibilityPolicy()
-	given := recall.Node{Policy: policy, Sources: []recall.Source{
+	given := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
 		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
 		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
 	}}
@@ -77,15 +77,13 @@ func services(e *Edge) edge.Services {
 	}
 	all := e.List(
 		people,
-		e.Mount(edge.Old(summaries.Service(), summaries.Serve, vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer)),
+		e.Mount(summaries.New),
 		e.Mount(edge.Old(pointers.Service(pointers.Producer), pointers.ServeProducer, vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer)),
 		e.Mount(edge.Old(pointers.Service(pointers.Consumer), pointers.ServeConsumer, vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer)),
-		e.Mount(edge.Old(preferences.Service(), preferences.Serve, vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer)),
+		e.Mount(preferences.New),
 		e.Mount(safeguarding.New),
 		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExtractsOf}.New),
-		e.Mount(edge.Old(deidentify.Service(), func(on *service.Env) vertebrav1.DeidentifyServer {
-			return deidentify.Serve(on, e.config.Domains, preferences.AllOptedOut)
-		}, vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer)),
+		e.Mount(deidentify.Config{Domains: e.config.Domains, OptedOut: preferences.AllOptedOut}.New),
 		e.Mount(edge.Old(events.Messages(), func(on *service.Env) vertebrav1.EventMessagesServer {
 			return events.ServeMessages(on, mailboxes.Owner, func() []service.PublishHook { return e.services.Keepers() },
 				func() bool { return e.writes(cluster.VersionPostcodeSectors) })
@@ -100,13 +98,9 @@ func services(e *Edge) edge.Services {
 			})
 			return e.mailboxes
 		}, nil, nil)),
-		e.Mount(edge.Old(prescribing, func(on *service.Env) vertebrav1.PrescriptionsServer {
-			return operations.Serve(on, e.config.Signatures, edge.Version())
-		}, vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer)),
-		e.Mount(edge.Old(immunisations.Service(cluster.VersionImmunisations), func(on *service.Env) vertebrav1.ImmunisationsServer {
-			return immunisations.Serve(on, acceptsUnidentified)
-		}, vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer)),
-		e.Mount(edge.Old(given.Service(cluster.VersionBulk), given.Serve, vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer)),
+		e.Mount(prescribing.New),
+		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
+		e.Mount(given.New),
 		e.Mount(edge.Old(deaths.Service(cluster.VersionMatching), func(on *service.Env) vertebrav1.DeathsServer {
 			return deaths.Serve(on, deaths.People{
 				Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
@@ -124,9 +118,7 @@ func services(e *Edge) edge.Services {
 		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer)),
 		e.Mount(edge.Old(extracts.Service(cluster.VersionBulk), extracts.Serve, nil, nil)),
 	)
-	all = append(all, e.Mount(edge.Old(recordsearch.Service(), func(on *service.Env) vertebrav1.RecordSearchServer {
-		return sectionsOf(all).Serve(on, policy)
-	}, vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer)))
+	all = append(all, e.Mount(recordsearch.Config{Sections: sectionsOf(all), Policy: policy}.New))
 	return append(all, e.Mount(edge.Old(locator.Service(), func(on *service.Env) vertebrav1.LocatorServer {
 		return locator.Serve(on, kindsOf(all))
 	}, vertebrav1.RegisterLocatorServer, nil)))

@@ -167,10 +167,10 @@ func TestRecall(t *testing.T) {
 		s.recall("lot=b2", "total", "0")
 		s.recall("medicine="+amoxicillin, "total", "1")
 		// A later release stores the packs, but without a lot that it cannot read.
-		s.change(prescribed, prescriptions.OwedPacks(stored, func(body []byte) []prescriptions.NotifiedItem {
+		s.change(prescribed, txn.Rule(stored.Key.Subject, prescriptions.OwedPacks(stored, func(body []byte) []prescriptions.NotifiedItem {
 			b, _ := message.ReadBundle(bytes.ReplaceAll(body, []byte(`"B2"`), []byte("true")))
 			return message.DispensedItems(b)
-		}))
+		})))
 		s.recall("lot=b2", "total", "0")
 		s.recall("medicine=222222", "total", "1")
 		backfill := func() (version uint64) {

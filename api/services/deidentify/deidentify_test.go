@@ -17,6 +17,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/deidentify"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -34,7 +35,7 @@ func (s shelf) add(t testing.TB, domain string, seed byte, rotate bool) *deident
 	t.Helper()
 	key := make([]byte, deidentify.KeyBytes)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(key)
-	m, err := deidentify.AddKey(s, domain, key, at, rotate)
+	m, err := s.addKey(domain, key, rotate)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,6 +44,11 @@ func (s shelf) add(t testing.TB, domain string, seed byte, rotate bool) *deident
 	}
 	s.Put(t, m)
 	return s.domain(t, domain)
+}
+
+func (s shelf) addKey(domain string, key []byte, rotate bool) (record.Mutation, error) {
+	tx := txn.Begin(s, deidentify.KeysKey(domain).Subject)
+	return tx.End(deidentify.AddKey(tx, domain, key, at, rotate))
 }
 
 func (s shelf) domain(t testing.TB, domain string) *deidentify.Domain {
@@ -228,28 +234,28 @@ func TestKeys(t *testing.T) {
 	}
 	key := make([]byte, deidentify.KeyBytes)
 	for _, domain := range []string{"", "a b", "a/b", strings.Repeat("x", 65)} {
-		if _, err := deidentify.AddKey(s, domain, key, at, false); !errors.Is(err, deidentify.ErrBadDomain) {
+		if _, err := s.addKey(domain, key, false); !errors.Is(err, deidentify.ErrBadDomain) {
 			t.Error(domain, err)
 		}
 	}
-	if _, err := deidentify.AddKey(s, "short", key[1:], at, false); err == nil {
+	if _, err := s.addKey("short", key[1:], false); err == nil {
 		t.Error("a short key")
 	}
-	if _, err := deidentify.AddKey(s, "dars-9999", key, at, true); !errors.Is(err, deidentify.ErrUnknownDomain) {
+	if _, err := s.addKey("dars-9999", key, true); !errors.Is(err, deidentify.ErrUnknownDomain) {
 		t.Error(err)
 	}
 	for range 254 {
-		m, err := deidentify.AddKey(s, "dars-0001", key, at, true)
+		m, err := s.addKey("dars-0001", key, true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.Put(t, m)
 	}
-	if _, err := deidentify.AddKey(s, "dars-0001", key, at, true); !errors.Is(err, deidentify.ErrTooManyKeys) {
+	if _, err := s.addKey("dars-0001", key, true); !errors.Is(err, deidentify.ErrTooManyKeys) {
 		t.Error(err)
 	}
 	for _, body := range []string{"", "[]", "{", `[{"key":"AAAA"}]`} {
-		if _, err := deidentify.NewDomain("x", []byte(body)); !errors.Is(err, deidentify.ErrCorruptKeys) {
+		if _, err := deidentify.NewDomain("x", []byte(body)); !errors.Is(err, txn.ErrCorrupt) {
 			t.Errorf("%q: %v", body, err)
 		}
 	}
@@ -331,7 +337,9 @@ func TestPseudonymise(t *testing.T) {
 // TestAudit: who, what, why, and never what the pseudonyms stand for.
 func TestAudit(t *testing.T) {
 	q := deidentify.Request{Domain: "d", Type: deidentify.NHSNumber, Values: []string{"p1", "p2"}, Purpose: "safety recall"}
-	m, err := deidentify.Audit(q, access.Caller{Application: "app", User: "u", Organisation: "X26"}, record.RequestID{1}, at)
+	m, err := txn.Run(newShelf(), deidentify.AuditSubject("d"), func(tx *txn.Tx) error {
+		return deidentify.Audit(tx, q, access.Caller{Application: "app", User: "u", Organisation: "X26"}, record.RequestID{1}, at)
+	})
 	if err != nil || len(m.Appends) != 1 || m.Appends[0].Key.Table != record.Reidentifications || m.Appends[0].Key.Slot() != m.Subject.Slot() {
 		t.Fatal(m, err)
 	}

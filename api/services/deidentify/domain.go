@@ -5,14 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -21,8 +21,6 @@ const KeyBytes = 64
 
 // Errors about a domain's keys. No text of them has a key.
 var (
-	// ErrCorruptKeys is returned for stored keys that this package did not write.
-	ErrCorruptKeys = errors.New("deidentify: corrupt keys")
 	// ErrBadDomain is returned for a domain that cannot be.
 	ErrBadDomain = errors.New("deidentify: a domain is 1 to 64 letters, digits, hyphens and full stops")
 	// ErrUnknownDomain is returned for a domain that was not made.
@@ -41,7 +39,7 @@ func IsDomain(s string) bool {
 
 // KeysKey names the record of a domain's keys, in the control group.
 func KeysKey(domain string) record.Key {
-	return record.Key{Subject: record.Subject(record.ControlPrefix + "pseudonyms/" + domain), Table: record.PseudonymKeys}
+	return domainKeys.Key(record.Subject(record.ControlPrefix+"pseudonyms/"+domain), "")
 }
 
 // storedKey is one version of a domain's key.
@@ -54,46 +52,34 @@ type storedKey struct {
 // of older keys still open. Without rotate it does so only where the domain has none, so
 // that two nodes which make it at once make one. key is fresh from a source of
 // randomness and KeyBytes long.
-func AddKey(r record.Reader, domain string, key []byte, now time.Time, rotate bool) (record.Mutation, error) {
+func AddKey(tx *txn.Tx, domain string, key []byte, now time.Time, rotate bool) error {
 	if !IsDomain(domain) || len(key) != KeyBytes {
-		return record.Mutation{}, ErrBadDomain
+		return ErrBadDomain
 	}
-	rec, found, err := r.Get(KeysKey(domain))
-	if err != nil || found && !rotate {
-		return record.Mutation{}, err
+	if !rotate && tx.Version(KeysKey(domain)) != 0 {
+		return nil
 	}
-	var keys []storedKey
+	keys, version, err := domainKeys.Get(tx, KeysKey(domain))
 	switch {
-	case !found && rotate:
-		return record.Mutation{}, ErrUnknownDomain
-	case found:
-		if keys, err = decodeKeys(rec.Body); err != nil {
-			return record.Mutation{}, err
-		}
+	case err != nil:
+		return err
+	case rotate && version == 0:
+		return ErrUnknownDomain
+	case len(keys) == math.MaxUint8:
+		return ErrTooManyKeys
 	}
-	const most = 255
-	if len(keys) == most {
-		return record.Mutation{}, ErrTooManyKeys
-	}
-	body, err := json.Marshal(append(keys, storedKey{key, now.UnixMicro()}))
-	return record.Mutation{
-		Subject: KeysKey(domain).Subject,
-		Reads:   []record.Read{{Key: KeysKey(domain), Version: rec.Version}},
-		Writes:  []record.Write{{Key: KeysKey(domain), Version: rec.Version + 1, Body: body}},
-	}, err
+	domainKeys.Put(tx, KeysKey(domain), append(keys, storedKey{key, now.UnixMicro()}))
+	return nil
 }
 
-func decodeKeys(body []byte) (keys []storedKey, err error) {
-	if err := json.Unmarshal(body, &keys); err != nil || len(keys) == 0 {
-		return nil, fmt.Errorf("%w: %d bytes", ErrCorruptKeys, len(body)) // the error's own text may quote them
+// domainKeys stores the keys of each domain, oldest first.
+var domainKeys = txn.Table[[]storedKey]{ID: record.PseudonymKeys, Decode: func(rec record.Record) ([]storedKey, error) {
+	keys, err := txn.DecodeJSON[[]storedKey](rec)
+	if len(keys) == 0 || slices.ContainsFunc(keys, func(k storedKey) bool { return len(k.Key) != KeyBytes }) {
+		return nil, txn.ErrCorrupt
 	}
-	for _, k := range keys {
-		if len(k.Key) != KeyBytes {
-			return nil, ErrCorruptKeys
-		}
-	}
-	return keys, nil
-}
+	return keys, err
+}}
 
 // Domain makes and opens the pseudonyms of one domain. It is safe for concurrent use.
 type Domain struct {
@@ -106,7 +92,7 @@ type Domain struct {
 
 // NewDomain returns the domain whose keys are in the body of KeysKey's record.
 func NewDomain(name string, body []byte) (*Domain, error) {
-	keys, err := decodeKeys(body)
+	keys, err := domainKeys.Value(record.Record{Key: KeysKey(name), Body: body})
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +101,7 @@ func NewDomain(name string, body []byte) (*Domain, error) {
 		ciphers := map[Type]*siv{}
 		for _, t := range types() {
 			if ciphers[t], err = newSIV(k.Key, []byte(name), []byte(t), []byte{byte(i + 1)}); err != nil {
-				return nil, ErrCorruptKeys
+				return nil, txn.ErrCorrupt
 			}
 		}
 		d.versions = append(d.versions, ciphers)

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -95,7 +96,7 @@ func makeKey(ctx context.Context, env *service.Env, name string, rotate bool) er
 	if _, err := io.ReadFull(env.Random, key[:]); err != nil {
 		return fmt.Errorf("deidentify: draw a key: %w", err)
 	}
-	return env.Store.OldChange(ctx, KeysKey(name).Subject, func(r record.Reader) (record.Mutation, error) {
-		return AddKey(r, name, key[:], env.Now(), rotate)
+	return env.Store.Update(ctx, KeysKey(name).Subject, func(tx *txn.Tx) error {
+		return AddKey(tx, name, key[:], env.Now(), rotate)
 	})
 }

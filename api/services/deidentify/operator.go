@@ -8,13 +8,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// Operate implements service.Operated:
-//
-//	POST /admin/v1/domains {"domain", "rotate"}   a domain of pseudonyms, or a new key of it
-func (s *server) Operate() []service.OperatorCall {
-	return []service.OperatorCall{{Pattern: "POST /admin/v1/domains", Answer: s.addKey}}
-}
-
+// addKey handles the admin call that creates a domain or rotates its key.
 func (s *server) addKey(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 	var request struct {
 		Domain string `json:"domain"`

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -197,13 +198,10 @@ type audited struct {
 }
 
 // Audit is the record of a re-identification. request is what a retry is known by.
-func Audit(q Request, caller access.Caller, request record.RequestID, now time.Time) (record.Mutation, error) {
+func Audit(tx *txn.Tx, q Request, caller access.Caller, request record.RequestID, now time.Time) error {
 	body, err := json.Marshal(audited{now.UTC(), caller.Application, caller.User, caller.Organisation, q.Type, q.Purpose, q.Values})
 	subject := AuditSubject(q.Domain)
-	return record.Mutation{
-		Subject: subject,
-		Request: request,
-		Outcome: record.Outcome{Status: 200, Subject: subject},
-		Appends: []record.Append{{Key: record.Key{Subject: subject, Table: record.Reidentifications}, Body: body}},
-	}, err
+	tx.Append(record.Key{Subject: subject, Table: record.Reidentifications}, body)
+	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject})
+	return err
 }

@@ -8,27 +8,36 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
-// Service declares pseudonyms. Permissions depend on the domain, which the body names.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "deidentify", Prefix: "/de-id/v1", Words: words, Types: []string{contentType}, Access: table,
-		Errors: []service.ErrorMapping{
-			service.Corrupt("deidentify.ErrCorruptKeys", ErrCorruptKeys),
+// Config configures the de-identification service.
+type Config struct {
+	// Domains are created on first use. An operator must create any other domain.
+	Domains  []string
+	OptedOut OptedOut
+}
+
+// New returns the de-identification service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, domains: domains{env: env, named: c.Domains}, optedOut: c.OptedOut}
+	return service.Module{
+		Name: "deidentify",
+		API: service.API{
+			Prefix: "/de-id/v1", ContentTypes: []string{contentType},
+			Proto: service.Bind[vertebrav1.DeidentifyServer](s,
+				vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer),
+		},
+		Access: service.Access{Policy: table},
+		Errors: service.ErrorFormat{Codes: words, Mappings: []service.ErrorMapping{
 			service.Fault("deidentify.ErrBadDomain", ErrBadDomain),
 			service.Fault("deidentify.ErrUnknownDomain", ErrUnknownDomain),
 			service.Fault("deidentify.ErrTooManyKeys", ErrTooManyKeys),
-		},
+		}},
+		Hooks: service.Hooks{Admin: []service.OperatorCall{{Pattern: "POST /admin/v1/domains", Answer: s.addKey}}},
 	}
-}
-
-// Serve returns the service's operations. The domains that are named are made at first use, all others by an operator.
-// optedOut reports of each number whether the person had opted out of research and planning before a time.
-func Serve(e *service.Env, named []string, optedOut OptedOut) vertebrav1.DeidentifyServer {
-	return &server{env: e, domains: domains{env: e, named: named}, optedOut: optedOut}
 }
 
 // OptedOut says of each number whether its person had opted out of research and planning before a time.
@@ -97,11 +106,8 @@ func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest
 			c.Audit().AddPatient(record.Subject(number))
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return c.OldDecide(ctx, AuditSubject(q.Domain), request,
-			func(record.Reader) (fhir.Decision, error) {
-				m, err := Audit(q, c.Caller(), request, s.env.Now())
-				return fhir.Decision{Mutation: m, Answer: answer}, err
-			},
+		return c.Write(ctx, AuditSubject(q.Domain), request,
+			func(tx *txn.Tx) (fhir.Answer, error) { return answer, Audit(tx, q, c.Caller(), request, s.env.Now()) },
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return answer, nil })
 	})
 }

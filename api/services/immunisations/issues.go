@@ -1,7 +1,6 @@
 package immunisations
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/google/uuid"
@@ -11,9 +10,6 @@ import (
 
 // errorSystem is the code system of the service's refusals (contract 2).
 const errorSystem = "https://fhir.nhs.uk/Codesystem/http-error-codes"
-
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("immunisations: corrupt record")
 
 // refuse is an issue whose coding is its code in capitals.
 func refuse(status int, code, diagnostics string) *fhir.Issue {
@@ -52,7 +48,7 @@ func (o outcome) JSON() []byte {
 	return append([]byte(start+`"id":"`+o.id+`",`+meta), fhir.OutcomeJSON(o.Issue)[len(start):]...)
 }
 
-// say is service.OldService.Say: it puts the edge's issues into the service's codes.
+// say translates a server error to the service's error format.
 func say(issue *fhir.Issue, unknown bool) error {
 	switch {
 	case issue.Coding.System == errorSystem:

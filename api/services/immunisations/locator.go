@@ -16,7 +16,7 @@ import (
 const maxHeldBytes = 16 << 20
 
 // Held implements service.Holder. The locator answers as a search for every type that the caller may search for does.
-func (s *server) Held() []service.Held {
+func (s *server) recordKind() service.Held {
 	read := func(ctx context.Context, c service.Call) (service.Reading, error) {
 		may := permissionsOf(c.Caller(), false)
 		if len(may) == 0 {
@@ -49,11 +49,6 @@ func (s *server) Held() []service.Held {
 			return ch.put(ctx, d, nil)
 		}}, err
 	}
-	return []service.Held{{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,
-		Rule: immunizationRule, Type: "Immunization", Load: load}}
-}
-
-// Sections implements service.Sectioned.
-func (s *server) Sections() []service.Section {
-	return []service.Section{s.Held()[0].Section("vaccinations")}
+	return service.Held{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,
+		Rule: immunizationRule, Type: "Immunization", Load: load}
 }

@@ -11,7 +11,7 @@ import (
 	fhirvalidate "vertebra/api/fhir/validate"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // errNotKept ends the keeping of a message that must not change the stored record.
@@ -19,7 +19,7 @@ var errNotKept = errors.New("immunisations: the message is only forwarded")
 
 // Keep implements service.PublishHook: a message of vaccinations-1 that holds all that a record needs creates,
 // replaces or deletes the record of its identifier. Any other is only forwarded (contract 9).
-func (s *server) Keep(ctx context.Context, c service.Call, message service.Published) error {
+func (s *server) onPublish(ctx context.Context, c service.Call, message service.Published) error {
 	if message.Event != "vaccinations-1" || !s.env.Cluster.Enabled() {
 		return nil
 	}
@@ -41,8 +41,8 @@ func (s *server) Keep(ctx context.Context, c service.Call, message service.Publi
 	switch {
 	case err != nil:
 	case message.Withdraws:
-		_, err = ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
-			old, err := loadByIdentifier(r, ch.person, identifierOf(resource).name(), m)
+		_, err = ch.remove(ctx, func(tx *txn.Tx) (stored, error) {
+			old, err := loadByIdentifier(tx, ch.person, identifierOf(resource).name())
 			return old, cmp.Or(err, replaces(old))
 		})
 	case len(resource.JSON()) <= maxBytes:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 )
 
@@ -48,7 +49,7 @@ func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (
 			return query{}, invalid(`Parameters may not be duplicated. Use commas for "or".`)
 		}
 		p[name] = []string{}
-		for value := range strings.SplitSeq(strings.Join(values, ""), ",") {
+		for _, value := range params.List(values) {
 			if value = strings.TrimSpace(value); value != "" {
 				p[name] = append(p[name], value)
 			}
@@ -57,7 +58,7 @@ func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (
 	}
 	q := query{self: self.Encode(), maxBytes: maxSearchBytes, brief: len(p["_elements"]) > 0}
 	byIdentifier := p["identifier"] != nil
-	q.identifier.system, q.identifier.value, _ = strings.Cut(strings.Join(p["identifier"], " "), "|")
+	q.identifier.system, q.identifier.value, _ = params.Token(strings.Join(p["identifier"], " "))
 	switch {
 	case len(p) == 0:
 		return q, invalid("No parameter provided. Search using either identifier or patient.identifier")

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -34,10 +35,6 @@ type stored struct {
 	move
 }
 
-func recordKey(person record.Subject, id string) record.Key {
-	return record.Key{Subject: person, Table: record.Immunisations, Rest: id}
-}
-
 // identifierKey names the record that says which of a person's vaccinations has an identifier.
 func identifierKey(person record.Subject, identifier alias.Name) record.Key {
 	return record.Key{Subject: person, Table: record.ImmunisationIdentifiers, Rest: identifier.ID}
@@ -60,7 +57,7 @@ func (s stored) occurred() time.Time {
 func (s stored) resource() (*fhir.Value, error) {
 	v, err := fhir.ParseJSON(s.record.Body)
 	if err != nil {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	return v, nil
 }
@@ -80,9 +77,12 @@ func (s stored) attributes() []byte {
 	return b
 }
 
-// write returns the write that stores s as the next version of its record.
-func (s stored) write() record.Write {
-	return record.Write{Key: s.record.Key, Version: s.record.Version + 1, KeepHistory: true, Attributes: s.attributes(), Body: bytes.Clone(s.record.Body)}
+var vaccinations = txn.Table[stored]{
+	ID: record.Immunisations, KeepHistory: true, Decode: decode,
+	Encode: func(s stored, w *record.Write) error {
+		w.Attributes, w.Body = s.attributes(), bytes.Clone(s.record.Body)
+		return nil
+	},
 }
 
 func decode(rec record.Record) (stored, error) {
@@ -97,28 +97,23 @@ func decode(rec record.Record) (stored, error) {
 		copy(s.request[:], c.Take(len(s.request)))
 	}
 	if d, ok := fhir.ParseDateTime(s.occurrence); c.Bad || format != attributesFormat || !ok || d.Precision < fhir.ToDay {
-		return stored{}, ErrCorrupt
+		return stored{}, txn.ErrCorrupt
 	}
 	return s, nil
 }
 
 // load reads a record, deleted or not, and makes a mutation conditional on it.
-func load(r record.Reader, key record.Key, m *record.Mutation) (stored, error) {
-	rec, found, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
-	if err != nil || !found {
-		return stored{}, err
-	}
-	return decode(rec)
+func load(r record.Reader, key record.Key) (stored, error) {
+	s, _, err := vaccinations.Get(r, key)
+	return s, err
 }
 
 // loadByIdentifier is load of the person's record that has an identifier.
-func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name, m *record.Mutation) (stored, error) {
+func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name) (stored, error) {
 	key := identifierKey(person, identifier)
 	rec, found, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
 	if err != nil || !found {
 		return stored{}, err
 	}
-	return load(r, recordKey(person, string(rec.Body)), m)
+	return load(r, vaccinations.Key(person, string(rec.Body)))
 }

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -66,7 +67,7 @@ func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (f
 	}
 	name := q.identifier.name()
 	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (stored, error) {
-		return loadByIdentifier(r, person, name, &record.Mutation{})
+		return loadByIdentifier(r, person, name)
 	})
 	if err != nil {
 		return fhir.Answer{}, err
@@ -87,8 +88,8 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 	size := 0
 	// An entry lacks the contained resources, so somewhat more is read than can be answered with.
 	full := func() bool { return size > 2*q.maxBytes }
-	to, err := visit(ctx, in, c.Caller(), q.person, func(r record.Reader, under record.Subject) error {
-		for rec, err := range r.Scan(under, record.Immunisations) {
+	to, err := people.Resolve(ctx, in, c.Caller(), q.person, func(r record.Reader, holder people.Holder) error {
+		for rec, err := range r.Scan(record.Subject(holder.Number), record.Immunisations) {
 			if err != nil || full() {
 				return err
 			}
@@ -107,9 +108,9 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 	switch {
 	case err != nil:
 		return fhir.Answer{}, err
-	case to.stranger:
+	case to.OtherPatient:
 		return fhir.Answer{}, forbidden()
-	case to.hidden:
+	case !immunizationRule.Allows(visibility.Read, to.Security):
 		found = nil
 	case full():
 		return fhir.Answer{}, tooMany()
@@ -121,18 +122,18 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 }
 
 // searchset returns the Bundle of a search: the records, then their Patient, then the warnings.
-func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, error) {
+func (s *server) searchset(q query, to people.Patient, found []stored) (fhir.Answer, error) {
 	// The UUIDs of a Bundle follow from its first record, so that the same search has the same answer.
 	var origin []byte
 	if len(found) > 0 {
 		origin = []byte(found[0].id())
 	}
 	patientURL := uuid.NewSHA1(uuid.NameSpaceURL, origin).URN()
-	number := fhir.Object("system", people.NumberSystem, "value", string(to.number))
+	number := fhir.Object("system", people.NumberSystem, "value", string(to.Number))
 
-	entries := fhir.Array()
+	bundle := fhir.Bundle{Total: len(found), KeepEmptyEntry: true}
 	for _, one := range found {
-		resource, err := to.show(one)
+		resource, err := one.show(to)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -150,24 +151,20 @@ func (s *server) searchset(q query, to audience, found []stored) (fhir.Answer, e
 		if q.brief {
 			resource = fhir.Object("resourceType", "Immunization", "id", one.id(), "meta", fhir.Object("versionId", resource.Get("meta").Get("versionId")))
 		}
-		entries.Items = append(entries.Items, fhir.Object("fullUrl", s.url(one.id()), "resource", resource, "search", fhir.Object("mode", "match")))
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: s.url(one.id()), Value: resource, Mode: "match"})
 	}
 	if len(found) > 0 && q.person != "" {
-		patient := fhir.Object("resourceType", "Patient", "id", string(to.number), "identifier", fhir.Array(number))
-		entries.Items = append(entries.Items, fhir.Object("fullUrl", patientURL, "resource", patient, "search", fhir.Object("mode", "include")))
+		patient := fhir.Object("resourceType", "Patient", "id", string(to.Number), "identifier", fhir.Array(number))
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: patientURL, Value: patient, Mode: "include"})
 	}
 	for _, warning := range q.warnings {
-		resource, err := fhir.ParseJSON(outcome{warning, uuid.NewSHA1(uuid.NameSpaceURL, append(origin, warning.Type...)).String()}.JSON())
-		if err != nil {
-			return fhir.Answer{}, err
-		}
-		entries.Items = append(entries.Items, fhir.Object("resource", resource, "search", fhir.Object("mode", "outcome")))
+		id := uuid.NewSHA1(uuid.NameSpaceURL, append(origin, warning.Type...)).String()
+		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: outcome{warning, id}.JSON(), Mode: "outcome"})
 	}
-	var link *fhir.Value
 	if q.self != "" {
-		link = fhir.Array(fhir.Object("relation", "self", "url", s.env.Server.BaseURL()+prefix+"/Immunization?"+q.self))
+		bundle.Links = []fhir.Link{{Relation: "self", URL: s.env.Server.BaseURL() + prefix + "/Immunization?" + q.self}}
 	}
-	body := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", len(found), "link", link, "entry", entries).JSON()
+	body := bundle.JSON()
 	if len(body) > q.maxBytes {
 		return fhir.Answer{}, tooMany()
 	}

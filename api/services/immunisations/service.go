@@ -13,25 +13,40 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
 const prefix = "/immunisation-fhir-api/FHIR/R4"
 
-// Service declares vaccination records. since is the cluster version that brought them.
-func Service(since int) service.OldService {
-	return service.OldService{
-		Name: "immunisations", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{"application/fhir+json", "application/json"},
-		Access: table(),
-		Errors: []service.ErrorMapping{service.Corrupt("immunisations.ErrCorrupt", ErrCorrupt)},
-	}
+// Config configures the immunisation service.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since int
+	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
+	AcceptsUnidentified func() bool
 }
 
-// Serve returns the service's operations. acceptsUnidentified reports whether every node can handle records without an
-// NHS number.
-func Serve(e *service.Env, acceptsUnidentified func() bool) vertebrav1.ImmunisationsServer {
-	return &server{env: e, acceptsUnidentified: acceptsUnidentified}
+// New returns the immunisation service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, acceptsUnidentified: c.AcceptsUnidentified}
+	kind := s.recordKind()
+	return service.Module{
+		Name: "immunisations", Since: c.Since,
+		API: service.API{
+			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json"},
+			Proto: service.Bind[vertebrav1.ImmunisationsServer](s,
+				vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
+		},
+		Access: service.Access{Policy: table()},
+		Errors: service.ErrorFormat{Codes: fhir.SpineWords, Translate: say},
+		Hooks: service.Hooks{
+			Kinds: []service.Held{kind}, Sections: []service.Section{kind.Section("vaccinations")},
+			Tasks:     map[record.Table]service.Task{record.Immunisations: s.retryMove},
+			OnPublish: s.onPublish, Admin: s.adminCalls(),
+		},
+	}
 }
 
 type server struct {
@@ -95,7 +110,7 @@ func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []
 	case n == "":
 		return nil, notFound(id)
 	}
-	subject, err := s.follow(ctx, c.Store(), recordKey(record.Subject(n), id))
+	subject, err := s.follow(ctx, c.Store(), vaccinations.Key(record.Subject(n), id))
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +174,7 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 			return fhir.Answer{}, forbidden()
 		}
 		found, to, err := s.readOne(ctx, c, idName(id), "R", func(r record.Reader, person record.Subject) (stored, error) {
-			return load(r, recordKey(person, id), &record.Mutation{})
+			return load(r, vaccinations.Key(person, id))
 		})
 		switch {
 		case err != nil:
@@ -167,7 +182,7 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 		case !found.current():
 			return fhir.Answer{}, notFound(id)
 		}
-		resource, err := to.show(found)
+		resource, err := found.show(to)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -216,7 +231,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 			}
 			answer, err := ch.update(ctx, id, d, check)
 			if err == nil {
-				_, err = s.follow(ctx, c.Store(), recordKey(ch.person, id))
+				_, err = s.follow(ctx, c.Store(), vaccinations.Key(ch.person, id))
 			}
 			return answer, err
 		})
@@ -225,8 +240,8 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 
 // update replaces the record of an id with a draft, and restores the record if it is deleted.
 func (ch *change) update(ctx context.Context, id string, d draft, check func(old stored) error) (fhir.Answer, error) {
-	replace := func(r record.Reader, m *record.Mutation) error {
-		old, err := load(r, recordKey(ch.person, id), m)
+	replace := func(tx *txn.Tx) error {
+		old, err := load(tx, vaccinations.Key(ch.person, id))
 		switch {
 		case err != nil:
 			return err
@@ -239,7 +254,7 @@ func (ch *change) update(ctx context.Context, id string, d draft, check func(old
 		if old.deleted {
 			return errNotCurrent
 		}
-		return ch.write(m, old, &d, 200)
+		return ch.write(tx, old, &d, 200)
 	}
 	answer, err := ch.decide(ctx, replace)
 	if !errors.Is(err, errNotCurrent) {
@@ -292,8 +307,8 @@ func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.Immunizat
 			return fhir.Answer{}, forbidden()
 		}
 		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Answer, error) {
-			return ch.remove(ctx, func(r record.Reader, m *record.Mutation) (stored, error) {
-				old, err := load(r, recordKey(ch.person, id), m)
+			return ch.remove(ctx, func(tx *txn.Tx) (stored, error) {
+				old, err := load(tx, vaccinations.Key(ch.person, id))
 				switch {
 				case err != nil:
 					return stored{}, err

@@ -2,7 +2,6 @@ package immunisations
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -41,7 +41,7 @@ const (
 )
 
 var (
-	typesKey = record.Key{Subject: record.ControlPrefix + "vaccine-types", Table: record.VaccineTypes}
+	typesKey = addedTypes.Key(record.ControlPrefix+"vaccine-types", "")
 	typeName = regexp.MustCompile(`^[A-Z0-9][A-Z0-9_-]{0,31}$`)
 )
 
@@ -56,17 +56,18 @@ func (t vaccineTypes) against(diseases []string) string {
 	return ""
 }
 
-// readTypes returns all types, which the caller must not change, and the version of the operators' record.
-func readTypes(r record.Reader) (vaccineTypes, uint64, error) {
-	rec, found, err := r.Get(typesKey)
-	if err != nil || !found {
-		return builtInTypes, 0, err
+// addedTypes stores the vaccine types that operators have added, in one record.
+var addedTypes = txn.Table[vaccineTypes]{ID: record.VaccineTypes}
+
+// readTypes returns the built-in and the added types. The caller must not modify the result.
+func readTypes(r record.Reader) (vaccineTypes, error) {
+	added, _, err := addedTypes.Get(r, typesKey)
+	if err != nil || len(added) == 0 {
+		return builtInTypes, err
 	}
 	all := maps.Clone(builtInTypes)
-	if json.Unmarshal(rec.Body, &all) != nil {
-		return nil, 0, ErrCorrupt
-	}
-	return all, rec.Version, nil
+	maps.Copy(all, added)
+	return all, nil
 }
 
 // types returns all types as they were at most so long ago.
@@ -75,7 +76,7 @@ func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes
 		return nil, err
 	}
 	err = s.env.Store.Within(age)(ctx, typesKey.Subject, func(r record.Reader) error {
-		all, _, err = readTypes(r)
+		all, err = readTypes(r)
 		return err
 	})
 	return all, err
@@ -85,7 +86,7 @@ func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes
 //
 //	GET  /admin/v1/vaccine-types                        all types, each with its diseases
 //	POST /admin/v1/vaccine-types {"type", "diseases"}   adds one, and answers with all
-func (s *server) Operate() []service.OperatorCall {
+func (s *server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "GET /admin/v1/vaccine-types", Answer: func(ctx context.Context, _ url.Values, _ io.Reader) (any, error) { return s.types(ctx, 0) }},
 		{Pattern: "POST /admin/v1/vaccine-types", Answer: s.addType},
@@ -117,27 +118,23 @@ func (s *server) addType(ctx context.Context, _ url.Values, body io.Reader) (any
 		return nil, bad("vaccine types can be added once every node has been upgraded")
 	}
 	service.LineOf(ctx).Concerns(name)
-	err := s.env.Store.OldChange(ctx, typesKey.Subject, func(r record.Reader) (record.Mutation, error) {
-		all, version, err := readTypes(r)
+	err := s.env.Store.Update(ctx, typesKey.Subject, func(tx *txn.Tx) error {
+		all, err := readTypes(tx)
 		switch same := all.against(diseases); {
 		case err != nil || same == name:
-			return record.Mutation{}, err
+			return err
 		case same != "":
-			return record.Mutation{}, bad("these diseases are the vaccine type %s", same)
+			return bad("these diseases are the vaccine type %s", same)
 		case all[name] != nil:
-			return record.Mutation{}, bad("the vaccine type %s has other diseases, and cannot be changed: records name it", name)
+			return bad("the vaccine type %s has other diseases, and cannot be changed: records name it", name)
 		case len(all) >= maxTypes:
-			return record.Mutation{}, bad("there are %d vaccine types, which is the limit", maxTypes)
+			return bad("there are %d vaccine types, which is the limit", maxTypes)
 		}
 		added := maps.Clone(all)
 		maps.DeleteFunc(added, func(name string, _ []string) bool { return builtInTypes[name] != nil })
 		added[name] = diseases
-		stored, err := json.Marshal(added)
-		return record.Mutation{
-			Subject: typesKey.Subject,
-			Reads:   []record.Read{{Key: typesKey, Version: version}},
-			Writes:  []record.Write{{Key: typesKey, Version: version + 1, Body: stored}},
-		}, err
+		addedTypes.Put(tx, typesKey, added)
+		return nil
 	})
 	if err != nil {
 		return nil, err

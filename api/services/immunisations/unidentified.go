@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -85,7 +86,7 @@ func (s *server) follow(ctx context.Context, steps service.Store, key record.Key
 	}
 	var left stored
 	err := steps.View(ctx, key.Subject, func(r record.Reader) (err error) {
-		left, err = load(r, key, &record.Mutation{})
+		left, err = load(r, key)
 		left.record.Key, left.record.Body = key, bytes.Clone(left.record.Body) // it outlives the view
 		return err
 	})
@@ -108,55 +109,43 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, left store
 	seed := sha256.Sum256(left.attempt[:])
 	next := left
 	next.move, next.attempt = move{}, alias.Attempt(seed[:len(left.attempt)])
-	next.record = record.Record{Key: recordKey(left.owner, left.id()), Body: left.record.Body}
-	_, err = steps.OldDecide(ctx, left.owner, left.request, func(r record.Reader) (m record.Mutation, err error) {
-		if there, err := load(r, next.record.Key, &m); err != nil || there.record.Version != 0 {
-			return record.Mutation{}, err
+	next.record = record.Record{Key: vaccinations.Key(left.owner, left.id()), Body: left.record.Body}
+	_, err = steps.UpdateOnce(ctx, left.owner, left.request, func(tx *txn.Tx) error {
+		if there, err := load(tx, next.record.Key); err != nil || there.record.Version != 0 {
+			return err
 		}
-		if _, err := ch.count(r, &m); err != nil {
-			return m, err
-		}
-		if err := ch.link(r, &m, name, left.id()); err != nil {
-			return m, err
-		}
-		err = ch.store(&m, next, "UPDATE", 200)
-		return m, err
+		ch.count(tx)
+		ch.link(tx, name, left.id())
+		return ch.store(tx, next, "UPDATE", 200)
 	})
 	if err != nil {
 		return err
 	}
 	key := left.record.Key
-	_, err = steps.OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		retired, err := load(r, key, &m)
+	return steps.Update(ctx, key.Subject, func(tx *txn.Tx) error {
+		retired, err := load(tx, key)
 		if err != nil || !retired.current() {
-			return record.Mutation{}, err
+			return err
 		}
 		retired.deleted = true
-		m.Writes = append(m.Writes, retired.write())
-		err = alias.OldRedirect(r, &m, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
-		return m, err
+		vaccinations.Put(tx, key, retired)
+		alias.Redirect(tx, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
+		return nil
 	})
-	return err
 }
 
-// Tasks implements service.Worker. A record is due only while its move is unfinished.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	postpone := func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		left, err := load(r, key, &m)
-		if err != nil || !left.current() {
-			return record.Mutation{}, err
-		}
-		write := left.write()
-		write.Postings = []record.Posting{record.Due(now.Add(moveRetry))}
-		m.Writes = append(m.Writes, write)
-		return m, nil
+// retryMove is the task that completes a move. A record is due only while its move is unfinished.
+func (s *server) retryMove(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	return func(ctx context.Context) service.Timer {
+		_, _ = s.follow(ctx, s.env.Store, key) // after a failure the record is still current, and is postponed
+		return postponeMove
+	}, nil
+}
+
+func postponeMove(tx *txn.Tx, key record.Key, now time.Time) error {
+	left, err := load(tx, key)
+	if err == nil && left.current() {
+		vaccinations.Put(tx, key, left, record.Due(now.Add(moveRetry)))
 	}
-	return map[record.Table]service.OldTask{record.Immunisations: func(_ record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
-		return func(ctx context.Context) service.OldTimer {
-			_, _ = s.follow(ctx, s.env.Store, key) // after a failure the record is still current, and is postponed
-			return postpone
-		}, nil
-	}}
+	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -229,7 +230,7 @@ func storable(t *testing.T, resource *fhir.Value) {
 	if _, valid := fhir.ParseNumber(string(d.person)); err != nil || !valid && d.person != "" {
 		t.Fatal(err, valid)
 	}
-	again, err := audience{}.show(one)
+	again, err := one.show(people.Patient{})
 	if err == nil {
 		_, err = validate(again, builtInTypes, testNow)
 	}

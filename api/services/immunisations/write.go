@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -78,7 +79,7 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 }
 
 // write adds to a mutation the version of a record that follows old. If d is nil, it deletes the record.
-func (ch *change) write(m *record.Mutation, old stored, d *draft, status int) error {
+func (ch *change) write(tx *txn.Tx, old stored, d *draft, status int) error {
 	next, action := old, "DELETE"
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
@@ -90,18 +91,18 @@ func (ch *change) write(m *record.Mutation, old stored, d *draft, status int) er
 			action = "CREATE"
 		}
 	}
-	return ch.store(m, next, action, status)
+	return ch.store(tx, next, action, status)
 }
 
 // store adds to a mutation a version of a record, its signal, and the outcome of the request.
-func (ch *change) store(m *record.Mutation, next stored, action string, status int) error {
-	m.Subject, m.Request = ch.person, ch.request
-	m.Outcome = record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())}
-	write := next.write()
+func (ch *change) store(tx *txn.Tx, next stored, action string, status int) error {
+	tx.SetOutcome(ch.request,
+		record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())})
+	var due []record.Posting
 	if next.owner != "" {
-		write.Postings = []record.Posting{record.Due(ch.env.Now().Add(moveRetry))}
+		due = append(due, record.Due(ch.env.Now().Add(moveRetry)))
 	}
-	m.Writes = append(m.Writes, write)
+	vaccinations.Put(tx, next.record.Key, next, due...)
 	if ch.signalID == "" {
 		return nil
 	}
@@ -124,7 +125,7 @@ func (ch *change) store(m *record.Mutation, next stored, action string, status i
 			"subjectage": age, "immunisationtype": next.vaccine, "action": action,
 		},
 	})
-	m.Events = append(m.Events, fact.Fact{Kind: fact.Signal, Of: ch.person, Detail: signal}.Event())
+	tx.Emit(fact.Fact{Kind: fact.Signal, Of: ch.person, Detail: signal}.Event())
 	return err
 }
 
@@ -159,13 +160,12 @@ func (s *server) answer(o record.Outcome) fhir.Answer {
 }
 
 // decide has one decision taken about the person. The rule adds to the mutation.
-func (ch *change) decide(ctx context.Context, rule func(record.Reader, *record.Mutation) error) (fhir.Answer, error) {
-	return ch.call.OldDecide(ctx, ch.person, ch.request, func(r record.Reader) (fhir.Decision, error) {
-		var m record.Mutation
-		if err := rule(r, &m); err != nil || m.IsZero() {
-			return fhir.Decision{Answer: fhir.Answer{Status: 200}}, err
+func (ch *change) decide(ctx context.Context, fn txn.Func) (fhir.Answer, error) {
+	return ch.call.Write(ctx, ch.person, ch.request, func(tx *txn.Tx) (fhir.Answer, error) {
+		if err := fn(tx); err != nil || tx.Pending().IsZero() {
+			return fhir.Answer{Status: 200}, err
 		}
-		return fhir.Decision{Mutation: m, Answer: ch.answer(m.Outcome)}, nil
+		return ch.answer(tx.Pending().Outcome), nil
 	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return ch.answer(o), nil })
 }
 
@@ -196,16 +196,16 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	var outcome record.Outcome
 	identifier := identifierOf(d.resource)
 	making := alias.Making{Name: identifier.name(), Person: ch.person, Request: ch.request}
-	making.Exists = alias.OldExists(func(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
-		s, err := loadByIdentifier(r, person, n, m)
+	making.Exists = func(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
+		s, err := loadByIdentifier(tx, person, n)
 		return s.current(), err
-	})
-	making.Make = alias.OldMake(func(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
-		old, err := loadByIdentifier(r, ch.person, n, &record.Mutation{}) // Exists adds the conditions
+	}
+	making.Make = func(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
+		old, err := loadByIdentifier(tx, ch.person, n)
 		if restored := d.resource.Get("id").Str(); err == nil && status == 200 && old.deleted && old.id() != restored {
 			// A record that moved here from a placeholder has taken over the identifier since.
-			if old, err = load(r, recordKey(ch.person, restored), &m); err == nil {
-				err = ch.link(r, &m, n, restored)
+			if old, err = load(tx, vaccinations.Key(ch.person, restored)); err == nil {
+				ch.link(tx, n, restored)
 			}
 		}
 		switch {
@@ -213,17 +213,17 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 		case status == 200 && old.owner != "":
 			err = errMoved
 		case old.record.Version == 0, old.deleted && old.owner != "":
-			old = stored{record: record.Record{Key: recordKey(ch.person, id.ID)}}
-			err = ch.register(r, &m, id, n)
+			old = stored{record: record.Record{Key: vaccinations.Key(ch.person, id.ID)}}
+			err = ch.register(tx, id, n)
 		case old.deleted && check != nil:
 			err = check(old)
 		}
 		if old.attempt = attempt; err == nil {
-			err = ch.write(&m, old, &d, status)
+			err = ch.write(tx, old, &d, status)
 		}
-		outcome = m.Outcome
-		return m, err
-	})
+		outcome = tx.Pending().Outcome
+		return err
+	}
 	placement, err := alias.NewPlacement(making, ch.env.Random, ch.env.Now())
 	if err != nil {
 		return fhir.Answer{}, err
@@ -246,38 +246,24 @@ func tooManyRecords() error {
 	return refuse(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
 }
 
-// count increments the number of the patient's records in a mutation, and returns the previous number.
-func (ch *change) count(r record.Reader, m *record.Mutation) (uint64, error) {
-	key := identifierKey(ch.person, alias.Name{})
-	counter, _, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: counter.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: counter.Version + 1})
-	return counter.Version, err
+// count increments the number of the patient's records, which is the version of an empty record, and returns it.
+func (ch *change) count(tx *txn.Tx) uint64 {
+	return tx.Put(record.Write{Key: identifierKey(ch.person, alias.Name{})})
 }
 
-// link adds to a mutation that, among the patient's records, an identifier belongs to the one with the given id.
-func (ch *change) link(r record.Reader, m *record.Mutation, identifier alias.Name, id string) error {
-	key := identifierKey(ch.person, identifier)
-	old, _, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: []byte(id)})
-	return err
+// link maps a supplier's identifier to the ID of one of the patient's records.
+func (ch *change) link(tx *txn.Tx, identifier alias.Name, id string) {
+	tx.Put(record.Write{Key: identifierKey(ch.person, identifier), Body: []byte(id)})
 }
 
 // register counts a new record in a mutation, and makes its id and its identifier lead to it.
-func (ch *change) register(r record.Reader, m *record.Mutation, id, identifier alias.Name) error {
-	count, err := ch.count(r, m)
-	switch {
-	case err != nil:
-		return err
-	case count >= maxRecords:
+func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
+	if ch.count(tx) > maxRecords {
 		return tooManyRecords()
 	}
-	if err := ch.link(r, m, identifier, id.ID); err != nil {
-		return err
-	}
-	m.Reads = append(m.Reads, record.Read{Key: recordKey(ch.person, id.ID)})
-	err = alias.OldAdd(r, m, id, ch.person)
+	ch.link(tx, identifier, id.ID)
+	tx.Require(vaccinations.Key(ch.person, id.ID), 0)
+	err := alias.Add(tx, id, ch.person)
 	if errors.Is(err, alias.ErrContended) { // only a load brings an id that is in use
 		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
 	}
@@ -291,8 +277,8 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) er
 	if taken := (duplicate{}); !errors.As(err, &taken) || taken.person != ch.person {
 		return answer, err
 	}
-	return ch.decide(ctx, func(r record.Reader, m *record.Mutation) error {
-		old, err := loadByIdentifier(r, ch.person, identifierOf(d.resource).name(), m)
+	return ch.decide(ctx, func(tx *txn.Tx) error {
+		old, err := loadByIdentifier(tx, ch.person, identifierOf(d.resource).name())
 		if err == nil && (!old.current() || old.owner != "") {
 			err = alias.ErrContended // deleted or moved between the two decisions
 		}
@@ -306,18 +292,18 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) er
 		if err != nil || fhir.Equal(resource, d.stamped(old.id(), old.version)) {
 			return err
 		}
-		return ch.write(m, old, &d, 200)
+		return ch.write(tx, old, &d, 200)
 	})
 }
 
 // remove deletes the record that find returns, and then releases its identifier.
-func (ch *change) remove(ctx context.Context, find func(record.Reader, *record.Mutation) (stored, error)) (fhir.Answer, error) {
+func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (stored, error)) (fhir.Answer, error) {
 	var gone stored
-	answer, err := ch.decide(ctx, func(r record.Reader, m *record.Mutation) (err error) {
-		if gone, err = find(r, m); err != nil {
+	answer, err := ch.decide(ctx, func(tx *txn.Tx) (err error) {
+		if gone, err = find(tx); err != nil {
 			return err
 		}
-		return ch.write(m, gone, nil, 204)
+		return ch.write(tx, gone, nil, 204)
 	})
 	if err == nil && gone.identifier != "" {
 		name := identifier{}.name()

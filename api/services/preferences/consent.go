@@ -1,14 +1,14 @@
 package preferences
 
 import (
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -20,8 +20,7 @@ const idPrefix = "consent/"
 
 // ParseID reads an id; what is none is no preference's.
 func ParseID(s string) (ID, error) {
-	raw, err := hex.DecodeString(strings.ReplaceAll(s, "-", ""))
-	if len(s) != 36 || err != nil || len(raw) != 16 || fmt.Sprintf("%x-%x-%x-%x-%x", raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]) != strings.ToLower(s) {
+	if !fhir.IsUUID(s) {
 		return "", Unknown()
 	}
 	return ID(strings.ToLower(s)), nil
@@ -33,24 +32,8 @@ func (id ID) Subject() record.Subject { return record.Subject(idPrefix + string(
 // NewID draws an id whose slot is the person's, so that it routes by itself, and
 // gives away nothing (DESIGN, Records found by another id): 4,096 draws on average.
 func NewID(random io.Reader, person record.Subject) (ID, error) {
-	var seed [16]byte
-	if _, err := io.ReadFull(random, seed[:]); err != nil {
-		return "", fmt.Errorf("preferences: no id drawn: %w", err)
-	}
-	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
-	text := fmt.Appendf(nil, "%x-%x-%x-%x-%x", seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
-	draw, home := binary.BigEndian.Uint64(seed[8:]), person.Slot()
-	const tries = 1 << 18 // all fail once in e^64
-	for range tries {
-		if id := ID(text); id.Subject().Slot() == home {
-			return id, nil
-		}
-		draw++
-		var bits [8]byte
-		binary.BigEndian.PutUint64(bits[:], draw)
-		hex.Encode(text[len(text)-12:], bits[2:])
-	}
-	return "", fmt.Errorf("preferences: no id drawn: %w", io.ErrNoProgress)
+	name, err := alias.DrawAtHome(random, strings.TrimSuffix(idPrefix, "/"), "", person)
+	return ID(name.ID), err
 }
 
 // The record of a person's preference, and what leads from its id to it: both in the
@@ -72,7 +55,7 @@ func attributes(optedOut bool, id ID) []byte {
 
 func attributesOf(rec record.Record) (optedOut bool, id ID, err error) {
 	if len(rec.Attributes) < 2 {
-		return false, "", ErrCorruptConsent
+		return false, "", txn.ErrCorrupt
 	}
 	return rec.Attributes[0] == statusOptedOut[0], ID(rec.Attributes[1:]), nil
 }
@@ -90,14 +73,14 @@ func OptedOut(r record.Reader, person fhir.Number) (bool, error) {
 
 // locate returns the person's preference of an id. r is a view of ID.Subject.
 func locate(r record.Reader, id ID) (record.Record, error) {
-	alias, found, err := r.Get(id.key())
+	owner, found, err := r.Get(id.key())
 	if err != nil {
 		return record.Record{}, err
 	}
 	if !found {
 		return record.Record{}, Unknown()
 	}
-	rec, found, err := r.Get(consentKey(record.Subject(alias.Body)))
+	rec, found, err := r.Get(consentKey(record.Subject(owner.Body)))
 	if err == nil && !found {
 		err = Unknown()
 	}

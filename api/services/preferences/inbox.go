@@ -13,11 +13,6 @@ import (
 // upholdTooLong is the reply to a file that is over the limits.
 const upholdTooLong = "The file contains more than 500000 NHS Numbers."
 
-// Inbox implements service.OldRecipient.
-func (s *server) Inbox() service.Inbox {
-	return service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts}
-}
-
 // checkOptOuts replies to a bulk check with the same numbers, leaving out people who have opted out. A message with
 // another workflow, no subject or no local id gets no reply.
 //

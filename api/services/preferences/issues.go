@@ -1,16 +1,11 @@
 package preferences
 
 import (
-	"errors"
-
 	"vertebra/api/fhir"
 )
 
 // words are those of the STU3 services.
 var words = fhir.SpineWordsSTU3
-
-// ErrCorruptConsent is returned for a stored preference that this package did not write.
-var ErrCorruptConsent = errors.New("preferences: corrupt consent")
 
 // IDByClient: a client sent an id with a new preference (contract 4.1).
 func IDByClient() *fhir.Issue {

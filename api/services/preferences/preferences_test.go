@@ -20,6 +20,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/preferences"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -81,11 +82,13 @@ func (s shelf) create(t *testing.T, body []byte) (fhir.Answer, error) {
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	d, err := preferences.Create(s, c, false, newID(t, string(c.Subject())), record.RequestID{1}, at)
+	tx := txn.Begin(s, c.Subject())
+	response, err := preferences.Create(tx, c, false, newID(t, string(c.Subject())), record.RequestID{1}, at)
+	m, err := tx.End(err)
 	if err == nil {
-		s.Put(t, d.Mutation)
+		s.Put(t, m)
 	}
-	return d.Answer, err
+	return response, err
 }
 
 func (s shelf) update(t *testing.T, id, match string, body []byte) (fhir.Answer, error) {
@@ -94,14 +97,13 @@ func (s shelf) update(t *testing.T, id, match string, body []byte) (fhir.Answer,
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	d, err := preferences.Change(s, u, record.RequestID{2}, at.Add(time.Hour))
+	tx := txn.Begin(s, u.Subject())
+	response, err := preferences.Change(tx, u, record.RequestID{2}, at.Add(time.Hour))
+	m, err := tx.End(err)
 	if err == nil {
-		if d.Mutation.Subject != u.Subject() {
-			t.Error("a retry would look for the outcome elsewhere")
-		}
-		s.Put(t, d.Mutation)
+		s.Put(t, m)
 	}
-	return d.Answer, err
+	return response, err
 }
 
 // refused checks that an error is the issue.

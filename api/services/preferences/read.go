@@ -2,7 +2,6 @@ package preferences
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -156,20 +155,13 @@ func History(r record.Reader, id ID, bundleID string) (fhir.Answer, error) {
 // bundle writes a Bundle of preferences. One without any has no entry, since FHIR knows
 // no empty arrays.
 func bundle(kind, id, self string, records []record.Record) ([]byte, error) {
-	b := fmt.Appendf(nil, `{"resourceType":"Bundle","id":%q,"type":%q,"total":%d,"link":[{"relation":"self","url":`, id, kind, len(records))
-	b = append(fhir.AppendString(b, self), "}]"...)
-	before := `,"entry":[`
+	b := fhir.Bundle{ID: id, Type: kind, Total: len(records), Links: []fhir.Link{{Relation: "self", URL: self}}}
 	for _, rec := range records {
-		_, of, err := attributesOf(rec)
+		_, consent, err := attributesOf(rec)
 		if err != nil {
 			return nil, err
 		}
-		b = fhir.AppendString(append(append(b, before...), `{"fullUrl":`...), location(of))
-		b = append(append(b, `,"resource":`...), rec.Body...)
-		b, before = append(b, '}'), ","
+		b.Entries = append(b.Entries, fhir.Entry{FullURL: location(consent), Resource: rec.Body})
 	}
-	if len(records) > 0 {
-		b = append(b, ']')
-	}
-	return append(b, '}'), nil
+	return b.JSON(), nil
 }

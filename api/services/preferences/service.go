@@ -10,25 +10,29 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
-// Service declares the national data opt-out.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "preferences", Prefix: prefix, Words: words, Access: table, Allow: Allow,
-		Types:   []string{"application/fhir+json", "application/json+fhir"}, // the second is what STU3 servers of the time took
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: service.OldProtection(optOutAgain)}},
-		Errors: []service.ErrorMapping{
-			service.Corrupt("preferences.ErrCorruptConsent", ErrCorruptConsent),
-			service.Fault("preferences.ErrInvalidRows", ErrInvalidRows),
+// New returns the national data opt-out service.
+func New(env *service.Env) service.Module {
+	s := &server{env: env}
+	return service.Module{
+		Name: "preferences",
+		API: service.API{
+			Prefix:       prefix,
+			ContentTypes: []string{"application/fhir+json", "application/json+fhir"}, // the second is for older clients
+			Proto: service.Bind[vertebrav1.PreferencesServer](s,
+				vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer),
 		},
+		Access: service.Access{Policy: table, Allow: Allow},
+		Errors: service.ErrorFormat{Codes: words,
+			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
+		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: optOutAgain}},
+		Hooks:   service.Hooks{Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts}},
 	}
 }
-
-// Serve returns the service's operations.
-func Serve(e *service.Env) vertebrav1.PreferencesServer { return &server{env: e} }
 
 type server struct {
 	vertebrav1.UnsafePreferencesServer
@@ -143,8 +147,8 @@ func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentR
 			}
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return s.change(ctx, c, creation.form, creation.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-			return Create(r, creation, elsewhere, id, request, s.env.Now())
+		return s.change(ctx, c, creation.form, creation.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return Create(tx, creation, elsewhere, id, request, s.env.Now())
 		})
 	})
 }
@@ -158,8 +162,8 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 			return fhir.Answer{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-			return Change(r, update, request, s.env.Now())
+		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return Change(tx, update, request, s.env.Now())
 		})
 		if err == nil && update.Shares() {
 			// Opt-outs under the person's other numbers would count whatever the person says now, so they are ended. If this is cut
@@ -175,9 +179,8 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 				return nil
 			})
 			for i := 0; i < len(others) && err == nil; i++ {
-				_, err = c.OldDecide(ctx, record.Subject(others[i]), record.RequestID{}, func(r record.Reader) (fhir.Decision, error) {
-					m, err := Lift(r, update, others[i], made, s.env.Now())
-					return fhir.Decision{Mutation: m}, err
+				_, err = c.Write(ctx, record.Subject(others[i]), record.RequestID{}, func(tx *txn.Tx) (fhir.Answer, error) {
+					return fhir.Answer{}, Lift(tx, update, made, s.env.Now())
 				}, nil)
 			}
 		}
@@ -186,11 +189,11 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 }
 
 // change decides about a person's preference, and answers with it.
-func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
+func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
 	person := record.Subject(f.person)
 	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	return c.OldDecide(ctx, subject, request, rule, Replay)
+	return c.Write(ctx, subject, request, rule, Replay)
 }

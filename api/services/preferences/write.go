@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -26,27 +27,15 @@ func ParseCreate(body []byte) (Creation, error) {
 // it says. id is NewID's; request is what a retry is known by, zero for one that is not
 // remembered. elsewhere: the person has opted out under another number. Then to let data be
 // shared is to change that; another opt-out does no harm, and stays if the merge is taken back.
-func Create(r record.Reader, c Creation, elsewhere bool, id ID, request record.RequestID, now time.Time) (fhir.Decision, error) {
-	subject := c.Subject()
-	_, found, err := r.Get(consentKey(subject))
-	if err != nil {
-		return fhir.Decision{}, err
+func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.RequestID, now time.Time) (fhir.Answer, error) {
+	if tx.Version(consentKey(c.Subject())) != 0 || elsewhere && c.Shares() {
+		return fhir.Answer{}, Duplicate()
 	}
-	if found || elsewhere && c.Shares() {
-		return fhir.Decision{}, Duplicate()
-	}
-	const first = 1
-	body := c.stored(id, first, now)
-	return fhir.Decision{Mutation: record.Mutation{
-		Subject: subject,
-		Request: request,
-		Outcome: record.Outcome{Status: 201, Version: first, Subject: subject},
-		Reads:   []record.Read{{Key: consentKey(subject)}, {Key: id.key()}},
-		Writes: []record.Write{
-			{Key: consentKey(subject), Version: first, KeepHistory: true, Attributes: attributes(c.optedOut, id), Body: body},
-			{Key: id.key(), Version: 1, Body: []byte(subject)},
-		},
-	}, Answer: answer(201, id, first, body)}, nil
+	version, body := c.put(tx, id, now)
+	tx.Require(id.key(), 0)
+	tx.Put(record.Write{Key: id.key(), Body: []byte(c.person)})
+	tx.SetOutcome(request, record.Outcome{Status: 201, Version: version, Subject: c.Subject()})
+	return answer(201, id, version, body), nil
 }
 
 // Update is a PUT /Consent/{id} that is right by itself.
@@ -86,31 +75,26 @@ func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 
 // Change decides a PUT: a new version of what is there; it never creates. To clear an
 // opt-out is to change it to inactive: that there was one stays in the history.
-func Change(r record.Reader, u Update, request record.RequestID, now time.Time) (fhir.Decision, error) {
-	old, err := locate(r, u.id)
+func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir.Answer, error) {
+	old, err := locate(tx, u.id)
 	switch {
 	case err != nil:
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	case old.Key.Subject != record.Subject(u.person):
-		return fhir.Decision{}, Invalid("A consent record stays with its patient", "Consent.patient.reference")
+		return fhir.Answer{}, Invalid("A consent record stays with its patient", "Consent.patient.reference")
 	case u.match != 0 && u.match != old.Version:
-		return fhir.Decision{}, Conflict()
+		return fhir.Answer{}, Conflict()
 	}
-	m := u.replace(old, u.id, now)
-	m.Subject, m.Request = u.Subject(), request // where a retry looks for the outcome
-	return fhir.Decision{Mutation: m, Answer: answer(200, u.id, m.Outcome.Version, m.Writes[0].Body)}, nil
+	version, body := u.put(tx, u.id, now)
+	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject})
+	return answer(200, u.id, version, body), nil
 }
 
-// replace is the next version of a preference.
-func (f form) replace(old record.Record, id ID, now time.Time) record.Mutation {
-	version := old.Version + 1
-	return record.Mutation{
-		Subject: old.Key.Subject,
-		Outcome: record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject},
-		Reads:   []record.Read{{Key: old.Key, Version: old.Version}},
-		Writes: []record.Write{{Key: old.Key, Version: version, KeepHistory: true,
-			Attributes: attributes(f.optedOut, id), Body: f.stored(id, version, now)}},
-	}
+// put stores the Consent as the next version of its patient's preference.
+func (f form) put(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte) {
+	key := consentKey(record.Subject(f.person))
+	body = f.stored(id, tx.Version(key)+1, now)
+	return tx.Put(record.Write{Key: key, KeepHistory: true, Attributes: attributes(f.optedOut, id), Body: body}), body
 }
 
 // Made returns when a Change was made, in microseconds since 1970, by the version that it answered with.
@@ -121,31 +105,33 @@ func (u Update) Made(r record.Reader, version uint64) (int64, error) {
 
 // Lift decides what a Change that lets data be shared means for another number of the person: the
 // opt-out under it ends, with the same words. One that is newer than the change stays.
-func Lift(r record.Reader, u Update, n fhir.Number, made int64, now time.Time) (record.Mutation, error) {
-	old, found, err := r.Get(consentKey(record.Subject(n)))
+func Lift(tx *txn.Tx, u Update, made int64, now time.Time) error {
+	old, found, err := tx.Get(consentKey(tx.Subject()))
 	if err != nil || !found || old.Time > made {
-		return record.Mutation{}, err
+		return err
 	}
 	optedOut, id, err := attributesOf(old)
 	if err != nil || !optedOut {
-		return record.Mutation{}, err
+		return err
 	}
-	return u.about(n).replace(old, id, now), nil
+	u.about(fhir.Number(tx.Subject())).put(tx, id, now)
+	return nil
 }
 
 // optOutAgain is the service.Protection of a preference: a later opt-out comes back as it was, under its id and version.
-func optOutAgain(restored record.Reader, later record.Record) (m record.Mutation, err error) {
+func optOutAgain(tx *txn.Tx, later record.Record) error {
 	optedOut, id, err := attributesOf(later)
 	if err != nil || !optedOut {
-		return m, err
+		return err
 	}
-	if already, err := OptedOut(restored, fhir.Number(later.Key.Subject)); err != nil || already {
-		return m, err
+	if already, err := OptedOut(tx.Untracked(), fhir.Number(later.Key.Subject)); err != nil || already {
+		return err
 	}
-	return record.Mutation{Subject: later.Key.Subject, Writes: []record.Write{
-		{Key: later.Key, Version: later.Version, KeepHistory: true, Attributes: later.Attributes, Body: later.Body},
-		{Key: id.key(), Version: 1, Body: []byte(later.Key.Subject)},
-	}}, nil
+	tx.BlindWrite(
+		record.Write{Key: later.Key, Version: later.Version, KeepHistory: true, Attributes: later.Attributes, Body: later.Body},
+		record.Write{Key: id.key(), Version: 1, Body: []byte(later.Key.Subject)},
+	)
+	return nil
 }
 
 // Replay answers a repeated request as the first was: with the version that it made.

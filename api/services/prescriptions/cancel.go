@@ -1,10 +1,10 @@
 package prescriptions
 
 import (
-	"slices"
 	"time"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -21,19 +21,19 @@ var cancelAnswers = [endOfItemStatuses]Answer{
 
 // cancel is the rule that cancels one item, in the current issue, every later one, and
 // earlier ones of which something may still be dispensed. The answer is that of the current one.
-func cancel(r record.Reader, p *Prescription, c *Cancel, now time.Time) (Decision, error) {
+func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, error) {
 	place := p.itemPlace(c.Item)
 	if said := p.said(c.Message, EventCancel); said != nil {
 		if said.Item != place { // the answer to the other would say that this one is cancelled
-			return Decision{}, InvalidCancellation
+			return Result{}, InvalidCancellation
 		}
-		return p.replay(r, said)
+		return p.replay(tx, said)
 	}
 	if p.placeholder() {
-		return p.cancelEarly(c, now)
+		return p.cancelEarly(tx, c, now)
 	}
 	if place < 0 {
-		return Decision{Result: Result{Prescription: p, Item: -1, Answer: AnswerUnknown}}, nil
+		return Result{Prescription: p, Item: -1, Answer: AnswerUnknown}, nil
 	}
 	issue := p.CurrentIssue()
 	item := &issue.Items[place]
@@ -56,8 +56,8 @@ func cancel(r record.Reader, p *Prescription, c *Cancel, now time.Time) (Decisio
 	}
 	if answer == AnswerMarked {
 		var err error
-		if result.Holder, err = p.HolderOf(r, result.Issue); err != nil {
-			return Decision{}, err
+		if result.Holder, err = p.HolderOf(tx.Untracked(), result.Issue); err != nil {
+			return Result{}, err
 		}
 	}
 	// Where it was the last active item, the issue is cancelled.
@@ -66,12 +66,11 @@ func cancel(r record.Reader, p *Prescription, c *Cancel, now time.Time) (Decisio
 	}
 	d.advance()
 	if !marked && !d.touched() {
-		return Decision{Result: result}, nil
+		return result, nil
 	}
 	d.attach(documentCancellation+string(c.Message), c.Body)
 	result.At = now
-	m, err := d.finish()
-	return Decision{m, result}, err
+	return result, d.finish(tx)
 }
 
 func (c *Cancel) asked(now time.Time) Cancellation {
@@ -108,7 +107,7 @@ func (d *draft) cancelAllIn(i int, asked []Cancellation) {
 }
 
 // early returns a prescription of which nothing is known but that it is cancelled.
-func (c *Cancel) early(version uint64, now time.Time) (Decision, error) {
+func (c *Cancel) early(tx *txn.Tx, version uint64, now time.Time) (Result, error) {
 	p := &Prescription{
 		ID: c.ID, Person: c.Person, Course: Acute, Written: now,
 		Items:  []Item{{ID: c.Item, Issues: 1}},
@@ -120,21 +119,17 @@ func (c *Cancel) early(version uint64, now time.Time) (Decision, error) {
 	d.take(0, EventCancel, Placeholder, []ItemStatus{ItemCancelled})
 	p.Issues[0].Items[0].Cancellation = c.asked(now)
 	d.attach(documentCancellation+string(c.Message), c.Body)
-	m, err := d.finish()
-	if err == nil {
-		m.Reads[0].Version = 0
-	}
-	return Decision{m, Result{At: now, Item: -1, Answer: AnswerUnknown}}, err
+	return Result{At: now, Item: -1, Answer: AnswerUnknown}, d.finish(tx)
 }
 
 // cancelEarly notes one more item of an order that has not come.
-func (p *Prescription) cancelEarly(c *Cancel, now time.Time) (Decision, error) {
+func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result, error) {
 	result := Result{Item: -1, Answer: AnswerUnknown}
 	if p.itemPlace(c.Item) >= 0 || !starts(EventCancel, p.Issues[0].Status) {
-		return Decision{Result: result}, nil
+		return result, nil
 	}
 	if len(p.Items) == maxPlaceholders { // who is told that it is unknown counts on its being noted
-		return Decision{}, InvalidCancellation
+		return Result{}, InvalidCancellation
 	}
 	d := p.begin(EventCancel, c.Message, c.By, 0, now)
 	d.change.Item, d.change.Answer, d.change.Reason = len(p.Items), AnswerUnknown, c.Reason
@@ -150,51 +145,38 @@ func (p *Prescription) cancelEarly(c *Cancel, now time.Time) (Decision, error) {
 	}
 	result.At = now
 	d.attach(documentCancellation+string(c.Message), c.Body)
-	m, err := d.finish()
-	return Decision{m, result}, err
+	return result, d.finish(tx)
 }
 
-// Death is what a person's death does to the prescriptions: what is not released is
-// cancelled, what a dispenser has or had is marked. It is to be one mutation with the
-// record of the death: Reads and Writes are to be added to it.
-func Death(r record.Reader, person record.Subject, now time.Time) (record.Mutation, error) {
-	m := record.Mutation{Subject: person}
-	for p, err := range All(r, person) {
+// stopAll stops the prescriptions of the transaction's patient, who has died. Only those that change become
+// preconditions.
+func stopAll(tx *txn.Tx, now time.Time) error {
+	for p, err := range All(tx.Untracked(), tx.Subject()) {
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
-		change, err := p.stop(now)
-		if err != nil {
-			return record.Mutation{}, err
+		if err := p.stop(tx, now); err != nil {
+			return err
 		}
-		m.Reads = append(m.Reads, change.Reads...)
-		m.Writes = append(m.Writes, change.Writes...)
 	}
-	return m, nil
+	return nil
 }
 
 // StopAtDeath adds to a mutation that records the death of a person that the person's prescriptions are stopped: both are one
 // mutation, so that nothing is given out for a person known to be dead, and nothing is stopped for a death that was not
 // recorded. That holds for loads too, of which nobody is told.
-func StopAtDeath(r record.Reader, m *record.Mutation, now time.Time) error {
-	dies := slices.ContainsFunc(m.Writes, func(w record.Write) bool {
-		return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead
-	})
-	if !dies {
-		return nil
+func StopAtDeath(tx *txn.Tx, now time.Time) error {
+	for _, w := range tx.Pending().Writes {
+		if w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead {
+			return stopAll(tx, now)
+		}
 	}
-	stopped, err := Death(r, m.Subject, now)
-	if err != nil {
-		return err
-	}
-	m.Reads = append(m.Reads, stopped.Reads...)
-	m.Writes = append(m.Writes, stopped.Writes...)
 	return nil
 }
 
 // stop cancels whatever of a prescription is not yet dispensed. No message did it, so
 // no later one is taken for it.
-func (p *Prescription) stop(now time.Time) (record.Mutation, error) {
+func (p *Prescription) stop(tx *txn.Tx, now time.Time) error {
 	d := p.begin(EventDeath, "", Actor{}, p.Current, now)
 	d.change.Reason = ReasonDeath
 	asked, marked := Cancellation{Reason: ReasonDeath, ReasonDisplay: "Notification of Death", At: now}, false
@@ -211,7 +193,7 @@ func (p *Prescription) stop(now time.Time) (record.Mutation, error) {
 	}
 	d.advance()
 	if !marked && !d.touched() {
-		return record.Mutation{}, nil
+		return nil
 	}
-	return d.finish()
+	return d.finish(tx)
 }

@@ -4,20 +4,20 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // amendDay is the day of the month after a claim until which it may be amended.
 const amendDay = 5
 
 // claim is the rule that takes a claim, or one that replaces the last.
-func claim(r record.Reader, p *Prescription, c *Claim, now time.Time) (Decision, error) {
+func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error) {
 	if said := p.said(c.Message, EventClaim, EventAmendClaim); said != nil {
-		same, err := p.sent(r, documentClaim+string(c.Message), c.Same)
+		same, err := p.sent(tx, documentClaim+string(c.Message), c.Same)
 		if err != nil {
-			return Decision{}, err
+			return Result{}, err
 		}
-		return p.replayIf(r, said, same && p.sameIssue(said, c.Issue))
+		return p.replayIf(tx, said, same && p.sameIssue(said, c.Issue))
 	}
 	event, fits := EventClaim, func(i *Issue) bool { return i.Status == Dispensed }
 	if c.Replaces != "" {
@@ -25,14 +25,14 @@ func claim(r record.Reader, p *Prescription, c *Claim, now time.Time) (Decision,
 	}
 	place, err := p.issueOf(c.Issue, fits)
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	issue := &p.Issues[place]
 	if err := issue.claimable(c, now); err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
-	if err := p.heldBy(r, place, c.By); err != nil {
-		return Decision{}, err
+	if err := p.heldBy(tx, place, c.By); err != nil {
+		return Result{}, err
 	}
 	d := p.begin(event, c.Message, c.By, place, now)
 	d.change.Reference = string(c.Replaces)
@@ -40,8 +40,7 @@ func claim(r record.Reader, p *Prescription, c *Claim, now time.Time) (Decision,
 		issue.Claims = append(issue.Claims, ClaimMade{c.Message, now})
 	}
 	d.attach(documentClaim+string(c.Message), c.Body)
-	m, err := d.finish()
-	return Decision{m, Result{At: now, Prescription: p, Issue: number(place), Item: -1}}, err
+	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
 // claimedAs is what fits a claim that replaces another: the issue that the other was made for, or

@@ -3,14 +3,12 @@ package prescriptions
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"math"
 	"strings"
 	"time"
-)
 
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("prescriptions: corrupt record")
+	"vertebra/api/framework/txn"
+)
 
 // codecFormat is the first byte of a record; on disk.
 const codecFormat = 1
@@ -57,7 +55,7 @@ func encode(describe func(*coder)) ([]byte, error) {
 // decode reads such a record.
 func decode(data []byte, describe func(*coder)) error {
 	if len(data) == 0 || data[0] != codecFormat {
-		return ErrCorrupt
+		return txn.ErrCorrupt
 	}
 	c := &coder{data: data[1:], texts: make([]string, 0, 32)}
 	for range c.uvarint(uint64(len(data))) {
@@ -72,7 +70,7 @@ func decode(data []byte, describe func(*coder)) error {
 
 func (c *coder) fail() {
 	if c.err == nil {
-		c.err = ErrCorrupt
+		c.err = txn.ErrCorrupt
 	}
 	c.data = nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -49,7 +50,7 @@ func BenchmarkNotify(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := notify(s, p, n, s.now); err != nil {
+		if _, err := notify(txn.Begin(s, patient), p, n, s.now); err != nil {
 			b.Fatal(err)
 		}
 	}

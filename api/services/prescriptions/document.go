@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -79,7 +80,7 @@ func makeReady(pharmacy, until string) *index.Query {
 func MakeReady(args []byte) (*index.Query, error) {
 	pharmacy, until, ok := strings.Cut(string(args), separator)
 	if _, err := time.Parse(dateForm, until); !ok || err != nil || pharmacy == "" {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	return makeReady(pharmacy, until), nil
 }

@@ -5,16 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
-
-// Decision is what a rule decided: the change, and what it is answered with once it
-// is visible. A mutation without writes changes nothing.
-type Decision struct {
-	Mutation record.Mutation
-	Result   Result
-}
 
 // draft is a prescription while one message changes it. Whatever a rule does to an
 // issue goes through take, which holds it against the table; so no rule can do what
@@ -94,39 +88,38 @@ func (d *draft) touched() bool { return len(d.change.Steps) > 0 }
 // finish returns the mutation of the change: one write, conditional on the version
 // that was read. Messages may not change a prescription more than MaxChanges times;
 // the clock and a death may.
-func (d *draft) finish() (record.Mutation, error) {
+func (d *draft) finish(tx *txn.Tx) error {
 	if d.invalid != nil {
-		return record.Mutation{}, d.invalid
+		return d.invalid
 	}
 	if len(d.Changes) >= MaxChanges && d.change.Message != "" || len(d.Changes) >= maxLog {
-		return record.Mutation{}, InvalidTransition
+		return InvalidTransition
 	}
 	if last := len(d.Changes) - 1; last >= 0 && d.change.At.Before(d.Changes[last].At) {
-		d.change.At = d.Changes[last].At // a node whose clock is ahead of this one's decided that
+		d.change.At = d.Changes[last].At // the previous change came from a node with a faster clock
 	}
 	d.Changes = append(d.Changes, d.change)
-	read := d.version
-	write, err := d.write(read + 1)
-	if err != nil {
-		return record.Mutation{}, err
-	}
-	return record.Mutation{
-		Subject: d.Person,
-		Reads:   []record.Read{{Key: write.Key, Version: read}},
-		Writes:  append([]record.Write{write}, d.sent...),
-	}, nil
+	d.save(tx)
+	tx.BlindWrite(d.sent...)
+	return nil
 }
 
-// write is the next version of the record, with what it is found by and when it is
-// due.
-func (p *Prescription) write(version uint64) (record.Write, error) {
-	body, err := encode(p.code)
-	if err != nil {
-		return record.Write{}, fmt.Errorf("prescription of %d changes: %w", len(p.Changes), err)
+// save stores the next version of the prescription. It does not use Table.Put, because the first version comes from the
+// alias attempt and need not be 1.
+func (p *Prescription) save(tx *txn.Tx) {
+	key := p.ID.key(p.Person)
+	tx.Version(key) // adds the precondition
+	p.version++
+	prescriptionTable.BlindPut(tx, key, p.version, p)
+}
+
+// encode fills in the body, attributes, search postings and due time of a write.
+func (p *Prescription) encode(w *record.Write) (err error) {
+	if w.Body, err = encode(p.code); err != nil {
+		return fmt.Errorf("encode a prescription with %d changes: %w", len(p.Changes), err)
 	}
-	w := record.Write{Key: p.ID.key(p.Person), Version: version, Body: body}
 	if w.Attributes, err = p.attributes(); err != nil {
-		return record.Write{}, fmt.Errorf("packs of a prescription: %w", err)
+		return fmt.Errorf("encode the packs of a prescription: %w", err)
 	}
 	if p.Deleted.IsZero() {
 		issue := p.CurrentIssue()
@@ -146,8 +139,7 @@ func (p *Prescription) write(version uint64) (record.Write, error) {
 	if due, _ := p.next(); !due.IsZero() {
 		w.Postings = append(w.Postings, record.Due(due))
 	}
-	p.version = version
-	return w, nil
+	return nil
 }
 
 // is reports whether two ids of messages or answers are one: they are UUIDs.

@@ -3,6 +3,7 @@ package prescriptions
 import (
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -118,31 +119,31 @@ func (p *Prescription) deletion() (at time.Time) {
 //
 // Where the clock was moved far, things happen as of the time when they were due: a
 // prescription that expired half a year ago has been expired for that long.
-func Due(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	if key.Table == record.PrescriptionReleases || key.Table == record.PrescriptionUpdates {
-		return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+		tx.BlindDelete(key)
+		return nil
 	}
-	p, found, err := load(r, key)
+	p, found, err := load(tx, key)
 	if err != nil || !found {
-		return record.Mutation{}, err
+		return err
 	}
 	at, due := p.next()
 	if at.IsZero() || at.After(now) {
-		write, err := p.write(p.version + 1)
-		return record.Mutation{Subject: p.Person, Writes: []record.Write{write}}, err
+		p.save(tx)
+		return nil
 	}
 	if !p.Deleted.IsZero() {
-		// Its alias stays: it is in another shard, and an id is not given to anybody else.
-		m := record.Mutation{Subject: p.Person, Writes: []record.Write{{Key: p.ID.key(p.Person)}}}
-		for rec, err := range r.Scan(p.Person, record.PrescriptionDocuments) {
+		tx.Delete(key) // the alias stays, because it may be in another shard
+		for rec, err := range tx.Untracked().Scan(p.Person, record.PrescriptionDocuments) {
 			if err != nil {
-				return record.Mutation{}, err
+				return err
 			}
 			if len(rec.Key.Rest) > keyLength && rec.Key.Rest[:keyLength] == p.ID.Key() {
-				m.Writes = append(m.Writes, record.Write{Key: rec.Key})
+				tx.BlindDelete(rec.Key)
 			}
 		}
-		return m, nil
+		return nil
 	}
 	d := p.begin(due[0].event, "", Actor{}, max(due[0].place, 0), at)
 	d.change.At = now
@@ -160,7 +161,7 @@ func Due(r record.Reader, key record.Key, now time.Time) (record.Mutation, error
 			d.expire(t.place)
 		}
 	}
-	return d.finish()
+	return d.finish(tx)
 }
 
 // expire takes the step of the expiry timer. When the current issue expires, so do all

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -42,13 +43,13 @@ func (p *Prescription) toBeTold(c *Change) (places []int) {
 }
 
 // tellLater adds to a change's mutation that those who asked are to be told.
-func (p *Prescription) tellLater(c *Change, m *record.Mutation) error {
+func (p *Prescription) tellLater(tx *txn.Tx, c *Change) error {
 	for _, l := range p.later(c) {
 		body, err := json.Marshal(l)
 		if err != nil {
 			return err
 		}
-		m.Events = append(m.Events, record.Event{Type: EventCancelledLater, Subject: p.Person, Body: body})
+		tx.Emit(record.Event{Type: EventCancelledLater, Subject: p.Person, Body: body})
 	}
 	return nil
 }
@@ -61,7 +62,7 @@ func Later(r record.Reader, e record.Event) (c Cancel, result Result, ok bool, e
 	}
 	var l cancelledLater
 	if err := json.Unmarshal(e.Body, &l); err != nil {
-		return c, result, false, fmt.Errorf("%w: event of %d bytes", ErrCorrupt, len(e.Body))
+		return c, result, false, fmt.Errorf("%w: event of %d bytes", txn.ErrCorrupt, len(e.Body))
 	}
 	p, found, err := load(r, l.ID.key(e.Subject))
 	if err != nil || !found || l.Issue < 0 || l.Issue >= len(p.Issues) || l.Item < 0 || l.Item >= len(p.Items) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -358,7 +359,7 @@ func TestCancelledLaterIsTold(t *testing.T) {
 	if _, _, ok, err := Later(s, record.Event{Type: "another"}); ok || err != nil {
 		t.Errorf("another event: %v, %v", ok, err)
 	}
-	if _, _, _, err := Later(s, record.Event{Type: EventCancelledLater, Body: []byte("{")}); !errors.Is(err, ErrCorrupt) {
+	if _, _, _, err := Later(s, record.Event{Type: EventCancelledLater, Body: []byte("{")}); !errors.Is(err, txn.ErrCorrupt) {
 		t.Errorf("a broken event: %v", err)
 	}
 }
@@ -438,7 +439,7 @@ func TestDeathStops(t *testing.T) {
 	must2(t)(s.service().Notify(background, n, none))
 	must2(t)(s.service().Notify(background, s.notice(claimed, s.give(claimed), Dispensed, ItemDispensed, ItemDispensed), none))
 	must2(t)(s.service().Claim(background, &Claim{Message: uuid(7), ID: claimed.ID, Person: patient}, none))
-	m, err := Death(s, patient, s.now)
+	m, err := txn.Run(s, patient, s.stopAll)
 	if err != nil || len(m.Writes) != 3 {
 		t.Fatalf("%d writes, %v", len(m.Writes), err)
 	}
@@ -446,7 +447,7 @@ func TestDeathStops(t *testing.T) {
 	s.want(waiting.ID, "0005(0005 0005) 0005(0005 0005) *0005(0005 0005)")
 	s.want(given.ID, "*0002(0008 0008)")
 	s.want(part.ID, "*0003(0001 0004)")
-	again, err := Death(s, patient, s.now)
+	again, err := txn.Run(s, patient, s.stopAll)
 	if err != nil || !again.IsZero() {
 		t.Errorf("a second death has an effect: %v", err)
 	}

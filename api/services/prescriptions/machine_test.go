@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/api/framework/txn"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -91,8 +92,8 @@ func inState(t rapid.TB, s *shelf, status Status, items []ItemStatus) *Prescript
 		issue.Completed = s.now
 	}
 	p.Changes = []Change{{Sequence: 1, At: s.now, Event: EventOrder, Message: "ORDER", By: doctor}}
-	w, err := p.write(1)
-	if err != nil {
+	w := record.Write{Key: p.ID.key(patient)}
+	if err := p.encode(&w); err != nil {
 		t.Fatal(err)
 	}
 	s.Records[w.Key] = record.Record{Key: w.Key, Version: 1, Body: w.Body}
@@ -116,21 +117,23 @@ type trial struct {
 }
 
 // try has a rule tried on a prescription in a state; a refusal must change nothing.
-func try(t *testing.T, status Status, items []ItemStatus, rule func(*shelf, *Prescription) (Decision, error)) trial {
+func try(t *testing.T, status Status, items []ItemStatus, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
 	t.Helper()
 	s := newShelf(t)
 	return s.try(inState(t, s, status, items).ID, rule)
 }
 
 // try is try on one that is on the shelf. It stays as it is there, for the next trial.
-func (s *shelf) try(id ID, rule func(*shelf, *Prescription) (Decision, error)) trial {
+func (s *shelf) try(id ID, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
 	s.t.Helper()
 	p := s.held(id)
-	d, err := rule(s, p)
-	if err != nil || d.Mutation.IsZero() {
+	tx := txn.Begin(s, patient)
+	_, err := rule(s, tx, p)
+	m, err := tx.End(err)
+	if err != nil || m.IsZero() {
 		return trial{s.held(id).state(), err}
 	}
-	w := d.Mutation.Writes[0]
+	w := m.Writes[0]
 	after, err := parse(record.Record{Key: w.Key, Version: w.Version, Body: w.Body})
 	if err != nil {
 		s.t.Fatal(err)
@@ -175,8 +178,8 @@ func TestReleaseOfEveryState(t *testing.T) {
 		"0000": InvalidTransition, "9000": InvalidTransition, "9001": InvalidTransition,
 	}
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			return release(s, Candidate{Person: patient, ID: p.ID}, &Release{By: corner, Response: "new"}, false, s.now)
+		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			return release(tx, Candidate{Person: patient, ID: p.ID}, &Release{By: corner, Response: "new"}, false, s.now)
 		})
 		if status == ToBeDispensed {
 			if want := stateOf(WithDispenser, becomes(items, "0007 0008")...); got.after != want || got.refusal != nil {
@@ -207,12 +210,12 @@ func TestNotificationOfEveryState(t *testing.T) {
 func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status, sent []ItemStatus) {
 	t := s.t
 	t.Helper()
-	got := s.try(id, func(s *shelf, p *Prescription) (Decision, error) {
+	got := s.try(id, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
 		n := &Notification{Message: "NEW", ID: p.ID, Person: patient, Status: to, By: pharmacy}
 		for k := range sent {
 			n.Items = append(n.Items, NotifiedItem{ID: itemID(k + 1), Status: sent[k]})
 		}
-		return notify(s, p, n, s.now)
+		return notify(tx, p, n, s.now)
 	})
 	from := stateOf(status, items...)
 	if (status != WithDispenser && status != Active) || (to != Active && to != Dispensed && to != NotDispensed) {
@@ -238,16 +241,16 @@ func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status,
 
 func TestClaimOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			return claim(s, p, &Claim{Message: "NEW", By: pharmacy}, s.now)
+		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			return claim(tx, p, &Claim{Message: "NEW", By: pharmacy}, s.now)
 		})
 		if status != Dispensed {
 			refused(t, got.refusal, NotClaimable)
 		} else if got.after != stateOf(Claimed, items...) {
 			t.Errorf("%s, %v", got.after, got.refusal)
 		}
-		got = try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			return claim(s, p, &Claim{Message: "NEW", By: pharmacy, Replaces: "CLAIM"}, s.now)
+		got = try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			return claim(tx, p, &Claim{Message: "NEW", By: pharmacy, Replaces: "CLAIM"}, s.now)
 		})
 		switch {
 		case status == Claimed && got.after != stateOf(Claimed, items...):
@@ -262,8 +265,8 @@ func TestClaimOfEveryState(t *testing.T) {
 
 func TestReturnOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			return giveReturn(s, p, &Return{Message: "NEW", Release: "release", Reason: "0003", By: pharmacy}, s.now)
+		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			return giveReturn(tx, p, &Return{Message: "NEW", Release: "release", Reason: "0003", By: pharmacy}, s.now)
 		})
 		if status != WithDispenser {
 			refused(t, got.refusal, InvalidTransition)
@@ -275,8 +278,8 @@ func TestReturnOfEveryState(t *testing.T) {
 
 func TestWithdrawalOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			return withdraw(s, p, &Withdraw{Message: "NEW", Notification: "LAST", Reason: "MU", By: pharmacy}, s.now)
+		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			return withdraw(tx, p, &Withdraw{Message: "NEW", Notification: "LAST", Reason: "MU", By: pharmacy}, s.now)
 		})
 		if status != Active && status != Dispensed && status != NotDispensed {
 			refused(t, got.refusal, InvalidTransition)
@@ -298,9 +301,9 @@ func TestCancellationOfEveryState(t *testing.T) {
 			return
 		}
 		var answer string
-		got := try(t, status, items, func(s *shelf, p *Prescription) (Decision, error) {
-			d, err := cancel(s, p, &Cancel{Message: "NEW", Item: itemID(1), Reason: "0001", By: doctor}, s.now)
-			answer = d.Result.Answer.Code()
+		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+			d, err := cancel(tx, p, &Cancel{Message: "NEW", Item: itemID(1), Reason: "0001", By: doctor}, s.now)
+			answer = d.Answer.Code()
 			return d, err
 		})
 		want, after := answers[items[0].Code()], stateOf(status, items...)

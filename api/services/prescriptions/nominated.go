@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -42,42 +43,32 @@ func (p *plan) code(c *coder) {
 // planKey names the plan of a release response. It is in a shard of its own: the
 // prescriptions are in those of their people.
 func planKey(response string) record.Key {
-	return record.Key{Subject: record.Subject("prescription-release/" + strings.ToLower(response)), Table: record.PrescriptionReleases}
+	return plans.Key(record.Subject("prescription-release/"+strings.ToLower(response)), "")
 }
 
-func loadPlan(r record.Reader, response string) (p plan, err error) {
-	rec, found, err := r.Get(planKey(response))
-	if err != nil || !found {
+var plans = txn.Table[plan]{
+	ID: record.PrescriptionReleases,
+	Encode: func(p plan, w *record.Write) (err error) {
+		w.Body, err = encode(p.code)
+		return err
+	},
+	Decode: func(rec record.Record) (plan, error) {
+		p := plan{version: rec.Version}
+		err := decode(rec.Body, p.code)
 		return p, err
-	}
-	p.version = rec.Version
-	return p, decode(rec.Body, p.code)
+	},
 }
 
-// extend adds candidates to the plan as it was read; where it has changed since, the
-// plan as it is now counts.
-func (p *plan) extend(r record.Reader, response string, more []Candidate, now time.Time) (record.Mutation, error) {
-	held, err := loadPlan(r, response)
-	if err != nil || held.version != p.version {
-		*p = held
-		return record.Mutation{}, err
+// extend stores the plan with more candidates, and returns it. If a concurrent retry has changed the plan since p was
+// read, extend returns that plan instead.
+func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time) (plan, error) {
+	current, version, err := plans.Get(tx, key)
+	if err != nil || version != p.version {
+		return current, err
 	}
-	next := plan{pharmacy: p.pharmacy, made: now, candidates: append(slices.Clone(p.candidates), more...)}
-	body, err := encode(next.code)
-	if err != nil {
-		return record.Mutation{}, err
-	}
-	key := planKey(response)
-	next.version = held.version + 1
-	m := record.Mutation{
-		Subject: key.Subject,
-		Reads:   []record.Read{{Key: key, Version: held.version}},
-		Writes: []record.Write{{
-			Key: key, Version: next.version, Body: body, Postings: []record.Posting{record.Due(now.Add(responseKept))},
-		}},
-	}
-	*p = next
-	return m, nil
+	p.made, p.candidates = now, slices.Concat(p.candidates, more)
+	p.version = plans.Put(tx, key, p, record.Due(now.Add(responseKept)))
+	return p, nil
 }
 
 // ReleaseNominated gives a pharmacy what is nominated to it and ready: the oldest
@@ -89,7 +80,7 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 	p := plan{pharmacy: c.By.Organisation}
 	key := planKey(c.Response)
 	err := s.Shards.View(ctx, key.Subject, func(r record.Reader) (err error) {
-		held, err := loadPlan(r, c.Response)
+		held, _, err := plans.Get(r, key)
 		if held.version != 0 {
 			p = held
 		}
@@ -112,9 +103,9 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 			return nil, NoMore
 		}
 		read := p
-		if _, err := s.Shards.Decide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-			p = read
-			return p.extend(r, c.Response, candidates, s.Shards.Now())
+		if _, err := s.Shards.UpdateOnce(ctx, key.Subject, record.RequestID{}, func(tx *txn.Tx) (err error) {
+			p, err = read.extend(tx, key, candidates, s.Shards.Now())
+			return err
 		}); err != nil {
 			return nil, err
 		}
@@ -130,7 +121,7 @@ func (s Service) give(ctx context.Context, c *Release, planned []Candidate, agai
 	left := make([]error, len(people))
 	err = s.Shards.Each(ctx, len(people), func(ctx context.Context, i int) error {
 		err := s.giveOne(ctx, c, planned, people[i], given)
-		if s.Shards.Unchanged(err) {
+		if s.Shards.IsRetryable(err) {
 			left[i], err = err, nil
 		}
 		return err
@@ -158,8 +149,8 @@ func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, p
 		return err
 	}
 	for _, place := range places {
-		result, err := s.decide(ctx, person, record.RequestID{}, func(r record.Reader) (Decision, error) {
-			return release(r, planned[place], c, true, s.Shards.Now())
+		result, err := s.decide(ctx, person, record.RequestID{}, func(tx *txn.Tx) (Result, error) {
+			return release(tx, planned[place], c, true, s.Shards.Now())
 		})
 		var refused Refusal
 		switch {
@@ -247,11 +238,11 @@ func earlier(found []Candidate, low, high time.Time, try int) time.Time {
 }
 
 func (s Service) search(ctx context.Context, pharmacy string, until time.Time) (found []Candidate, more bool, err error) {
-	of, more, err := s.Shards.Search(ctx, makeReady(pharmacy, until.UTC().Format(dateForm)))
-	for _, match := range of {
-		if parts := strings.Split(match, separator); len(parts) == 3 {
+	result, err := s.Shards.Search(ctx, makeReady(pharmacy, until.UTC().Format(dateForm)))
+	for _, match := range result.Matches {
+		if parts := strings.Split(match.Of, separator); len(parts) == 3 {
 			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})
 		}
 	}
-	return found, more, err
+	return found, result.TooMany, err
 }

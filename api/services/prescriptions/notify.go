@@ -3,59 +3,58 @@ package prescriptions
 import (
 	"time"
 
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // notify is the rule that takes a dispense notification, or one that replaces the
 // last.
-func notify(r record.Reader, p *Prescription, n *Notification, now time.Time) (Decision, error) {
+func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result, error) {
 	if said := p.said(n.Message, EventNotify, EventAmend); said != nil {
-		same, err := p.sent(r, documentNotification+string(n.Message), n.Same)
+		same, err := p.sent(tx, documentNotification+string(n.Message), n.Same)
 		if err != nil {
-			return Decision{}, err
+			return Result{}, err
 		}
-		return p.replayIf(r, said, same && p.sameIssue(said, n.Issue) && !p.releasedSince(said, n.Release))
+		return p.replayIf(tx, said, same && p.sameIssue(said, n.Issue) && !p.releasedSince(said, n.Release))
 	}
 	// The notification holds every item of the prescription and no other; they are put in the prescription's order.
 	sent := make([]NotifiedItem, len(p.Items))
 	for _, item := range n.Items {
 		place := p.itemPlace(item.ID)
 		if place < 0 || sent[place].ID != "" {
-			return Decision{}, ItemsDiffer
+			return Result{}, ItemsDiffer
 		}
 		sent[place] = item
 	}
 	if len(n.Items) != len(p.Items) {
-		return Decision{}, ItemsDiffer
+		return Result{}, ItemsDiffer
 	}
 	place, err := p.notified(n)
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	issue, event := &p.Issues[place], EventNotify
 	if n.Replaces != "" {
 		event = EventAmend
 		if !notifiedLast(n.Replaces)(issue) {
-			return Decision{}, NotTheLast
+			return Result{}, NotTheLast
 		}
 	}
 	if _, ok := rowFor(event, issue.Status, n.Status); !ok {
-		return Decision{}, InvalidTransition
+		return Result{}, InvalidTransition
 	}
 	// Pharmacies name releases by ids of their own, so only a notification that does not say whose
 	// it is has to name the right one.
 	if n.By.Organisation == "" && n.Release != "" && !is(issue.Release, n.Release) {
-		return Decision{}, InvalidTransition
+		return Result{}, InvalidTransition
 	}
-	if err := p.heldBy(r, place, n.By); err != nil {
-		return Decision{}, err
+	if err := p.heldBy(tx, place, n.By); err != nil {
+		return Result{}, err
 	}
 	d := p.begin(event, n.Message, n.By, place, now)
 	d.change.Reference = string(n.Replaces)
 	d.dispense(place, event, n, sent)
 	d.attach(documentNotification+string(n.Message), n.Body)
-	m, err := d.finish()
-	return Decision{m, Result{At: now, Prescription: p, Issue: number(place), Item: -1}}, err
+	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
 // notified is the place of the issue that a notification is about: the one that it
@@ -164,17 +163,17 @@ func (d *draft) settle(place int) {
 
 // withdraw is the rule that takes the last notification back: the issue is as it was
 // before it.
-func withdraw(r record.Reader, p *Prescription, w *Withdraw, now time.Time) (Decision, error) {
+func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, error) {
 	if said := p.said(w.Message, EventWithdraw); said != nil {
-		return p.replayIf(r, said, is(said.Reference, string(w.Notification)))
+		return p.replayIf(tx, said, is(said.Reference, string(w.Notification)))
 	}
 	place, err := p.withdrawn(w)
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	issue := &p.Issues[place]
 	if !notifiedLast(w.Notification)(issue) || !starts(EventWithdraw, issue.Status) {
-		return Decision{}, InvalidTransition
+		return Result{}, InvalidTransition
 	}
 	last := issue.last()
 	d := p.begin(EventWithdraw, w.Message, w.By, place, now)
@@ -192,8 +191,7 @@ func withdraw(r record.Reader, p *Prescription, w *Withdraw, now time.Time) (Dec
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 		d.settle(place)
 	}
-	m, err := d.finish()
-	return Decision{m, Result{At: now, Prescription: p, Issue: number(place), Item: -1}}, err
+	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
 // withdrawn is the place of the issue whose last notification is withdrawn. The id decides. A

@@ -3,7 +3,9 @@ package prescriptions
 import (
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -16,26 +18,26 @@ const maxPlaceholders = 16
 
 // order is the rule that takes an order. version is that of the record's first
 // version where there is nothing yet.
-func order(r record.Reader, o *Order, version uint64, now time.Time) (Decision, error) {
+func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) {
 	key := o.ID.key(o.Person)
-	held, found, err := load(r, key)
+	held, found, err := load(tx, key)
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	if found {
 		if said := held.said(o.Message, EventOrder); said != nil {
-			return held.reordered(r, o, said)
+			return held.reordered(tx, o, said)
 		}
 		if !held.placeholder() || held.Issues[0].Status != Placeholder { // one that has expired stays the last word
-			return Decision{}, Duplicate
+			return Result{}, Duplicate
 		}
 	}
-	death, err := deceased(r, o.Person)
+	dead, err := deceased(tx, o.Person)
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
-	if death.dead {
-		return Decision{}, Deceased
+	if dead {
+		return Result{}, Deceased
 	}
 	p := o.prescription()
 	d := p.begin(EventOrder, o.Message, o.By, 0, now)
@@ -57,26 +59,18 @@ func order(r record.Reader, o *Order, version uint64, now time.Time) (Decision, 
 		d.applyEarly(held)
 	}
 	d.attach(documentOrder, o.Body)
-	m, err := d.finish()
-	if err != nil {
-		return Decision{}, err
-	}
-	if !found {
-		m.Reads[0].Version = 0
-	}
-	m.Reads = append(m.Reads, death.read)
-	return Decision{m, Result{At: now, Prescription: p, Issue: 1, Item: -1}}, nil
+	return Result{At: now, Prescription: p, Issue: 1, Item: -1}, d.finish(tx)
 }
 
 // reordered is the answer to an order whose message id is known. One that was corrected since is
 // no retry: who is told that it was taken believes that the correction is dispensed.
-func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Decision, error) {
+func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Result, error) {
 	same, err := p.sent(r, documentOrder, o.Same)
 	switch {
 	case err != nil:
-		return Decision{}, err
+		return Result{}, err
 	case !same:
-		return Decision{}, Duplicate
+		return Result{}, Duplicate
 	}
 	return p.replay(r, said)
 }
@@ -154,28 +148,17 @@ func (d *draft) applyEarly(early *Prescription) {
 	d.advance()
 }
 
-// death is what is known of a person's.
-type death struct {
-	dead bool
-	// read is the condition that it is still so.
-	read record.Read
-}
-
 // deceased looks whether the person has died. Nobody need be known here to be
 // prescribed for.
-func deceased(r record.Reader, person record.Subject) (death, error) {
-	key := record.Key{Subject: person, Table: record.Demographics}
-	rec, found, err := r.Get(key)
-	if err != nil || !found {
-		return death{read: record.Read{Key: key}}, err
-	}
-	return death{people.DeathOf(rec.Body).Dead, record.Read{Key: key, Version: rec.Version}}, nil
+func deceased(r record.Reader, person record.Subject) (bool, error) {
+	rec, found, err := r.Get(people.Key(fhir.Number(person)))
+	return found && people.DeathOf(rec.Body).Dead, err
 }
 
 // replay is the answer to a message that is known already: what it was answered then.
-func (p *Prescription) replay(r record.Reader, c *Change) (Decision, error) {
+func (p *Prescription) replay(r record.Reader, c *Change) (Result, error) {
 	if c.Answer == AnswerUnknown { // it was not known then
-		return Decision{Result: Result{At: c.At, Item: -1, Answer: AnswerUnknown, Replayed: true}}, nil
+		return Result{At: c.At, Item: -1, Answer: AnswerUnknown, Replayed: true}, nil
 	}
 	result := Result{
 		At: c.At, Prescription: p, Issue: c.Issue, Item: c.Item, Answer: c.Answer, Replayed: true,
@@ -193,14 +176,14 @@ func (p *Prescription) replay(r record.Reader, c *Change) (Decision, error) {
 	case c.Event == EventReturn:
 		result.Response, result.Subsequent = c.Reference, p.toBeTold(c)
 	}
-	return Decision{Result: result}, err
+	return result, err
 }
 
 // replayIf is replay of the same message. Another that goes by its id is refused: its sender
 // would be told that it had been done.
-func (p *Prescription) replayIf(r record.Reader, c *Change, same bool) (Decision, error) {
+func (p *Prescription) replayIf(r record.Reader, c *Change, same bool) (Result, error) {
 	if !same {
-		return Decision{}, InvalidTransition
+		return Result{}, InvalidTransition
 	}
 	return p.replay(r, c)
 }

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -111,7 +112,7 @@ func (w *world) steps() map[string]func(*rapid.T) {
 			if rapid.IntRange(0, 9).Draw(w.t, "dies") > 0 {
 				return
 			}
-			m, err := Death(w, patient, w.now)
+			m, err := txn.Run(w, patient, w.stopAll)
 			if err != nil {
 				w.t.Fatal(err)
 			}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -18,23 +19,23 @@ var unreleasable = [endOfStatuses]Refusal{
 
 // release is the rule that gives one prescription to a pharmacy, whoever it is
 // nominated to. nominated: only if it still is nominated to this one.
-func release(r record.Reader, key Candidate, c *Release, nominated bool, now time.Time) (Decision, error) {
-	p, found, err := Load(r, key.Person, key.ID)
+func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Time) (Result, error) {
+	p, found, err := Load(tx, key.Person, key.ID)
 	switch {
 	case err != nil:
-		return Decision{}, err
+		return Result{}, err
 	case !found:
-		return Decision{}, NotFound
+		return Result{}, NotFound
 	}
 	if said := p.released(c.Response); said != nil {
-		replay, err := p.replay(r, said)
-		if err == nil && !replay.Result.Failed && !p.IssueAt(said.Issue).with(c.Response) {
+		replay, err := p.replay(tx, said)
+		if err == nil && !replay.Failed && !p.IssueAt(said.Issue).with(c.Response) {
 			err = ReleaseEnded
 		}
 		return replay, err
 	}
 	if nominated && p.Nominated != c.By.Organisation {
-		return Decision{}, NotFound
+		return Result{}, NotFound
 	}
 	// The earliest issue that is ready is not the current one where an issue is returned after the next was given out.
 	place := slices.IndexFunc(p.Issues, func(i Issue) bool { return starts(EventRelease, i.Status) })
@@ -43,7 +44,7 @@ func release(r record.Reader, key Candidate, c *Release, nominated bool, now tim
 	}
 	issue := &p.Issues[place]
 	if !starts(EventRelease, issue.Status) {
-		return Decision{}, p.unreleasable(r)
+		return Result{}, p.unreleasable(tx)
 	}
 	d := p.begin(EventRelease, MessageID(c.Response), c.By, place, now)
 	d.change.Reference = c.Response
@@ -53,11 +54,11 @@ func release(r record.Reader, key Candidate, c *Release, nominated bool, now tim
 	if body, err := encode(holder.code); err == nil {
 		d.attach(documentOfHolder(c.Response), body)
 	} else {
-		return Decision{}, err
+		return Result{}, err
 	}
-	order, err := p.OrderBody(r)
+	order, err := p.OrderBody(tx.Untracked())
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	fails := p.SignatureFails || c.Altered != nil && c.Altered(p, order)
 	result := Result{At: now, Prescription: p, Issue: number(place), Item: -1, Response: c.Response, Failed: fails, Body: order}
@@ -67,8 +68,7 @@ func release(r record.Reader, key Candidate, c *Release, nominated bool, now tim
 		d.giveBack(place)
 	}
 	result.Items = d.change.leaves()
-	m, err := d.finish()
-	return Decision{m, result}, err
+	return result, d.finish(tx)
 }
 
 // with reports whether a pharmacy has the issue by a release.

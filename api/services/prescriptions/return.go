@@ -4,26 +4,27 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
 // giveReturn is the rule that takes a prescription back from a pharmacy that has
 // handed over nothing. What was to be cancelled is cancelled then.
-func giveReturn(r record.Reader, p *Prescription, t *Return, now time.Time) (Decision, error) {
+func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, error) {
 	if said := p.said(t.Message, EventReturn); said != nil {
-		return p.replayIf(r, said, p.sameIssue(said, t.Issue) && !p.releasedSince(said, t.Release))
+		return p.replayIf(tx, said, p.sameIssue(said, t.Issue) && !p.releasedSince(said, t.Release))
 	}
 	place, err := p.issueOf(t.Issue, releasedBy(t.Release), func(i *Issue) bool {
 		return starts(EventReturn, i.Status) && i.dispensedBy(t.By)
 	}, func(i *Issue) bool { return starts(EventReturn, i.Status) })
 	if err != nil {
-		return Decision{}, err
+		return Result{}, err
 	}
 	if !starts(EventReturn, p.Issues[place].Status) {
-		return Decision{}, InvalidTransition
+		return Result{}, InvalidTransition
 	}
-	if err := p.returnedBefore(r, place, t); err != nil {
-		return Decision{}, err
+	if err := p.returnedBefore(tx, place, t); err != nil {
+		return Result{}, err
 	}
 	d := p.begin(EventReturn, t.Message, t.By, place, now)
 	d.change.Reason, d.change.Reference = t.Reason, t.Release
@@ -36,13 +37,12 @@ func giveReturn(r record.Reader, p *Prescription, t *Return, now time.Time) (Dec
 		}
 		d.advance()
 	}
-	m, err := d.finish()
-	if err == nil {
-		err = p.tellLater(&d.change, &m)
+	if err := d.finish(tx); err != nil {
+		return Result{}, err
 	}
-	return Decision{m, Result{
+	return Result{
 		At: now, Prescription: p, Issue: number(place), Item: -1, Response: t.Release, Subsequent: p.toBeTold(&d.change),
-	}}, err
+	}, p.tellLater(tx, &d.change)
 }
 
 // returnedBefore refuses a return that comes late: of an earlier release, or of a pharmacy

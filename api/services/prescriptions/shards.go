@@ -8,33 +8,30 @@ import (
 	"time"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// Shards is what the service needs of the cluster. It is safe for concurrent use.
+// Shards is the part of the framework that the rules use. It is safe for concurrent use. Tests replace it with a
+// deterministic fake.
 type Shards interface {
-	// View runs look on a linearizable view of the subject's shard.
-	View(ctx context.Context, subject record.Subject, look func(record.Reader) error) error
-	// Decide runs the rule under the subject's queue at its leader and makes the mutation
-	// that it returns. Where the outcome of request is known the rule is not run and the
-	// outcome is returned. An error of the rule is returned as it is.
-	Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error)
-	// Together reports whether two subjects are in one shard for now: a hint.
-	Together(a, b record.Subject) bool
-	// Unchanged reports whether an error of View or Decide says that nothing was changed, and
-	// may not be in the way for long.
-	Unchanged(err error) bool
-	// Search returns what the matches of the query stand for; more: there are more than its
-	// limit, and these are some of them.
-	Search(ctx context.Context, q *index.Query) (of []string, more bool, err error)
-	// Each runs do for 0 to n-1, several at once, and returns the first error.
+	// These methods come from service.Store.
+	View(context.Context, record.Subject, func(record.Reader) error) error
+	UpdateOnce(context.Context, record.Subject, record.RequestID, txn.Func) (*record.Outcome, error)
+	RunProcedure(context.Context, alias.Procedure) error
+	Search(context.Context, *index.Query) (service.SearchResult, error)
+
+	// These methods come from service.Cluster.
+	SameShard(a, b record.Subject) bool
+	IsRetryable(error) bool
+
+	// Each calls do for 0 to n-1, possibly concurrently, and returns the first error.
 	Each(ctx context.Context, n int, do func(ctx context.Context, i int) error) error
-	// Wait returns after d, or with the context's error.
-	Wait(ctx context.Context, d time.Duration) error
-	// Now is the cluster's clock.
+	// Now returns the cluster's time.
 	Now() time.Time
-	// Random is where attempts come from.
+	// Random returns the source of alias attempts.
 	Random() io.Reader
 }
 
@@ -75,16 +72,16 @@ func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) erro
 	if err != nil || retained == person {
 		return err
 	}
-	var death death
+	var dead bool
 	err = s.Shards.View(ctx, retained, func(r record.Reader) (err error) {
-		death, err = deceased(r, retained)
+		dead, err = deceased(r, retained)
 		return err
 	})
-	if err != nil || !death.dead {
+	if err != nil || !dead {
 		return err
 	}
-	_, err = s.Shards.Decide(ctx, person, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		return Death(r, person, s.Shards.Now())
+	_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
+		return stopAll(tx, s.Shards.Now())
 	})
 	return err
 }
@@ -98,11 +95,12 @@ func (s Service) Trial() Service {
 // trialShards are those of a Trial.
 type trialShards struct{ Shards }
 
-// Decide implements Shards.
-func (t trialShards) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error) {
-	return t.Shards.Decide(ctx, subject, request, func(r record.Reader) (record.Mutation, error) {
-		_, err := rule(r)
-		return record.Mutation{}, err
+// UpdateOnce implements Shards. It discards the writes.
+func (t trialShards) UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID,
+	fn txn.Func) (*record.Outcome, error) {
+	return t.Shards.UpdateOnce(ctx, subject, request, func(tx *txn.Tx) error {
+		_, err := txn.Run(tx.Untracked(), subject, fn)
+		return err
 	})
 }
 
@@ -117,8 +115,8 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 		return Result{}, err
 	}
 	for range tries {
-		result, err := s.place(ctx, o.ID, o.Person, request, func(r record.Reader, version uint64) (Decision, error) {
-			return order(r, o, version, s.Shards.Now())
+		result, err := s.place(ctx, o.ID, o.Person, request, func(tx *txn.Tx, version uint64) (Result, error) {
+			return order(tx, o, version, s.Shards.Now())
 		})
 		var taken *alias.TakenError
 		if !errors.As(err, &taken) {
@@ -135,13 +133,13 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 			continue
 		}
 		o.Person = taken.Person
-		result, err = s.decide(ctx, o.Person, request, func(r record.Reader) (Decision, error) {
+		result, err = s.decide(ctx, o.Person, request, func(tx *txn.Tx) (Result, error) {
 			// The id has its record already: the same message again, or a duplicate, or one that was cancelled before
 			// it came.
-			if _, found, err := load(r, o.ID.key(o.Person)); err != nil || !found {
-				return Decision{}, cmp.Or(err, error(NotFound))
+			if _, found, err := load(tx, o.ID.key(o.Person)); err != nil || !found {
+				return Result{}, cmp.Or(err, error(NotFound))
 			}
-			return order(r, o, 0, s.Shards.Now())
+			return order(tx, o, 0, s.Shards.Now())
 		})
 		if !errors.Is(err, NotFound) {
 			return result, err
@@ -153,18 +151,16 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 // yield makes room for an order where another patient's number was cancelled before
 // it: that cancellation was about something else.
 func (s Service) yield(ctx context.Context, id ID, person record.Subject) error {
-	_, err := s.Shards.Decide(ctx, person, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		p, found, err := load(r, id.key(person))
+	_, err := s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
+		p, found, err := load(tx, id.key(person))
 		switch {
 		case err != nil || !found:
-			return record.Mutation{}, err
+			return err
 		case !p.placeholder():
-			return record.Mutation{}, Duplicate
+			return Duplicate
 		}
-		key := id.key(person)
-		return record.Mutation{
-			Subject: person, Reads: []record.Read{{Key: key, Version: p.version}}, Writes: []record.Write{{Key: key}},
-		}, nil
+		tx.Delete(id.key(person))
+		return nil
 	})
 	return err
 }
@@ -175,14 +171,14 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		return Result{}, err
 	}
 	for range tries {
-		result, err := s.at(ctx, c.ID, c.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
-			return cancel(r, p, c, s.Shards.Now())
+		result, err := s.at(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+			return cancel(tx, p, c, s.Shards.Now())
 		})
 		if !errors.Is(err, NotFound) {
 			return result, err
 		}
-		result, err = s.place(ctx, c.ID, c.Person, request, func(r record.Reader, version uint64) (Decision, error) {
-			return c.early(version, s.Shards.Now())
+		result, err = s.place(ctx, c.ID, c.Person, request, func(tx *txn.Tx, version uint64) (Result, error) {
+			return c.early(tx, version, s.Shards.Now())
 		})
 		var taken *alias.TakenError
 		if !errors.As(err, &taken) {
@@ -216,36 +212,36 @@ func (s Service) Release(ctx context.Context, c *Release, request record.Request
 	if err := s.stopAfterDeath(ctx, person); err != nil {
 		return Result{}, err
 	}
-	return s.decide(ctx, person, request, func(r record.Reader) (Decision, error) {
-		return release(r, Candidate{Person: person, ID: c.ID}, c, false, s.Shards.Now())
+	return s.decide(ctx, person, request, func(tx *txn.Tx) (Result, error) {
+		return release(tx, Candidate{Person: person, ID: c.ID}, c, false, s.Shards.Now())
 	})
 }
 
 // Notify takes a dispense notification.
 func (s Service) Notify(ctx context.Context, n *Notification, request record.RequestID) (Result, error) {
-	return s.at(ctx, n.ID, n.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
-		return notify(r, p, n, s.Shards.Now())
+	return s.at(ctx, n.ID, n.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		return notify(tx, p, n, s.Shards.Now())
 	})
 }
 
 // Return takes a prescription back.
 func (s Service) Return(ctx context.Context, t *Return, request record.RequestID) (Result, error) {
-	return s.at(ctx, t.ID, t.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
-		return giveReturn(r, p, t, s.Shards.Now())
+	return s.at(ctx, t.ID, t.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		return giveReturn(tx, p, t, s.Shards.Now())
 	})
 }
 
 // Withdraw takes the last notification back.
 func (s Service) Withdraw(ctx context.Context, w *Withdraw, request record.RequestID) (Result, error) {
-	return s.at(ctx, w.ID, w.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
-		return withdraw(r, p, w, s.Shards.Now())
+	return s.at(ctx, w.ID, w.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		return withdraw(tx, p, w, s.Shards.Now())
 	})
 }
 
 // Claim takes a claim.
 func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) (Result, error) {
-	return s.at(ctx, c.ID, c.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
-		return claim(r, p, c, s.Shards.Now())
+	return s.at(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		return claim(tx, p, c, s.Shards.Now())
 	})
 }
 
@@ -302,7 +298,7 @@ func (s Service) person(ctx context.Context, id ID) (person record.Subject, err 
 }
 
 // at decides about the prescription of an id, of which a message says whose it is.
-func (s Service) at(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(record.Reader, *Prescription) (Decision, error)) (Result, error) {
+func (s Service) at(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
 	person, err := s.person(ctx, id)
 	if err != nil {
 		return Result{}, err
@@ -311,30 +307,29 @@ func (s Service) at(ctx context.Context, id ID, said record.Subject, request rec
 	if err != nil {
 		return Result{}, err
 	}
-	return s.decide(ctx, person, request, func(r record.Reader) (Decision, error) {
-		p, found, err := Load(r, person, id)
+	return s.decide(ctx, person, request, func(tx *txn.Tx) (Result, error) {
+		p, found, err := Load(tx, person, id)
 		switch {
 		case err != nil:
-			return Decision{}, err
+			return Result{}, err
 		case !found:
-			return Decision{}, NotFound
+			return Result{}, NotFound
 		case !same && p.placeholder(): // another's cancellation of what was never ordered
-			return Decision{}, NotFound
+			return Result{}, NotFound
 		case !same:
-			return Decision{}, OtherPerson
+			return Result{}, OtherPerson
 		}
-		return rule(r, p)
+		return rule(tx, p)
 	})
 }
 
 // decide has a rule's decision made. A repeated request finds its change in the log:
 // the rule is run once more, over what it has changed.
-func (s Service) decide(ctx context.Context, person record.Subject, request record.RequestID, rule func(record.Reader) (Decision, error)) (result Result, err error) {
-	replay, err := s.Shards.Decide(ctx, person, request, func(r record.Reader) (record.Mutation, error) {
-		decision, err := rule(r)
-		result = decision.Result
-		decision.remember(person, request)
-		return decision.Mutation, err
+func (s Service) decide(ctx context.Context, person record.Subject, request record.RequestID, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
+	replay, err := s.Shards.UpdateOnce(ctx, person, request, func(tx *txn.Tx) (err error) {
+		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: person})
+		result, err = rule(tx)
+		return err
 	})
 	if err != nil || replay == nil {
 		return result, err
@@ -345,11 +340,11 @@ func (s Service) decide(ctx context.Context, person record.Subject, request reco
 // again is the answer to a repeated request. It was made, so that what it says of itself
 // is no duplicate: that it finds its own message there is how it should be. Nor does it count
 // what has become of it since.
-func (s Service) again(ctx context.Context, person record.Subject, rule func(record.Reader) (Decision, error)) (result Result, err error) {
-	err = s.Shards.View(ctx, person, func(r record.Reader) error {
-		decision, err := rule(r)
-		result = decision.Result
-		switch {
+func (s Service) again(ctx context.Context, person record.Subject, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
+	err = s.Shards.View(ctx, person, func(r record.Reader) (err error) {
+		tx := txn.Begin(r, person)
+		result, err = rule(tx)
+		switch _, err = tx.End(err); {
 		case errors.Is(err, Duplicate):
 			result, err = Result{Item: -1, Replayed: true}, nil
 		case errors.Is(err, ReleaseEnded):
@@ -360,77 +355,33 @@ func (s Service) again(ctx context.Context, person record.Subject, rule func(rec
 	return result, err
 }
 
-// remember has the outcome of a change remembered under its request.
-func (d *Decision) remember(person record.Subject, request record.RequestID) {
-	if !d.Mutation.IsZero() {
-		d.Mutation.Request, d.Mutation.Outcome = request, record.Outcome{Status: 200, Subject: person}
-	}
-}
-
-// place makes the record of an id that has none: with its alias, or after it. Make is
-// given the record's first version.
-func (s Service) place(ctx context.Context, id ID, person record.Subject, request record.RequestID, made func(record.Reader, uint64) (Decision, error)) (result Result, err error) {
-	rule := func(r record.Reader, version uint64) (Decision, error) {
-		decision, err := made(r, version)
-		result = decision.Result
-		return decision, err
-	}
+// place creates a prescription and the alias of its ID. create receives the record's first version.
+func (s Service) place(ctx context.Context, id ID, person record.Subject, request record.RequestID,
+	create func(*txn.Tx, uint64) (Result, error)) (result Result, err error) {
 	placement, err := alias.NewPlacement(alias.Making{
-		Name: id.name(), Person: person, Request: request, Exists: alias.OldExists(exists),
-		Make: alias.OldMake(func(r record.Reader, _ alias.Name, attempt alias.Attempt) (record.Mutation, error) {
-			if _, found, err := load(r, id.key(person)); err != nil || found {
-				return record.Mutation{}, err // the placement finds that it exists
+		Name: id.name(), Person: person, Request: request,
+		Exists: func(tx *txn.Tx, _ alias.Name, owner record.Subject) (bool, error) {
+			_, found, err := tx.Get(id.key(owner))
+			return found, err
+		},
+		Make: func(tx *txn.Tx, _ alias.Name, attempt alias.Attempt) (err error) {
+			if _, found, err := load(tx, id.key(person)); err != nil || found {
+				return err // the placement detects the existing record
 			}
-			decision, err := rule(r, attempt.Version())
-			decision.remember(person, request)
-			return decision.Mutation, err
-		}),
+			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: person})
+			result, err = create(tx, attempt.Version())
+			return err
+		},
 	}, s.Shards.Random(), s.Shards.Now())
 	if err != nil {
 		return Result{}, err
 	}
-	placement.Join(s.Shards.Together)
-	if err := s.run(ctx, placement, placement.Ended); err != nil {
+	placement.Join(s.Shards.SameShard)
+	if err := s.Shards.RunProcedure(ctx, placement); err != nil && !placement.Ended() {
 		return Result{}, err
 	}
-	replay, err := placement.Result()
-	if err == nil && replay != nil {
-		result, err = s.again(ctx, person, func(r record.Reader) (Decision, error) { return made(r, 1) })
+	if replay, err := placement.Result(); err != nil || replay == nil {
+		return result, err
 	}
-	if err != nil {
-		// What is left of a failed attempt is tidied by whoever uses the id next, if not now.
-		_ = s.run(ctx, placement, func() bool { return false })
-	}
-	return result, err
-}
-
-// exists is an alias.Exists.
-func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
-	key := record.Key{Subject: person, Table: record.Prescriptions, Rest: n.ID}
-	rec, found, err := r.Get(key)
-	for i := range m.Reads {
-		if m.Reads[i].Key == key {
-			return found, err
-		}
-	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
-	return found, err
-}
-
-// run takes a procedure's steps until it has ended.
-func (s Service) run(ctx context.Context, p alias.Procedure, ended func() bool) error {
-	for !ended() {
-		step, more := p.Next(s.Shards.Now())
-		if !more {
-			return nil
-		}
-		if err := s.Shards.Wait(ctx, step.Wait); err != nil {
-			return err
-		}
-		p.Heard(s.Shards.Decide(ctx, step.Subject, step.Request, func(r record.Reader) (record.Mutation, error) { return step.Rule(r) }))
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.again(ctx, person, func(tx *txn.Tx) (Result, error) { return create(tx, 1) })
 }

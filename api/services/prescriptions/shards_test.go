@@ -6,10 +6,14 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -43,7 +47,7 @@ func (s *shelf) View(_ context.Context, _ record.Subject, look func(record.Reade
 	return look(s)
 }
 
-func (s *shelf) Decide(_ context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (*record.Outcome, error) {
+func (s *shelf) UpdateOnce(_ context.Context, subject record.Subject, request record.RequestID, fn txn.Func) (*record.Outcome, error) {
 	if s.before != nil {
 		if err := s.before(subject); err != nil {
 			return nil, err
@@ -52,7 +56,7 @@ func (s *shelf) Decide(_ context.Context, subject record.Subject, request record
 	if o, known := s.Outcomes[recordtest.Request{Slot: subject.Slot(), ID: request}]; known {
 		return &o, nil
 	}
-	m, err := rule(s)
+	m, err := txn.Run(s, subject, fn)
 	if err != nil || m.IsZero() {
 		return nil, err
 	}
@@ -63,13 +67,16 @@ func (s *shelf) Decide(_ context.Context, subject record.Subject, request record
 	return nil, nil
 }
 
-func (s *shelf) Together(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
+func (s *shelf) SameShard(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
 
 // apply makes a mutation about a subject.
 func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
 	s.writes++
 	for _, w := range m.Writes {
-		read := slices.ContainsFunc(m.Reads, func(r record.Read) bool { return r.Key == w.Key })
+		read := false
+		for _, r := range m.Reads {
+			read = read || r.Key == w.Key
+		}
 		if !read && w.Key.Table == record.Prescriptions && w.Version != 0 {
 			s.t.Fatal("a prescription is written without condition")
 		}
@@ -79,20 +86,21 @@ func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
 	s.told = append(s.told, m.Events...)
 }
 
-func (s *shelf) Search(_ context.Context, q *index.Query) (of []string, more bool, err error) {
+func (s *shelf) Search(_ context.Context, q *index.Query) (service.SearchResult, error) {
+	var of []index.Match
 	s.searches++
 	remade, err := MakeReady(q.Args)
 	if err != nil {
-		return nil, false, err
+		return service.SearchResult{}, err
 	}
 	for _, d := range s.Documents {
 		if m, ok := q.Check(d); ok && q.Matches(d) && remade.Matches(d) {
-			of = append(of, m.Of)
+			of = append(of, m)
 		}
 	}
-	slices.Sort(of)
+	slices.SortFunc(of, func(a, b index.Match) int { return strings.Compare(a.Of, b.Of) })
 	s.random.Shuffle(len(of), func(i, j int) { of[i], of[j] = of[j], of[i] })
-	return of[:min(len(of), q.Limit+1)], len(of) > q.Limit, nil
+	return service.SearchResult{Matches: of[:min(len(of), q.Limit+1)], TooMany: len(of) > q.Limit}, nil
 }
 
 func (s *shelf) Each(ctx context.Context, n int, do func(context.Context, int) error) error {
@@ -108,12 +116,18 @@ func (s *shelf) Each(ctx context.Context, n int, do func(context.Context, int) e
 // errBusy is a failure after which nothing has changed.
 var errBusy = errors.New("busy")
 
-func (s *shelf) Unchanged(err error) bool { return errors.Is(err, errBusy) }
+func (s *shelf) IsRetryable(err error) bool { return errors.Is(err, errBusy) }
 
-func (s *shelf) Wait(_ context.Context, d time.Duration) error {
-	s.now = s.now.Add(d)
+func (s *shelf) RunProcedure(ctx context.Context, p alias.Procedure) error {
+	for step, more := p.Next(s.now); more; step, more = p.Next(s.now) {
+		s.now = s.now.Add(step.Wait)
+		p.Heard(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
+	}
 	return nil
 }
+
+// stopAll is the transaction function for the patient's death.
+func (s *shelf) stopAll(tx *txn.Tx) error { return stopAll(tx, s.now) }
 
 func (s *shelf) Now() time.Time    { return s.now }
 func (s *shelf) Random() io.Reader { return randomReader{s.random} }
@@ -141,12 +155,9 @@ func (s *shelf) pass(d time.Duration) {
 		if first.IsZero() {
 			return
 		}
-		m, err := Due(s, key, s.now)
+		m, err := service.Timer(Due).Rule(s, key, s.now)
 		if err != nil || m.IsZero() {
 			s.t.Fatalf("a timer came to nothing: %v", err)
-		}
-		if rec, ok := s.Records[key]; ok && len(m.Reads) == 0 {
-			m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
 		}
 		s.apply(&m, key.Subject)
 		if at, still := s.Due[key]; still && !at.After(first) {

@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
+
+var prescriptionTable = txn.Table[*Prescription]{ID: record.Prescriptions, Encode: (*Prescription).encode, Decode: parse}
 
 // name is what the alias of an id is kept under.
 func (id ID) name() alias.Name { return alias.Name{Kind: "prescription", ID: id.Key()} }
@@ -17,7 +20,7 @@ func (id ID) AliasSubject() record.Subject { return id.name().Subject() }
 
 // key names the record of a prescription.
 func (id ID) key(person record.Subject) record.Key {
-	return record.Key{Subject: person, Table: record.Prescriptions, Rest: id.Key()}
+	return prescriptionTable.Key(person, id.Key())
 }
 
 // Load returns a prescription of a person, false when there is none or it is not
@@ -32,12 +35,8 @@ func Load(r record.Reader, person record.Subject, id ID) (*Prescription, bool, e
 
 // load is Load with what is not shown.
 func load(r record.Reader, key record.Key) (*Prescription, bool, error) {
-	rec, found, err := r.Get(key)
-	if err != nil || !found {
-		return nil, false, err
-	}
-	p, err := parse(rec)
-	return p, err == nil, err
+	p, _, err := prescriptionTable.Get(r, key)
+	return p, p != nil, err
 }
 
 func parse(rec record.Record) (*Prescription, error) {
@@ -46,7 +45,7 @@ func parse(rec record.Record) (*Prescription, error) {
 		return nil, err
 	}
 	if len(p.Issues) == 0 || p.Current >= len(p.Issues) {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	if len(rec.Attributes) > 0 {
 		if err := decode(rec.Attributes, p.codePacks); err != nil {

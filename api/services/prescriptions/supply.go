@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -104,7 +105,7 @@ func Supplies(rec record.Record) (all []Supply) {
 
 // OwedPacks returns a transaction function that reads the packs of a prescription's notifications again, and stores those
 // that an earlier release omitted. It returns nil if every pack has its code and lot. read parses a stored notification.
-func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(record.Reader) (record.Mutation, error) {
+func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) txn.Func {
 	lacking := func(p *Prescription) []*Notified {
 		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *Notified) bool {
 			incomplete := func(pack Pack) bool { return pack.Code == "" || pack.Lot == "" }
@@ -115,16 +116,16 @@ func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(re
 		return nil
 	}
 	key := rec.Key
-	return func(r record.Reader) (record.Mutation, error) {
-		p, found, err := load(r, key)
+	return func(tx *txn.Tx) error {
+		p, found, err := load(tx, key)
 		if !found || len(lacking(p)) == 0 {
-			return record.Mutation{}, err
+			return err
 		}
 		changed := false
 		for _, n := range lacking(p) {
-			body, err := p.NotificationBody(r, n.Message)
+			body, err := p.NotificationBody(tx.Untracked(), n.Message)
 			if err != nil {
-				return record.Mutation{}, err
+				return err
 			}
 			items := read(body)
 			packs := p.packsOf(items)
@@ -132,11 +133,9 @@ func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) func(re
 				n.packs, changed = packs, true
 			}
 		}
-		if !changed {
-			return record.Mutation{}, nil
+		if changed {
+			p.save(tx)
 		}
-		unchanged := record.Read{Key: key, Version: p.version}
-		write, err := p.write(p.version + 1)
-		return record.Mutation{Subject: p.Person, Reads: []record.Read{unchanged}, Writes: []record.Write{write}}, err
+		return nil
 	}
 }

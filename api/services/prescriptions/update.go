@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -19,18 +20,17 @@ const updateKept = documentMonths * 31 * 24 * time.Hour
 // An update is no event of the state machine: it may be said of anything that has been given out. Nor is it in the log: an
 // app says more in a year than a prescription may have changes.
 func (s Service) Update(ctx context.Context, u *Update, request record.RequestID) (Result, error) {
-	result, err := s.at(ctx, u.ID, u.Person, request, func(r record.Reader, p *Prescription) (Decision, error) {
+	result, err := s.at(ctx, u.ID, u.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		now := s.Shards.Now()
 		if p.said(MessageID(u.Task), EventUpdate) != nil {
-			return Decision{}, Duplicate
+			return Result{}, Duplicate
 		}
-		d, err := remember(r, u, p.Person, now)
-		if err != nil {
-			return Decision{}, err
+		if err := remember(tx, u, now); err != nil {
+			return Result{}, err
 		}
 		k := p.itemPlace(u.Item)
 		if k < 0 {
-			return Decision{}, ItemsDiffer
+			return Result{}, ItemsDiffer
 		}
 		place := p.updated(u.At)
 		// Apps send later what they could not at once: what was said of a later time stands, unless that
@@ -38,16 +38,16 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 		if held := &p.Issues[place].Items[k].Update; !held.At.After(u.At) || held.At.After(now) {
 			*held = ItemUpdate{Status: u.Status, Terminal: u.Terminal, At: u.At}
 		}
-		read := record.Read{Key: p.ID.key(p.Person), Version: p.version}
-		write, err := p.write(p.version + 1)
-		d.Mutation.Reads, d.Mutation.Writes = append(d.Mutation.Reads, read), append(d.Mutation.Writes, write)
-		d.Result = Result{At: now, Prescription: p, Issue: number(place), Item: k}
-		return d, err
+		p.save(tx)
+		return Result{At: now, Prescription: p, Issue: number(place), Item: k}, nil
 	})
 	if !errors.Is(err, NotFound) {
 		return result, err
 	}
-	return s.decide(ctx, u.Person, request, func(r record.Reader) (Decision, error) { return remember(r, u, u.Person, s.Shards.Now()) })
+	return s.decide(ctx, u.Person, request, func(tx *txn.Tx) (Result, error) {
+		now := s.Shards.Now()
+		return Result{At: now, Item: -1}, remember(tx, u, now)
+	})
 }
 
 // updated is the place of the issue that something was said of: the last that had been given out by then, or
@@ -68,20 +68,11 @@ func (p *Prescription) updated(said time.Time) int {
 }
 
 // remember is the rule that takes an update once.
-func remember(r record.Reader, u *Update, person record.Subject, now time.Time) (Decision, error) {
-	key := record.Key{Subject: person, Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
-	_, found, err := r.Get(key)
-	switch {
-	case err != nil:
-		return Decision{}, err
-	case found:
-		return Decision{}, Duplicate
+func remember(tx *txn.Tx, u *Update, now time.Time) error {
+	key := record.Key{Subject: tx.Subject(), Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
+	if tx.Version(key) != 0 {
+		return Duplicate
 	}
-	return Decision{
-		Mutation: record.Mutation{
-			Subject: person, Reads: []record.Read{{Key: key}},
-			Writes: []record.Write{{Key: key, Version: 1, Body: []byte(u.Status), Postings: []record.Posting{record.Due(now.Add(updateKept))}}},
-		},
-		Result: Result{At: now, Item: -1},
-	}, nil
+	tx.Put(record.Write{Key: key, Body: []byte(u.Status), Postings: []record.Posting{record.Due(now.Add(updateKept))}})
+	return nil
 }

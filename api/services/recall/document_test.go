@@ -38,7 +38,7 @@ func activity(resourceType, fields string) []service.Given {
 		const path = visibility.Recall
 		rules = append(rules, visibility.Rule{Type: recalled, Unrestricted: path, Restricted: path, VeryRestricted: path})
 	}
-	giving := Node{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Giving
+	giving := Config{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Giving
 	return giving(record.Record{Attributes: []byte(resourceType + "\x00RR8"), Body: []byte("{" + fields + "}")})
 }
 
@@ -159,7 +159,7 @@ func TestRecallRejectsLists(t *testing.T) {
 // A node of an earlier release sends a lot that still has punctuation.
 func TestQueryOfEarlierReleaseFindsTheLot(t *testing.T) {
 	t.Parallel()
-	q, err := Node{}.Service(0).Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
+	q, err := Config{}.New(nil).Storage.Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
 	if err != nil || !q.Matches(documentOf([]service.Given{{Lot: "KX/5503"}})) {
 		t.Errorf("the lot is not found; error %v", err)
 	}

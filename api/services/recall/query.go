@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/index"
@@ -54,7 +55,7 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 		return r, invalid(issue.Expression[0], issue.Diagnostics)
 	}
 	r.question = question{foldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
-	if system, code, is := strings.Cut(r.code, "|"); is && code != "" && service.NamesProducts(system) {
+	if system, code, is := params.Token(r.code); is && code != "" && service.NamesProducts(system) {
 		r.code = code
 	}
 	switch {

@@ -33,8 +33,10 @@ type Source struct {
 	Backfill string
 }
 
-// Node holds what recalls need from the other services.
-type Node struct {
+// Config holds what recalls need from the other services.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since int
 	// Sources are the tables of other services. Recalls add submitted activity to them.
 	Sources []Source
 	// Policy decides which resource types a recall finds. Changing that requires a new documentFormat.
@@ -43,15 +45,15 @@ type Node struct {
 
 // visibleSources returns all sources, limited to the records whose visibility rule allows recalls. Both the search index
 // and the response are built from them.
-func (n Node) visibleSources() []Source {
-	all := append(slices.Clone(n.Sources), Source{Table: record.Activities, Giving: submitted})
+func (c Config) visibleSources() []Source {
+	all := append(slices.Clone(c.Sources), Source{Table: record.Activities, Giving: submitted})
 	for i, source := range all {
 		all[i].Giving = func(rec record.Record) []service.Given {
 			resourceType := source.Type
 			if source.Table == record.Activities {
 				resourceType = activityType(rec)
 			}
-			if !n.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
+			if !c.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
 				return nil
 			}
 			return source.Giving(rec)
@@ -64,33 +66,37 @@ func (n Node) visibleSources() []Source {
 var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Application: access.Open, Privileged: access.Open,
 	Needs: append(access.APIScopes("recall"), "recall:read")}}
 
-// Service declares recalls. since is the cluster version that brought them.
-func (n Node) Service(since int) service.OldService {
+// New returns the recall service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, sources: c.visibleSources()}
 	documents := map[record.Table]func(record.Record) index.Document{}
-	for _, source := range n.visibleSources() {
+	for _, source := range s.sources {
 		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Giving(rec)) }
 	}
-	return service.OldService{
-		Name: "recall", Prefix: "/recall/v1", Since: since, Words: fhir.SpineWords, Types: []string{service.PlainJSON}, Access: table,
-		Allow: func(operation string, caller access.Caller) error {
+	return service.Module{
+		Name: "recall", Since: c.Since,
+		API: service.API{
+			Prefix: "/recall/v1", ContentTypes: []string{service.PlainJSON},
+			Proto: service.Bind[vertebrav1.RecallServer](s,
+				vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
+		},
+		Access: service.Access{Policy: table, Allow: func(operation string, caller access.Caller) error {
 			if !table.Line(operation).Admits(caller) {
 				return fhir.SpineWords.Forbidden("A recall takes an application or a healthcare worker with the scope recall:read")
 			}
 			return nil
-		},
-		Errors: []service.ErrorMapping{{Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second, Issue: func(error) *fhir.Issue {
-			return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
+		}},
+		Errors: service.ErrorFormat{Codes: fhir.SpineWords, Mappings: []service.ErrorMapping{{
+			Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second,
+			Issue: func(error) *fhir.Issue {
+				return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
+			},
 		}}},
 		Storage: service.Storage{
 			Queries:  map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
 			Recalled: service.Recalled{Profile: profile(), Documents: documents},
 		},
 	}
-}
-
-// Serve returns the service's operations.
-func (n Node) Serve(e *service.Env) vertebrav1.RecallServer {
-	return &server{env: e, sources: n.visibleSources()}
 }
 
 type server struct {

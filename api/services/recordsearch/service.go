@@ -36,16 +36,32 @@ var (
 	errTooLarge = errors.New("recordsearch: too much to read")
 )
 
-// Service declares the search for text in a person's record.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "recordsearch", Prefix: "/record-search/v1", Words: words, Types: []string{service.PlainJSON}, Access: table,
-		Allow: func(operation string, caller access.Caller) error {
+// Config holds what the record search needs from the other services.
+type Config struct {
+	Sections Sections
+	// Policy determines what the search sees of each resource type.
+	Policy visibility.Policy
+}
+
+// New returns the record search service.
+func (c Config) New(env *service.Env) service.Module {
+	activities := service.Section{Name: "activities", Read: readActivities,
+		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
+	s := &server{env: env, policy: c.Policy, sections: append(slices.Clip(c.Sections), Section{activities, table[0]})}
+	return service.Module{
+		Name: "recordsearch",
+		API: service.API{
+			Prefix: "/record-search/v1", ContentTypes: []string{service.PlainJSON},
+			Proto: service.Bind[vertebrav1.RecordSearchServer](s,
+				vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer),
+		},
+		Errors: service.ErrorFormat{Codes: words},
+		Access: service.Access{Policy: table, Allow: func(operation string, caller access.Caller) error {
 			if !table.Line(operation).Admits(caller) {
 				return words.Forbidden("A record is searched by a healthcare worker with the scope record:search")
 			}
 			return nil
-		},
+		}},
 	}
 }
 
@@ -57,13 +73,6 @@ type Section struct {
 
 // Sections are those of other services. Submitted activities are added to them.
 type Sections []Section
-
-// Serve returns the service's operations. The policy decides what the search sees of each resource type.
-func (s Sections) Serve(e *service.Env, policy visibility.Policy) vertebrav1.RecordSearchServer {
-	activities := service.Section{Name: "activities", Read: readActivities,
-		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
-	return &server{env: e, policy: policy, sections: append(slices.Clip(s), Section{activities, table[0]})}
-}
 
 // readActivities reads the submitted activity under all of the patient's NHS numbers.
 func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {

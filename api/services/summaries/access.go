@@ -91,7 +91,7 @@ func checkSessionRole(operation string, caller access.Caller, role string) error
 // is made in. Permission is set by somebody with a job to do it in.
 func CheckRole(caller access.Caller, role string) error {
 	if !slices.Contains(caller.RoleIDs, role) {
-		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + shortened(role))
+		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + fhir.Shortened(role))
 	}
 	return nil
 }

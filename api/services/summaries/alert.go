@@ -2,6 +2,7 @@ package summaries
 
 import (
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -17,17 +18,7 @@ func (a Alert) Subject() record.Subject { return record.Subject(a.number) }
 // Raise decides a POST /AuditEvent that ParseAlert has found right: it is added to the
 // person's alerts. Nothing is read: an alert is a fact, whatever else is so. It does not
 // open a summary that the person refuses to have seen.
-func Raise(a Alert, request record.RequestID) fhir.Decision {
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Subject: record.Subject(a.number),
-			Request: request,
-			Outcome: outcome(a.number, 0),
-			Appends: []record.Append{{
-				Key:  record.Key{Subject: record.Subject(a.number), Table: record.SummaryAlerts},
-				Body: a.body,
-			}},
-		},
-		Answer: accepted(),
-	}
+func Raise(tx *txn.Tx, a Alert, request record.RequestID) (fhir.Answer, error) {
+	tx.Append(record.Key{Subject: a.Subject(), Table: record.SummaryAlerts}, a.body)
+	return accepted(tx, request, 0), nil
 }

@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"cmp"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -33,7 +34,7 @@ func ParseAlert(body []byte, asid string) (Alert, error) {
 
 // checkAlert returns the NHS number of an alert, or the first error in the fields that the privacy officer needs.
 func checkAlert(event *fhir.Value) (fhir.Number, error) {
-	if err := first(
+	if err := cmp.Or(
 		checkMessage(event.Get("extension")),
 		fits(event.Get("id"), anyText, "id"),
 		fits(event.Get("recorded"), isMoment, "recorded"),
@@ -90,7 +91,7 @@ func checkReason(event *fhir.Value) error {
 	if len(reasons) != 1 {
 		return badValue("Expecting exactly one 'subtype'")
 	}
-	err := first(
+	err := cmp.Or(
 		is(kind.Get("system"), alertTypeSystem, "type.system"),
 		fits(kind.Get("code"), func(code string) bool { return code == "1" || code == "2" }, "type.code"),
 		is(reasons[0].Get("system"), alertReasonSystem, "subtype.system"),

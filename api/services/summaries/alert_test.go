@@ -126,7 +126,7 @@ func TestAlertSource(t *testing.T) {
 		if err != nil {
 			t.Fatal(textOf(err))
 		}
-		body := string(summaries.Raise(a, record.RequestID{}).Mutation.Appends[0].Body)
+		body := string(raise(t, a, record.RequestID{}).Mutation.Appends[0].Body)
 		if at(body, value) != c.value || at(body, system) != c.system || at(body, "source.site") != c.site {
 			t.Error(body)
 		}
@@ -141,7 +141,7 @@ func TestAlertsAreKept(t *testing.T) {
 	for range 2 {
 		a, err := summaries.ParseAlert([]byte(alert(ann)), "")
 		c.must(t, err)
-		c.must(t, c.make(summaries.Raise(a, record.RequestID{}), nil))
+		c.must(t, c.make(raise(t, a, record.RequestID{}), nil))
 	}
 	kept := 0
 	for range c.Scan(ann, record.SummaryAlerts) {

@@ -47,14 +47,11 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	if f.Current == "" {
 		return nothing(answerID)
 	}
-	// total counts what matched; the Patient is there to be referred to.
-	b := appendSearchset(make([]byte, 0, 2048), answerID, 1)
-	b = append(b, `,"entry":[`...)
 	// The entry of the current summary. Its address has its : / and | as they are, since clients compare it.
 	s := f.state
 	base := links + basePath
 	id := strings.ToLower(s.Current) // of another resource than the summary, and as lasting
-	b = append(b, `{"fullUrl":"`+base+`/DocumentReference/`+id+`","resource":{"resourceType":"DocumentReference","id":"`+id+`"`...)
+	b := append(make([]byte, 0, 2048), `{"resourceType":"DocumentReference","id":"`+id+`"`...)
 	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
 	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
 	b = fhir.AppendString(b, "Patient/"+s.Patient)
@@ -62,26 +59,19 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	b = append(b, `,"content":[{"attachment":{"url":`...)
 	b = fhir.AppendString(b, base+"/Bundle?composition.identifier="+s.Current+
 		"&composition.subject:Patient.identifier="+numberSystem+"|"+string(n))
-	b = append(b, `}}],"context":{"event":[`+documentType+`]}},"search":{"mode":"match"}}`...)
-	b = append(b, ',')
-	b = fhir.AppendString(append(b, `{"fullUrl":`...), f.Patient)
-	b = fhir.AppendString(append(b, `,"resource":{"resourceType":"Patient","id":`...), f.Patient)
-	b = append(b, `,"identifier":[{"system":"`+numberSystem+`","value":"`+string(n)+`"}]}}`...)
-	return fhir.Answer{Status: 200, Body: append(b, ']', '}')}
+	b = append(b, `}}],"context":{"event":[`+documentType+`]}}`...)
+	patient := fhir.AppendString(append(b[len(b):], `{"resourceType":"Patient","id":`...), f.Patient)
+	patient = append(patient, `,"identifier":[{"system":"`+numberSystem+`","value":"`+string(n)+`"}]}`...)
+	// The Patient is only the target of a reference, so the total does not count it.
+	return fhir.Answer{Status: 200, Body: fhir.Bundle{ID: answerID, Total: 1, Entries: []fhir.Entry{
+		{FullURL: base + "/DocumentReference/" + id, Resource: b, Mode: "match"},
+		{FullURL: f.Patient, Resource: patient},
+	}}.JSON()}
 }
 
 // nothing is the answer to a search that finds nothing: no entry, not an empty one.
 func nothing(answerID string) fhir.Answer {
-	return fhir.Answer{Status: 200, Body: append(appendSearchset(nil, answerID, 0), '}')}
-}
-
-func appendSearchset(b []byte, id string, total byte) []byte {
-	b = append(b, `{"resourceType":"Bundle"`...)
-	if id != "" {
-		b = fhir.AppendString(append(b, `,"id":`...), id)
-	}
-	b = append(b, `,"type":"searchset","total":`...)
-	return append(b, '0'+total)
+	return fhir.Answer{Status: 200, Body: fhir.Bundle{ID: answerID}.JSON()}
 }
 
 // documentType is the type as the public service answers it, with the blank in front.

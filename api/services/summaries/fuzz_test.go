@@ -24,7 +24,7 @@ func FuzzUpload(f *testing.F) {
 		}
 		number := string(u.Subject())
 		c := newCabinet(number)
-		c.must(t, c.make(summaries.Store(c, u, nil, record.RequestID{1})))
+		c.must(t, c.make(c.store(u, record.RequestID{1})))
 		id := at(c.find(t, number), "entry.0.resource.masterIdentifier.value")
 		got := c.get(t, number, id)
 		entries := gjson.Get(got, "entry").Array()
@@ -46,7 +46,7 @@ func FuzzAlert(f *testing.F) {
 		if refused(t, err) {
 			return
 		}
-		if _, ok := fhir.ParseNumber(string(a.Subject())); !ok || !json.Valid(summaries.Raise(a, record.RequestID{}).Mutation.Appends[0].Body) {
+		if _, ok := fhir.ParseNumber(string(a.Subject())); !ok || !json.Valid(raise(t, a, record.RequestID{}).Mutation.Appends[0].Body) {
 			t.Fatal("an alert about nobody, or no JSON")
 		}
 	})
@@ -64,7 +64,7 @@ func FuzzPermission(f *testing.F) {
 		number := string(p.Subject())
 		c := newCabinet(number)
 		c.must(t, c.upload(summary(number, firstID)))
-		c.must(t, c.make(summaries.SetPermission(c, p, record.RequestID{})))
+		c.must(t, c.make(c.setPermission(p, record.RequestID{})))
 		switch shown := at(c.find(t, number), "entry.0.resource.securityLabel.0.coding.0.code"); shown {
 		case "Ask", "Yes":
 		case "":

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -65,7 +66,7 @@ func Withheld(refusal *fhir.Issue) fhir.Answer {
 func (f Found) summary(r record.Reader, n fhir.Number) (fhir.Answer, error) {
 	rec, found, err := r.Get(summaryKey(f.number))
 	if err == nil && !found {
-		err = fmt.Errorf("%w: the current summary is missing", ErrCorruptState)
+		err = fmt.Errorf("%w: the current summary is missing", txn.ErrCorrupt)
 	}
 	body := rec.Body
 	if n != f.number {

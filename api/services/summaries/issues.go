@@ -1,8 +1,6 @@
 package summaries
 
 import (
-	"strings"
-
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 )
@@ -19,7 +17,7 @@ func badValue(text string) *fhir.Issue { return issue(400, "value", text) }
 
 // InvalidValue says which value cannot be. It quotes the value as it was sent.
 func InvalidValue(value, field string) *fhir.Issue {
-	return badValue("Invalid value - " + shortened(value) + " in field '" + field + "'")
+	return badValue("Invalid value - " + fhir.Shortened(value) + " in field '" + field + "'")
 }
 
 // MissingValue says which value is missing.
@@ -29,7 +27,7 @@ func MissingValue(field string) *fhir.Issue {
 
 // Malformed refuses a body that is not JSON.
 func Malformed(err *fhir.SyntaxError) *fhir.Issue {
-	return badValue("Failed to parse JSON encoded FHIR content: " + shortened(err.Error()))
+	return badValue("Failed to parse JSON encoded FHIR content: " + fhir.Shortened(err.Error()))
 }
 
 // TooLarge refuses a summary that could not be kept.
@@ -115,15 +113,4 @@ func coded(status int, code, text string) *fhir.Issue {
 // refusedMode is why a mode of access may not use an operation.
 func refusedMode(mode access.Mode) *fhir.Issue {
 	return Unauthorised("Cannot use this operation with " + string(mode) + " access token")
-}
-
-// maxQuotedBytes bounds what an answer repeats of a request.
-const maxQuotedBytes = 256
-
-// shortened clips s at a character boundary.
-func shortened(s string) string {
-	if len(s) <= maxQuotedBytes {
-		return s
-	}
-	return strings.ToValidUTF8(s[:maxQuotedBytes], "") + "..."
 }

@@ -2,6 +2,7 @@ package summaries
 
 import (
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -121,29 +122,14 @@ func permissionCode(parts []*fhir.Value) (Permission, error) {
 // Nothing is deleted by it: the summary of a person who refuses is only not shown, and is
 // shown again when the person changes mind. That it was set is written even where
 // nothing changes: that the person was asked is a fact of its own.
-func SetPermission(r record.Reader, c PermissionChange, request record.RequestID) (fhir.Decision, error) {
-	somebody, err := person(r, c.number, PermissionNumberUnknown())
-	if err != nil {
-		return fhir.Decision{}, err
+func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fhir.Answer, error) {
+	if !isRegistered(tx, c.number) {
+		return fhir.Answer{}, PermissionNumberUnknown()
 	}
-	h, err := readState(r, c.number)
+	s, _, err := states.Get(tx, stateKey(c.number))
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	next := h.state
-	next.Permission = c.to
-	write, err := h.write(next)
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Subject: record.Subject(c.number),
-			Request: request,
-			Outcome: outcome(c.number, write.Version),
-			Reads:   []record.Read{somebody, h.read},
-			Writes:  []record.Write{write},
-		},
-		Answer: accepted(),
-	}, nil
+	s.Permission = c.to
+	return accepted(tx, request, states.Put(tx, stateKey(c.number), s)), nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/summaries"
 	"vertebra/storage/record"
 )
@@ -77,13 +78,13 @@ func TestCorruptState(t *testing.T) {
 	c := newCabinet(ann)
 	key := record.Key{Subject: ann, Table: record.SummaryStates}
 	c.Records[key] = record.Record{Key: key, Version: 1, Body: []byte(`{"permission":7,"secret":1}`)}
-	if _, err := summaries.Look(c, ann); !errors.Is(err, summaries.ErrCorruptState) || strings.Contains(err.Error(), "secret") {
+	if _, err := summaries.Look(c, ann); !errors.Is(err, txn.ErrCorrupt) || strings.Contains(err.Error(), "secret") {
 		t.Error(err)
 	}
 	c.Records[key] = record.Record{Key: key, Version: 1, Body: []byte(`{"current":"` + secondID + `"}`)}
 	found, err := summaries.Look(c, ann)
 	c.must(t, err)
-	if _, err := summaries.Held(c, found, ann); !errors.Is(err, summaries.ErrCorruptState) {
+	if _, err := summaries.Held(c, found, ann); !errors.Is(err, txn.ErrCorrupt) {
 		t.Error("a state without its summary:", err)
 	}
 }

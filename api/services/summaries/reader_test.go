@@ -13,6 +13,8 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/summaries"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -84,7 +86,7 @@ func (c *cabinet) upload(body string) error {
 	if err != nil {
 		return err
 	}
-	return c.make(summaries.Store(c, u, nil, record.RequestID{1}))
+	return c.make(c.store(u, record.RequestID{1}))
 }
 
 func (c *cabinet) permit(number, code string) error {
@@ -92,10 +94,10 @@ func (c *cabinet) permit(number, code string) error {
 	if err != nil {
 		return err
 	}
-	return c.make(summaries.SetPermission(c, p, record.RequestID{2}))
+	return c.make(c.setPermission(p, record.RequestID{2}))
 }
 
-func (c *cabinet) make(d fhir.Decision, err error) error {
+func (c *cabinet) make(d written, err error) error {
 	if err != nil {
 		return err
 	}
@@ -208,3 +210,36 @@ func with(t testing.TB, body, path string, value any) string {
 
 // at is a member of an answer.
 func at(body, path string) string { return gjson.Get(body, path).String() }
+
+// written is the result of a transaction that has not been applied.
+type written struct {
+	Mutation record.Mutation
+	Answer   fhir.Answer
+}
+
+func (c *cabinet) run(subject record.Subject, fn service.WriteFunc) (w written, err error) {
+	tx := txn.Begin(c, subject)
+	w.Answer, err = fn(tx)
+	w.Mutation, err = tx.End(err)
+	return w, err
+}
+
+func (c *cabinet) store(u summaries.Upload, request record.RequestID) (written, error) {
+	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Store(tx, u, nil, request) })
+}
+
+func (c *cabinet) load(u summaries.Upload) (written, error) {
+	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Load(tx, u) })
+}
+
+func (c *cabinet) setPermission(p summaries.PermissionChange, request record.RequestID) (written, error) {
+	return c.run(p.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.SetPermission(tx, p, request) })
+}
+
+func raise(t *testing.T, a summaries.Alert, request record.RequestID) written {
+	t.Helper()
+	c := newCabinet()
+	w, err := c.run(a.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Raise(tx, a, request) })
+	c.must(t, err)
+	return w
+}

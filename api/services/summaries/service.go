@@ -10,24 +10,31 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
-// Service declares summaries.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "summaries", Prefix: basePath, Access: table,
-		Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
-			return Unrouted(method, allowed, identify)
+// New returns the summary care record service.
+func New(env *service.Env) service.Module {
+	kind := recordKind()
+	return service.Module{
+		Name: "summaries",
+		API: service.API{
+			Prefix: basePath,
+			Proto: service.Bind[vertebrav1.SummariesServer](&server{env: env},
+				vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
 		},
-		Say:    func(issue *fhir.Issue, unknown bool) error { return InOwnWords(issue, unknown) },
-		Errors: []service.ErrorMapping{service.Corrupt("summaries.ErrCorruptState", ErrCorruptState)},
+		Access: service.Access{Policy: table},
+		Errors: service.ErrorFormat{
+			Translate: func(issue *fhir.Issue, unknown bool) error { return InOwnWords(issue, unknown) },
+			Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
+				return Unrouted(method, allowed, identify)
+			},
+		},
+		Hooks: service.Hooks{Kinds: []service.Held{kind}, Sections: []service.Section{kind.Section("summary")}},
 	}
 }
-
-// Serve returns the service's operations.
-func Serve(e *service.Env) vertebrav1.SummariesServer { return &server{env: e} }
 
 type server struct {
 	vertebrav1.UnsafeSummariesServer
@@ -110,14 +117,11 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 			return Consent(r, of.Number)
 		})
 		request := c.Request().ID(body.GetData())
-		return c.OldDecide(ctx, upload.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-			return Store(r, upload, elsewhere, request)
-		}, replay)
+		return c.Write(ctx, upload.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return Store(tx, upload, elsewhere, request)
+		}, Replay)
 	})
 }
-
-// replay answers a repeated request as the first was.
-func replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return Replay(o), nil }
 
 // SetPermission implements vertebrav1.SummariesServer. A permission is set under the number that was sent. Unless it is a
 // refusal, which binds under all, it is then set under the person's others: a refusal under an old one would stand whatever
@@ -134,9 +138,9 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 			return fhir.Answer{}, err
 		}
 		set := func(change PermissionChange, request record.RequestID) (fhir.Answer, error) {
-			return c.OldDecide(ctx, change.Subject(), request, func(r record.Reader) (fhir.Decision, error) {
-				return SetPermission(r, change, request)
-			}, replay)
+			return c.Write(ctx, change.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+				return SetPermission(tx, change, request)
+			}, Replay)
 		}
 		request := c.Request().ID(body.GetData())
 		answer, err := set(change, request)
@@ -167,16 +171,16 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 			return fhir.Answer{}, err
 		}
 		request := c.Request().ID(body.GetData())
-		return c.OldDecide(ctx, alert.Subject(), request, func(record.Reader) (fhir.Decision, error) {
-			return Raise(alert, request), nil
-		}, replay)
+		return c.Write(ctx, alert.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return Raise(tx, alert, request)
+		}, Replay)
 	})
 }
 
 // Held implements service.Holder. Where the summary is refused, by the person or to the caller, the refusal is the record:
 // it must not hide the rest.
-func (s *server) Held() []service.Held {
-	return []service.Held{{
+func recordKind() service.Held {
+	return service.Held{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
 		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
 			return service.Reading{Answer: func(r record.Reader, n fhir.Number) (answer fhir.Answer, err error) {
@@ -194,12 +198,7 @@ func (s *server) Held() []service.Held {
 		},
 		Load: func(resource []byte) (service.Loading, error) {
 			upload, err := ParseUpload(resource)
-			return service.Loading{Subject: upload.Subject(), Rule: service.OldWrite(func(r record.Reader) (fhir.Decision, error) { return Load(r, upload) })}, err
+			return service.Loading{Subject: upload.Subject(), Rule: func(tx *txn.Tx) (fhir.Answer, error) { return Load(tx, upload) }}, err
 		},
-	}}
-}
-
-// Sections implements service.Sectioned.
-func (s *server) Sections() []service.Section {
-	return []service.Section{s.Held()[0].Section("summary")}
+	}
 }

@@ -2,17 +2,13 @@ package summaries
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"strconv"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorruptState is returned for a state record that this package did not write.
-var ErrCorruptState = errors.New("summaries: corrupt state")
 
 // Permission is a person's answer to whether the summary may be seen.
 type Permission string
@@ -39,9 +35,10 @@ type state struct {
 // alert changes nothing about that.
 func (s state) refused() bool { return s.Permission == No }
 
-func stateKey(n fhir.Number) record.Key {
-	return record.Key{Subject: record.Subject(n), Table: record.SummaryStates}
-}
+// states keeps its history, because a past permission may be questioned years later.
+var states = txn.Table[state]{ID: record.SummaryStates, KeepHistory: true}
+
+func stateKey(n fhir.Number) record.Key { return states.Key(record.Subject(n), "") }
 
 func summaryKey(n fhir.Number) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.Summaries}
@@ -51,24 +48,6 @@ func eventKey(n fhir.Number, id string) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.SummaryEvents, Rest: id}
 }
 
-// held is a person's state as it was read.
-type held struct {
-	state
-	read record.Read
-}
-
-func readState(r record.Reader, n fhir.Number) (held, error) {
-	rec, found, err := r.Get(stateKey(n))
-	if err != nil || !found {
-		return held{read: record.Read{Key: stateKey(n)}}, err
-	}
-	h := held{read: record.Read{Key: stateKey(n), Version: rec.Version}}
-	if err := json.Unmarshal(rec.Body, &h.state); err != nil {
-		return held{}, fmt.Errorf("%w: %d bytes", ErrCorruptState, len(rec.Body)) // the error's own text may quote them
-	}
-	return h, nil
-}
-
 // Consent returns the refusal of a person who lets nobody see the summary.
 func Consent(r record.Reader, n fhir.Number) error {
 	_, err := permitted(r, n)
@@ -76,8 +55,8 @@ func Consent(r record.Reader, n fhir.Number) error {
 }
 
 // permitted is readState, and the refusal of a person who lets nobody see the summary.
-func permitted(r record.Reader, n fhir.Number) (held, error) {
-	h, err := readState(r, n)
+func permitted(r record.Reader, n fhir.Number) (state, error) {
+	h, _, err := states.Get(r, stateKey(n))
 	if err == nil && h.refused() {
 		err = ConsentRefused()
 	}
@@ -96,7 +75,7 @@ type Found struct {
 // Look finds what there is under a number. A refusal of the person is an error.
 func Look(r record.Reader, n fhir.Number) (Found, error) {
 	h, err := permitted(r, n)
-	f := Found{state: h.state, number: n}
+	f := Found{state: h, number: n}
 	if err != nil || f.Current == "" {
 		return f, err
 	}
@@ -113,30 +92,16 @@ func (f Found) Newer(than Found) bool {
 	return than.number == "" || cmp.Or(cmp.Compare(f.at, than.at), cmp.Compare(f.Current, than.Current)) > 0
 }
 
-// write is the state's next version. Its history stays: who was allowed to see the
-// summary, and until when, is asked for years later.
-func (h held) write(next state) (record.Write, error) {
-	body, err := json.Marshal(next)
-	return record.Write{Key: h.read.Key, Version: h.read.Version + 1, KeepHistory: true, Body: body}, err
-}
+// isRegistered reports whether demographics has a patient with the NHS number.
+func isRegistered(tx *txn.Tx, n fhir.Number) bool { return tx.Version(people.Key(n)) != 0 }
 
-// person returns the condition that the number is somebody's. What is written about a
-// number that nobody has would be found by nobody.
-func person(r record.Reader, n fhir.Number, unknown error) (record.Read, error) {
-	key := record.Key{Subject: record.Subject(n), Table: record.Demographics}
-	rec, found, err := r.Get(key)
-	if err == nil && !found {
-		err = unknown
-	}
-	return record.Read{Key: key, Version: rec.Version}, err
+// accepted stores the outcome of a write, and returns its response: 201 without a body.
+func accepted(tx *txn.Tx, request record.RequestID, version uint64) fhir.Answer {
+	tx.SetOutcome(request, record.Outcome{Status: 201, Version: version, Subject: tx.Subject()})
+	return fhir.Answer{Status: 201}
 }
-
-// accepted is the answer to everything that is written: 201 and no body.
-func accepted() fhir.Answer { return fhir.Answer{Status: 201} }
 
 // Replay answers a repeated request whose first was written.
-func Replay(o record.Outcome) fhir.Answer { return fhir.Answer{Status: int(o.Status)} }
-
-func outcome(n fhir.Number, version uint64) record.Outcome {
-	return record.Outcome{Status: 201, Version: version, Subject: record.Subject(n)}
+func Replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+	return fhir.Answer{Status: int(o.Status)}, nil
 }

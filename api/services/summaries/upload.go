@@ -1,9 +1,11 @@
 package summaries
 
 import (
+	"cmp"
 	"strconv"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -19,23 +21,19 @@ import (
 // A summary replaces whatever is current, whether it names it in relatesTo or not: the
 // public service has one summary of a person, the last that was sent. One that comes after what replaces
 // it, since the practice had to send it again, is kept and not shown: it has less.
-func Store(r record.Reader, u Upload, elsewhere error, request record.RequestID) (fhir.Decision, error) {
-	somebody, err := person(r, u.number, UploadNumberUnknown())
-	if err != nil {
-		return fhir.Decision{}, err
+func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhir.Answer, error) {
+	if !isRegistered(tx, u.number) {
+		return fhir.Answer{}, UploadNumberUnknown()
 	}
-	f, err := u.facts(r)
-	switch {
-	case err != nil:
-		return fhir.Decision{}, err
-	case f.refused():
-		return fhir.Decision{}, ConsentRefused()
-	case elsewhere != nil:
-		return fhir.Decision{}, elsewhere
-	case f.event.Version > 0:
-		return fhir.Decision{}, DuplicateEvent(u.id, u.number)
+	s, err := permitted(tx, u.number)
+	if err := cmp.Or(err, elsewhere); err != nil {
+		return fhir.Answer{}, err
 	}
-	return u.decide(f, request, somebody)
+	if tx.Version(eventKey(u.number, u.id)) != 0 {
+		return fhir.Answer{}, DuplicateEvent(u.id, u.number)
+	}
+	version, err := u.put(tx, s.Permission, nil)
+	return accepted(tx, request, version), err
 }
 
 // Load decides the load of a summary by an operator: consent is between the person and
@@ -44,92 +42,55 @@ func Store(r record.Reader, u Upload, elsewhere error, request record.RequestID)
 // started again. The others are 201. Whether there is such a person is not asked, since
 // people and their summaries are loaded side by side. Nor are the summaries of a person who had two
 // numbers loaded in the order in which they were made, so that is kept.
-func Load(r record.Reader, u Upload) (fhir.Decision, error) {
-	f, err := u.facts(r)
-	if err != nil {
-		return fhir.Decision{}, err
+func Load(tx *txn.Tx, u Upload) (fhir.Answer, error) {
+	s, _, err := states.Get(tx, stateKey(u.number))
+	if err != nil || tx.Version(eventKey(u.number, u.id)) != 0 {
+		return fhir.Answer{Status: 200}, err
 	}
-	if f.event.Version > 0 {
-		return fhir.Decision{Answer: fhir.Answer{Status: 200}}, nil
-	}
+	var made []byte
 	if !u.made.IsZero() {
-		f.made = strconv.AppendInt(nil, u.made.UnixMicro(), 10)
+		made = strconv.AppendInt(nil, u.made.UnixMicro(), 10)
 	}
-	return u.decide(f, record.RequestID{})
+	version, err := u.put(tx, s.Permission, made)
+	return accepted(tx, record.RequestID{}, version), err
 }
 
-// facts is what a decision on an upload rests on.
-type facts struct {
-	held
-	current, event record.Read
-	// late: the summary was replaced before it came. Marks are what says so, of each of its identifiers.
-	late  bool
-	marks [2]record.Read
-	// next is the mark of the summary that it replaces, and nextAt when that was replaced last.
-	next   record.Read
-	nextAt int64
-	// made is when a loaded summary was made; see Found.
-	made []byte
+// replacedAt returns when a summary was replaced, in Unix microseconds, or 0 if that is unknown. It is the timestamp of
+// the replacement, but no later than its arrival.
+func replacedAt(r record.Reader, n fhir.Number, id string) (int64, error) {
+	mark, _, err := r.Get(replacedKey(n, id))
+	made, _ := strconv.ParseInt(string(mark.Body), 10, 64) // 0 without a marker
+	return min(made, mark.Time), err
 }
 
-func (u Upload) facts(r record.Reader) (f facts, err error) {
-	if f.held, err = readState(r, u.number); err != nil {
-		return f, err
-	}
-	for _, read := range [...]struct {
-		to  *record.Read
-		key record.Key
-	}{
-		{&f.current, summaryKey(u.number)}, {&f.event, eventKey(u.number, u.id)},
-	} {
-		rec, _, err := r.Get(read.key)
+func replacedKey(n fhir.Number, id string) record.Key { return eventKey(n, id+"/replaced") }
+
+// put stores a new summary, and returns the version of the current one. marker is the body of its event record. If the
+// summary's replacement has already arrived, the event record holds the summary instead, and the current one stays.
+func (u Upload) put(tx *txn.Tx, permission Permission, marker []byte) (version uint64, err error) {
+	made, late := u.made.UnixMicro(), false
+	for _, id := range [...]string{u.id, u.composition} {
+		at, err := replacedAt(tx, u.number, id)
 		if err != nil {
-			return f, err
+			return 0, err
 		}
-		*read.to = record.Read{Key: read.key, Version: rec.Version}
+		late = late || !u.made.IsZero() && made < at
 	}
-	for i, id := range [...]string{u.id, u.composition} {
-		var at int64
-		if f.marks[i], at, err = replaced(r, u.number, id); err != nil {
-			return f, err
+	if u.replaces != "" {
+		at, err := replacedAt(tx, u.number, u.replaces)
+		if err != nil {
+			return 0, err
 		}
-		f.late = f.late || !u.made.IsZero() && u.made.UnixMicro() < at
+		if made > at {
+			tx.Put(record.Write{Key: replacedKey(u.number, u.replaces), Body: strconv.AppendInt(nil, made, 10)})
+		}
 	}
-	f.next, f.nextAt, err = replaced(r, u.number, u.replaces)
-	return f, err
-}
-
-// replaced reads the mark of a summary that was replaced, and when: in microseconds since 1970, as the
-// one that replaced it says, but not later than that came. 0: it was not, or nobody said when.
-func replaced(r record.Reader, n fhir.Number, id string) (record.Read, int64, error) {
-	key := eventKey(n, id+"/replaced")
-	mark, _, err := r.Get(key)
-	made, none := strconv.ParseInt(string(mark.Body), 10, 64)
-	if none != nil {
-		made = 0
+	if late {
+		tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: u.body})
+		return tx.Version(summaryKey(u.number)), nil
 	}
-	return record.Read{Key: key, Version: mark.Version}, min(made, mark.Time), err
-}
-
-func (u Upload) decide(f facts, request record.RequestID, further ...record.Read) (fhir.Decision, error) {
-	m := record.Mutation{Subject: record.Subject(u.number), Request: request, Reads: append(further, f.read, f.current, f.event, f.marks[0], f.marks[1])}
-	if at := u.made.UnixMicro(); u.replaces != "" && at > f.nextAt {
-		m.Reads = append(m.Reads, f.next)
-		m.Writes = append(m.Writes, record.Write{Key: f.next.Key, Version: f.next.Version + 1, Body: strconv.AppendInt(nil, at, 10)})
-	}
-	if f.late {
-		m.Outcome = outcome(u.number, f.current.Version)
-		m.Writes = append(m.Writes, record.Write{Key: f.event.Key, Version: 1, Body: u.body})
-		return fhir.Decision{Mutation: m, Answer: accepted()}, nil
-	}
-	stateWrite, err := f.write(state{Permission: f.Permission, Current: u.id, Patient: u.patient})
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	version := f.current.Version + 1
-	m.Outcome = outcome(u.number, version)
-	m.Writes = append(m.Writes, stateWrite,
-		record.Write{Key: f.current.Key, Version: version, KeepHistory: true, Body: u.body},
-		record.Write{Key: f.event.Key, Version: 1, Body: f.made})
-	return fhir.Decision{Mutation: m, Answer: accepted()}, nil
+	states.Put(tx, stateKey(u.number), state{Permission: permission, Current: u.id, Patient: u.patient})
+	version = tx.Put(record.Write{Key: summaryKey(u.number), KeepHistory: true, Body: u.body})
+	tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: marker})
+	return version, nil
 }

@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -62,7 +63,7 @@ func ParseUpload(body []byte) (Upload, error) {
 // checkDocument returns the indexes of a summary's Composition and Patient, and the NHS number. It reports the first
 // error in the order of the national service: the Bundle, the Composition, the Patient, and the number last.
 func checkDocument(bundle *fhir.Value) (composition, patient int, number fhir.Number, err error) {
-	err = first(
+	err = cmp.Or(
 		is(bundle.Get("resourceType"), "Bundle", "resourceType"),
 		is(bundle.Get("type"), "document", "Bundle.type"),
 		fits(bundle.Get("identifier").Get("value"), fhir.IsUUID, "Bundle.identifier.value"),
@@ -101,13 +102,7 @@ func parse(body []byte) (*fhir.Value, error) {
 
 // is refuses a value that is not the one that it has to be.
 func is(v *fhir.Value, want, field string) error {
-	switch text := v.Str(); {
-	case text == "" && (v == nil || v.Kind == fhir.KindString || v.Kind == fhir.KindNull):
-		return MissingValue(field)
-	case text != want:
-		return InvalidValue(quoted(v), field)
-	}
-	return nil
+	return fits(v, func(text string) bool { return text == want }, field)
 }
 
 // fits refuses a value that is not as it should be.
@@ -130,16 +125,6 @@ func quoted(v *fhir.Value) string {
 		return string(v.JSON())
 	}
 	return v.Text
-}
-
-// first returns the first error of a list of checks.
-func first(checks ...error) error {
-	for _, err := range checks {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func anyText(s string) bool { return strings.TrimSpace(s) != "" }
@@ -176,7 +161,7 @@ func only(bundle *fhir.Value, kind string) (int, error) {
 
 func checkComposition(c *fhir.Value) error {
 	id := c.Get("identifier")
-	err := first(
+	err := cmp.Or(
 		is(c.Get("status"), "final", "Composition.status"),
 		isCoded(c.Get("type"), summaryCode, summaryDisplay, "Composition.type"),
 		isCoded(c.Get("category").At(0), categoryCode, categoryDisplay, "Composition.category"),
@@ -200,7 +185,7 @@ func checkComposition(c *fhir.Value) error {
 		return nil
 	}
 	replaced := relatesTo.At(0)
-	return first(
+	return cmp.Or(
 		is(replaced.Get("code"), "replaces", "Composition.relatesTo.code"),
 		fits(replaced.Get("targetIdentifier").Get("value"), fhir.IsUUID, "Composition.relatesTo.targetIdentifier.value"),
 	)
@@ -209,7 +194,7 @@ func checkComposition(c *fhir.Value) error {
 // isCoded refuses a CodeableConcept whose first coding is not the one wanted.
 func isCoded(concept *fhir.Value, code, display, field string) error {
 	coding := concept.Get("coding").At(0)
-	return first(
+	return cmp.Or(
 		is(coding.Get("system"), snomed, field+".coding.system"),
 		is(coding.Get("code"), code, field+".coding.code"),
 		is(coding.Get("display"), display, field+".coding.display"),

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/api/fhir"
 	"vertebra/api/services/summaries"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -199,17 +198,17 @@ func TestReplacementChain(t *testing.T) {
 // TestDecisionsDoNotCross: of two decisions on the same state one is refused by its
 // conditions, whatever they are.
 func TestDecisionsDoNotCross(t *testing.T) {
-	decide := func(c *cabinet, what string) fhir.Decision {
+	decide := func(c *cabinet, what string) written {
 		if what == "No" {
 			p, err := summaries.ParsePermission([]byte(permission(ann, what)))
 			c.must(t, err)
-			d, err := summaries.SetPermission(c, p, record.RequestID{})
+			d, err := c.setPermission(p, record.RequestID{})
 			c.must(t, err)
 			return d
 		}
 		u, err := summaries.ParseUpload([]byte(summary(ann, what)))
 		c.must(t, err)
-		d, err := summaries.Store(c, u, nil, record.RequestID{})
+		d, err := c.store(u, record.RequestID{})
 		c.must(t, err)
 		return d
 	}
@@ -238,12 +237,13 @@ func TestAnswersToWrites(t *testing.T) {
 	a, err := summaries.ParseAlert([]byte(alert(ann)), "")
 	c.must(t, err)
 	request := record.RequestID{7}
-	stored, err := summaries.Store(c, u, nil, request)
+	stored, err := c.store(u, request)
 	c.must(t, err)
-	set, err := summaries.SetPermission(c, p, request)
+	set, err := c.setPermission(p, request)
 	c.must(t, err)
-	for _, d := range []fhir.Decision{stored, set, summaries.Raise(a, request)} {
-		again := summaries.Replay(d.Mutation.Outcome)
+	for _, d := range []written{stored, set, raise(t, a, request)} {
+		again, err := summaries.Replay(c, d.Mutation.Outcome)
+		c.must(t, err)
 		if d.Answer.Status != 201 || len(d.Answer.Body) > 0 || again.Status != 201 || len(again.Body) > 0 {
 			t.Error(d.Answer, again)
 		}
@@ -266,18 +266,18 @@ func TestLoad(t *testing.T) {
 	c := newCabinet()
 	u, err := summaries.ParseUpload([]byte(summary(ann, firstID)))
 	c.must(t, err)
-	d, err := summaries.Load(c, u)
+	d, err := c.load(u)
 	c.must(t, c.make(d, err))
 	if d.Answer.Status != 201 {
 		t.Error(d.Answer)
 	}
-	again, err := summaries.Load(c, u)
+	again, err := c.load(u)
 	if err != nil || again.Answer.Status != 200 || !again.Mutation.IsZero() {
 		t.Error(again, err)
 	}
 	c = newCabinet(ann)
 	c.must(t, c.permit(ann, "No"))
-	d, err = summaries.Load(c, u)
+	d, err = c.load(u)
 	c.must(t, c.make(d, err))
 	if got := c.find(t, ann); got != refusal {
 		t.Error("a load took the refusal away:", got)

@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/storage/record"
@@ -39,7 +40,7 @@ func PacksBackfill(name string, since int) service.Backfill {
 		return message.DispensedItems(b)
 	}
 	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
-		Update: service.OldOwed(func(rec record.Record) (record.Subject, func(record.Reader) (record.Mutation, error)) {
+		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, prescriptions.OwedPacks(rec, read)
-		})}
+		}}
 }

@@ -16,32 +16,48 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service declares electronic prescriptions.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "prescriptions", Prefix: prefix, Paths: paths(), Unrouted: unrouted, Access: message.Rules(), Capability: capabilities(),
-		Storage: service.Storage{
-			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
-			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
-		},
-		Timers: map[record.Table]service.OldTimer{
-			record.Prescriptions: prescriptions.Due, record.PrescriptionReleases: prescriptions.Due, record.PrescriptionUpdates: prescriptions.Due,
-		},
-		Told: told, Follow: prescriptions.StopAtDeath,
-		Errors: []service.ErrorMapping{
-			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},      // answered in words of its own
-			{Name: "prescriptions.HeldError", Is: service.Is[*prescriptions.HeldError], Fault: true}, // as above
-			service.Fault("prescriptions.ErrIDFormat", prescriptions.ErrIDFormat),
-			service.Fault("prescriptions.ErrIDCheck", prescriptions.ErrIDCheck),
-			service.Corrupt("prescriptions.ErrCorrupt", prescriptions.ErrCorrupt),
-		},
-	}
+// Config configures the electronic prescription service.
+type Config struct {
+	// Signatures determines how the signatures of orders are checked.
+	Signatures message.Signatures
+	// Version is the software version in the CapabilityStatement.
+	Version string
+	// Backfills come from PacksBackfill.
+	Backfills []service.Backfill
 }
 
-// Serve returns the service's operations. signatures is what is asked of the signatures of prescriptions, and version that of
-// the build.
-func Serve(e *service.Env, signatures message.Signatures, version string) vertebrav1.PrescriptionsServer {
-	return &server{env: e, signatures: signatures, version: version}
+// New returns the electronic prescription service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, signatures: c.Signatures, version: c.Version}
+	return service.Module{
+		Name: "prescriptions",
+		API: service.API{
+			Prefix: prefix, Paths: paths(), Capability: capabilities(),
+			Proto: service.Bind[vertebrav1.PrescriptionsServer](s,
+				vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
+		},
+		Access: service.Access{Policy: message.Rules()},
+		// The handlers convert these errors to responses, so one that reaches the server is a bug.
+		Errors: service.ErrorFormat{Unrouted: unrouted, Mappings: []service.ErrorMapping{
+			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},
+			{Name: "prescriptions.HeldError", Is: service.Is[*prescriptions.HeldError], Fault: true},
+			service.Fault("prescriptions.ErrIDFormat", prescriptions.ErrIDFormat),
+			service.Fault("prescriptions.ErrIDCheck", prescriptions.ErrIDCheck),
+		}},
+		Storage: service.Storage{
+			Queries:   map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
+			Checks:    map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
+			Backfills: c.Backfills,
+		},
+		Hooks: service.Hooks{
+			Timers: map[record.Table]service.Timer{
+				record.Prescriptions:        prescriptions.Due,
+				record.PrescriptionReleases: prescriptions.Due,
+				record.PrescriptionUpdates:  prescriptions.Due,
+			},
+			OnMutation: prescriptions.StopAtDeath, Notify: told, Sections: s.sections(),
+		},
+	}
 }
 
 type server struct {
@@ -214,7 +230,7 @@ func admittingBy(by func(header access.Headers, identify func() (access.Caller, 
 
 // rules are the service's rules over the cluster.
 func (p *prescribing) rules() prescriptions.Service {
-	return prescriptions.Service{Shards: shards{p.on.env, p.steps}, Retained: p.retained}
+	return prescriptions.Service{Shards: shards{p.steps, p.on.env.Cluster, p.on.env}, Retained: p.retained}
 }
 
 // request is what a retry of the call is recognised by.

@@ -5,17 +5,18 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/storage/record"
 )
 
-// told is service.OldService.Told: the organisation that asked for a cancellation gets its second answer (contract 2.7). The message
-// may wait for days, and nobody looks into it again, so it names the patient by the number alone.
+// told returns the second response to a cancellation that took effect when the prescription was returned. It identifies
+// the patient only by NHS number, because the patient may become restricted while the message waits in a mailbox.
 func told(r record.Reader, e service.Event) ([]service.Notice, error) {
 	c, result, ok, err := prescriptions.Later(r, e.Event)
 	switch {
-	case errors.Is(err, prescriptions.ErrCorrupt):
+	case errors.Is(err, txn.ErrCorrupt):
 		return nil, nil
 	case err != nil || !ok:
 		return nil, err

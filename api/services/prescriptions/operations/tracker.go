@@ -155,7 +155,7 @@ func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person reco
 }
 
 // Sections implements service.Sectioned: each prescription as the clinical tracker shows its current issue.
-func (s *server) Sections() []service.Section {
+func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
 			return err
