@@ -266,3 +266,6 @@ func (n *Node) Close() error {
 	})
 	return n.closed
 }
+
+// Rejoining returns an error while the node has a new disk and has not yet replaced the votes of its former one.
+func (n *Node) Rejoining() error { return n.Directory.Load().Rejoining(placement.Server(n.identity)) }

@@ -7,15 +7,14 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Rejoining returns an error while this node has replaced its disk and the votes of its former disk are still missing.
+// Rejoining returns an error while a node has replaced its disk and the votes of its former disk are still missing.
 // An orchestrator that replaces machines one at a time waits for nothing but readiness. If it went on now, shards
 // would lose their majority for good. A node that only waits for `cluster add` is not rejoining.
-func (g *Control) Rejoining() error {
-	e := g.Directory.Load()
-	if self, _ := e.Node(g.identity.Node); self.Server() != g.identity {
+func (e *Entries) Rejoining(self placement.Server) error {
+	if known, _ := e.Node(self.Node); known.Server() != self {
 		return errors.New("the node has not caught up with the control group")
 	}
-	if shards := missingVotes(e.Placement, g.identity); shards > 0 {
+	if shards := missingVotes(e.Placement, self); shards > 0 {
 		return fmt.Errorf("the node has a new disk and does not vote yet in %d of its shards: stop no other node", shards)
 	}
 	return nil
