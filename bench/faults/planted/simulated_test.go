@@ -116,7 +116,7 @@ func TestSimulatorFindsPlantedBugs(t *testing.T) {
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
 			out, _ := run(t, p.name, "-test.run=^TestCampaign$", "-campaign", simulated.String(), "-first", "-storms", "-for=1m",
-				"-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
+				"-known=false", "-seed=1", "-nodes", strconv.Itoa(cmp.Or(p.nodes, 3)), "-out", t.TempDir(), "-leases="+strconv.FormatBool(p.leases),
 				"-shards", strconv.Itoa(p.shards), "-splits="+strconv.FormatBool(p.splits), "-backups="+strconv.FormatBool(p.backups))
 			first := found.FindStringSubmatch(out)
 			if first == nil {
