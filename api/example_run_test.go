@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/mailboxes"
@@ -67,9 +68,9 @@ func TestServiceExample(t *testing.T) {
 	e.Mount(newReminders).API.Proto.GRPC(&client)
 
 	clinic := Mailbox{ID: "CLINIC", ODS: "CLINIC", Password: "password", SharedKey: "key", Receives: []string{"REMINDER"}}
-	_, err = node.Decide(t.Context(), mailboxes.RegistrySubject(clinic.ID), record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		return mailboxes.Register(r, clinic)
-	})
+	_, err = node.Decide(t.Context(), mailboxes.RegistrySubject(clinic.ID), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		return mailboxes.Register(tx, clinic)
+	}))
 	must(err)
 
 	body, err := json.Marshal(reminder{clinic.ODS, node.Now().Add(3 * time.Hour)})

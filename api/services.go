@@ -13,9 +13,7 @@ import (
 	"vertebra/api/framework/access"
 	persons "vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
-	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/delivery"
@@ -52,13 +50,14 @@ import (
 // services lists every service, on an edge whose own fields are set. A new one is one more line.
 func services(e *Edge) edge.Services {
 	_, sandbox := e.config.Access.(access.Sandbox)
-	people := e.Mount(edge.Old(demographics.Service(), func(on *service.Env) vertebrav1.DemographicsServer {
-		return demographics.Serve(on, e.config.Numbers, sandbox)
-	}, vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer))
-	people.Unrouted, people.API.StatusNeedsKey = demographicsUnrouted, true // contract 1.1
-	people.Storage.Backfills = demographics.Backfills(cluster.VersionMerges, cluster.VersionRestrictions, cluster.VersionTidyPeople, cluster.VersionUnusual)
+	people := e.Mount(demographics.Config{
+		Numbers: e.config.Numbers, Sandbox: sandbox,
+		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
+		NormalisedSince: cluster.VersionTidyPeople, UnusualSince: cluster.VersionUnusual,
+	}.New)
+	people.Unrouted = demographicsUnrouted
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
-	referring := referrals.Node{Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
+	referring := referrals.Node{Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
 		Backfills: []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}}
@@ -67,7 +66,8 @@ func services(e *Edge) edge.Services {
 		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
 		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
 	}}
-	extracts := bulk.Others{
+	extracts := bulk.Config{
+		Since:    cluster.VersionBulk,
 		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},
 		Policy:   policy,
 		OptedOut: preferences.OptedOut,
@@ -78,50 +78,43 @@ func services(e *Edge) edge.Services {
 	all := e.List(
 		people,
 		e.Mount(summaries.New),
-		e.Mount(edge.Old(pointers.Service(pointers.Producer), pointers.ServeProducer, vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer)),
-		e.Mount(edge.Old(pointers.Service(pointers.Consumer), pointers.ServeConsumer, vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer)),
+		e.Mount(pointers.NewProducer),
+		e.Mount(pointers.NewConsumer),
 		e.Mount(preferences.New),
 		e.Mount(safeguarding.New),
 		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExtractsOf}.New),
 		e.Mount(deidentify.Config{Domains: e.config.Domains, OptedOut: preferences.AllOptedOut}.New),
-		e.Mount(edge.Old(events.Messages(), func(on *service.Env) vertebrav1.EventMessagesServer {
-			return events.ServeMessages(on, mailboxes.Owner, func() []service.PublishHook { return e.services.Keepers() },
-				func() bool { return e.writes(cluster.VersionPostcodeSectors) })
-		}, vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer)),
-		e.Mount(edge.Old(events.Signals(), func(on *service.Env) vertebrav1.EventSignalsServer {
-			return events.ServeSignals(on, events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }})
-		}, vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer)),
-		e.Mount(edge.Old(messages.Service(), func(on *service.Env) service.OldHTTPServer {
+		e.Mount(events.Messages{
+			Owner:               mailboxes.Owner,
+			PublishHooks:        func() []service.PublishHook { return e.services.Keepers() },
+			OptionalServiceType: func() bool { return e.writes(cluster.VersionPostcodeSectors) },
+		}.New),
+		e.Mount(events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }}.New),
+		e.Mount(func(on *service.Env) service.Module {
 			e.mailboxes = messages.Serve(on, messages.Node{
 				Wait: e.config.Limits.Wait, Places: func() bool { return e.writes(cluster.VersionMessagePlaces) },
 				Inbox: func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) }, Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
 			})
-			return e.mailboxes
-		}, nil, nil)),
+			return e.mailboxes.Module()
+		}),
 		e.Mount(prescribing.New),
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
 		e.Mount(given.New),
-		e.Mount(edge.Old(deaths.Service(cluster.VersionMatching), func(on *service.Env) vertebrav1.DeathsServer {
-			return deaths.Serve(on, deaths.People{
-				Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
-				Activities: []deaths.Activity{
-					{Table: record.Immunisations, Began: immunisations.Occurred},
-					{Table: record.Activities, Began: submissions.EncounterStart},
-				},
-			})
-		}, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer)),
-		e.Mount(edge.Old(batchtrace.Service(cluster.VersionMatching), func(on *service.Env) service.OldRecipient { return batchtrace.Serve(on, demographics.Index{}) }, nil, nil)),
-		e.Mount(edge.Old(submissions.Service(cluster.VersionBulk), func(on *service.Env) service.OldRecipient { return submissions.Serve(on, demographics.Index{}) }, nil, nil)),
-		e.Mount(edge.Old(referrals.Service(cluster.VersionReferrals, referring), referring.Serve, vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer)),
-		e.Mount(edge.Old(quality.Service(cluster.VersionQuality), func(on *service.Env) vertebrav1.QualityServer {
-			return quality.Serve(on, demographics.Index{})
-		}, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer)),
-		e.Mount(edge.Old(extracts.Service(cluster.VersionBulk), extracts.Serve, nil, nil)),
+		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
+			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
+			Activities: []deaths.Activity{
+				{Table: record.Immunisations, Began: immunisations.Occurred},
+				{Table: record.Activities, Began: submissions.EncounterStart},
+			},
+		}}.New),
+		e.Mount(batchtrace.Config{Since: cluster.VersionMatching, Index: demographics.Index{}}.New),
+		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}}.New),
+		e.Mount(referring.New),
+		e.Mount(quality.Config{Since: cluster.VersionQuality, Index: demographics.Index{}}.New),
+		e.Mount(extracts.New),
 	)
 	all = append(all, e.Mount(recordsearch.Config{Sections: sectionsOf(all), Policy: policy}.New))
-	return append(all, e.Mount(edge.Old(locator.Service(), func(on *service.Env) vertebrav1.LocatorServer {
-		return locator.Serve(on, kindsOf(all))
-	}, vertebrav1.RegisterLocatorServer, nil)))
+	return append(all, e.Mount(locator.Config{Kinds: kindsOf(all)}.New))
 }
 
 // VisibilityPolicy returns the visibility rules of all services. Exports, the record search and recalls do not see a
@@ -178,7 +171,7 @@ func (e *Edge) OperatorCalls() (all []service.OperatorCall) {
 }
 
 func systemsRegister() registry.Systems {
-	return registry.Systems{Organisation: systems.Organisation, Set: func(tx *txn.Tx, asid, ods string) error { return tx.OldMerge(systems.SetSystem(tx, asid, ods)) }}
+	return registry.Systems{Organisation: systems.Organisation, Set: systems.SetSystem}
 }
 
 // newOutbox returns the outbox of a node, which delivers what all services tell.

@@ -15,6 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	messages "vertebra/api/services/mailboxes/operations"
 	"vertebra/cluster"
@@ -24,9 +25,9 @@ import (
 // openMailboxes registers the batch trace's mailbox and CLINIC.
 func (s *spine) openMailboxes() {
 	for _, id := range []string{"X26HC037", "CLINIC"} {
-		_, err := s.Decide(s.t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-			return mailboxes.Register(r, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id != "CLINIC"})
-		})
+		_, err := s.Decide(s.t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id != "CLINIC"})
+		}))
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -258,7 +259,7 @@ func TestAReplyInChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	job, err := exchange.Tasks()[record.MailboxErrands](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxErrands, Rest: id}, s.Now())
+	job, err := exchange.Module().Hooks.Tasks[record.MailboxErrands](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxErrands, Rest: id}, s.Now())
 	if view.Close(); err != nil {
 		t.Fatal(err)
 	}

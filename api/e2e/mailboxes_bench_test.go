@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"vertebra/api"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
@@ -30,9 +31,9 @@ func BenchmarkInbox(b *testing.B) {
 			m := mailboxes.Message{ID: mailboxes.MessageID("B", fmt.Sprint(first+i)), From: "A", To: "B", Workflow: workflow}
 			drafts[i] = mailboxes.Draft{Message: m, Body: []byte("an event")}
 		}
-		if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return mailboxes.Deliver(v, over.Now(), drafts...)
-		}); err != nil {
+		if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.Deliver(tx, over.Now(), drafts...)
+		})); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -87,9 +88,9 @@ func BenchmarkInbox(b *testing.B) {
 		b.ReportAllocs()
 		for i := 0; b.Loop() && i < messages; i++ {
 			id := mailboxes.MessageID("B", fmt.Sprint(i))
-			if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return mailboxes.Acknowledge(v, "B", id, over.Now(), true)
-			}); err != nil {
+			if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+				return mailboxes.Acknowledge(tx, "B", id, over.Now(), true)
+			})); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -115,7 +116,9 @@ func openInbox(b *testing.B, messages int) benchInbox {
 	box := benchInbox{b, edge.NodeCluster{Node: node}}
 	box.each(0, messages, func(v record.Reader, i int) (record.Mutation, error) {
 		m := mailboxes.Message{ID: box.id(i), From: "A", To: "B", Workflow: "WF"}
-		return mailboxes.Deliver(v, box.over.Now(), mailboxes.Draft{Message: m, Body: []byte("an event")})
+		return txn.Run(v, mailboxes.Subject("B"), func(tx *txn.Tx) error {
+			return mailboxes.Deliver(tx, box.over.Now(), mailboxes.Draft{Message: m, Body: []byte("an event")})
+		})
 	})
 	return box
 }
@@ -143,7 +146,9 @@ func (b benchInbox) each(from, to int, rule func(v record.Reader, i int) (record
 
 func (b benchInbox) acknowledge(from, to int) {
 	b.each(from, to, func(v record.Reader, i int) (record.Mutation, error) {
-		return mailboxes.Acknowledge(v, "B", b.id(i), b.over.Now(), true)
+		return txn.Run(v, mailboxes.Subject("B"), func(tx *txn.Tx) error {
+			return mailboxes.Acknowledge(tx, "B", b.id(i), b.over.Now(), true)
+		})
 	})
 }
 

@@ -23,6 +23,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
@@ -52,9 +53,9 @@ func newExchange(t *testing.T) *exchangeOver {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"A", "B"} {
-		_, err := c.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return mailboxes.Register(v, x.mailbox(id))
-		})
+		_, err := c.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.Register(tx, x.mailbox(id))
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -378,9 +379,9 @@ func TestMailboxSentAgainForNothing(t *testing.T) {
 		x, request := newExchange(t), uuid.NewString()
 		id := send(x, request)
 		x.cluster.Time = x.cluster.Time.Add(mailboxes.CollectTime)
-		_, err := x.cluster.Decide(t.Context(), mailboxes.Subject("B"), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return mailboxes.MessageDue(v, record.Key{Subject: mailboxes.Subject("B"), Table: record.Messages, Rest: id}, x.cluster.Time)
-		})
+		_, err := x.cluster.Decide(t.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.MessageDue(tx, record.Key{Subject: mailboxes.Subject("B"), Table: record.Messages, Rest: id}, x.cluster.Time)
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}

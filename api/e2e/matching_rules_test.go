@@ -7,9 +7,9 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
-	"vertebra/storage/record"
 )
 
 // Relatives and namesakes that are easily confused.
@@ -126,8 +126,8 @@ const finishedEncounter = `"status":"finished","class":{"code":"AMB"}`
 // openSubmissions registers the mailboxes of submissions and of CLINIC.
 func (s *spine) openSubmissions() {
 	for _, id := range []string{"X26HC038", "CLINIC"} {
-		s.change(string(mailboxes.RegistrySubject(id)), func(r record.Reader) (record.Mutation, error) {
-			return mailboxes.Register(r, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id != "CLINIC"})
-		})
+		s.change(string(mailboxes.RegistrySubject(id)), txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id != "CLINIC"})
+		}))
 	}
 }

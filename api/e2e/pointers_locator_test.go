@@ -18,6 +18,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
@@ -30,10 +31,9 @@ import (
 func (r *rig) grant(t testing.TB, application, organisation string, types ...string) {
 	t.Helper()
 	p := pointers.Permission{Application: application, Organisation: organisation, Types: types}
-	_, err := r.cluster.Decide(context.Background(), pointers.PermissionKey(application, organisation).Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		d, err := pointers.Grant(v, p)
-		return d.Mutation, err
-	})
+	_, err := r.cluster.Decide(context.Background(), pointers.PermissionKey(application, organisation).Subject, record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		return pointers.Grant(tx, p)
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}

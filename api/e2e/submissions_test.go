@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -82,9 +83,9 @@ func TestSubmissions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s.begin(t)
 			for _, id := range []string{"X26HC038", "CLINIC", "WARD"} {
-				_, err := s.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-					return mailboxes.Register(r, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id == "X26HC038"})
-				})
+				_, err := s.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+					return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id == "X26HC038"})
+				}))
 				if err != nil {
 					t.Fatal(err)
 				}

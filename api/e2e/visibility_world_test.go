@@ -248,10 +248,9 @@ func (w *secretWorld) register() {
 		}
 	}
 	for organisation, types := range map[string][]string{"A83008": pointers.KnownTypes(), "B85001": {crisisPlan}} {
-		w.change(string(pointers.PermissionKey("sandbox", organisation).Subject), func(r record.Reader) (record.Mutation, error) {
-			d, err := pointers.Grant(r, pointers.Permission{Application: "sandbox", Organisation: organisation, Types: types})
-			return d.Mutation, err
-		})
+		w.change(string(pointers.PermissionKey("sandbox", organisation).Subject), txn.Rule("", func(tx *txn.Tx) error {
+			return pointers.Grant(tx, pointers.Permission{Application: "sandbox", Organisation: organisation, Types: types})
+		}))
 	}
 }
 

@@ -30,6 +30,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
@@ -213,9 +214,9 @@ func newWaysOut(t *testing.T, code, number string) *waysOut {
 	}
 	w.tokens[access.TokenID("auditor")], _ = access.PersonaCaller("app:auditor")
 	for _, id := range exchanging {
-		_, err = w.cluster.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return mailboxes.Register(v, mailboxNamed(id))
-		})
+		_, err = w.cluster.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			return mailboxes.Register(tx, mailboxNamed(id))
+		}))
 		if err != nil {
 			t.Fatal(err)
 		}

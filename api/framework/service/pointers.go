@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -14,9 +15,9 @@ type Pointers interface {
 	// NewID generates the ID of a custodian's pointer for a patient.
 	NewID(random io.Reader, custodian string, person record.Subject) (string, error)
 	// Add creates a pointer in a transaction on the patient's shard.
-	Add(r record.Reader, m *record.Mutation, p Pointer, now time.Time) error
+	Add(tx *txn.Tx, p Pointer, now time.Time) error
 	// Remove deletes a pointer, unless its custodian already has.
-	Remove(r record.Reader, m *record.Mutation, person record.Subject, id string) error
+	Remove(tx *txn.Tx, person record.Subject, id string) error
 }
 
 // Pointer gives the location of a record about a patient.

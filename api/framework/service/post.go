@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -18,7 +19,7 @@ type Post interface {
 	// Owner returns the ODS code of a mailbox's organisation, or "" if the mailbox does not exist.
 	Owner(ctx context.Context, in people.ViewFunc, mailbox string) (string, error)
 	// Deliver stores messages in one mailbox, and skips any that are already there.
-	Deliver(r record.Reader, now time.Time, messages []Message) (record.Mutation, error)
+	Deliver(tx *txn.Tx, now time.Time, messages []Message) error
 }
 
 // Addressee is a registered mailbox.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/storage/record"
 )
 
 // maxAreaRequestBytes limits the body of a request that sets areas. It has room for events.MaxSectors full sectors.
@@ -20,8 +20,8 @@ func (d *Deliverer) setArea(ctx context.Context, r Request) (Answer, error) {
 	if (r.Postcode == "") == (r.Practice == "") {
 		return Answer{}, badOperation("a postcode or a practice is needed")
 	}
-	return d.persistControl(ctx, events.AreasSubject, func(v record.Reader) (record.Mutation, error) {
-		return events.SetArea(v, r.Postcode, r.Practice, r.Area)
+	return d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+		return events.SetArea(tx, r.Postcode, r.Practice, r.Area)
 	})
 }
 
@@ -32,8 +32,8 @@ func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Answer, error) 
 	if !d.Writes(cluster.VersionPostcodeSectors) {
 		return Answer{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
 	}
-	answer, err := d.persistControl(ctx, events.AreasSubject, func(v record.Reader) (record.Mutation, error) {
-		return events.LoadSectors(v, r.Sectors)
+	answer, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+		return events.LoadSectors(tx, r.Sectors)
 	})
 	if errors.Is(err, events.ErrInvalidSector) {
 		return answer, badOperation(err.Error())

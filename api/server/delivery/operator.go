@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
@@ -228,8 +229,8 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err erro
 }
 
 // persistControl runs a transaction in the control group.
-func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) (Answer, error) {
-	_, err := d.Cluster.Decide(ctx, subject, record.RequestID{}, rule)
+func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule txn.Func) (Answer, error) {
+	_, err := d.Cluster.Decide(ctx, subject, record.RequestID{}, txn.Rule(subject, rule))
 	return Answer{}, err
 }
 
@@ -237,16 +238,16 @@ func (d *Deliverer) setStage(ctx context.Context, r Request) (Answer, error) {
 	if err := events.CheckStage(r.Event, r.Stage); err != nil {
 		return Answer{}, badOperation(err.Error())
 	}
-	a, err := d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.SetStage(v, r.Event, r.Stage) })
+	a, err := d.persistControl(ctx, events.Register, func(tx *txn.Tx) error { return events.SetStage(tx, r.Event, r.Stage) })
 	return a, inOperatorWords(err)
 }
 
 func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {
 	switch {
 	case events.IsASID(r.ASID) && r.ODS != "":
-		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(v record.Reader) (record.Mutation, error) { return events.SetSystem(v, r.ASID, r.ODS) })
+		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(tx *txn.Tx) error { return events.SetSystem(tx, r.ASID, r.ODS) })
 	case r.Council != "" && r.Mailbox != "":
-		return d.persistControl(ctx, events.AuthoritySubject, func(v record.Reader) (record.Mutation, error) { return events.SetAuthority(v, r.Council, r.Mailbox) })
+		return d.persistControl(ctx, events.AuthoritySubject, func(tx *txn.Tx) error { return events.SetAuthority(tx, r.Council, r.Mailbox) })
 	}
 	return Answer{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
 }
@@ -254,7 +255,7 @@ func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {
 // setWebhook deletes the webhook r.ID, or creates one. This is the only response that contains the new secret.
 func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err error) {
 	if r.ID != "" {
-		return d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) { return events.EndHook(v, r.ID) })
+		return d.persistControl(ctx, events.Register, func(tx *txn.Tx) error { return events.EndHook(tx, r.ID) })
 	}
 	to, err := url.Parse(r.URL)
 	if err != nil || to.Host == "" || to.Scheme != "https" && to.Scheme != "http" || to.User != nil {
@@ -270,8 +271,8 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err er
 	key, a.Secret = events.NewSecret()
 	a.Note = events.AboutSignal(r.Criteria)
 	now := d.Cluster.Now()
-	_, err = d.persistControl(ctx, events.Register, func(v record.Reader) (record.Mutation, error) {
-		return events.NewHook(v, a.ID, r.Criteria, r.URL, key, now)
+	_, err = d.persistControl(ctx, events.Register, func(tx *txn.Tx) error {
+		return events.NewHook(tx, a.ID, r.Criteria, r.URL, key, now)
 	})
 	return a, inOperatorWords(err)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -241,7 +242,8 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 
 // Deliver returns the mutation that applies deliveries to one target. They are all of one kind, except that a mailbox
 // can receive both messages and transfers.
-func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
+func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (record.Mutation, error) {
+	tx := txn.Begin(v, to)
 	var drafts []service.Message
 	for _, d := range given {
 		n, err := events.DecodeNotice(d.Body)
@@ -263,11 +265,11 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 		}
 		switch d.Kind {
 		case kindRelay:
-			m.Events = append(m.Events, n.Relay.Event())
+			tx.Emit(n.Relay.Event())
 		case kindHook:
-			err = events.QueueHook(v, n, d.Body, &m, now)
+			err = events.QueueHook(tx, n, d.Body, now)
 		case kindTransfer:
-			err = events.BeginTransfer(v, to, n, &m, now)
+			err = events.BeginTransfer(tx, to, n, now)
 		default:
 			var draft service.Message
 			draft, err = o.draft(n)
@@ -278,12 +280,9 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 		}
 	}
 	if len(drafts) == 0 {
-		m.Subject = to
-		return m, nil
+		return tx.End(nil)
 	}
-	messages, err := o.post.Deliver(v, now, drafts)
-	messages.Reads, messages.Writes = append(messages.Reads, m.Reads...), append(messages.Writes, m.Writes...)
-	return messages, err
+	return tx.End(o.post.Deliver(tx, now, drafts))
 }
 
 // withheld reports whether a delivery concerns a patient that has since become restricted. An abandoned delivery

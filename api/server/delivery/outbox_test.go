@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -90,8 +91,8 @@ func (takingPost) Addressee(registration []byte) service.Addressee {
 	return service.Addressee{Mailbox: string(registration)}
 }
 
-func (takingPost) Deliver(record.Reader, time.Time, []service.Message) (record.Mutation, error) {
-	return record.Mutation{}, nil
+func (takingPost) Deliver(*txn.Tx, time.Time, []service.Message) error {
+	return nil
 }
 
 // written is a shard that holds these writes and nothing else.

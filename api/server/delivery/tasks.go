@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
@@ -54,7 +55,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 			sent.Why = try.why
 		}
 		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return events.HookSent(v, key, sent, now)
+			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.HookSent(tx, key, sent, now) })
 		}
 	}, nil
 }
@@ -169,7 +170,7 @@ func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, erro
 			if err != nil && !lost {
 				return record.Mutation{}, err
 			}
-			return events.EndTransfer(v, key, lost)
+			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.EndTransfer(tx, key, lost) })
 		}
 	}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -159,23 +160,21 @@ const practicePrefix = "practice/"
 // AreasSubject is whose all records of the table are.
 const AreasSubject = record.ControlPrefix + "areas"
 
+var areaTable = txn.Table[Area]{ID: record.Areas}
+
 // SetArea decides where a postcode or the start of one lies; practice is set instead for
 // a practice. A zero area takes the record away.
-func SetArea(r record.Reader, postcode, practice string, area Area) (record.Mutation, error) {
+func SetArea(tx *txn.Tx, postcode, practice string, area Area) error {
 	key := record.Key{Subject: AreasSubject, Table: record.Areas, Rest: parsePostcode(postcode).key()}
 	if practice != "" {
 		key.Rest = practicePrefix + strings.ToUpper(practice)
 	}
-	old, _, err := r.Get(key)
-	if err != nil {
-		return record.Mutation{}, err
+	if area == (Area{}) {
+		tx.Delete(key)
+	} else {
+		areaTable.Put(tx, key, area)
 	}
-	write := record.Write{Key: key}
-	if area != (Area{}) {
-		write.Version = old.Version + 1
-		write.Body, err = json.Marshal(area)
-	}
-	return record.Mutation{Subject: AreasSubject, Reads: []record.Read{{Key: key, Version: old.Version}}, Writes: []record.Write{write}}, err
+	return nil
 }
 
 // OfPostcode returns the area of a postcode. The most specific entry wins: the postcode set on its own, the postcode

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -137,43 +138,38 @@ func decodeSector(body []byte) (*unitAreas, error) {
 	var groups []UnitGroup
 	units := &unitAreas{}
 	if json.Unmarshal(body, &groups) != nil || units.add(groups) != nil {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	return units, nil
 }
 
 // LoadSectors returns the mutation that adds the postcodes of the sectors to the table of areas. Postcodes that are
 // stored and not listed keep their areas, and a sector that does not change is not written.
-func LoadSectors(r record.Reader, sectors []Sector) (record.Mutation, error) {
+func LoadSectors(tx *txn.Tx, sectors []Sector) error {
 	if len(sectors) > MaxSectors {
-		return record.Mutation{}, fmt.Errorf("%w: a request may have at most %d sectors", ErrInvalidSector, MaxSectors)
+		return fmt.Errorf("%w: a request may have at most %d sectors", ErrInvalidSector, MaxSectors)
 	}
-	m := record.Mutation{Subject: AreasSubject}
 	for i, s := range sectors {
 		if name, _, ok := SplitPostcode(s.Name + "AA"); !ok || name != s.Name {
-			return record.Mutation{}, fmt.Errorf(`%w: a name must have the form "LS1 6"`, ErrInvalidSector)
+			return fmt.Errorf(`%w: a name must have the form "LS1 6"`, ErrInvalidSector)
 		}
 		if slices.ContainsFunc(sectors[:i], func(earlier Sector) bool { return earlier.Name == s.Name }) {
-			return record.Mutation{}, fmt.Errorf("%w: %s is listed twice", ErrInvalidSector, s.Name)
+			return fmt.Errorf("%w: %s is listed twice", ErrInvalidSector, s.Name)
 		}
 		key := record.Key{Subject: AreasSubject, Table: record.Areas, Rest: sectorPrefix + s.Name}
-		old, _, err := r.Get(key)
+		old, _, err := tx.Get(key)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		body, err := mergeSector(old.Body, s)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		if !bytes.Equal(body, old.Body) {
-			m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-			m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: body})
+			tx.Put(record.Write{Key: key, Body: body})
 		}
 	}
-	if len(m.Writes) == 0 {
-		return record.Mutation{}, nil
-	}
-	return m, nil
+	return nil
 }
 
 // mergeSector returns the stored record of a sector with the postcodes of s added.

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -19,7 +20,7 @@ func sectorOf(name, units string, area events.Area) events.Sector {
 
 func loadSectors(t *testing.T, s *shelf, sectors ...events.Sector) (writes int) {
 	t.Helper()
-	m, err := events.LoadSectors(s, sectors)
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.LoadSectors(tx, sectors) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestLoadedSectorsMatchAMap(t *testing.T) {
 func TestSinglePostcodesOverrideAFileAndDistrictsFillItsGaps(t *testing.T) {
 	s := newShelf()
 	for postcode, authority := range map[string]string{"LS1 6AF": "SINGLE", "LS1": "DISTRICT"} {
-		m, err := events.SetArea(s, postcode, "", events.Area{Authority: authority})
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetArea(tx, postcode, "", events.Area{Authority: authority}) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +101,7 @@ func TestInvalidSectorsAreRejected(t *testing.T) {
 		"too many areas":   {crowdedSector("LS1 6", 101)},
 		"too many sectors": slices.Repeat([]events.Sector{{}}, events.MaxSectors+1),
 	} {
-		if _, err := events.LoadSectors(newShelf(), sectors); !errors.Is(err, events.ErrInvalidSector) {
+		if _, err := txn.Run(newShelf(), "", func(tx *txn.Tx) error { return events.LoadSectors(tx, sectors) }); !errors.Is(err, events.ErrInvalidSector) {
 			t.Errorf("%s: got %v, want ErrInvalidSector", name, err)
 		}
 	}
@@ -111,7 +112,7 @@ func TestTheLargestRequestFitsOneMutation(t *testing.T) {
 	for i := range events.MaxSectors {
 		sectors = append(sectors, crowdedSector(fmt.Sprintf("LS%d 1", i+1), 100))
 	}
-	m, err := events.LoadSectors(newShelf(), sectors)
+	m, err := txn.Run(newShelf(), "", func(tx *txn.Tx) error { return events.LoadSectors(tx, sectors) })
 	if err != nil {
 		t.Fatal(err)
 	}

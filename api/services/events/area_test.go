@@ -3,6 +3,7 @@ package events_test
 import (
 	"testing"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 )
 
@@ -15,7 +16,7 @@ func TestWhereAPostcodeLies(t *testing.T) {
 	}
 	s := newShelf()
 	for postcode, authority := range set {
-		m, err := events.SetArea(s, postcode, "", events.Area{Authority: authority})
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetArea(tx, postcode, "", events.Area{Authority: authority}) })
 		if err != nil {
 			t.Fatal(err)
 		}

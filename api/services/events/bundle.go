@@ -40,9 +40,9 @@ func (o *occasion) bundle(event string) *fhir.Value {
 	b.entries = append(b.entries, nil) // the header, which names the focus
 	focus := b.resources()
 	b.entries[0] = entry(header, b.header(header, focus))
-	return object("resourceType", text("Bundle"), "id", text(id),
+	return fhir.Object("resourceType", "Bundle", "id", id,
 		"meta", profile("http://hl7.org/fhir/STU3/StructureDefinition/Bundle"),
-		"type", text("message"), "entry", fhir.NewArray(b.entries...))
+		"type", "message", "entry", fhir.NewArray(b.entries...))
 }
 
 func (b *bundle) uuid() string {
@@ -51,30 +51,34 @@ func (b *bundle) uuid() string {
 }
 
 func entry(id string, resource *fhir.Value) *fhir.Value {
-	return object("fullUrl", text("urn:uuid:"+id), "resource", resource)
+	return fhir.Object("fullUrl", "urn:uuid:"+id, "resource", resource)
 }
 
 // add puts a resource into the bundle: its type, then members. It returns its id.
 func (b *bundle) add(id, kind string, members ...any) string {
-	v := object("resourceType", text(kind), "id", text(id), "meta", profile(careConnect+kind+"-1"))
-	v.Properties = append(v.Properties, object(members...).Properties...)
+	v := fhir.Object("resourceType", kind, "id", id, "meta", profile(careConnect+kind+"-1"))
+	v.Properties = append(v.Properties, fhir.Object(members...).Properties...)
 	b.entries = append(b.entries, entry(id, v))
 	return id
 }
 
-func profile(url string) *fhir.Value { return object("profile", fhir.NewArray(text(url))) }
+func profile(url string) *fhir.Value {
+	return fhir.Object("profile", fhir.NewArray(fhir.NewString(url)))
+}
 
-func reference(id string) *fhir.Value { return object("reference", text("urn:uuid:"+id)) }
+func reference(id string) *fhir.Value { return fhir.Object("reference", "urn:uuid:"+id) }
 
 func coding(system, code, display string) *fhir.Value {
-	c := object("system", text(system), "code", text(code))
+	c := fhir.Object("system", system, "code", code)
 	if display != "" {
-		c.Set("display", text(display))
+		c.Set("display", fhir.NewString(display))
 	}
 	return c
 }
 
-func concept(codings ...*fhir.Value) *fhir.Value { return object("coding", fhir.NewArray(codings...)) }
+func concept(codings ...*fhir.Value) *fhir.Value {
+	return fhir.Object("coding", fhir.NewArray(codings...))
+}
 
 // header is the MessageHeader.
 func (b *bundle) header(id, focus string) *fhir.Value {
@@ -84,31 +88,31 @@ func (b *bundle) header(id, focus string) *fhir.Value {
 		about = o.mother
 	}
 	meta := profile("https://fhir.nhs.uk/STU3/StructureDefinition/Event-MessageHeader-1")
-	meta.SetFirst("lastUpdated", text(instant(o.at)))
-	meta.SetFirst("versionId", text(strconv.FormatUint(max(o.people.after.version, 1), 10)))
+	meta.SetFirst("lastUpdated", fhir.NewString(instant(o.at)))
+	meta.SetFirst("versionId", fhir.NewString(strconv.FormatUint(max(o.people.after.version, 1), 10)))
 	t, _ := messageType(b.event)
-	return object("resourceType", text("MessageHeader"), "id", text(id), "meta", meta,
-		"extension", fhir.NewArray(routing(about), object("url", text(spineExtension+"MessageEventType-1"),
+	return fhir.Object("resourceType", "MessageHeader", "id", id, "meta", meta,
+		"extension", fhir.NewArray(routing(about), fhir.Object("url", spineExtension+"MessageEventType-1",
 			"valueCodeableConcept", concept(coding(spineCodes+"MessageEventType-1", "new", "New event message")))),
 		"event", coding(spineCodes+"EventType-1", b.event, t.Display),
-		"timestamp", text(instant(o.at)),
-		"source", object("contact", object("system", text("email"), "value", text("ssd.nationalservicedesk@nhs.net")),
-			"endpoint", text("urn:nhs:addressing:asid:"+ownASID)),
-		"responsible", object("reference", text(nationalBody), "display", text("NHS DIGITAL")),
+		"timestamp", instant(o.at),
+		"source", fhir.Object("contact", fhir.Object("system", "email", "value", "ssd.nationalservicedesk@nhs.net"),
+			"endpoint", "urn:nhs:addressing:asid:"+ownASID),
+		"responsible", fhir.Object("reference", nationalBody, "display", "NHS DIGITAL"),
 		"focus", fhir.NewArray(reference(focus)))
 }
 
 // routing is by whom and when born a receiver files the message.
 func routing(p person) *fhir.Value {
 	parts := fhir.NewArray(
-		object("url", text("nhsNumber"), "valueIdentifier", object("system", text(numberSystem), "value", text(p.number))))
+		fhir.Object("url", "nhsNumber", "valueIdentifier", fhir.Object("system", numberSystem, "value", p.number)))
 	if name := humanName(p); name != nil {
-		parts.Items = append(parts.Items, object("url", text("name"), "valueHumanName", name))
+		parts.Items = append(parts.Items, fhir.Object("url", "name", "valueHumanName", name))
 	}
 	if p.birth != "" {
-		parts.Items = append(parts.Items, object("url", text("birthDateTime"), "valueDateTime", text(p.birth)))
+		parts.Items = append(parts.Items, fhir.Object("url", "birthDateTime", "valueDateTime", p.birth))
 	}
-	return object("url", text(spineExtension+"RoutingDemographics-1"), "extension", parts)
+	return fhir.Object("url", spineExtension+"RoutingDemographics-1", "extension", parts)
 }
 
 // humanName is the usual name as STU3 messages have it.
@@ -123,13 +127,8 @@ func humanName(p person) *fhir.Value {
 	if !chosen.Exists() {
 		return nil
 	}
-	name := object("use", text("official"))
-	for _, member := range [...]string{"family", "given", "prefix"} {
-		if v := parsed(chosen.Get(member)); v != nil {
-			name.Set(member, v)
-		}
-	}
-	return name
+	return fhir.Object("use", "official", "family", parsed(chosen.Get("family")),
+		"given", parsed(chosen.Get("given")), "prefix", parsed(chosen.Get("prefix")))
 }
 
 // parsed is a part of a stored Patient as a Value; nil when it is not there.
@@ -154,15 +153,10 @@ func (b *bundle) resources() (focus string) {
 		patient := b.uuid()
 		focus = b.communication(b.o.people.after, patient)
 		// The address that was left, and the one that was moved to.
-		list := fhir.NewArray()
-		for _, a := range [...]*fhir.Value{
+		list := fhir.Array(
 			address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
 			address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
-		} {
-			if a != nil {
-				list.Items = append(list.Items, a)
-			}
-		}
+		)
 		b.patient(patient, b.o.people.after, "address", list)
 		return focus
 	case fact.Death:
@@ -177,8 +171,8 @@ func (b *bundle) resources() (focus string) {
 func (b *bundle) service(provider string) {
 	const types = spineCodes + "EMS-HealthcareServiceType-1"
 	b.add(b.uuid(), "HealthcareService",
-		"identifier", fhir.NewArray(object("system", text(types), "value", text("PDS"))),
-		"providedBy", object("reference", text(provider)),
+		"identifier", fhir.NewArray(fhir.Object("system", types, "value", "PDS")),
+		"providedBy", fhir.Object("reference", provider),
 		"type", fhir.NewArray(concept(coding(types, "PDS", "Personal Demographics Service"))))
 }
 
@@ -187,38 +181,30 @@ func (b *bundle) communication(p person, patient string) string {
 	about := reference(patient)
 	// FAMILY, Given.
 	name := humanName(p)
-	about.Set("display", text(strings.TrimSuffix(name.Get("family").Str()+", "+name.Get("given").At(0).Str(), ", ")))
-	return b.add(b.uuid(), "Communication", "status", text("completed"), "subject", about, "sent", text(instant(b.o.at)),
-		"payload", fhir.NewArray(object("contentReference", about)))
+	about.Set("display", fhir.NewString(strings.TrimSuffix(name.Get("family").Str()+", "+name.Get("given").At(0).Str(), ", ")))
+	return b.add(b.uuid(), "Communication", "status", "completed", "subject", about, "sent", instant(b.o.at),
+		"payload", fhir.NewArray(fhir.Object("contentReference", about)))
 }
 
 // patient adds a Patient: identifier, name, gender and birth date, and what more the
 // event says.
 func (b *bundle) patient(id string, p person, members ...any) string {
-	pairs := []any{"identifier", fhir.NewArray(object("extension", fhir.NewArray(object("url", text(careExtension+"NHSNumberVerificationStatus-1"),
+	pairs := []any{"identifier", fhir.NewArray(fhir.Object("extension", fhir.NewArray(fhir.Object("url", careExtension+"NHSNumberVerificationStatus-1",
 		"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-NHSNumberVerificationStatus-1", "01", "Number present and verified")))),
-		"system", text(numberSystem), "value", text(p.number)))}
+		"system", numberSystem, "value", p.number))}
 	if name := humanName(p); name != nil {
 		pairs = append(pairs, "name", fhir.NewArray(name))
 	}
-	for _, member := range [...]string{"gender", "birthDate"} {
-		if v := parsed(gjson.GetBytes(p.body, member)); v != nil {
-			pairs = append(pairs, member, v)
-		}
-	}
-	for i := 0; i+1 < len(members); i += 2 {
-		if v := members[i+1].(*fhir.Value); v != nil {
-			pairs = append(pairs, members[i], v)
-		}
-	}
-	return b.add(id, "Patient", pairs...)
+	pairs = append(pairs, "gender", parsed(gjson.GetBytes(p.body, "gender")),
+		"birthDate", parsed(gjson.GetBytes(p.body, "birthDate")))
+	return b.add(id, "Patient", append(pairs, members...)...)
 }
 
 // organisation adds one by its code.
 func (b *bundle) organisation(id, ods, name string) string {
-	members := []any{"identifier", fhir.NewArray(object("system", text(odsSystem), "value", text(ods)))}
+	members := []any{"identifier", fhir.NewArray(fhir.Object("system", odsSystem, "value", ods))}
 	if name != "" {
-		members = append(members, "name", text(name))
+		members = append(members, "name", name)
 	}
 	return b.add(id, "Organization", members...)
 }
@@ -238,11 +224,11 @@ func (b *bundle) changeOfGP() (focus string) {
 	if before.practice == "" {
 		return focus
 	}
-	former, period := b.uuid(), object("end", text(instant(b.o.at)))
+	former, period := b.uuid(), fhir.Object("end", instant(b.o.at))
 	if start := gjson.GetBytes(before.body, "generalPractitioner.0.identifier.period.start"); start.Exists() {
-		period.SetFirst("start", text(start.String()))
+		period.SetFirst("start", fhir.NewString(start.String()))
 	}
-	b.add(b.uuid(), "EpisodeOfCare", "status", text("finished"),
+	b.add(b.uuid(), "EpisodeOfCare", "status", "finished",
 		"type", fhir.NewArray(concept(coding(spineCodes+"EMS-PDS-PatientCareProvisionType-1", "1", "Primary care"))),
 		"patient", reference(patient), "managingOrganization", reference(former), "period", period)
 	b.organisation(former, before.practice, "")
@@ -261,13 +247,8 @@ func address(a gjson.Result, use string) *fhir.Value {
 	if !a.Exists() {
 		return nil
 	}
-	v := object("use", text(use))
-	for _, member := range [...]string{"line", "postalCode", "period"} {
-		if part := parsed(a.Get(member)); part != nil {
-			v.Set(member, part)
-		}
-	}
-	return v
+	return fhir.Object("use", use, "line", parsed(a.Get("line")),
+		"postalCode", parsed(a.Get("postalCode")), "period", parsed(a.Get("period")))
 }
 
 // death: informal (1), formal (2) or removed (U).
@@ -277,8 +258,8 @@ func (b *bundle) death() (focus string) {
 	focus = b.communication(p, patient)
 	members := []any{"deceasedDateTime", parsed(gjson.GetBytes(p.body, "deceasedDateTime"))}
 	if status := deathStatus(p); status != "" {
-		members = append(members, "extension", fhir.NewArray(object("url", text(careExtension+"DeathNotificationStatus-1"),
-			"extension", fhir.NewArray(object("url", text("deathNotificationStatus"), "valueCodeableConcept",
+		members = append(members, "extension", fhir.NewArray(fhir.Object("url", careExtension+"DeathNotificationStatus-1",
+			"extension", fhir.NewArray(fhir.Object("url", "deathNotificationStatus", "valueCodeableConcept",
 				concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-DeathNotificationStatus-1", status, cmp.Or(map[string]string{"1": "Informal", "2": "Formal"}[status], "Removed"))))))))
 	}
 	b.patient(patient, p, members...)
@@ -305,9 +286,9 @@ func deathStatus(p person) (code string) {
 func (b *bundle) recordChange() (focus string) {
 	focus = b.uuid()
 	b.patient(focus, b.o.people.after)
-	b.add(b.uuid(), "Provenance", "target", fhir.NewArray(reference(focus)), "recorded", text(instant(b.o.at)),
-		"agent", fhir.NewArray(object(
+	b.add(b.uuid(), "Provenance", "target", fhir.NewArray(reference(focus)), "recorded", instant(b.o.at),
+		"agent", fhir.NewArray(fhir.Object(
 			"role", fhir.NewArray(concept(coding("http://hl7.org/fhir/v3/ParticipationType", "AUT", ""))),
-			"whoReference", object("reference", text(nationalBody)))))
+			"whoReference", fhir.Object("reference", nationalBody))))
 	return focus
 }

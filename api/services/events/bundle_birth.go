@@ -25,9 +25,9 @@ func (b *bundle) birth() (focus string) {
 			"relationship", concept(coding(spineCodes+"PersonRelationshipType-1", "12", "")))
 		var practice *fhir.Value
 		if mother.practice != "" {
-			practice = fhir.NewArray(object("reference", text(directoryPrefix+mother.practice)))
+			practice = fhir.NewArray(fhir.Object("reference", directoryPrefix+mother.practice))
 		}
-		b.patient(woman, mother, "link", fhir.NewArray(object("other", reference(relation), "type", text("seealso"))),
+		b.patient(woman, mother, "link", fhir.NewArray(fhir.Object("other", reference(relation), "type", "seealso")),
 			"generalPractitioner", practice)
 	}
 	b.episode(child, "delivery-place", "Delivery Place", b.uuid(), n.Place, n.PlaceName)
@@ -43,7 +43,7 @@ func (b *bundle) birth() (focus string) {
 	b.observation(child, "1097291000000101", "Suspected congenital abnormality (situation)",
 		coded("EMS-PDS-SuspectedCongenitalAbnormalityIndicator-1", n.Abnormality))
 	if n.NotifierName != "" {
-		b.add(b.uuid(), "Practitioner", "name", fhir.NewArray(object("family", text(n.NotifierName))))
+		b.add(b.uuid(), "Practitioner", "name", fhir.NewArray(fhir.Object("family", n.NotifierName)))
 	}
 	b.service("urn:uuid:" + authority)
 	return focus
@@ -55,13 +55,13 @@ func (b *bundle) babyExtensions() *fhir.Value {
 	gjson.GetBytes(b.o.people.after.body, "extension").ForEach(func(_, e gjson.Result) bool {
 		if e.Get("url").Str == "http://hl7.org/fhir/StructureDefinition/patient-birthPlace" || e.Get("valueAddress").Exists() {
 			if place := parsed(e.Get("valueAddress")); place != nil {
-				list.Items = append(list.Items, object("url", text("http://hl7.org/fhir/StructureDefinition/birthPlace"), "valueAddress", place))
+				list.Items = append(list.Items, fhir.Object("url", "http://hl7.org/fhir/StructureDefinition/birthPlace", "valueAddress", place))
 			}
 		}
 		return true
 	})
 	if code := b.o.notification.Ethnicity; code != "" {
-		list.Items = append(list.Items, object("url", text(careExtension+"EthnicCategory-1"),
+		list.Items = append(list.Items, fhir.Object("url", careExtension+"EthnicCategory-1",
 			"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-EthnicCategory-1", code, ""))))
 	}
 	if len(list.Items) == 0 {
@@ -75,7 +75,7 @@ func (b *bundle) episode(child, code, display, organisation, ods, name string) {
 	if ods == "" {
 		return
 	}
-	b.add(b.uuid(), "EpisodeOfCare", "status", text("active"),
+	b.add(b.uuid(), "EpisodeOfCare", "status", "active",
 		"type", fhir.NewArray(concept(coding(spineCodes+"BirthEpisodeCategory-1", code, display))),
 		"patient", reference(child), "managingOrganization", reference(organisation))
 	b.organisation(organisation, ods, name)
@@ -91,9 +91,9 @@ func quantity(value, unit, code string) measured {
 	if v, err := fhir.ParseJSON([]byte(value)); err != nil || v.Kind != fhir.KindNumber {
 		return measured{}
 	}
-	v := object("value", &fhir.Value{Kind: fhir.KindNumber, Text: value})
+	v := fhir.Object("value", &fhir.Value{Kind: fhir.KindNumber, Text: value})
 	if unit != "" {
-		v.Properties = append(v.Properties, object("unit", text(unit), "system", text("http://unitsofmeasure.org"), "code", text(code)).Properties...)
+		v.Properties = append(v.Properties, fhir.Object("unit", unit, "system", "http://unitsofmeasure.org", "code", code).Properties...)
 	}
 	return measured{"valueQuantity", v}
 }
@@ -109,6 +109,6 @@ func (b *bundle) observation(subject, snomed, display string, m measured) {
 	if m.value == nil {
 		return
 	}
-	b.add(b.uuid(), "Observation", "status", text("final"),
+	b.add(b.uuid(), "Observation", "status", "final",
 		"code", concept(coding("http://snomed.info/sct", snomed, display)), "subject", reference(subject), m.member, m.value)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/storage/record"
 )
 
@@ -181,9 +182,7 @@ func (p *criteriaParser) person(value string) error {
 // organisation takes a code, bare or behind its system.
 func (p *criteriaParser) organisation(value string) error {
 	p.orgs++
-	if _, code, ok := strings.Cut(value, "|"); ok {
-		value = code
-	}
+	_, value, _ = params.Token(value)
 	if !isCode(value) {
 		return badCriteria("Organization.identifier must be a code of letters and digits")
 	}

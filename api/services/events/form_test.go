@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/xml"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -37,9 +38,9 @@ func (s *shelf) published(t testing.TB, body []byte) []events.Notice {
 	}
 	id := string(rune('a' + s.Index%26))
 	for _, piece := range p.Pieces(id, s.time) {
-		s.apply(t, piece)
+		s.update(t, func(tx *txn.Tx) { tx.Put(piece) })
 	}
-	s.apply(t, events.Publish(p, id, record.RequestID{}).Mutation)
+	s.update(t, func(tx *txn.Tx) { events.Publish(tx, p, id, record.RequestID{}) })
 	return s.told(t, 1)
 }
 

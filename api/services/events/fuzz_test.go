@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -91,7 +92,7 @@ func FuzzFact(f *testing.F) {
 func FuzzPlace(f *testing.F) {
 	areas := events.NewAreas()
 	for _, postcode := range []string{"E1", "E17", "E1 7", "EC1A 1BB", "LS"} {
-		m, err := events.SetArea(newShelf(), postcode, "", events.Area{Authority: postcode})
+		m, err := txn.Run(newShelf(), "", func(tx *txn.Tx) error { return events.SetArea(tx, postcode, "", events.Area{Authority: postcode}) })
 		if err != nil {
 			f.Fatal(err)
 		}

@@ -6,12 +6,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -54,35 +54,33 @@ func ListHooks(r record.Reader, behind string) ([]Subscription, error) {
 }
 
 // NewHook decides a subscription to signals that are sent to a URL.
-func NewHook(r record.Reader, id, criteria, url string, secret []byte, now time.Time) (record.Mutation, error) {
+func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
 	filter, ok := ParseFilter(criteria)
 	if !ok {
-		return record.Mutation{}, fmt.Errorf("%w: criteria", ErrBadHook)
+		return fmt.Errorf("%w: criteria", ErrBadHook)
 	}
-	if err := checkSignal(r, filter.Type); err != nil {
-		return record.Mutation{}, err
+	if err := checkSignal(tx.Untracked(), filter.Type); err != nil {
+		return err
 	}
-	m, err := create(r, Subscription{ID: id, Service: Hooks, Owner: hookOwner, Created: microseconds(now), Criteria: criteria,
+	create(tx, Subscription{ID: id, Service: Hooks, Owner: hookOwner, Created: microseconds(now), Criteria: criteria,
 		Endpoint: url, Payload: payloadEvent, Secret: secret}, "")
-	if err == nil {
-		err = startTestSignals(r, filter, now, &m)
-	}
-	return m, err
+	return startTestSignals(tx, filter, now)
 }
 
 // ErrBadHook: a webhook that an operator cannot have.
 var ErrBadHook = errors.New("events: bad webhook")
 
 // EndHook decides that a webhook is no more.
-func EndHook(r record.Reader, id string) (record.Mutation, error) {
-	h, found, err := findHook(r, id)
+func EndHook(tx *txn.Tx, id string) error {
+	h, found, err := findHook(tx, id)
 	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
 	if !found {
-		return record.Mutation{}, fmt.Errorf("%w: no such webhook", ErrBadHook)
+		return fmt.Errorf("%w: no such webhook", ErrBadHook)
 	}
-	return remove(r, h)
+	remove(tx, h)
+	return nil
 }
 
 // FindHook reads a webhook in the control group.
@@ -135,51 +133,30 @@ type hookState struct {
 	Resumed int64 `json:"resumed,omitempty"`
 }
 
+var hookTable = txn.Table[hookState]{ID: record.Hooks}
+
 func hookKey(subject record.Subject) record.Key {
 	return record.Key{Subject: subject, Table: record.Hooks}
 }
 
-func readHook(r record.Reader, key record.Key) (s hookState, version uint64, err error) {
-	rec, found, err := r.Get(key)
-	if err != nil || !found {
-		return s, 0, err
-	}
-	if json.Unmarshal(rec.Body, &s) != nil {
-		return s, 0, ErrCorrupt
-	}
-	return s, rec.Version, nil
-}
-
-// write is the state's next version; it does not come due with a zero time.
-func (s hookState) write(key record.Key, version uint64, due time.Time) (record.Write, error) {
-	body, err := json.Marshal(s)
-	w := record.Write{Key: key, Version: version + 1, Body: body}
-	if !due.IsZero() {
-		w.Postings = []record.Posting{record.Due(due)}
-	}
-	return w, err
-}
-
 // QueueHook adds a notice, encoded, to what waits for its URL. m may hold earlier ones
 // of the same batch.
-func QueueHook(r record.Reader, n Notice, encoded []byte, m *record.Mutation, now time.Time) error {
+func QueueHook(tx *txn.Tx, n Notice, encoded []byte, now time.Time) error {
 	key := hookKey(HookSubject(n.Hook))
-	m.Appends = append(m.Appends, record.Append{Key: record.Key{Subject: key.Subject, Table: record.HookQueues}, Body: encoded})
-	if len(m.Appends) > 1 {
+	tx.Append(record.Key{Subject: key.Subject, Table: record.HookQueues}, encoded)
+	if len(tx.Pending().Appends) > 1 {
 		return nil
 	}
-	s, version, err := readHook(r, key)
+	s, _, err := hookTable.Get(tx, key)
 	if err != nil {
 		return err
 	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: version})
 	if s.Waiting {
 		return nil
 	}
 	s.Hook, s.Waiting, s.Failures, s.Since, s.Tried = n.Hook, true, 0, microseconds(now), microseconds(now)
-	w, err := s.write(key, version, now)
-	m.Writes = append(m.Writes, w)
-	return err
+	hookTable.Put(tx, key, s, record.Due(now))
+	return nil
 }
 
 // hookWait is how long a URL is left alone after so many failures.
@@ -196,7 +173,7 @@ func hookWait(failures int) time.Duration {
 // FirstOfHook is what is to be sent next, in order; several, since what came of them is one decision. What
 // cannot be read is a zero Notice. There is nothing while some are yet to be given up.
 func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
-	s, _, err := readHook(r, key)
+	s, _, err := hookTable.Get(r, key)
 	if err != nil || s.Over {
 		return nil, err
 	}
@@ -220,7 +197,7 @@ func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
 // HookWaits returns the webhook of a queue, and since when the first of it waits: the zero time when
 // none is known to.
 func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, err error) {
-	s, _, err := readHook(r, key)
+	s, _, err := hookTable.Get(r, key)
 	if err != nil || !s.Waiting {
 		return s.Hook, time.Time{}, err
 	}
@@ -230,7 +207,7 @@ func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, e
 // HookFails returns since when the URL of a webhook has taken nothing, and why: the zero time where it has, or
 // where nobody has noted it.
 func HookFails(r record.Reader, id string) (since time.Time, why string, err error) {
-	s, _, err := readHook(r, hookKey(HookSubject(id)))
+	s, _, err := hookTable.Get(r, hookKey(HookSubject(id)))
 	if err != nil || s.Failing == 0 {
 		return time.Time{}, "", err
 	}
@@ -250,12 +227,11 @@ type Sent struct {
 
 // HookSent decides what came of sending the first: those that were taken go. The others are sent later
 // but for those that have waited for days, which are given up.
-func HookSent(r record.Reader, key record.Key, sent Sent, now time.Time) (record.Mutation, error) {
-	s, version, err := readHook(r, key)
+func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
+	s, _, err := hookTable.Get(tx, key)
 	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
-	m := record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: version}}}
 	if !s.Over { // or else nothing was sent, and it is as bad as it was
 		if sent.Taken > 0 || !sent.Failed {
 			s.Failures, s.Failing, s.Why = 0, 0, ""
@@ -271,21 +247,22 @@ func HookSent(r record.Reader, key record.Key, sent Sent, now time.Time) (record
 		s.Resumed = now.UnixMicro()
 	}
 	s.Waiting, s.Over, s.Tried = false, false, now.UnixMicro()
-	size := 0
-	for rec, err := range r.Scan(key.Subject, record.HookQueues) {
+	size, removed := 0, 0
+	for rec, err := range tx.Untracked().Scan(key.Subject, record.HookQueues) {
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
-		if len(m.Writes) >= sent.Taken {
+		if removed >= sent.Taken {
 			size += len(rec.Body)
 			s.Over = now.UnixMicro()-max(rec.Time, s.Resumed) > hookPatience.Microseconds()
 			if !s.Over || size > givenUpBytes {
 				s.Waiting, s.Since = true, rec.Time
 				break
 			}
-			m.Events = append(m.Events, givenUp(key.Subject, rec.Body, "the URL did not take it for three days")...)
+			tx.Emit(givenUp(key.Subject, rec.Body, "the URL did not take it for three days")...)
 		}
-		m.Writes = append(m.Writes, record.Write{Key: rec.Key})
+		tx.BlindDelete(rec.Key)
+		removed++
 	}
 	s.Over = s.Over && s.Waiting
 	due := now
@@ -297,12 +274,12 @@ func HookSent(r record.Reader, key record.Key, sent Sent, now time.Time) (record
 	}
 	// A queue that was emptied is looked at once more: what was added while this was decided left
 	// the state alone, and from now on it does not.
-	if !s.Waiting && len(m.Writes) == 0 {
-		due = time.Time{}
+	if !s.Waiting && removed == 0 {
+		hookTable.Put(tx, key, s)
+	} else {
+		hookTable.Put(tx, key, s, record.Due(due))
 	}
-	w, err := s.write(key, version, due)
-	m.Writes = append(m.Writes, w)
-	return m, err
+	return nil
 }
 
 // GivenUp is the type of an event that makes a dead letter: its body is a notice that the
@@ -346,18 +323,16 @@ func Overtakes(r record.Reader, to record.Subject, n Notice) (bool, error) {
 }
 
 // BeginTransfer adds a transfer to what a mailbox's shard does.
-func BeginTransfer(r record.Reader, to record.Subject, n Notice, m *record.Mutation, now time.Time) error {
+func BeginTransfer(tx *txn.Tx, to record.Subject, n Notice, now time.Time) error {
 	encoded, err := n.Encode()
 	if err != nil {
 		return err
 	}
 	key := transferKey(to, n)
-	old, _, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
 	// The transfers of a line share a key. With the same version, a late end of one would end the next.
-	version := max(old.Version+1, uint64(now.UnixMicro()))
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: version, Body: encoded, Postings: []record.Posting{record.Due(now)}})
-	return err
+	version := max(tx.Version(key)+1, uint64(now.UnixMicro()))
+	tx.Put(record.Write{Key: key, Version: version, Body: encoded, Postings: []record.Posting{record.Due(now)}})
+	return nil
 }
 
 // Transfer reads one.
@@ -371,12 +346,12 @@ func Transfer(r record.Reader, key record.Key) (Notice, error) {
 
 // EndTransfer decides that a transfer has ended. One that is lost, since the parts of its
 // message are gone, is given up.
-func EndTransfer(r record.Reader, key record.Key, lost bool) (record.Mutation, error) {
-	m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}
+func EndTransfer(tx *txn.Tx, key record.Key, lost bool) error {
+	tx.BlindDelete(key)
 	if !lost {
-		return m, nil
+		return nil
 	}
-	rec, _, err := r.Get(key)
-	m.Events = givenUp(key.Subject, rec.Body, "the message is not kept any more: thirty days are over")
-	return m, err
+	rec, _, err := tx.Get(key)
+	tx.Emit(givenUp(key.Subject, rec.Body, "the message is not kept any more: thirty days are over")...)
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -23,15 +24,15 @@ func TestHook(t *testing.T) {
 	}
 	s := newShelf()
 	for batch := range 2 {
-		m := record.Mutation{Subject: events.HookSubject("h")}
+		tx := txn.Begin(s, events.HookSubject("h"))
 		for n := range 2 {
 			notice := events.Notice{ID: fmt.Sprint(batch, n), Hook: "h", Body: []byte("x")}
 			body, _ := notice.Encode()
-			if err := events.QueueHook(s, notice, body, &m, s.time); err != nil {
+			if err := events.QueueHook(tx, notice, body, s.time); err != nil {
 				t.Fatal(err)
 			}
 		}
-		s.apply(t, m)
+		s.apply(t, *tx.Pending())
 	}
 	state := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for _, want := range []string{"0 0", "0 1", "1 0", "1 1"} {
@@ -40,7 +41,9 @@ func TestHook(t *testing.T) {
 			if err != nil || len(first) == 0 || first[0].ID != want {
 				t.Fatalf("%+v %v, want %q", first, err, want)
 			}
-			m, err := events.HookSent(s, state, events.Sent{Taken: taken, Failed: taken == 0}, s.time)
+			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+				return events.HookSent(tx, state, events.Sent{Taken: taken, Failed: taken == 0}, s.time)
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,13 +60,15 @@ func TestHook(t *testing.T) {
 			s.apply(t, m)
 		}
 	}
-	last, err := events.HookSent(s, state, events.Sent{Taken: 0, Failed: false}, s.time)
+	last, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return events.HookSent(tx, state, events.Sent{Taken: 0, Failed: false}, s.time)
+	})
 	if err != nil || len(last.Writes[0].Postings) > 0 {
 		t.Error("it comes due although nothing waits:", err)
 	}
 	s.apply(t, last)
-	more := record.Mutation{Subject: events.HookSubject("h")}
-	if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &more, s.time); err != nil || len(more.Writes) != 1 {
+	more := txn.Begin(s, events.HookSubject("h"))
+	if err := events.QueueHook(more, events.Notice{Hook: "h"}, nil, s.time); err != nil || len(more.Pending().Writes) != 1 {
 		t.Error("what comes after a rest wakes it:", err)
 	}
 	if first, _ := events.FirstOfHook(s, state); len(first) > 0 {
@@ -86,7 +91,7 @@ func TestEndOfNoHook(t *testing.T) {
 	s := newShelf()
 	about, of := s.subscribe(t, explicit+"pds-change-of-gp-1", "A"), s.subscribe(t, generic("COUNTRYCODE", "E92000001", "pds-change-of-gp-1"), "A")
 	for _, id := range []string{"", about, of} {
-		if _, err := events.EndHook(controlGroup{s}, id); !errors.Is(err, events.ErrBadHook) {
+		if _, err := txn.Run(controlGroup{s}, "", func(tx *txn.Tx) error { return events.EndHook(tx, id) }); !errors.Is(err, events.ErrBadHook) {
 			t.Errorf("%q: %v", id, err)
 		}
 	}
@@ -96,7 +101,9 @@ func TestEndOfNoHook(t *testing.T) {
 func TestHooksAreListed(t *testing.T) {
 	s := newShelf()
 	for i := range events.PageSize + 1 {
-		m, err := events.NewHook(s, fmt.Sprintf("%03d", i), "eventType=pds-change-of-gp-2", "https://h", nil, s.time)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+			return events.NewHook(tx, fmt.Sprintf("%03d", i), "eventType=pds-change-of-gp-2", "https://h", nil, s.time)
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,15 +121,17 @@ func TestHooksAreListed(t *testing.T) {
 func TestHookIsNotPutOff(t *testing.T) {
 	s := newShelf()
 	queue := func() record.Mutation {
-		m := record.Mutation{Subject: events.HookSubject("h")}
-		if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &m, s.time); err != nil {
+		tx := txn.Begin(s, events.HookSubject("h"))
+		if err := events.QueueHook(tx, events.Notice{Hook: "h"}, nil, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
-		return m
+		s.apply(t, *tx.Pending())
+		return *tx.Pending()
 	}
 	queue()
-	m, err := events.HookSent(s, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.Sent{Taken: 0, Failed: true}, s.time)
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return events.HookSent(tx, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.Sent{Taken: 0, Failed: true}, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,14 +150,14 @@ func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	queue := func() {
-		m := record.Mutation{Subject: key.Subject}
-		if err := events.QueueHook(s, events.Notice{Hook: "h"}, nil, &m, s.time); err != nil {
+		tx := txn.Begin(s, key.Subject)
+		if err := events.QueueHook(tx, events.Notice{Hook: "h"}, nil, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
+		s.apply(t, *tx.Pending())
 	}
 	queue()
-	m, err := events.HookSent(s, key, events.Sent{Taken: 1, Failed: false}, s.time)
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 1, Failed: false}, s.time) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,16 +173,16 @@ func TestHookTakesSome(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for i := range 100 {
-		m := record.Mutation{Subject: key.Subject}
+		tx := txn.Begin(s, key.Subject)
 		n := events.Notice{ID: fmt.Sprint(i), Hook: "h", Body: make([]byte, 8<<10)}
 		body, _ := n.Encode()
-		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+		if err := events.QueueHook(tx, n, body, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
+		s.apply(t, *tx.Pending())
 	}
 	for range 3 {
-		m, err := events.HookSent(s, key, events.Sent{Taken: 0, Failed: true}, s.time)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 0, Failed: true}, s.time) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +192,7 @@ func TestHookTakesSome(t *testing.T) {
 	if err != nil || len(first) != 31 { // and not more than 256 KiB
 		t.Fatal(len(first), err)
 	}
-	m, err := events.HookSent(s, key, events.Sent{Taken: 30, Failed: true}, s.time)
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 30, Failed: true}, s.time) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +211,7 @@ func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
 	t.Helper()
 	for range hours {
 		s.time = s.time.Add(time.Hour)
-		m, err := events.HookSent(s, key, events.Sent{Taken: 0, Failed: true}, s.time)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 0, Failed: true}, s.time) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -216,13 +225,13 @@ func TestHookAfterAPause(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for range 100 {
-		m := record.Mutation{Subject: key.Subject}
+		tx := txn.Begin(s, key.Subject)
 		n := events.Notice{Hook: "h"}
 		body, _ := n.Encode()
-		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+		if err := events.QueueHook(tx, n, body, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
+		s.apply(t, *tx.Pending())
 	}
 	refuse(t, s, key, 1)
 	s.time = s.time.Add(10 * 24 * time.Hour)
@@ -230,7 +239,9 @@ func TestHookAfterAPause(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := events.HookSent(s, key, events.Sent{Taken: len(first), Failed: false}, s.time)
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return events.HookSent(tx, key, events.Sent{Taken: len(first), Failed: false}, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,13 +264,13 @@ func TestHookGivesUp(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for day := range 5 {
-		m := record.Mutation{Subject: key.Subject}
+		tx := txn.Begin(s, key.Subject)
 		n := events.Notice{ID: fmt.Sprint(day), Hook: "h"}
 		body, _ := n.Encode()
-		if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+		if err := events.QueueHook(tx, n, body, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
+		s.apply(t, *tx.Pending())
 		refuse(t, s, key, 24)
 	}
 	refuse(t, s, key, 1)
@@ -283,15 +294,15 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 		s := newShelf()
 		key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 		queue := func(count int) {
-			m := record.Mutation{Subject: key.Subject}
+			tx := txn.Begin(s, key.Subject)
 			for range count {
 				n := events.Notice{Hook: "h", Body: make([]byte, 8<<10)}
 				body, _ := n.Encode()
-				if err := events.QueueHook(s, n, body, &m, s.time); err != nil {
+				if err := events.QueueHook(tx, n, body, s.time); err != nil {
 					t.Fatal(err)
 				}
 			}
-			s.apply(t, m)
+			s.apply(t, *tx.Pending())
 		}
 		queue(100)
 		refuse(t, s, key, 72)
@@ -310,7 +321,9 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 			if len(first) > 0 {
 				tries++
 			}
-			m, err := events.HookSent(s, key, events.Sent{Taken: took, Failed: len(first) > 0 && taken == 0}, s.time)
+			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+				return events.HookSent(tx, key, events.Sent{Taken: took, Failed: len(first) > 0 && taken == 0}, s.time)
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -330,12 +343,13 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 func TestTransferIsGivenUp(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		s := newShelf()
-		m := record.Mutation{Subject: "mailbox"}
-		if err := events.BeginTransfer(s, m.Subject, events.Notice{ID: "1", Mailbox: "A", Parts: &events.Parts{Of: number, Count: 1}}, &m, s.time); err != nil {
+		tx := txn.Begin(s, "mailbox")
+		if err := events.BeginTransfer(tx, tx.Subject(), events.Notice{ID: "1", Mailbox: "A", Parts: &events.Parts{Of: number, Count: 1}}, s.time); err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, m)
-		m, err := events.EndTransfer(s, m.Writes[0].Key, lost)
+		s.apply(t, *tx.Pending())
+		key := tx.Pending().Writes[0].Key
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.EndTransfer(tx, key, lost) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -361,7 +375,7 @@ func TestLargeMessagesCanBeSentAgain(t *testing.T) {
 	if len(pieces) == 0 {
 		t.Fatal("it is not in parts")
 	}
-	if at, _ := pieces[0].Writes[0].Postings[0].Due(); at < s.time.AddDate(0, 0, replayed+tried+letter).UnixMicro() {
+	if at, _ := pieces[0].Postings[0].Due(); at < s.time.AddDate(0, 0, replayed+tried+letter).UnixMicro() {
 		t.Errorf("gone at %v", time.UnixMicro(at))
 	}
 }

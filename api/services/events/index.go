@@ -56,7 +56,7 @@ func (x *Index) Put(key record.Key, body []byte) {
 		return
 	}
 	c, ok := (*compiled)(nil), false
-	if s, err := decode(body); err == nil {
+	if s, err := subscriptionTable.Value(record.Record{Key: key, Body: body}); err == nil {
 		c, ok = compile(s)
 	}
 	x.mu.Lock()

@@ -56,14 +56,14 @@ func EventTypes(r record.Reader) (fhir.Answer, error) {
 		slices.Sort(names)
 		all := fhir.NewArray()
 		for _, name := range slices.Compact(names) {
-			entry := object("type", text(name))
+			entry := fhir.Object("type", name)
 			if stage := stages.Of(name); stage != Active {
-				entry.Set("stage", text(string(stage)))
+				entry.Set("stage", fhir.NewString(string(stage)))
 			}
 			all.Items = append(all.Items, entry)
 		}
 		return all
 	}
-	body := object("signals", list(append(signalNames(), stages.named()...)), "messages", list(messageNames())).JSON()
+	body := fhir.Object("signals", list(append(signalNames(), stages.named()...)), "messages", list(messageNames())).JSON()
 	return fhir.Answer{Status: 200, ContentType: contentTypeJSON, Body: body}, nil
 }

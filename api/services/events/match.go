@@ -190,7 +190,7 @@ func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
 		if err != nil {
 			return nil, err
 		}
-		s, err := decode(rec.Body)
+		s, err := subscriptionTable.Value(rec)
 		if err != nil || rec.Index > o.event.Index || s.over(o.event.Time) {
 			continue // made after the event, turned off, or by a build that knows more than this one
 		}

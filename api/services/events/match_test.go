@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/xml"
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -24,7 +25,7 @@ import (
 func TestAddressOldAndNew(t *testing.T) {
 	s := newShelf()
 	for postcode, area := range map[string]events.Area{"LS1": {Authority: "E08000035", CCG: "15F"}, "LS": {Authority: "E08"}, "CF10": {Authority: "W06000015"}} {
-		m, err := events.SetArea(s, postcode, "", area)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetArea(tx, postcode, "", area) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,15 +178,19 @@ func TestTestSignalsBegin(t *testing.T) {
 	for name, ask := range map[string]func(s *shelf) (record.Mutation, error){
 		"changed": func(s *shelf) (record.Mutation, error) {
 			id := s.subscribeSignals(t, "eventType=pds-record-change-2", endpoint)
-			d, err := events.ReplaceSignals(s, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
-			return d.Mutation, err
+			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+				return events.ReplaceSignals(tx, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
+			})
+			return d, err
 		},
 		"webhook": func(s *shelf) (record.Mutation, error) {
-			return events.NewHook(s, "h", criteria, "https://h", nil, s.time)
+			return txn.Run(s, "", func(tx *txn.Tx) error { return events.NewHook(tx, "h", criteria, "https://h", nil, s.time) })
 		},
 		"new": func(s *shelf) (record.Mutation, error) {
-			d, err := events.SubscribeSignals(s, signalRequest(t, criteria, endpoint), "s", caller, record.RequestID{}, s.time)
-			return d.Mutation, err
+			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+				return events.SubscribeSignals(tx, signalRequest(t, criteria, endpoint), "s", caller, record.RequestID{}, s.time)
+			})
+			return d, err
 		},
 	} {
 		s := newShelf()
@@ -217,11 +222,13 @@ func (s *shelf) subscribeSignals(t testing.TB, criteria, endpoint string) string
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := events.SubscribeSignals(s, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
+	d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+		return events.SubscribeSignals(tx, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.apply(t, d.Mutation)
+	s.apply(t, d)
 	return id
 }
 
@@ -413,9 +420,11 @@ func TestIndexAgainstAll(t *testing.T) {
 		id := s.subscribe(t, generic("GP_GP_GP", practices[i%3], "pds-change-of-gp-1"), fmt.Sprintf("M%d", i))
 		ids = append(ids, id)
 		if i%5 == 4 {
-			d, err := events.Unsubscribe(s, ids[i/2], caller, record.RequestID{})
+			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+				return events.Unsubscribe(tx, ids[i/2], caller, record.RequestID{})
+			})
 			if err == nil {
-				s.apply(t, d.Mutation)
+				s.apply(t, d)
 			}
 		}
 	}
@@ -444,8 +453,10 @@ func TestIndexAgainstAll(t *testing.T) {
 		t.Error("in another order")
 	}
 	for _, id := range ids {
-		if d, err := events.Unsubscribe(s, id, caller, record.RequestID{}); err == nil {
-			s.apply(t, d.Mutation)
+		if d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+			return events.Unsubscribe(tx, id, caller, record.RequestID{})
+		}); err == nil {
+			s.apply(t, d)
 		}
 	}
 	if s.book.Index.Len() != 0 {
@@ -514,7 +525,7 @@ func TestWithdrawnIsToldToNobody(t *testing.T) {
 		stage events.Lifecycle
 		want  string
 	}{{events.Deprecated, "GENERIC PERSONAL SECOND"}, {events.NoLongerSupported, "GENERIC PERSONAL SECOND"}, {events.Withdrawn, "SECOND"}, {events.Active, "GENERIC PERSONAL SECOND"}} {
-		m, err := events.SetStage(s, "pds-change-of-gp-1", c.stage)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetStage(tx, "pds-change-of-gp-1", c.stage) })
 		if err != nil {
 			t.Fatal(err)
 		}

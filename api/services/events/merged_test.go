@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -23,7 +24,9 @@ func (s *shelf) merge(t *testing.T, number, into string) {
 		t.Fatal(err)
 	}
 	if into != "" {
-		note, _, err := seed.NoteMerge(s, record.Subject(into))
+		tx := txn.Begin(s, record.Subject(into))
+		_, err := seed.NoteMerge(tx, tx.Subject())
+		note, err := tx.End(err)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,11 +34,11 @@ func (s *shelf) merge(t *testing.T, number, into string) {
 			s.apply(t, note)
 		}
 	}
-	d, err := demographics.Load(s, seed)
+	loaded, err := txn.Run(s, seed.Subject(), seed.Put)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.apply(t, d.Mutation)
+	s.apply(t, loaded)
 }
 
 // publish publishes vaccinations of somebody.

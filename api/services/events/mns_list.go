@@ -31,24 +31,16 @@ func List(r record.Reader, application, from, base string) (fhir.Answer, error) 
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	link := fhir.NewArray(linkTo("self", base+"/subscriptions"+continued(from)))
+	path := base + "/subscriptions"
+	bundle := fhir.Bundle{OmitTotal: true, KeepEmptyEntry: true}
+	bundle.Links = []fhir.Link{{Relation: "self", URL: path + continued(from)}}
 	if more {
-		link.Items = append(link.Items, linkTo("next", base+"/subscriptions"+continued(page[len(page)-1].ID)))
+		bundle.Links = append(bundle.Links, fhir.Link{Relation: "next", URL: path + continued(page[len(page)-1].ID)})
 	}
-	entries := fhir.NewArray()
 	for _, s := range page {
-		resource, err := fhir.ParseJSON(s.Resource)
-		if err != nil {
-			return fhir.Answer{}, ErrCorrupt
-		}
-		entries.Items = append(entries.Items, object("fullUrl", text(base+"/subscriptions/"+s.ID), "resource", resource))
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: path + "/" + s.ID, Resource: s.Resource})
 	}
-	bundle := object("resourceType", text("Bundle"), "type", text("searchset"), "link", link, "entry", entries)
 	return fhir.Answer{Status: 200, Body: bundle.JSON()}, nil
-}
-
-func linkTo(relation, to string) *fhir.Value {
-	return object("relation", text(relation), "url", text(to))
 }
 
 func continued(from string) string {

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -104,11 +105,11 @@ func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString
 // subscription is the request as it is kept.
 func (q SignalRequest) subscription(id, owner string, created int64) Subscription {
 	v, channel := q.resource.Clone(), q.resource.Get("channel")
-	v.Set("status", text("active"))
+	v.Set("status", fhir.NewString("active"))
 	v.Delete("id")
 	v.Delete("resourceType")
-	v.SetFirst("id", text(id))
-	v.SetFirst("resourceType", text("Subscription"))
+	v.SetFirst("id", fhir.NewString(id))
+	v.SetFirst("resourceType", fhir.NewString("Subscription"))
 	return Subscription{ID: id, Service: Signals, Owner: owner, Created: created,
 		Criteria: v.Get("criteria").Str(), Endpoint: channel.Get("endpoint").Str(),
 		Payload: channel.Get("payload").Str(), Resource: v.JSON()}
@@ -126,61 +127,49 @@ func queueKey(endpoint, eventType string) (record.Key, bool) {
 }
 
 // takeQueue has the queue be used by id, or refuses.
-func (q SignalRequest) takeQueue(r record.Reader, id string, m *record.Mutation) error {
+func (q SignalRequest) takeQueue(tx *txn.Tx, id string) error {
 	key, ok := q.queueKey()
 	if !ok {
 		return nil
 	}
-	rec, found, err := r.Get(key)
+	rec, found, err := tx.Get(key)
 	switch {
 	case err != nil:
 		return err
 	case found && string(rec.Body) != id:
 		return NewRefusal(409, "A matching SQS subscription already exists with id: "+string(rec.Body))
 	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: rec.Version + 1, Body: []byte(id)})
+	tx.Put(record.Write{Key: key, Body: []byte(id)})
 	return nil
 }
 
 // leaveQueue frees the queue of a subscription that is changed or deleted.
-func (h held) leaveQueue(r record.Reader, m *record.Mutation) error {
+func (h held) leaveQueue(tx *txn.Tx) {
 	f, _ := ParseFilter(h.Criteria)
-	key, ok := queueKey(h.Endpoint, f.Type)
-	if !ok {
-		return nil
+	if key, ok := queueKey(h.Endpoint, f.Type); ok {
+		tx.Delete(key)
 	}
-	rec, found, err := r.Get(key)
-	if err != nil || !found {
-		return err
-	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key})
-	return nil
 }
 
 // SubscribeSignals decides POST /subscriptions: 201 {"id"}.
-func SubscribeSignals(r record.Reader, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Decision, error) {
-	if err := checkSignal(r, q.filter.Type); err != nil {
-		return fhir.Decision{}, err
+func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
+	if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
+		return fhir.Answer{}, err
 	}
-	m, err := create(r, q.subscription(id, caller.Application, microseconds(now)), "")
-	if err != nil {
-		return fhir.Decision{}, err
+	create(tx, q.subscription(id, caller.Application, microseconds(now)), "")
+	if err := q.takeQueue(tx, id); err != nil {
+		return fhir.Answer{}, err
 	}
-	if err := q.takeQueue(r, id, &m); err != nil {
-		return fhir.Decision{}, err
+	if err := startTestSignals(tx, q.filter, now); err != nil {
+		return fhir.Answer{}, err
 	}
-	if err := startTestSignals(r, q.filter, now, &m); err != nil {
-		return fhir.Decision{}, err
-	}
-	m.Request, m.Outcome = request, record.Outcome{Status: 201, Subject: m.Subject, Note: []byte(id)}
-	return fhir.Decision{Mutation: m, Answer: identified(201, id)}, nil
+	tx.SetOutcome(request, record.Outcome{Status: 201, Subject: tx.Subject(), Note: []byte(id)})
+	return identified(201, id), nil
 }
 
 // identified is {"id": id}.
 func identified(status int, id string) fhir.Answer {
-	return fhir.Answer{Status: status, ContentType: contentTypeJSON, Body: object("id", text(id)).JSON()}
+	return fhir.Answer{Status: status, ContentType: contentTypeJSON, Body: fhir.Object("id", id).JSON()}
 }
 
 // ReplaySignals is the answer to a repeated change of subscriptions to signals, or to a
@@ -193,62 +182,51 @@ func ReplaySignals(o record.Outcome) fhir.Answer {
 }
 
 // ReplaceSignals decides PUT /subscriptions/{id}: 204.
-func ReplaceSignals(r record.Reader, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Decision, error) {
-	h, err := ownedSignals(r, id, caller)
+func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
+	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if before, _ := ParseFilter(h.Criteria); before.Type != q.filter.Type { // one that is silent may be changed otherwise
-		if err := checkSignal(r, q.filter.Type); err != nil {
-			return fhir.Decision{}, err
+		if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
+			return fhir.Answer{}, err
 		}
 	}
-	body, err := q.subscription(h.ID, h.Owner, h.Created).encode()
-	if err != nil {
-		return fhir.Decision{}, err
+	subscriptionTable.Put(tx, h.key, q.subscription(h.ID, h.Owner, h.Created))
+	if err := h.moveQueue(tx, q); err != nil {
+		return fhir.Answer{}, err
 	}
-	m := record.Mutation{Subject: Register, Reads: h.reads, Writes: []record.Write{{Key: h.key, Version: h.version + 1, Body: body}}}
-	if err := h.moveQueue(r, q, &m); err != nil {
-		return fhir.Decision{}, err
+	if err := startTestSignals(tx, q.filter, now); err != nil {
+		return fhir.Answer{}, err
 	}
-	if err := startTestSignals(r, q.filter, now, &m); err != nil {
-		return fhir.Decision{}, err
-	}
-	return changed(m, request), nil
+	return changed(tx, request), nil
 }
 
 // moveQueue frees the old queue and takes the new one, where they differ.
-func (h held) moveQueue(r record.Reader, q SignalRequest, m *record.Mutation) error {
+func (h held) moveQueue(tx *txn.Tx, q SignalRequest) error {
 	f, _ := ParseFilter(h.Criteria)
 	before, _ := queueKey(h.Endpoint, f.Type)
 	if after, _ := q.queueKey(); before == after {
 		return nil
 	}
-	if err := h.leaveQueue(r, m); err != nil {
-		return err
-	}
-	return q.takeQueue(r, h.ID, m)
+	h.leaveQueue(tx)
+	return q.takeQueue(tx, h.ID)
 }
 
 // UnsubscribeSignals decides DELETE /subscriptions/{id}: 204.
-func UnsubscribeSignals(r record.Reader, id string, caller access.Caller, request record.RequestID) (fhir.Decision, error) {
-	h, err := ownedSignals(r, id, caller)
+func UnsubscribeSignals(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
+	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	m, err := remove(r, h)
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	if err := h.leaveQueue(r, &m); err != nil {
-		return fhir.Decision{}, err
-	}
-	return changed(m, request), nil
+	remove(tx, h)
+	h.leaveQueue(tx)
+	return changed(tx, request), nil
 }
 
-func changed(m record.Mutation, request record.RequestID) fhir.Decision {
-	m.Request, m.Outcome = request, record.Outcome{Status: 204, Subject: m.Subject}
-	return fhir.Decision{Mutation: m, Answer: fhir.Answer{Status: 204}}
+func changed(tx *txn.Tx, request record.RequestID) fhir.Answer {
+	tx.SetOutcome(request, record.Outcome{Status: 204, Subject: tx.Subject()})
+	return fhir.Answer{Status: 204}
 }
 
 // CheckSignalsID refuses what is no id, before anything is read.

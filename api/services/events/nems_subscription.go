@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -137,10 +138,10 @@ func (q Request) Place() record.Subject {
 
 // Subscribe decides POST /Subscription: 201 with a Location beneath base and an empty
 // body, or the warning of a deprecated event. stages are of the event types.
-func Subscribe(r record.Reader, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Decision, error) {
+func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Answer, error) {
 	warning, err := q.allowed(stages)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	form := FormXML
 	if payload := q.resource.Get("channel").Get("payload").Str(); FormNamed(payload) == FormJSON || payload == contentTypeJSON {
@@ -148,12 +149,9 @@ func Subscribe(r record.Reader, q Request, id, base string, request record.Reque
 	}
 	s := Subscription{ID: id, Service: Messages, Owner: q.owner, Created: microseconds(now), End: q.end,
 		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.kept(id, now)}
-	m, err := create(r, s, q.Criteria.subject())
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	m.Request, m.Outcome = request, record.Outcome{Status: 201, Subject: m.Subject, Note: append([]byte(id), warning...)}
-	return fhir.Decision{Mutation: m, Answer: subscribed(base, id, warning)}, nil
+	create(tx, s, q.Criteria.subject())
+	tx.SetOutcome(request, record.Outcome{Status: 201, Subject: tx.Subject(), Note: append([]byte(id), warning...)})
+	return subscribed(base, id, warning), nil
 }
 
 // ReplaySubscribe is the answer to a repeated Subscribe.
@@ -197,16 +195,16 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 // kept is the resource as it is read back.
 func (q Request) kept(id string, now time.Time) []byte {
 	v := q.resource.Clone()
-	v.Set("status", text("active"))
-	meta := object("versionId", text("1"), "lastUpdated", text(instant(now)))
+	v.Set("status", fhir.NewString("active"))
+	meta := fhir.Object("versionId", "1", "lastUpdated", instant(now))
 	if given := v.Get("meta"); given != nil { // a profile
 		meta.Properties = append(meta.Properties, given.Properties...)
 	}
 	v.Delete("meta")
 	v.SetFirst("meta", meta)
-	v.SetFirst("id", text(id))
+	v.SetFirst("id", fhir.NewString(id))
 	v.Delete("resourceType")
-	v.SetFirst("resourceType", text("Subscription"))
+	v.SetFirst("resourceType", fhir.NewString("Subscription"))
 	return v.JSON()
 }
 
@@ -222,23 +220,23 @@ func ReadSubscription(r record.Reader, id string, caller access.Caller, now time
 	if h.over(microseconds(now)) {
 		resource, err := fhir.ParseJSON(body)
 		if err != nil {
-			return fhir.Answer{}, ErrCorrupt
+			return fhir.Answer{}, txn.ErrCorrupt
 		}
-		resource.Set("status", text("off"))
+		resource.Set("status", fhir.NewString("off"))
 		body = resource.JSON()
 	}
 	return fhir.Answer{Status: 200, Version: 1, Body: body}, nil
 }
 
 // Unsubscribe decides DELETE /Subscription/{id}: 200.
-func Unsubscribe(r record.Reader, id string, caller access.Caller, request record.RequestID) (fhir.Decision, error) {
-	h, err := owned(r, id, caller)
+func Unsubscribe(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
+	h, err := owned(tx, id, caller)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	m, err := remove(r, h)
-	m.Request, m.Outcome = request, record.Outcome{Status: 200, Subject: m.Subject}
-	return fhir.Decision{Mutation: m, Answer: fhir.Answer{Status: 200}}, err
+	remove(tx, h)
+	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
+	return fhir.Answer{Status: 200}, nil
 }
 
 // owned finds a subscription to messages and sees that it is the caller's. Of another's

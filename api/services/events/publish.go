@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -266,21 +267,14 @@ var ErrCorruptMessage = errors.New("events: corrupt message")
 
 // Pieces are the parts in which a large message is kept, each a decision in the shard of
 // the person, before Publish; none for one that travels with its event.
-func (p Publication) Pieces(id string, now time.Time) []record.Mutation {
+func (p Publication) Pieces(id string, now time.Time) (pieces []record.Write) {
 	if p.small() {
 		return nil
 	}
-	var pieces []record.Mutation
-	n := 0
+	expiry := []record.Posting{record.Due(now.Add(partsKept))}
 	for piece := range slices.Chunk(p.packed, partBytes) {
-		key := Parts{Of: string(p.Person), ID: id}.Key(n)
-		pieces = append(pieces, record.Mutation{
-			Subject: key.Subject,
-			Reads:   []record.Read{{Key: key}},
-			Writes: []record.Write{{Key: key, Version: 1, Body: piece,
-				Postings: []record.Posting{record.Due(now.Add(partsKept))}}},
-		})
-		n++
+		key := Parts{Of: string(p.Person), ID: id}.Key(len(pieces))
+		pieces = append(pieces, record.Write{Key: key, Version: 1, Body: piece, Postings: expiry})
 	}
 	return pieces
 }
@@ -290,8 +284,9 @@ func (p Publication) Pieces(id string, now time.Time) []record.Mutation {
 const partsKept = 30 * 24 * time.Hour
 
 // DuePart ends a part whose time has come.
-func DuePart(r record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
-	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+func DuePart(tx *txn.Tx, key record.Key, _ time.Time) error {
+	tx.BlindDelete(key)
+	return nil
 }
 
 func (p Publication) small() bool { return len(p.packed) <= inlineBytes && p.size <= inlineRaw }
@@ -321,7 +316,7 @@ func (p Parts) Read(r record.Reader) ([]byte, error) {
 }
 
 // Publish decides $process-message: 202. id is of this publish.
-func Publish(p Publication, id string, request record.RequestID) fhir.Decision {
+func Publish(tx *txn.Tx, p Publication, id string, request record.RequestID) fhir.Answer {
 	m := Message{Event: p.Event, DeliveryID: id, Packed: p.packed}
 	if !p.small() {
 		m.Packed = nil
@@ -329,10 +324,9 @@ func Publish(p Publication, id string, request record.RequestID) fhir.Decision {
 	}
 	subject := record.Subject(p.Person)
 	f := fact.Fact{Kind: fact.Message, Of: subject, Detail: m.encode()}
-	return fhir.Decision{
-		Mutation: record.Mutation{Subject: subject, Request: request, Outcome: record.Outcome{Status: 202, Subject: subject}, Events: []record.Event{f.Event()}},
-		Answer:   fhir.Answer{Status: 202},
-	}
+	tx.Emit(f.Event())
+	tx.SetOutcome(request, record.Outcome{Status: 202, Subject: subject})
+	return fhir.Answer{Status: 202}
 }
 
 // encode is the length of the head, the head, and the packed Bundle.
@@ -365,14 +359,12 @@ func cutHead(b []byte) (head, rest []byte, ok bool) {
 }
 
 // PublishSignal decides POST /events: 200 {"id"}.
-func PublishSignal(e CloudEvent, request record.RequestID) fhir.Decision {
+func PublishSignal(tx *txn.Tx, e CloudEvent, request record.RequestID) fhir.Answer {
 	subject := SignalSubject(e)
 	f := fact.Fact{Kind: fact.Signal, Of: subject, Detail: e.JSON()}
-	return fhir.Decision{
-		Mutation: record.Mutation{Subject: subject, Request: request, Outcome: record.Outcome{Status: 200, Subject: subject, Note: []byte(e.ID)},
-			Events: []record.Event{f.Event()}},
-		Answer: identified(200, e.ID),
-	}
+	tx.Emit(f.Event())
+	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject, Note: []byte(e.ID)})
+	return identified(200, e.ID)
 }
 
 // namedPatient is how a reference names somebody.

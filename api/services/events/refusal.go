@@ -41,9 +41,9 @@ func NewRefusal(status int, text string) *Refusal {
 
 // InvalidToken is the refusal of a caller who is nobody: a fault of the gateway.
 func InvalidToken() *Refusal {
-	return &Refusal{401, object("fault", object(
+	return &Refusal{401, fhir.Object("fault", fhir.Object(
 		"faultstring", fhir.NewString("Invalid Access Token"),
-		"detail", object("errorcode", fhir.NewString("oauth.v2.InvalidAccessToken"))))}
+		"detail", fhir.Object("errorcode", fhir.NewString("oauth.v2.InvalidAccessToken"))))}
 }
 
 // The refusals that contract 3.2 quotes.
@@ -78,14 +78,5 @@ func (f *faults) refusal() error {
 	if len(f.fields) == 0 {
 		return nil
 	}
-	return &Refusal{400, object("validationErrors", fhir.NewObject(f.fields...))}
-}
-
-// object makes a JSON object of names and *fhir.Value in turn.
-func object(pairs ...any) *fhir.Value {
-	v := fhir.NewObject()
-	for i := 0; i+1 < len(pairs); i += 2 {
-		v.Properties = append(v.Properties, fhir.Property{Name: pairs[i].(string), Value: pairs[i+1].(*fhir.Value)})
-	}
-	return v
+	return &Refusal{400, fhir.Object("validationErrors", fhir.NewObject(f.fields...))}
 }

@@ -3,6 +3,7 @@ package events_test
 import (
 	"testing"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -53,7 +54,7 @@ func TestPublishedOfTheSensitive(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.apply(t, events.PublishSignal(e, record.RequestID{}).Mutation)
+		s.update(t, func(tx *txn.Tx) { events.PublishSignal(tx, e, record.RequestID{}) })
 		if got := mailboxes(s.told(t, 1)); got != want {
 			t.Errorf("%s: %q, want %q", about, got, want)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -75,11 +76,11 @@ func (s *shelf) load(t testing.TB, pds, patient string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := demographics.Load(s, seed)
+	loaded, err := txn.Run(s, seed.Subject(), seed.Put)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.apply(t, d.Mutation)
+	s.apply(t, loaded)
 }
 
 const number, otherNumber = "9995000008", "9995000407"
@@ -119,11 +120,13 @@ func (s *shelf) keep(t testing.TB, resource []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := events.Subscribe(s, q, id, "/nems/STU3", record.RequestID{}, nil, s.time)
+	d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+		return events.Subscribe(tx, q, id, "/nems/STU3", record.RequestID{}, nil, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.apply(t, d.Mutation)
+	s.apply(t, d)
 	return id
 }
 
@@ -141,4 +144,19 @@ func issueOf(err error) string {
 		return fmt.Sprint(i.Status, " ", i.Diagnostics)
 	}
 	return fmt.Sprint(err)
+}
+
+// try returns the mutation of a request, without applying it.
+func (s *shelf) try(fn func(*txn.Tx) (fhir.Answer, error)) (record.Mutation, error) {
+	tx := txn.Begin(s, "")
+	_, err := fn(tx)
+	return tx.End(err)
+}
+
+// update runs and applies a transaction that cannot fail.
+func (s *shelf) update(t testing.TB, fn func(*txn.Tx)) {
+	t.Helper()
+	tx := txn.Begin(s, "")
+	fn(tx)
+	s.apply(t, *tx.Pending())
 }

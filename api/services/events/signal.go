@@ -129,13 +129,13 @@ func (e CloudEvent) JSON() []byte {
 	if e.raw != nil {
 		return e.raw.JSON()
 	}
-	v := object("specversion", text("1.0"), "id", text(e.ID), "source", text(e.Source), "type", text(e.Type),
-		"time", text(instant(e.Time)))
+	v := fhir.Object("specversion", "1.0", "id", e.ID, "source", e.Source, "type", e.Type,
+		"time", instant(e.Time))
 	for _, optional := range [...]struct{ name, value string }{
 		{"dataref", e.DataRef}, {"subject", e.Subject}, {"versionid", e.VersionID},
 	} {
 		if optional.value != "" {
-			v.Set(optional.name, text(optional.value))
+			v.Set(optional.name, fhir.NewString(optional.value))
 		}
 	}
 	return v.JSON()
@@ -154,43 +154,43 @@ func (e CloudEvent) Bundle(links, subscription string) []byte {
 	}
 	reference := links + subscriptionsPath + subscription
 	notified := []*fhir.Value{
-		object("name", text("event-number"), "valueString", text("1")),
-		object("name", text("timestamp"), "valueInstant", text(at)),
+		fhir.Object("name", "event-number", "valueString", "1"),
+		fhir.Object("name", "timestamp", "valueInstant", at),
 	}
 	if e.DataRef != "" {
-		notified = append(notified, object("name", text("focus"), "valueReference", object("reference", text(e.DataRef))))
+		notified = append(notified, fhir.Object("name", "focus", "valueReference", fhir.Object("reference", e.DataRef)))
 	}
 	context := []*fhir.Value{
-		object("name", text("event-type"), "valueString", text(e.Type)),
-		object("name", text("source"), "valueUri", text(e.Source)),
+		fhir.Object("name", "event-type", "valueString", e.Type),
+		fhir.Object("name", "source", "valueUri", e.Source),
 	}
 	if e.Subject != "" {
-		context = append(context, object("name", text("subject"),
-			"valueReference", object("identifier", object("value", text(e.Subject)))))
+		context = append(context, fhir.Object("name", "subject",
+			"valueReference", fhir.Object("identifier", fhir.Object("value", e.Subject))))
 	}
 	if e.VersionID != "" {
-		context = append(context, object("name", text("version-id"), "valueString", text(e.VersionID)))
+		context = append(context, fhir.Object("name", "version-id", "valueString", e.VersionID))
 	}
-	status := object(
-		"resourceType", text("Parameters"),
-		"meta", object("profile", fhir.NewArray(text("http://hl7.org/fhir/uv/subscriptions-backport/StructureDefinition/backport-subscription-status-r4"))),
-		"id", text(id),
+	status := fhir.Object(
+		"resourceType", "Parameters",
+		"meta", fhir.Object("profile", fhir.NewArray(fhir.NewString("http://hl7.org/fhir/uv/subscriptions-backport/StructureDefinition/backport-subscription-status-r4"))),
+		"id", id,
 		"parameter", fhir.NewArray(
-			object("name", text("subscription"), "valueReference", object("reference", text(reference))),
-			object("name", text("status"), "valueCode", text("active")),
-			object("name", text("type"), "valueCode", text("event-notification")),
-			object("name", text("notification-event"), "part", fhir.NewArray(notified...)),
-			object("name", text("additional-context"), "part", fhir.NewArray(context...)),
+			fhir.Object("name", "subscription", "valueReference", fhir.Object("reference", reference)),
+			fhir.Object("name", "status", "valueCode", "active"),
+			fhir.Object("name", "type", "valueCode", "event-notification"),
+			fhir.Object("name", "notification-event", "part", fhir.NewArray(notified...)),
+			fhir.Object("name", "additional-context", "part", fhir.NewArray(context...)),
 		))
-	return object(
-		"resourceType", text("Bundle"),
-		"id", text(uuidOf("message", e.ID, subscription)),
-		"type", text("history"),
-		"timestamp", text(at),
-		"entry", fhir.NewArray(object(
-			"fullUrl", text("urn:uuid:"+id),
+	return fhir.Object(
+		"resourceType", "Bundle",
+		"id", uuidOf("message", e.ID, subscription),
+		"type", "history",
+		"timestamp", at,
+		"entry", fhir.NewArray(fhir.Object(
+			"fullUrl", "urn:uuid:"+id,
 			"resource", status,
-			"request", object("method", text("GET"), "url", text(reference)),
-			"response", object("status", text("200")),
+			"request", fhir.Object("method", "GET", "url", reference),
+			"response", fhir.Object("status", "200"),
 		))).JSON()
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -64,9 +66,11 @@ func (s *shelf) signals(t testing.TB, event, mailbox, payload string) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := events.SubscribeSignals(s, q, id, caller, record.RequestID{}, s.time)
+	d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+		return events.SubscribeSignals(tx, q, id, caller, record.RequestID{}, s.time)
+	})
 	if err == nil {
-		s.apply(t, d.Mutation)
+		s.apply(t, d)
 	}
 	return err
 }
@@ -87,7 +91,7 @@ func TestFirstSignalsAreToldAsTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish := func() []events.Notice {
-		s.apply(t, events.PublishSignal(e, record.RequestID{}).Mutation)
+		s.update(t, func(tx *txn.Tx) { events.PublishSignal(tx, e, record.RequestID{}) })
 		return s.told(t, 1)
 	}
 	told := publish()
@@ -117,7 +121,7 @@ func TestNoSilentSubscriptions(t *testing.T) {
 		if want == "" != (err == nil) || want != "" && (!errors.As(err, &refusal) || refusal.Status != 400 || !strings.Contains(refusal.Reason(), want)) {
 			t.Errorf("%s: %v", event, err)
 		}
-		if _, err := events.NewHook(s, "h", "eventType="+event, "https://h", nil, s.time); (err == nil) != (want == "") {
+		if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.NewHook(tx, "h", "eventType="+event, "https://h", nil, s.time) }); (err == nil) != (want == "") {
 			t.Errorf("a webhook for %s: %v", event, err)
 		}
 	}
@@ -125,7 +129,7 @@ func TestNoSilentSubscriptions(t *testing.T) {
 		if err := events.CheckStage("ward-round-1", stage); err != nil {
 			t.Fatal(err)
 		}
-		m, err := events.SetStage(s, "ward-round-1", stage)
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetStage(tx, "ward-round-1", stage) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +150,7 @@ func TestNoSilentSubscriptions(t *testing.T) {
 	if err := events.CheckStage("pds-change-of-gp-3", events.Active); err != nil {
 		t.Error("a later version:", err)
 	}
-	if _, err := events.SetStage(s, "ward-round-1", events.Withdrawn); err == nil {
+	if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.SetStage(tx, "ward-round-1", events.Withdrawn) }); err == nil {
 		t.Error("an event that there is not can be withdrawn")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -26,19 +27,14 @@ func (s Stages) named() (names []string) {
 	return names
 }
 
-func stagesKey() record.Key { return record.Key{Subject: Register, Table: record.EventStages} }
+var stageTable = txn.Table[Stages]{ID: record.EventStages}
+
+func stagesKey() record.Key { return stageTable.Key(Register, "") }
 
 // ReadStages reads them in the control group.
 func ReadStages(r record.Reader) (Stages, error) {
-	rec, found, err := r.Get(stagesKey())
-	if err != nil || !found {
-		return nil, err
-	}
-	var s Stages
-	if err := json.Unmarshal(rec.Body, &s); err != nil {
-		return nil, ErrCorrupt
-	}
-	return s, nil
+	s, _, err := stageTable.Get(r, stagesKey())
+	return s, err
 }
 
 // Lives are the Stages as every node has them at hand: a follower of the control group's
@@ -97,28 +93,20 @@ func CheckStage(event string, stage Lifecycle) error {
 }
 
 // SetStage decides that an event type is at a stage of its life.
-func SetStage(r record.Reader, event string, stage Lifecycle) (record.Mutation, error) {
-	rec, _, err := r.Get(stagesKey())
+func SetStage(tx *txn.Tx, event string, stage Lifecycle) error {
+	s, err := ReadStages(tx)
 	if err != nil {
-		return record.Mutation{}, err
-	}
-	s, err := ReadStages(r)
-	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
 	if s == nil {
 		s = Stages{}
 	}
 	if _, named := s[event]; !named && !IsMessage(event) && stage == Withdrawn {
-		return record.Mutation{}, NewRefusal(400, unknownEvent(event, append(signalNames(), s.named()...)))
+		return NewRefusal(400, unknownEvent(event, append(signalNames(), s.named()...)))
 	}
 	if s[event] = stage; IsMessage(event) == (stage == Active) { // what is said of others is that they are there
 		delete(s, event)
 	}
-	body, err := json.Marshal(s)
-	return record.Mutation{
-		Subject: Register,
-		Reads:   []record.Read{{Key: stagesKey(), Version: rec.Version}},
-		Writes:  []record.Write{{Key: stagesKey(), Version: rec.Version + 1, Body: body}},
-	}, err
+	stageTable.Put(tx, stagesKey(), s)
+	return nil
 }

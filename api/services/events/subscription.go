@@ -5,17 +5,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorrupt is returned for a stored subscription that this package did not write.
-var ErrCorrupt = errors.New("events: corrupt subscription")
 
 // Service says in which form a subscription is told.
 type Service string
@@ -54,20 +50,16 @@ type Subscription struct {
 // over reports whether the subscription was turned off at a time.
 func (s Subscription) over(at int64) bool { return s.End != 0 && at >= s.End }
 
-// encode is the stored form.
-func (s Subscription) encode() ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // the resource is read back as it was sent, & and all
-	err := e.Encode(s)
-	return b.Bytes(), err
-}
-
-func decode(b []byte) (s Subscription, err error) {
-	if err := json.Unmarshal(b, &s); err != nil {
-		return s, fmt.Errorf("%w: %T", ErrCorrupt, err)
-	}
-	return s, nil
+var subscriptionTable = txn.Table[Subscription]{
+	ID: record.Subscriptions,
+	Encode: func(s Subscription, w *record.Write) error {
+		var b bytes.Buffer
+		e := json.NewEncoder(&b)
+		e.SetEscapeHTML(false) // clients must get "&" back as they sent it
+		err := e.Encode(s)
+		w.Body = b.Bytes()
+		return err
+	},
 }
 
 // Register is the subject of every organisation's subscription, and of the decisions on
@@ -97,10 +89,7 @@ func Place(id string) record.Subject {
 // held is a subscription with what a change of it has to mention.
 type held struct {
 	Subscription
-	reads []record.Read
-	key   record.Key
-	// version is that of the record.
-	version uint64
+	key record.Key
 }
 
 // find reads the subscription of an id; false when there is none.
@@ -112,40 +101,23 @@ func find(r record.Reader, id string) (h held, found bool, err error) {
 			return held{}, false, err
 		}
 		person = record.Subject(alias.Body)
-		h.reads = append(h.reads, record.Read{Key: alias.Key, Version: alias.Version})
 	}
 	h.key = keyOf(id, person)
-	rec, found, err := r.Get(h.key)
-	if err != nil || !found {
-		return held{}, false, err
-	}
-	h.version = rec.Version
-	h.reads = append(h.reads, record.Read{Key: h.key, Version: rec.Version})
-	h.Subscription, err = decode(rec.Body)
-	return h, true, err
+	s, version, err := subscriptionTable.Get(r, h.key)
+	h.Subscription = s
+	return h, version != 0, err
 }
 
 // create writes a new subscription: about a person, or of an organisation.
-func create(r record.Reader, s Subscription, person record.Subject) (record.Mutation, error) {
-	body, err := s.encode()
-	if err != nil {
-		return record.Mutation{}, err
+func create(tx *txn.Tx, s Subscription, person record.Subject) {
+	key, lookup := keyOf(s.ID, person), aliasKey(s.ID)
+	if person == "" {
+		lookup = ownerKey(s)
 	}
-	key := keyOf(s.ID, person)
-	m := record.Mutation{
-		Subject: key.Subject,
-		Reads:   []record.Read{{Key: key}},
-		Writes:  []record.Write{{Key: key, Version: 1, Body: body}},
-	}
-	if person != "" {
-		m.Reads = append(m.Reads, record.Read{Key: aliasKey(s.ID)})
-		m.Writes = append(m.Writes, record.Write{Key: aliasKey(s.ID), Version: 1, Body: []byte(person)})
-		return m, nil
-	}
-	owner := ownerKey(s)
-	m.Reads = append(m.Reads, record.Read{Key: owner})
-	m.Writes = append(m.Writes, record.Write{Key: owner, Version: 1})
-	return m, nil
+	tx.Require(key, 0)
+	tx.Require(lookup, 0)
+	subscriptionTable.Put(tx, key, s)
+	tx.Put(record.Write{Key: lookup, Body: []byte(person)})
 }
 
 // ownerKey is what an owner's subscriptions are listed by.
@@ -160,28 +132,17 @@ func ownerSubject(service Service, owner string) record.Subject {
 }
 
 // remove deletes a subscription.
-func remove(r record.Reader, h held) (record.Mutation, error) {
-	m := record.Mutation{Subject: Place(h.ID), Reads: h.reads}
-	if !Personal(h.ID) {
-		owner, found, err := r.Get(ownerKey(h.Subscription))
-		if err != nil {
-			return record.Mutation{}, err
-		}
-		if found {
-			m.Reads = append(m.Reads, record.Read{Key: owner.Key, Version: owner.Version})
-		}
+func remove(tx *txn.Tx, h held) {
+	tx.Delete(h.key)
+	if Personal(h.ID) {
+		tx.Delete(aliasKey(h.ID))
+	} else {
+		tx.Delete(ownerKey(h.Subscription))
 	}
-	for _, read := range m.Reads {
-		m.Writes = append(m.Writes, record.Write{Key: read.Key})
-	}
-	return m, nil
 }
 
 // microseconds is cluster time as records have it.
 func microseconds(t time.Time) int64 { return t.UnixMicro() }
-
-// text is a string of a Value's member for building resources.
-func text(s string) *fhir.Value { return fhir.NewString(s) }
 
 // maxAbout bounds a list of one person's subscriptions.
 const maxAbout = 100
@@ -196,7 +157,7 @@ func SubscriptionsAbout(r record.Reader, n fhir.Number) (all []Subscription, res
 		if err != nil || len(all) == maxAbout {
 			return all, false, err
 		}
-		s, err := decode(rec.Body)
+		s, err := subscriptionTable.Value(rec)
 		if err != nil {
 			return nil, false, err
 		}

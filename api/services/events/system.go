@@ -3,6 +3,7 @@ package events
 import (
 	"sync"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -25,28 +26,25 @@ func Organisation(r record.Reader, asid string) (string, error) {
 }
 
 // SetSystem decides whose system an ASID is.
-func SetSystem(r record.Reader, asid, ods string) (record.Mutation, error) {
-	return setSystem(r, SystemKey(asid), ods)
+func SetSystem(tx *txn.Tx, asid, ods string) error {
+	return setSystem(tx, SystemKey(asid), ods)
 }
 
 // AuthoritySubject is what SetAuthority is decided on.
 const AuthoritySubject record.Subject = record.ControlPrefix + "authorities"
 
 // SetAuthority decides to which mailbox the notices for a local authority go.
-func SetAuthority(r record.Reader, code, mailbox string) (record.Mutation, error) {
-	return setSystem(r, record.Key{Subject: AuthoritySubject, Table: record.Systems, Rest: authorityRest + code}, mailbox)
+func SetAuthority(tx *txn.Tx, code, mailbox string) error {
+	return setSystem(tx, record.Key{Subject: AuthoritySubject, Table: record.Systems, Rest: authorityRest + code}, mailbox)
 }
 
-func setSystem(r record.Reader, key record.Key, value string) (record.Mutation, error) {
-	old, _, err := r.Get(key)
+func setSystem(tx *txn.Tx, key record.Key, value string) error {
+	old, _, err := tx.Get(key)
 	if err != nil || string(old.Body) == value {
-		return record.Mutation{}, err
+		return err
 	}
-	return record.Mutation{
-		Subject: key.Subject,
-		Reads:   []record.Read{{Key: key, Version: old.Version}},
-		Writes:  []record.Write{{Key: key, Version: old.Version + 1, Body: []byte(value)}},
-	}, nil
+	tx.Put(record.Write{Key: key, Body: []byte(value)})
+	return nil
 }
 
 // Authorities are the mailboxes of local authorities: a follower of the control group's

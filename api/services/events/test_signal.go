@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -22,31 +23,30 @@ func testSignalKey() record.Key {
 }
 
 // testSignalWrite has the next signal come due.
-func testSignalWrite(version uint64, due time.Time) record.Write {
-	return record.Write{Key: testSignalKey(), Version: version,
+func testSignalWrite(due time.Time) record.Write {
+	return record.Write{Key: testSignalKey(),
 		Body:     binary.BigEndian.AppendUint64(nil, uint64(due.UnixMicro())),
 		Postings: []record.Posting{record.Due(due)}}
 }
 
 // startTestSignals adds the timer to the first subscription that hears it.
-func startTestSignals(r record.Reader, f Filter, now time.Time, m *record.Mutation) error {
+func startTestSignals(tx *txn.Tx, f Filter, now time.Time) error {
 	if family, ok := familyOf(f.Type); !ok || family != fact.TestSignal {
 		return nil
 	}
-	_, found, err := r.Get(testSignalKey())
+	_, found, err := tx.Untracked().Get(testSignalKey())
 	if err != nil || found {
 		return err
 	}
-	m.Reads = append(m.Reads, record.Read{Key: testSignalKey()})
-	m.Writes = append(m.Writes, testSignalWrite(1, now.Truncate(testSignalEvery).Add(testSignalEvery)))
+	tx.Put(testSignalWrite(now.Truncate(testSignalEvery).Add(testSignalEvery)))
 	return nil
 }
 
 // DueTestSignal decides the signal whose time has come, and the next.
-func DueTestSignal(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-	rec, found, err := r.Get(key)
+func DueTestSignal(tx *txn.Tx, key record.Key, now time.Time) error {
+	rec, found, err := tx.Get(key)
 	if err != nil || !found || len(rec.Body) != 8 {
-		return record.Mutation{}, err
+		return err
 	}
 	due := time.UnixMicro(int64(binary.BigEndian.Uint64(rec.Body)))
 	next := due.Add(testSignalEvery)
@@ -54,6 +54,7 @@ func DueTestSignal(r record.Reader, key record.Key, now time.Time) (record.Mutat
 		next = now.Truncate(testSignalEvery)
 	}
 	f := fact.Fact{Kind: fact.TestSignal, Of: Register}
-	return record.Mutation{Subject: key.Subject, Writes: []record.Write{testSignalWrite(rec.Version+1, next)},
-		Events: []record.Event{f.Event()}}, nil
+	tx.Put(testSignalWrite(next))
+	tx.Emit(f.Event())
+	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // Draft is a message with its content, of at most MaxInline bytes.
@@ -21,19 +21,18 @@ type Draft struct {
 // is the mailbox's.
 //
 // Whether the mailbox is registered is not looked at: that is known elsewhere.
-func Deliver(v record.Reader, now time.Time, drafts ...Draft) (record.Mutation, error) {
-	var change record.Mutation
+func Deliver(tx *txn.Tx, now time.Time, drafts ...Draft) error {
 	for i, d := range drafts {
-		h, found, err := current(v, d.ID)
+		h, found, err := current(tx, d.ID)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		if found || slices.ContainsFunc(drafts[:i], func(earlier Draft) bool { return earlier.ID == d.ID }) {
 			continue
 		}
 		d.ID = h.Key.Rest
 		if d.mailbox() == "" || len(d.Body) > MaxInline {
-			return record.Mutation{}, fmt.Errorf("%w: no id of ours, or too large", ErrBadDraft)
+			return fmt.Errorf("%w: no id of ours, or too large", ErrBadDraft)
 		}
 		h.Message = d.Message
 		h.Chunks, h.Here, h.Size, h.Content = 1, 1, int64(len(d.Body)), ""
@@ -41,7 +40,7 @@ func Deliver(v record.Reader, now time.Time, drafts ...Draft) (record.Mutation, 
 			h.Type = Data
 		}
 		h.Sent = now.UnixMicro()
-		h.arrive(&change, d.Body, now)
+		h.arrive(tx, d.Body, now)
 	}
-	return change, nil
+	return nil
 }

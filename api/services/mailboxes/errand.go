@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -23,18 +24,13 @@ func errandKey(id string) record.Key {
 }
 
 // run adds the note of an errand to a mutation.
-func (h held) run(m *record.Mutation, now time.Time) {
-	m.Writes = append(m.Writes, record.Write{
-		Key: errandKey(h.ID), Version: 1, Body: encode(h.Message), Postings: []record.Posting{record.Due(now)}})
+func (h held) run(tx *txn.Tx, now time.Time) {
+	taskTable.BlindPut(tx, errandKey(h.ID), 1, h.Message, record.Due(now))
 }
 
 // FindErrand reads the note of an errand.
 func FindErrand(v record.Reader, key record.Key) (e Errand, err error) {
-	found, ok, err := v.Get(key)
-	if err != nil || !ok {
-		return Errand{}, err
-	}
-	if err := decode(found.Body, &e.Message); err != nil {
+	if e.Message, _, err = taskTable.Get(v, key); err != nil {
 		return Errand{}, err
 	}
 	if e.Message.State == Undeliverable {
@@ -51,30 +47,29 @@ func FindErrand(v record.Reader, key record.Key) (e Errand, err error) {
 
 // FinishErrand takes an errand that is done off the list. A message that a service was
 // handed is acknowledged with it.
-func FinishErrand(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-	var change record.Mutation
-	note, found, err := v.Get(key)
+func FinishErrand(tx *txn.Tx, key record.Key, now time.Time) error {
+	note, found, err := tx.Get(key)
 	if err != nil || !found {
-		return change, err
+		return err
 	}
-	h, found, err := find(v, key.Rest)
+	h, found, err := find(tx, key.Rest)
 	if err != nil {
-		return change, err
+		return err
 	}
 	if found && h.State == Accepted {
-		if err := h.leave(v, &change, Acknowledged, now, false); err != nil {
-			return change, err
+		if err := h.leave(tx, Acknowledged, now, false); err != nil {
+			return err
 		}
 	}
-	remove(&change, note)
-	return change, nil
+	tx.Delete(note.Key)
+	return nil
 }
 
 // PostponeErrand has an errand done again at a time.
-func PostponeErrand(v record.Reader, key record.Key, until time.Time) (change record.Mutation, err error) {
-	note, found, err := v.Get(key)
+func PostponeErrand(tx *txn.Tx, key record.Key, until time.Time) (err error) {
+	note, found, err := tx.Get(key)
 	if err == nil && found {
-		put(&change, note, record.Write{Key: key, Body: bytes.Clone(note.Body), Postings: []record.Posting{record.Due(until)}})
+		tx.Put(record.Write{Key: key, Body: bytes.Clone(note.Body), Postings: []record.Posting{record.Due(until)}})
 	}
-	return change, err
+	return err
 }

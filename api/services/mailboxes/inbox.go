@@ -2,10 +2,11 @@ package mailboxes
 
 import (
 	"encoding/hex"
-	"strconv"
 	"strings"
 	"time"
 
+	"vertebra/api/fhir/params"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -36,14 +37,11 @@ func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, err
 	f.text, f.not = strings.CutPrefix(workflowFilter, "!")
 	f.text, f.ahead = strings.CutPrefix(f.text, "*")
 	f.text, f.behind = strings.CutSuffix(f.text, "*")
-	l := Listing{Most: standardResults, filter: f}
-	if maxResults != "" {
-		n, err := strconv.Atoi(maxResults)
-		if err != nil || n < leastResults || n > mostResults {
-			return Listing{}, BadParameter("max_results")
-		}
-		l.Most = n
+	limit, ok := params.Limit(maxResults, standardResults, mostResults)
+	if !ok || limit < leastResults {
+		return Listing{}, BadParameter("max_results")
 	}
+	l := Listing{Most: limit, filter: f}
 	if _, isID := recipientOf(continueFrom); isID {
 		l.behind = continueFrom
 		return l, nil
@@ -200,21 +198,19 @@ func (f filter) fits(workflow string) bool {
 // Acknowledge takes a message out of its inbox: the recipient has it. Doing so again
 // changes nothing. It is decided under the mailbox's subject. places says that all nodes know
 // cluster.VersionMessagePlaces.
-func Acknowledge(v record.Reader, mailbox, id string, now time.Time, places bool) (record.Mutation, error) {
-	var change record.Mutation
-	h, found, err := find(v, id)
+func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) error {
+	h, found, err := find(tx, id)
 	switch {
 	case err != nil:
-		return change, err
+		return err
 	case !found:
-		return change, NoSuchMessage(id)
+		return NoSuchMessage(id)
 	case h.mailbox() != mailbox:
-		return change, notYours(id)
+		return notYours(id)
 	case h.State == Acknowledged:
-		return change, nil
+		return nil
 	case h.State != Accepted:
-		return change, Gone(id)
+		return Gone(id)
 	}
-	err = h.leave(v, &change, Acknowledged, now, places)
-	return change, err
+	return h.leave(tx, Acknowledged, now, places)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -45,8 +46,7 @@ type Address struct {
 
 // ReadAddress reads from a registration's record what others may know of it.
 func ReadAddress(body []byte) (Address, error) {
-	var m Mailbox
-	err := decode(body, &m)
+	m, err := mailboxTable.Value(record.Record{Body: body})
 	return m.address(), err
 }
 
@@ -133,11 +133,8 @@ func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
 	if !IsID(id) {
 		return Mailbox{}, false, nil
 	}
-	held, found, err := v.Get(registryKey(id))
-	if err != nil || !found {
-		return Mailbox{}, false, err
-	}
-	return m, true, decode(held.Body, &m)
+	m, version, err := mailboxTable.Get(v, registryKey(id))
+	return m, version != 0, err
 }
 
 // Owner returns the ODS code of a mailbox's owner, "" where no mailbox has that id.
@@ -153,35 +150,23 @@ func Owner(ctx context.Context, in people.ViewFunc, id string) (ods string, err 
 // Register makes or replaces a mailbox. Its subject is RegistrySubject; it refuses with
 // ErrBadMailbox. One organisation's mailbox never becomes another's: what waits in it, and what
 // was subscribed to with it, is about people whom the other may not know of.
-func Register(v record.Reader, m Mailbox) (record.Mutation, error) {
+func Register(tx *txn.Tx, m Mailbox) error {
 	if err := m.Check(); err != nil {
-		return record.Mutation{}, err
+		return err
 	}
 	renamed := m.Renamed
 	m.Renamed = false
-	old, _, err := v.Get(registryKey(m.ID))
-	if err != nil {
-		return record.Mutation{}, err
-	}
-	var change record.Mutation
-	put(&change, old, record.Write{Key: registryKey(m.ID), Body: encode(m)})
-	if was, found, err := Find(v, m.ID); err != nil {
-		return record.Mutation{}, err
+	if was, found, err := Find(tx, m.ID); err != nil {
+		return err
 	} else if found && was.ODS != m.ODS {
 		if !renamed {
-			return record.Mutation{}, fmt.Errorf("%w: it belongs to %s, and what is in it is not for %s; renamed says that only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
+			return fmt.Errorf("%w: it belongs to %s, and what is in it is not for %s; renamed says that only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
 		}
-		moved, found, err := v.Get(addressKey(was.ODS, m.ID))
-		if err != nil {
-			return record.Mutation{}, err
-		}
-		if found {
-			remove(&change, moved)
-		}
+		tx.Delete(addressKey(was.ODS, m.ID))
 	}
-	address, _, err := v.Get(addressKey(m.ODS, m.ID))
-	put(&change, address, record.Write{Key: addressKey(m.ODS, m.ID), Body: encode(m.address())})
-	return change, err
+	mailboxTable.Put(tx, registryKey(m.ID), m)
+	addressTable.Put(tx, addressKey(m.ODS, m.ID), m.address())
+	return nil
 }
 
 // maxFound bounds a look-up's answer, maxListed a list of mailboxes.
@@ -202,8 +187,8 @@ func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 		if !strings.HasPrefix(held.Key.Rest, prefix) || len(found) == maxFound {
 			break
 		}
-		var a Address
-		if err := decode(held.Body, &a); err != nil {
+		a, err := addressTable.Value(held)
+		if err != nil {
 			return nil, err
 		}
 		if a.Takes(workflow) {
@@ -221,8 +206,8 @@ func Search(v record.Reader, workflow string) ([]Address, error) {
 		if err != nil {
 			return nil, err
 		}
-		var a Address
-		if err := decode(held.Body, &a); err != nil {
+		a, err := addressTable.Value(held)
+		if err != nil {
 			return nil, err
 		}
 		if a.Takes(workflow) {
@@ -248,8 +233,8 @@ func Addresses(v record.Reader, behind Address) ([]Address, error) {
 		if err != nil {
 			return nil, err
 		}
-		var a Address
-		if err := decode(held.Body, &a); err != nil {
+		a, err := addressTable.Value(held)
+		if err != nil {
 			return nil, err
 		}
 		if all = append(all, a); len(all) == maxListed {

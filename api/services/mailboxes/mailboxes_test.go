@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -35,8 +36,10 @@ func list(t *testing.T, v record.Reader, mailbox, filter string) []string {
 func TestDeliver(t *testing.T) {
 	s := newStore(t)
 	one, two := sample("X26ABC2", "1"), sample("X26ABC2", "2")
-	s.apply(Deliver(s, start, Draft{one, []byte("a")}, Draft{two, []byte("b")}, Draft{one, []byte("a")}))
-	if m, err := Deliver(s, start, Draft{one, []byte("a")}); err != nil || !m.IsZero() {
+	s.update(func(tx *txn.Tx) error {
+		return Deliver(tx, start, Draft{one, []byte("a")}, Draft{two, []byte("b")}, Draft{one, []byte("a")})
+	})
+	if m, err := txn.Run(s, "", func(tx *txn.Tx) error { return Deliver(tx, start, Draft{one, []byte("a")}) }); err != nil || !m.IsZero() {
 		t.Fatal("delivered twice")
 	}
 	if got := list(t, s, "X26ABC2", ""); !slices.Equal(got, []string{one.ID, two.ID}) {
@@ -52,10 +55,10 @@ func TestDeliver(t *testing.T) {
 	refused(t, err, 404, "20")
 	_, _, err = FindMessage(s, "X26ABC2", "../../etc")
 	refused(t, err, 404, "20")
-	_, err = Acknowledge(s, "X26ABC3", one.ID, start, true)
+	_, err = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC3", one.ID, start, true) })
 	refused(t, err, 403, "")
-	s.apply(Acknowledge(s, "X26ABC2", one.ID, start, true))
-	if m, err := Acknowledge(s, "X26ABC2", one.ID, start, true); err != nil || !m.IsZero() {
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start, true) })
+	if m, err := txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start, true) }); err != nil || !m.IsZero() {
 		t.Fatal("acknowledging is not idempotent", err)
 	}
 	if got := list(t, s, "X26ABC2", ""); !slices.Equal(got, []string{two.ID}) {
@@ -63,10 +66,12 @@ func TestDeliver(t *testing.T) {
 	}
 	_, _, err = FindMessage(s, "X26ABC2", one.ID)
 	refused(t, err, 410, "")
-	if _, err := Deliver(s, start, Draft{Message{ID: "x", To: "X26ABC2"}, nil}); err == nil {
+	if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message{ID: "x", To: "X26ABC2"}, nil}) }); err == nil {
 		t.Fatal("an id that is none")
 	}
-	if _, err := Deliver(s, start, Draft{one, nil}, Draft{sample("X26ABC2", "9"), make([]byte, MaxInline+1)}); err == nil {
+	if _, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return Deliver(tx, start, Draft{one, nil}, Draft{sample("X26ABC2", "9"), make([]byte, MaxInline+1)})
+	}); err == nil {
 		t.Fatal("too large")
 	}
 }
@@ -76,8 +81,8 @@ func TestDeliver(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
-	s.apply(Deliver(s, start, Draft{m, []byte("a")}))
-	s.apply(Note(s, m, start))
+	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{m, []byte("a")}) })
+	s.update(func(tx *txn.Tx) error { return Note(tx, m, start) })
 	s.run(start.Add(CollectTime - time.Second))
 	if len(list(t, s, "X26ABC2", "")) != 1 {
 		t.Fatal("gone too early")
@@ -97,8 +102,8 @@ func TestExpiry(t *testing.T) {
 	if r.Type != Report || r.StatusCode != "14" || r.Linked != m.ID || r.LocalID != "L1" || r.Workflow != "WF" || r.To != "X26ABC2" || r.mailbox() != "X26ABC1" {
 		t.Fatalf("%+v", r)
 	}
-	s.apply(Deliver(s, start.Add(CollectTime), *errand.Report))
-	s.apply(FinishErrand(s, key, start.Add(CollectTime)))
+	s.update(func(tx *txn.Tx) error { return Deliver(tx, start.Add(CollectTime), *errand.Report) })
+	s.update(func(tx *txn.Tx) error { return FinishErrand(tx, key, start.Add(CollectTime)) })
 	if got := list(t, s, "X26ABC1", ""); len(got) != 1 || s.count(record.MailboxErrands) != 0 {
 		t.Fatal(got)
 	}
@@ -124,8 +129,8 @@ func TestDeliveredAgainForNothing(t *testing.T) {
 	for days := range 3 {
 		now := start.Add(time.Duration(days) * CollectTime)
 		s.run(now)
-		s.apply(Deliver(s, now, event, event))
-		s.apply(Deliver(s, now, event))
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, now, event, event) })
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, now, event) })
 		if got := list(t, s, "X26ABC2", ""); len(got) != 1 || (got[0] == event.ID) != (days == 0) {
 			t.Errorf("time %d: %q", days+1, got)
 		}
@@ -142,14 +147,14 @@ func TestNonces(t *testing.T) {
 	if !ok || a.Verify(box, now) != nil {
 		t.Fatal("a good one is refused")
 	}
-	s.apply(UseNonce(s, a, NonceUse{1}, now))
-	_, err := UseNonce(s, a, NonceUse{2}, now.Add(2*time.Minute))
+	s.update(func(tx *txn.Tx) error { return UseNonce(tx, a, NonceUse{1}, now) })
+	_, err := txn.Run(s, "", func(tx *txn.Tx) error { return UseNonce(tx, a, NonceUse{2}, now.Add(2*time.Minute)) })
 	refused(t, err, 403, "")
-	if again, err := UseNonce(s, a, NonceUse{1}, now.Add(2*time.Minute)); err != nil || !again.IsZero() {
+	if again, err := txn.Run(s, "", func(tx *txn.Tx) error { return UseNonce(tx, a, NonceUse{1}, now.Add(2*time.Minute)) }); err != nil || !again.IsZero() {
 		t.Fatal("the request that used it is refused:", err)
 	}
 	b, _ := ParseAuthorization(Sign(box, "n", "2", now))
-	s.apply(UseNonce(s, b, NonceUse{1}, now))
+	s.update(func(tx *txn.Tx) error { return UseNonce(tx, b, NonceUse{1}, now) })
 	refused(t, a.Verify(box, now.Add(authWindow+time.Minute)), 403, "")
 	refused(t, a.Verify(Mailbox{ID: "X26ABC1", Password: "other", SharedKey: "TestKey"}, now), 403, "")
 	refused(t, a.Verify(Mailbox{ID: "X26ABC2", Password: "password", SharedKey: "TestKey"}, now), 403, "")
@@ -164,7 +169,7 @@ func TestNonces(t *testing.T) {
 	for n := range 3 * sweptAtOnce { // more than one sweep takes
 		c := Authorization{Mailbox: "X26ABC1", Nonce: fmt.Sprint(n), Count: "1"}
 		if c.NonceSubject() == a.NonceSubject() {
-			s.apply(UseNonce(s, c, NonceUse{1}, now))
+			s.update(func(tx *txn.Tx) error { return UseNonce(tx, c, NonceUse{1}, now) })
 		}
 	}
 	s.run(now.Add(8 * time.Hour))
@@ -196,7 +201,7 @@ func TestListing(t *testing.T) {
 	for i := range 25 {
 		m := sample("X26ABC2", fmt.Sprint(i))
 		m.Workflow = []string{"TEST_A", "TEST_B", "OTHER"}[i%3]
-		s.apply(Deliver(s, start, Draft{Message: m}))
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 		all = append(all, m.ID)
 	}
 	var got []string
@@ -244,7 +249,7 @@ func TestPagesBehindWhatHasLeft(t *testing.T) {
 	s := newStore(t)
 	one, two, three := sample("X26ABC2", "1"), sample("X26ABC2", "2"), sample("X26ABC2", "3")
 	for _, m := range []Message{one, two, three} {
-		s.apply(Deliver(s, start, Draft{Message: m}))
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 	}
 	behind := func(id string, want ...string) {
 		t.Helper()
@@ -256,17 +261,17 @@ func TestPagesBehindWhatHasLeft(t *testing.T) {
 			t.Errorf("behind %s: %v, %v; want %v", id, page.IDs, err, want)
 		}
 	}
-	s.apply(Acknowledge(s, "X26ABC2", two.ID, start, true))
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
 	behind(two.ID, three.ID)
 	behind(three.ID)
-	s.apply(Acknowledge(s, "X26ABC2", three.ID, start, false)) // while a node has an older build
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", three.ID, start, false) }) // while a node has an older build
 	behind(three.ID, one.ID)
 	behind(MessageID("X26ABC2", "unknown"), one.ID)
 	behind(MessageID("X26ABC1", "another's"), one.ID)
 	if n, all, err := Count(s, "X26ABC2", 5); n != 1 || !all || err != nil {
 		t.Error(n, all, err)
 	}
-	s.apply(Deliver(s, start, Draft{Message: sample("X26ABC2", "4")}))
+	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: sample("X26ABC2", "4")}) })
 	if n, all, err := Count(s, "X26ABC2", 1); n != 1 || all || err != nil {
 		t.Error(n, all, err)
 	}
@@ -291,15 +296,15 @@ func TestFindHead(t *testing.T) {
 		}
 	}
 	asks("unknown", 404, 404)
-	s.apply(Begin(s, m.Place(), start))
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m.Place(), start) })
 	asks("uploading", 200, 410)
 	m = sample("X26ABC2", "2")
-	s.apply(Deliver(s, start, Draft{Message: m}))
+	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 	asks("accepted", 200, 200)
-	s.apply(Acknowledge(s, "X26ABC2", m.ID, start, true))
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
 	asks("acknowledged", 200, 200)
 	m = sample("X26ABC2", "3")
-	s.apply(Deliver(s, start, Draft{Message: m}))
+	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 	s.run(start.Add(CollectTime))
 	asks("expired", 200, 410)
 }
@@ -309,9 +314,9 @@ func TestTracking(t *testing.T) {
 	one, two := sample("X26ABC2", "1"), sample("X26ABC2", "2")
 	two.LocalID = "L2"
 	for _, m := range []Message{one, two} {
-		s.apply(Deliver(s, start, Draft{Message: m}))
-		s.apply(Note(s, m, start))
-		s.apply(Note(s, m, start)) // a retry
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
+		s.update(func(tx *txn.Tx) error { return Note(tx, m, start) })
+		s.update(func(tx *txn.Tx) error { return Note(tx, m, start) }) // a retry
 	}
 	if m, err := FindSentLocal(s, "X26ABC1", "L2"); err != nil || m.ID != two.ID {
 		t.Fatal(m, err)
@@ -321,10 +326,10 @@ func TestTracking(t *testing.T) {
 	_, err = FindSent(s, "X26ABC2", one.ID)
 	refused(t, err, 404, "20")
 	three := sample("X26ABC2", "3")
-	s.apply(Note(s, three, start))
+	s.update(func(tx *txn.Tx) error { return Note(tx, three, start) })
 	_, err = FindSentLocal(s, "X26ABC1", "L1")
 	refused(t, err, 300, "")
-	s.apply(Acknowledge(s, "X26ABC2", two.ID, start, true))
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
 	m, err := Follow(s, two)
 	if err != nil || m.State != Acknowledged {
 		t.Fatal(m, err)
@@ -405,13 +410,13 @@ func TestParseSend(t *testing.T) {
 func TestRegistry(t *testing.T) {
 	s := newStore(t)
 	m := Mailbox{ID: "X26ABC1", ODS: "X26", Name: "one", Password: "secret", SharedKey: "key", Receives: []string{"A"}}
-	s.apply(Register(s, m))
+	s.update(func(tx *txn.Tx) error { return Register(tx, m) })
 	m.ODS, m.Receives = "X27", []string{"*"}
-	if _, err := Register(s, m); !errors.Is(err, ErrBadMailbox) {
+	if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return Register(tx, m) }); !errors.Is(err, ErrBadMailbox) {
 		t.Errorf("another organisation gets a mailbox with what is in it: %v", err)
 	}
 	m.Renamed = true
-	s.apply(Register(s, m)) // it moves
+	s.update(func(tx *txn.Tx) error { return Register(tx, m) }) // it moves
 	if kept, _, err := Find(s, m.ID); err != nil || kept.Renamed {
 		t.Errorf("an order is kept: %v", err)
 	}
@@ -442,7 +447,7 @@ func TestRegistry(t *testing.T) {
 		"no id": {ODS: "X", Password: "p", SharedKey: "k"}, "path": {ID: "a/b", ODS: "X", Password: "p", SharedKey: "k"},
 		"word": {ID: LookupWord, ODS: "X", Password: "p", SharedKey: "k"}, "no key": {ID: "A", ODS: "X", Password: "p"}, "no ods": {ID: "A", Password: "p", SharedKey: "k"},
 	} {
-		if _, err := Register(s, bad); err == nil {
+		if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return Register(tx, bad) }); err == nil {
 			t.Errorf("%s: registered", name)
 		}
 	}
@@ -488,7 +493,7 @@ func FuzzParseAuthorization(f *testing.F) {
 		if a.Verify(Mailbox{ID: a.Mailbox, Password: "unknown", SharedKey: "unknown"}, start) == nil {
 			t.Fatal("signed by nobody")
 		}
-		if _, err := UseNonce(newStore(t), a, NonceUse{1}, start); err != nil || len(a.NonceSubject()) > record.MaxSubjectBytes {
+		if _, err := txn.Run(newStore(t), "", func(tx *txn.Tx) error { return UseNonce(tx, a, NonceUse{1}, start) }); err != nil || len(a.NonceSubject()) > record.MaxSubjectBytes {
 			t.Fatal(err)
 		}
 	})
@@ -510,7 +515,7 @@ func FuzzParseSend(f *testing.F) {
 		}
 		m.ID = MessageID("X26ABC2", "1")
 		s := newStore(t)
-		s.apply(Deliver(s, start, Draft{Message: m}))
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 		found, _, err := FindMessage(s, "X26ABC2", m.ID)
 		if err != nil || found.Subject != subject || found.Workflow != workflow {
 			t.Fatal(found, err)
@@ -535,7 +540,7 @@ func FuzzParseListing(f *testing.F) {
 			return
 		}
 		s := newStore(t)
-		s.apply(Deliver(s, start, Draft{Message: sample("X26ABC2", "1")}))
+		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: sample("X26ABC2", "1")}) })
 		if page, err := List(s, "X26ABC2", l); err != nil || len(page.IDs) > l.Most {
 			t.Fatal(page, err)
 		}
@@ -552,9 +557,9 @@ func FuzzRecords(f *testing.F) {
 		key, _ := messageKey(m.ID)
 		s.Records[key] = record.Record{Key: key, Version: 1, Attributes: bytes.Clone(b), Body: b}
 		s.Records[chunkKey(m, 1)] = record.Record{Key: chunkKey(m, 1), Version: 1, Body: b}
-		_, _ = MessageDue(s, key, start)
-		_, _ = Acknowledge(s, "X26ABC2", m.ID, start, true)
-		_, _, _ = Upload{m, 1, 1}.Open(s)
+		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return MessageDue(tx, key, start) })
+		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
+		_, _, _ = try(s, Upload{m, 1, 1}.Open)
 		_, _ = FindErrand(s, key)
 		_, _ = FindPart(s, Message{ID: m.ID, Content: m.Content, Chunks: 2}, 1)
 	})

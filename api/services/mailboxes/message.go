@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -124,7 +126,8 @@ func MessageID(to, seed string) string {
 // equal for what is sent again, and no other message's. Clients may well use a request id
 // for more than one message. sum is the hash of the whole body.
 func (m Message) Seed(request string, sum Sum) string {
-	return fmt.Sprintf("request:%s:%x:%s", strings.ToLower(request), sum, encode(m))
+	fields, _ := json.Marshal(m) // strings and numbers cannot fail
+	return fmt.Sprintf("request:%s:%x:%s", strings.ToLower(request), sum, fields)
 }
 
 // recipientOf is the mailbox that a message id names, false when it is no such id.
@@ -176,11 +179,9 @@ func find(v record.Reader, id string) (h held, found bool, err error) {
 	if !ok {
 		return held{}, false, nil
 	}
-	if h.Record, found, err = v.Get(key); err != nil || !found {
-		h.Record.Key = key
-		return h, false, err
-	}
-	return h, true, decode(h.Attributes, &h.Message)
+	h, version, err := messageTable.Get(v, key)
+	h.Key = key
+	return h, version != 0, err
 }
 
 // Notifier is the sender of notices that services send. No mailbox has that id.
@@ -252,31 +253,29 @@ func SentAgain(v record.Reader, id string) (string, error) {
 }
 
 // write adds the message's next version to a mutation, with its timer.
-func (h held) write(m *record.Mutation, body []byte, due time.Time) {
-	put(m, h.Record, record.Write{Key: h.Key, Attributes: encode(h.Message), Body: body, Postings: []record.Posting{record.Due(due)}})
+func (h held) write(tx *txn.Tx, body []byte, due time.Time) {
+	h.Body = body
+	messageTable.Put(tx, h.Key, h, record.Due(due))
 }
 
 // rename gives the message another id, which no message has.
-func (h *held) rename(m *record.Mutation, id string) {
+func (h *held) rename(tx *txn.Tx, id string) {
 	if id == h.ID {
 		return
 	}
-	remove(m, h.Record)
+	tx.Delete(h.Key)
 	h.ID = id
 	key, _ := messageKey(id) // of the same mailbox
 	h.Record = record.Record{Key: key}
 }
 
 // arrive makes the message visible.
-func (h *held) arrive(m *record.Mutation, body []byte, now time.Time) {
+func (h *held) arrive(tx *txn.Tx, body []byte, now time.Time) {
 	h.State, h.Arrived = Accepted, now.UnixMicro()
-	h.write(m, body, now.Add(CollectTime))
-	m.Appends = append(m.Appends, record.Append{
-		Key:  record.Key{Subject: h.Key.Subject, Table: record.Inboxes},
-		Body: []byte(h.ID + "\n" + h.Workflow),
-	})
+	h.write(tx, body, now.Add(CollectTime))
+	tx.Append(record.Key{Subject: h.Key.Subject, Table: record.Inboxes}, []byte(h.ID+"\n"+h.Workflow))
 	if h.Notify {
-		h.run(m, now)
+		h.run(tx, now)
 	}
 }
 
@@ -295,13 +294,14 @@ func (h held) listing(v record.Reader) (record.Record, bool, error) {
 }
 
 // leave takes the message out of the inbox, for good. With places it says where it was.
-func (h *held) leave(v record.Reader, m *record.Mutation, state State, now time.Time, places bool) error {
-	place, found, err := h.listing(v)
+func (h *held) leave(tx *txn.Tx, state State, now time.Time, places bool) error {
+	place, found, err := h.listing(tx.Untracked())
 	if err != nil {
 		return err
 	}
 	if found {
-		remove(m, place)
+		tx.Require(place.Key, place.Version)
+		tx.Delete(place.Key)
 		if places {
 			h.InboxPlace = token(place.Key.Rest)
 		}
@@ -311,7 +311,7 @@ func (h *held) leave(v record.Reader, m *record.Mutation, state State, now time.
 	if h.Content != "" {
 		due = now // its chunks go first
 	}
-	h.write(m, nil, due)
+	h.write(tx, nil, due)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -53,33 +54,25 @@ type NonceUse [16]byte
 
 // UseNonce notes that the nonce is used, and refuses one that another request used. The
 // mutation is empty when this one did: its outcome was lost, and it is decided again.
-func UseNonce(v record.Reader, a Authorization, use NonceUse, now time.Time) (record.Mutation, error) {
-	var change record.Mutation
+func UseNonce(tx *txn.Tx, a Authorization, use NonceUse, now time.Time) error {
 	for back := range int64(nonceHours) {
 		key := a.nonceKey(hourOf(now) - back)
-		used, found, err := v.Get(key)
+		used, found, err := tx.Get(key)
 		switch {
 		case err != nil:
-			return record.Mutation{}, err
+			return err
 		case found && bytes.Equal(used.Body, use[:]):
-			return record.Mutation{}, nil
+			return nil
 		case found:
-			return record.Mutation{}, Forbidden()
+			return Forbidden()
 		}
-		change.Reads = append(change.Reads, record.Read{Key: key})
 	}
-	change.Writes = []record.Write{{Key: a.nonceKey(hourOf(now)), Version: 1, Body: use[:]}}
+	tx.Put(record.Write{Key: a.nonceKey(hourOf(now)), Body: use[:]})
 	sweeper := record.Key{Subject: a.NonceSubject(), Table: record.MailboxNonces}
-	old, found, err := v.Get(sweeper)
-	if err != nil {
-		return record.Mutation{}, err
+	if tx.Version(sweeper) == 0 {
+		tx.Put(sweep(sweeper, now))
 	}
-	if found {
-		change.Reads = append(change.Reads, record.Read{Key: sweeper, Version: old.Version})
-	} else {
-		put(&change, old, sweep(sweeper, now))
-	}
-	return change, nil
+	return nil
 }
 
 func sweep(sweeper record.Key, now time.Time) record.Write {
@@ -88,34 +81,30 @@ func sweep(sweeper record.Key, now time.Time) record.Write {
 
 // NonceDue is the timer of table MailboxNonces: it deletes nonces that nobody can use
 // again, and ends when a lane is empty.
-func NonceDue(v record.Reader, sweeper record.Key, now time.Time) (record.Mutation, error) {
-	var change record.Mutation
+func NonceDue(tx *txn.Tx, sweeper record.Key, now time.Time) error {
 	oldest := string(binary.BigEndian.AppendUint64(nil, uint64(max(hourOf(now)-nonceHours+1, 1))))
 	left := false
-	var self record.Record
-	for nonce, err := range v.Scan(sweeper.Subject, sweeper.Table) {
+	for nonce, err := range tx.Scan(sweeper.Subject, sweeper.Table) {
 		switch {
 		case err != nil:
-			return record.Mutation{}, err
+			return err
 		case nonce.Key.Rest == "":
-			self = nonce
 			continue
-		case nonce.Key.Rest < oldest && len(change.Writes) < sweptAtOnce:
-			remove(&change, nonce)
+		case nonce.Key.Rest < oldest && len(tx.Pending().Writes) < sweptAtOnce:
+			tx.Delete(nonce.Key)
 			continue
 		}
 		left = true
 		break
 	}
-	self.Key = sweeper
 	if left {
 		again := sweep(sweeper, now)
-		if len(change.Writes) == sweptAtOnce {
+		if len(tx.Pending().Writes) == sweptAtOnce {
 			again.Postings = []record.Posting{record.Due(now.Add(atOnce))} // there are more
 		}
-		put(&change, self, again)
+		tx.Put(again)
 	} else {
-		remove(&change, self)
+		tx.Delete(sweeper)
 	}
-	return change, nil
+	return nil
 }

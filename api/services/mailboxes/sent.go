@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -28,31 +29,26 @@ func localIDKey(sender record.Subject, localID, id string) record.Key {
 // Note keeps what a sender needs to follow a message, unless it is kept. It is decided
 // under the sender's subject, after the recipient's record was made: a message that is
 // sent again repairs what was lost in between.
-func Note(v record.Reader, m Message, now time.Time) (record.Mutation, error) {
-	var change record.Mutation
-	old, found, err := v.Get(sentKey(m.From, m.ID))
-	if err != nil || found {
-		return change, err
+func Note(tx *txn.Tx, m Message, now time.Time) error {
+	if tx.Version(sentKey(m.From, m.ID)) != 0 {
+		return nil
 	}
 	m.Sent = now.UnixMicro()
-	put(&change, old, record.Write{Key: sentKey(m.From, m.ID), Body: encode(m), Postings: []record.Posting{record.Due(now.Add(followTime))}})
+	sentTable.Put(tx, sentKey(m.From, m.ID), m, record.Due(now.Add(followTime)))
 	if m.LocalID != "" {
-		change.Writes = append(change.Writes, record.Write{Key: localIDKey(Subject(m.From), m.LocalID, m.ID), Version: 1})
+		tx.BlindWrite(record.Write{Key: localIDKey(Subject(m.From), m.LocalID, m.ID), Version: 1})
 	}
-	return change, nil
+	return nil
 }
 
 // FindSent returns a message that a mailbox sent, as it was noted. Its view is of the
 // sender's subject.
 func FindSent(v record.Reader, sender, id string) (m Message, err error) {
-	found, ok, err := v.Get(sentKey(sender, id))
-	switch {
-	case err != nil:
-		return Message{}, err
-	case !ok:
-		return Message{}, notSent(id)
+	m, version, err := sentTable.Get(v, sentKey(sender, id))
+	if err == nil && version == 0 {
+		err = notSent(id)
 	}
-	return m, decode(found.Body, &m)
+	return m, err
 }
 
 // FindSentLocal is FindSent by the sender's own id. It refuses when several messages have

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -42,11 +43,11 @@ func (s *store) run(now time.Time) {
 		fired := s.Due[first]
 		switch first.Table {
 		case record.Messages:
-			s.apply(MessageDue(s, first, now))
+			s.update(func(tx *txn.Tx) error { return MessageDue(tx, first, now) })
 		case record.SentMessages:
-			s.apply(SentDue(s, first, now))
+			s.update(func(tx *txn.Tx) error { return SentDue(tx, first, now) })
 		case record.MailboxNonces:
-			s.apply(NonceDue(s, first, now))
+			s.update(func(tx *txn.Tx) error { return NonceDue(tx, first, now) })
 		}
 		if at, still := s.Due[first]; still && !at.After(fired) {
 			s.t.Fatalf("a timer of table %d is left as it was", first.Table)
@@ -74,3 +75,21 @@ func refused(t *testing.T, err error, status int, code string) {
 }
 
 var start = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
+
+// update runs a transaction that must succeed, and applies it.
+func (s *store) update(fn txn.Func) {
+	s.t.Helper()
+	s.apply(txn.Run(s, "", fn))
+}
+
+// try runs a transaction that has a result, without applying it.
+func try[T any](s *store, fn func(*txn.Tx) (T, error)) (record.Mutation, T, error) {
+	tx := txn.Begin(s, "")
+	result, err := fn(tx)
+	m, err := tx.End(err)
+	return m, result, err
+}
+
+func (s *store) piece(u Upload, n int, body []byte) (record.Mutation, bool, error) {
+	return try(s, func(tx *txn.Tx) (bool, error) { return u.Piece(tx, n, body) })
+}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -53,25 +54,22 @@ func pieceKey(m Message, n int, attempt uint64, piece int) record.Key {
 
 // heldChunk is a chunk's record as it was read.
 type heldChunk struct {
-	record.Record
+	Key record.Key
 	chunk
 }
 
 func findChunk(v record.Reader, m Message, n int) (h heldChunk, err error) {
-	var found bool
-	if h.Record, found, err = v.Get(chunkKey(m, n)); err != nil || !found {
-		h.Record.Key = chunkKey(m, n)
-		return h, err
-	}
-	return h, decode(h.Body, &h.chunk)
+	h.Key = chunkKey(m, n)
+	h.chunk, _, err = chunkTable.Get(v, h.Key)
+	return h, err
 }
 
-func (h heldChunk) write(m *record.Mutation) {
+func (h heldChunk) write(tx *txn.Tx) {
 	if len(h.Open) == 0 && h.Pieces == 0 {
-		remove(m, h.Record)
+		tx.Delete(h.Key)
 		return
 	}
-	put(m, h.Record, record.Write{Key: h.Key, Body: encode(h.chunk)})
+	chunkTable.Put(tx, h.Key, h.chunk)
 }
 
 func (h *heldChunk) end(attempt uint64) {
@@ -81,16 +79,15 @@ func (h *heldChunk) end(attempt uint64) {
 // Begin makes the record of a message whose content is to be uploaded, unless it is
 // there. Its subject is the mailbox's. The message's ID is nobody else's: the lasting one
 // says what was sent, and Commit gives it.
-func Begin(v record.Reader, m Message, now time.Time) (record.Mutation, error) {
-	h, found, err := find(v, m.ID)
+func Begin(tx *txn.Tx, m Message, now time.Time) error {
+	h, found, err := find(tx, m.ID)
 	if err != nil || found {
-		return record.Mutation{}, err
+		return err
 	}
-	var change record.Mutation
 	h.Message = m
 	h.State, h.Type, h.Sent = Uploading, Data, now.UnixMicro()
-	h.write(&change, nil, now.Add(UploadTime))
-	return change, nil
+	h.write(tx, nil, now.Add(UploadTime))
+	return nil
 }
 
 // Upload is one try to upload one chunk of a message: between Open and Commit its pieces
@@ -124,34 +121,33 @@ func (u Upload) open(v record.Reader) (h held, c heldChunk, done bool, err error
 }
 
 // Open begins the try. It is done when the chunk is there already.
-func (u Upload) Open(v record.Reader) (change record.Mutation, done bool, err error) {
-	_, c, done, err := u.open(v)
+func (u Upload) Open(tx *txn.Tx) (done bool, err error) {
+	_, c, done, err := u.open(tx.Untracked())
 	if done || err != nil || slices.Contains(c.Open, u.Attempt) {
-		return record.Mutation{}, done, err
+		return done, err
 	}
 	if len(c.Open) >= maxAttempts {
-		return record.Mutation{}, false, TooManyUploads()
+		return false, TooManyUploads()
 	}
 	c.Open = append(c.Open, u.Attempt)
-	c.write(&change)
-	return change, false, nil
+	c.write(tx)
+	return false, nil
 }
 
 // Piece writes one piece, of at most MaxInline bytes. It is done when the chunk is there
 // already, by another try.
-func (u Upload) Piece(v record.Reader, piece int, body []byte) (change record.Mutation, done bool, err error) {
-	c, err := findChunk(v, u.Message, u.Chunk)
+func (u Upload) Piece(tx *txn.Tx, piece int, body []byte) (done bool, err error) {
+	c, err := findChunk(tx, u.Message, u.Chunk)
 	if err != nil || c.Pieces > 0 {
-		return record.Mutation{}, c.Pieces > 0, err
+		return c.Pieces > 0, err
 	}
 	if !slices.Contains(c.Open, u.Attempt) || piece >= maxPieces {
-		return record.Mutation{}, false, Gone(u.Message.ID)
+		return false, Gone(u.Message.ID)
 	}
 	// On condition that the try is still known: what is written after the message was given up
 	// would stay for ever.
-	change.Reads = []record.Read{{Key: c.Key, Version: c.Version}}
-	change.Writes = []record.Write{{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece), Version: 1, Body: body}}
-	return change, false, nil
+	tx.BlindWrite(record.Write{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece), Version: 1, Body: body})
+	return false, nil
 }
 
 // Uploaded is what a try has written.
@@ -166,39 +162,39 @@ type Uploaded struct {
 //
 // id, or what SentAgain makes of it, is the message's from here on. When there is a message of
 // that id, this was the same one sent again: it stands, and what the try has written goes.
-func (u Upload) Commit(v record.Reader, id string, all Uploaded, now time.Time) (change record.Mutation, m Message, err error) {
+func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Message, err error) {
 	if id != u.Message.ID {
-		same, found, err := current(v, id)
+		same, found, err := current(tx, id)
 		if found && err == nil && same.Content != u.Message.Content {
-			change, err = u.Discard(v)
+			err = u.Discard(tx)
 		}
 		if found || err != nil {
-			return change, same.Message, err
+			return same.Message, err
 		}
 		id = same.Key.Rest
 	}
-	h, c, done, err := u.open(v)
+	h, c, done, err := u.open(tx)
 	switch {
 	case err != nil:
-		return change, h.Message, err
+		return h.Message, err
 	case done:
-		return change, h.Message, u.Repeats(v, all.Sum)
+		return h.Message, u.Repeats(tx, all.Sum)
 	case !slices.Contains(c.Open, u.Attempt):
-		return change, h.Message, Gone(u.Message.ID)
+		return h.Message, Gone(u.Message.ID)
 	}
 	if h.Size += all.Bytes; h.Size > MaxMessageBytes {
-		return change, h.Message, TooLarge()
+		return h.Message, TooLarge()
 	}
 	c.end(u.Attempt)
 	c.Attempt, c.Pieces, c.Bytes, c.Sum = u.Attempt, all.Pieces, all.Bytes, all.Sum[:]
-	c.write(&change)
-	h.rename(&change, id)
+	c.write(tx)
+	h.rename(tx, id)
 	if h.Here++; h.Here == h.Chunks {
-		h.arrive(&change, nil, now)
+		h.arrive(tx, nil, now)
 	} else {
-		h.write(&change, nil, now.Add(UploadTime))
+		h.write(tx, nil, now.Add(UploadTime))
 	}
-	return change, h.Message, nil
+	return h.Message, nil
 }
 
 // Repeats refuses a chunk that is there already with other content: to drop it as if it
@@ -214,25 +210,25 @@ func (u Upload) Repeats(v record.Reader, sum Sum) error {
 
 // Discard ends the try and deletes its pieces, unless they are what counts. A message of
 // which nothing else is here goes with them: nobody was told its id.
-func (u Upload) Discard(v record.Reader) (change record.Mutation, err error) {
-	c, err := findChunk(v, u.Message, u.Chunk)
+func (u Upload) Discard(tx *txn.Tx) (err error) {
+	c, err := findChunk(tx, u.Message, u.Chunk)
 	if err != nil || !slices.Contains(c.Open, u.Attempt) {
-		return record.Mutation{}, err
+		return err
 	}
-	u.deletePieces(&change, maxPieces)
+	u.deletePieces(tx, maxPieces)
 	c.end(u.Attempt)
-	c.write(&change)
-	h, found, err := find(v, u.Message.ID)
+	c.write(tx)
+	h, found, err := find(tx.Untracked(), u.Message.ID)
 	if found && h.State == Uploading && h.Here == 0 {
-		remove(&change, h.Record)
+		tx.Delete(h.Key)
 	}
-	return change, err
+	return err
 }
 
 // deletePieces deletes pieces whether they are there or not: looking would read them.
-func (u Upload) deletePieces(m *record.Mutation, pieces int) {
+func (u Upload) deletePieces(tx *txn.Tx, pieces int) {
 	for piece := range pieces {
-		m.Writes = append(m.Writes, record.Write{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece)})
+		tx.BlindDelete(pieceKey(u.Message, u.Chunk, u.Attempt, piece))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -19,42 +20,42 @@ func TestChunks(t *testing.T) {
 	if m.ContentSubject().Slot() != Subject("X26ABC2").Slot() {
 		t.Fatal("the content is elsewhere")
 	}
-	s.apply(Begin(s, m, start))
-	s.apply(Begin(s, m, start)) // again: nothing
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) }) // again: nothing
 	late, other := Upload{m, 2, 7}, Upload{m, 2, 8}
 	step := func(change record.Mutation, done bool, err error) bool {
 		t.Helper()
 		s.apply(change, err)
 		return done
 	}
-	step(late.Open(s))
-	step(other.Open(s))
-	step(late.Piece(s, 0, []byte("late")))
-	step(other.Piece(s, 0, []byte("oth")))
-	step(other.Piece(s, 1, []byte("er")))
+	step(try(s, late.Open))
+	step(try(s, other.Open))
+	step(s.piece(late, 0, []byte("late")))
+	step(s.piece(other, 0, []byte("oth")))
+	step(s.piece(other, 1, []byte("er")))
 	commit(s, other, m.ID, Uploaded{2, 5, Sum{2}})
 	commit(s, late, m.ID, Uploaded{2, 5, Sum{2}}) // the same one: nothing
-	_, _, err := late.Commit(s, m.ID, Uploaded{2, 4, Sum{3}}, start)
+	_, _, err := try(s, func(tx *txn.Tx) (Message, error) { return late.Commit(tx, m.ID, Uploaded{2, 4, Sum{3}}, start) })
 	refused(t, err, 409, "")
-	if !step(late.Piece(s, 1, nil)) {
+	if !step(s.piece(late, 1, nil)) {
 		t.Fatal("the chunk is there: the other try is done")
 	}
-	s.apply(late.Discard(s))
+	s.update(func(tx *txn.Tx) error { return late.Discard(tx) })
 	if len(list(t, s, "X26ABC2", "")) != 0 {
 		t.Fatal("visible without the first chunk")
 	}
 	_, _, err = FindMessage(s, "X26ABC2", m.ID)
 	refused(t, err, 410, "")
 	first := Upload{m, 1, 9}
-	step(first.Open(s))
-	_, _, err = Upload{m, 1, 10}.Piece(s, 0, nil)
+	step(try(s, first.Open))
+	_, _, err = s.piece(Upload{m, 1, 10}, 0, nil)
 	refused(t, err, 410, "")
-	step(first.Piece(s, 0, []byte("first")))
+	step(s.piece(first, 0, []byte("first")))
 	commit(s, first, m.ID, Uploaded{1, 5, Sum{1}})
 	if len(list(t, s, "X26ABC2", "")) != 1 {
 		t.Fatal("all chunks are there")
 	}
-	if !step(first.Open(s)) {
+	if !step(try(s, first.Open)) {
 		t.Fatal("a chunk that was acknowledged is sent again in vain")
 	}
 	found, _, err := FindMessage(s, "X26ABC2", m.ID)
@@ -80,7 +81,7 @@ func TestChunks(t *testing.T) {
 	}
 	_, err = FindPart(s, found, 3)
 	refused(t, err, 404, "20")
-	s.apply(Acknowledge(s, "X26ABC2", m.ID, start, true))
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
 	s.run(start.Add(time.Second))
 	if n := s.count(record.MessageChunks, record.MessagePieces); n != 0 {
 		t.Fatalf("%d records of content are left", n)
@@ -94,7 +95,7 @@ func TestChunks(t *testing.T) {
 // commit ends a try and returns the message as it stands then.
 func commit(s *store, u Upload, id string, all Uploaded) Message {
 	s.t.Helper()
-	change, m, err := u.Commit(s, id, all, start)
+	change, m, err := try(s, func(tx *txn.Tx) (Message, error) { return u.Commit(tx, id, all, start) })
 	s.apply(change, err)
 	return m
 }
@@ -106,11 +107,11 @@ func TestUploadNamed(t *testing.T) {
 	lasting := MessageID("X26ABC2", "what was sent")
 	upload := func(attempt uint64) Upload {
 		m := sample("X26ABC2", fmt.Sprint(attempt)).Place()
-		s.apply(Begin(s, m, start))
+		s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
 		u := Upload{m, 1, attempt}
-		change, _, err := u.Open(s)
+		change, _, err := try(s, u.Open)
 		s.apply(change, err)
-		change, _, err = u.Piece(s, 0, []byte("x"))
+		change, _, err = s.piece(u, 0, []byte("x"))
 		s.apply(change, err)
 		return u
 	}
@@ -120,7 +121,7 @@ func TestUploadNamed(t *testing.T) {
 			t.Fatalf("try %d became %+v", u.Attempt, m)
 		}
 	}
-	s.apply(upload(4).Discard(s))
+	s.update(func(tx *txn.Tx) error { return upload(4).Discard(tx) })
 	if got := list(t, s, "X26ABC2", ""); !slices.Equal(got, []string{lasting}) {
 		t.Fatal(got)
 	}
@@ -136,32 +137,32 @@ func TestHalfUploaded(t *testing.T) {
 	m := sample("X26ABC2", "1")
 	m.Chunks = 3
 	m = m.Place()
-	s.apply(Begin(s, m, start))
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
 	u := Upload{m, 1, 1}
-	change, _, err := u.Open(s)
+	change, _, err := try(s, u.Open)
 	s.apply(change, err)
-	change, _, err = u.Piece(s, 0, []byte("x"))
+	change, _, err = s.piece(u, 0, []byte("x"))
 	s.apply(change, err)
 	s.run(start.Add(UploadTime))
 	s.run(start.Add(UploadTime + time.Second)) // what is left to do comes a moment later
 	if n := s.count(record.MessageChunks, record.MessagePieces); n != 0 {
 		t.Fatalf("%d records of content are left", n)
 	}
-	_, _, err = u.Piece(s, 1, []byte("y"))
+	_, _, err = s.piece(u, 1, []byte("y"))
 	refused(t, err, 410, "")
-	_, _, err = u.Open(s)
+	_, _, err = try(s, u.Open)
 	refused(t, err, 410, "")
 	if s.count(record.MailboxErrands) != 0 {
 		t.Fatal("nobody is told of what nobody sent")
 	}
 	for attempt := range uint64(maxAttempts + 1) {
 		s = newStore(t)
-		s.apply(Begin(s, m, start))
+		s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
 		for a := range attempt {
-			change, _, err := Upload{m, 1, a}.Open(s)
+			change, _, err := try(s, Upload{m, 1, a}.Open)
 			s.apply(change, err)
 		}
 	}
-	_, _, err = Upload{m, 1, 99}.Open(s)
+	_, _, err = try(s, Upload{m, 1, 99}.Open)
 	refused(t, err, 429, "")
 }

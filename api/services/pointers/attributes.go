@@ -2,15 +2,12 @@ package pointers
 
 import (
 	"encoding/binary"
-	"errors"
 	"time"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorruptPointer is returned for a stored pointer that this package did not write.
-var ErrCorruptPointer = errors.New("pointers: corrupt record")
 
 // attributesFormat is the first byte of a pointer's attributes; on disk.
 const attributesFormat = 1
@@ -44,7 +41,7 @@ func (a attributes) encode() []byte {
 func decodeAttributes(b []byte) (attributes, error) {
 	var a attributes
 	if len(b) < attributesHead || b[0] != attributesFormat {
-		return a, ErrCorruptPointer
+		return a, txn.ErrCorrupt
 	}
 	rest := b[1+copy(a.attempt[:], b[1:]):]
 	a.created = time.UnixMicro(int64(binary.BigEndian.Uint64(rest))).UTC()
@@ -52,13 +49,13 @@ func decodeAttributes(b []byte) (attributes, error) {
 	for _, text := range [...]*string{&a.organisation, &a.category, &a.kind} {
 		n, size := binary.Uvarint(rest)
 		if size <= 0 || n > uint64(len(rest)-size) {
-			return attributes{}, ErrCorruptPointer
+			return attributes{}, txn.ErrCorrupt
 		}
 		*text = string(rest[size : size+int(n)])
 		rest = rest[size+int(n):]
 	}
 	if len(rest) > 0 {
-		return attributes{}, ErrCorruptPointer
+		return attributes{}, txn.ErrCorrupt
 	}
 	return a, nil
 }

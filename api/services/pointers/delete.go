@@ -38,44 +38,36 @@ func (d *Deletion) Next(now time.Time) (Step, bool) {
 	case d.done:
 		return d.after.Next(now)
 	case d.looked:
-		return Step{Subject: d.found.Person, Request: d.request, Func: txn.OldRule(d.remove)}, true
+		return Step{Subject: d.found.Person, Request: d.request, Func: d.delete}, true
 	}
-	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: txn.OldRule(d.look)}, true
+	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: d.look}, true
 }
 
 // look reads the alias, and deletes it with its pointer where both are in one shard.
-func (d *Deletion) look(r record.Reader) (m record.Mutation, err error) {
+func (d *Deletion) look(tx *txn.Tx) (err error) {
 	var found bool
-	d.found, found, err = alias.Locate(r, d.id.name())
+	d.found, found, err = alias.Locate(tx, d.id.name())
 	switch {
 	case err != nil:
-		return m, err
+		return err
 	case !found:
-		return m, notFound()
+		return notFound()
 	case !d.id.name().AtHome(d.found.Person):
-		return m, nil
+		return nil
 	}
-	return d.delete(r, AliasSubject(d.id))
-}
-
-// remove deletes a pointer whose alias is elsewhere.
-func (d *Deletion) remove(r record.Reader) (record.Mutation, error) {
-	return d.delete(r, d.found.Person)
+	return d.delete(tx)
 }
 
 // delete decides the deletion; the outcome is kept with the subject. A pointer that is
 // not there ends it too, but what promised it is put in order first: see Heard.
-func (d *Deletion) delete(r record.Reader, subject record.Subject) (m record.Mutation, err error) {
+func (d *Deletion) delete(tx *txn.Tx) (err error) {
 	var found bool
-	d.gone, found, err = load(r, d.found.Person, d.id)
+	d.gone, found, err = load(tx, d.found.Person, d.id)
 	if d.absent = err == nil && !found; err != nil || d.absent {
-		return m, err
+		return err
 	}
-	m = record.Mutation{Subject: subject, Request: d.request, Reads: []record.Read{{Key: d.gone.record.Key, Version: d.gone.record.Version}}}
-	if !d.request.IsZero() {
-		m.Outcome = d.outcome()
-	}
-	return m, remove(r, &m, d.gone)
+	tx.SetOutcome(d.request, d.outcome())
+	return remove(tx, d.gone)
 }
 
 // outcome is what is kept of the request.
@@ -91,14 +83,14 @@ func (d *Deletion) Heard(replay *record.Outcome, err error) {
 		d.end(replayed(replay))
 		if d.looked {
 			// Its alias may have been left behind, or be another's that has its pointer.
-			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, alias.OldExists(exists)).Remembering(d.request, d.outcome()))
+			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists).Remembering(d.request, d.outcome()))
 		}
 	case err != nil:
 		d.end(deleted.answer(d.id), err)
 	case d.absent:
 		// A half-made id: refused and forgotten, unless its pointer may still come.
 		d.end(deleted.answer(d.id), notFound())
-		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, alias.OldExists(exists)))
+		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists))
 	case d.looked || atHome:
 		d.end(deleted.answer(d.id), nil)
 		if !atHome {

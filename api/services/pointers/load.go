@@ -53,20 +53,20 @@ func (l *Load) Next(now time.Time) (Step, bool) {
 	case l.done:
 		return l.after.Next(now)
 	case l.there:
-		return Step{Subject: l.person, Func: txn.OldRule(l.replace)}, true
+		return Step{Subject: l.person, Func: l.replace}, true
 	}
 	return l.making.Next(now)
 }
 
 // replace is the rule for a pointer that is there already.
-func (l *Load) replace(r record.Reader) (m record.Mutation, err error) {
-	old, found, err := load(r, l.person, l.draft.ID)
+func (l *Load) replace(tx *txn.Tx) (err error) {
+	old, found, err := load(tx, l.person, l.draft.ID)
 	if l.replaced = found; err != nil || !found {
-		return m, err
+		return err
 	}
 	stored, err := fhir.ParseJSON(old.record.Body)
 	if err != nil {
-		return m, ErrCorruptPointer
+		return txn.ErrCorrupt
 	}
 	next := l.draft.stamped(l.draft.ID, l.begun, true)
 	meta := stored.Get("meta").Get("lastUpdated")
@@ -75,15 +75,12 @@ func (l *Load) replace(r record.Reader) (m record.Mutation, err error) {
 	}
 	same := next.Clone()
 	if same.Get("meta").Set("lastUpdated", meta); fhir.Equal(same, stored) {
-		return m, nil
+		return nil
 	}
 	a := old.attributes
 	a.category, a.kind = l.draft.category, l.draft.kind
-	return record.Mutation{
-		Subject: l.person,
-		Reads:   []record.Read{{Key: old.record.Key, Version: old.record.Version}},
-		Writes:  []record.Write{{Key: old.record.Key, Version: old.record.Version + 1, Attributes: a.encode(), Body: next.JSON()}},
-	}, nil
+	tx.Put(record.Write{Key: old.record.Key, Attributes: a.encode(), Body: next.JSON()})
+	return nil
 }
 
 // Heard implements Procedure.

@@ -6,13 +6,13 @@ import (
 	"net/url"
 
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // Operate implements service.Operated:
 //
 //	POST /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
-func (s *producer) Operate() []service.OperatorCall {
+func (s *producer) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "POST /admin/v1/permissions", Answer: s.grant}}
 }
 
@@ -23,9 +23,8 @@ func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any
 		return nil, err
 	}
 	service.LineOf(ctx).Concerns(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
-	err := s.env.Store.OldChange(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
-		d, err := Grant(r, p)
-		return d.Mutation, err
+	err := s.env.Store.Update(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(tx *txn.Tx) error {
+		return Grant(tx, p)
 	})
 	return struct{}{}, service.RefusedBy(err, ErrBadPermission)
 }

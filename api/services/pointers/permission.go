@@ -3,13 +3,11 @@ package pointers
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 
-	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -18,9 +16,6 @@ const (
 	maxPermissionTypes = 200
 	maxTypeBytes       = 200
 )
-
-// ErrCorruptPermission is returned for a stored permission that Grant did not write.
-var ErrCorruptPermission = errors.New("pointers: corrupt permission")
 
 // ErrBadPermission is returned for a permission that cannot be stored.
 var ErrBadPermission = errors.New("pointers: appId and odsCode are required, with at most 200 types of 200 characters")
@@ -37,6 +32,8 @@ type Permission struct {
 	Flags []string `json:"permissions,omitempty"`
 }
 
+var permissionTable = txn.Table[Permission]{ID: record.PointerPermissions}
+
 // PermissionKey names the record of an application's and an organisation's
 // permission. Both are hashed: the application's id may be long.
 func PermissionKey(application, organisation string) record.Key {
@@ -47,23 +44,21 @@ func PermissionKey(application, organisation string) record.Key {
 
 // Grant decides that the permission is as given; without types and flags the
 // organisation may nothing.
-func Grant(r record.Reader, p Permission) (fhir.Decision, error) {
+func Grant(tx *txn.Tx, p Permission) error {
+	if err := p.validate(); err != nil {
+		return err
+	}
+	permissionTable.Put(tx, PermissionKey(p.Application, p.Organisation), p)
+	return nil
+}
+
+func (p Permission) validate() error {
 	long := func(s string) bool { return len(s) > maxTypeBytes }
-	if p.Application == "" || p.Organisation == "" || len(p.Types) > maxPermissionTypes || len(p.Flags) > maxPermissionTypes ||
+	if p.Application == "" || p.Organisation == "" || max(len(p.Types), len(p.Flags)) > maxPermissionTypes ||
 		slices.ContainsFunc(p.Types, long) || slices.ContainsFunc(p.Flags, long) {
-		return fhir.Decision{}, ErrBadPermission
+		return ErrBadPermission
 	}
-	key := PermissionKey(p.Application, p.Organisation)
-	old, _, err := r.Get(key)
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	body, err := json.Marshal(p)
-	return fhir.Decision{Mutation: record.Mutation{
-		Subject: key.Subject,
-		Reads:   []record.Read{{Key: key, Version: old.Version}},
-		Writes:  []record.Write{{Key: key, Version: old.Version + 1, Body: body}},
-	}}, err
+	return nil
 }
 
 // narrowPermission is what a permission allowed both before and later.
@@ -77,15 +72,9 @@ func narrowPermission(p, later Permission) (Permission, bool) {
 //
 // All operations ask, reading and deleting included (contract 2.3).
 func Permitted(r record.Reader, q Requester) (Requester, error) {
-	rec, found, err := r.Get(PermissionKey(q.Application, q.Organisation()))
+	p, _, err := permissionTable.Get(r, PermissionKey(q.Application, q.Organisation()))
 	if err != nil {
 		return Requester{}, err
-	}
-	var p Permission
-	if found {
-		if err := json.Unmarshal(rec.Body, &p); err != nil {
-			return Requester{}, fmt.Errorf("%w: %w", ErrCorruptPermission, err)
-		}
 	}
 	for _, flag := range p.Flags {
 		q.allow(flag)

@@ -48,7 +48,7 @@ const (
 // call.
 func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Reader, now time.Time) (*Placement, error) {
 	p := &Placement{draft: d, requester: q, request: request, begun: now, known: map[ID]bool{}}
-	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: alias.OldExists(exists), Make: alias.OldMake(p.place)}
+	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Make: p.place}
 	if d.ID == "" {
 		making.Draw = func() (alias.Name, error) {
 			id, err := NewID(random, q.Organisation(), d.Person)
@@ -66,9 +66,8 @@ func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Read
 func (p *Placement) Join(together func(a, b record.Subject) bool) { p.making.Join(together) }
 
 // exists is an alias.Exists.
-func exists(r record.Reader, n alias.Name, person record.Subject, m *record.Mutation) (bool, error) {
-	p, found, err := load(r, person, ID(n.ID))
-	m.Reads = append(m.Reads, record.Read{Key: pointerKey(person, ID(n.ID)), Version: p.record.Version})
+func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
+	_, found, err := load(tx, person, ID(n.ID))
 	return found, err
 }
 
@@ -78,51 +77,51 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	case p.done:
 		return p.after.Next(now)
 	case p.phase == phaseCheck:
-		return Step{Subject: p.draft.Person, Request: p.request, Func: txn.OldRule(p.check)}, true
+		return Step{Subject: p.draft.Person, Request: p.request, Func: p.check}, true
 	case p.phase == phaseLook:
-		return Step{Subject: AliasSubject(p.looking), Func: txn.OldRule(p.look)}, true
+		return Step{Subject: AliasSubject(p.looking), Func: p.look}, true
 	case p.phase == phaseFind:
-		return Step{Subject: p.found, Func: txn.OldRule(p.find)}, true
+		return Step{Subject: p.found, Func: p.find}, true
 	}
 	return p.making.Next(now)
 }
 
-func (p *Placement) check(r record.Reader) (m record.Mutation, err error) {
-	_, err = p.draft.targets(r, p.requester, p.known)
-	return m, err
+func (p *Placement) check(tx *txn.Tx) (err error) {
+	_, err = p.draft.targets(tx, p.requester, p.known)
+	return err
 }
 
-func (p *Placement) look(r record.Reader) (m record.Mutation, err error) {
-	found, _, err := alias.Locate(r, p.looking.name())
+func (p *Placement) look(tx *txn.Tx) (err error) {
+	found, _, err := alias.Locate(tx, p.looking.name())
 	p.found = found.Person
-	return m, err
+	return err
 }
 
-func (p *Placement) find(r record.Reader) (m record.Mutation, err error) {
-	_, p.known[p.looking], err = load(r, p.found, p.looking)
-	return m, err
+func (p *Placement) find(tx *txn.Tx) (err error) {
+	_, p.known[p.looking], err = load(tx, p.found, p.looking)
+	return err
 }
 
 // place is the rule that makes the pointer.
-func (p *Placement) place(r record.Reader, n alias.Name, attempt alias.Attempt) (m record.Mutation, err error) {
-	p.targets, err = p.draft.targets(r, p.requester, p.known)
+func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err error) {
+	p.targets, err = p.draft.targets(tx, p.requester, p.known)
 	if err != nil {
-		return m, err
+		return err
 	}
 	id := ID(n.ID)
-	m.Reads, m.Outcome = p.targets.reads, outcome(p.targets.result(), p.draft.Person, id)
+	tx.SetOutcome(p.request, outcome(p.targets.result(), p.draft.Person, id))
 	for _, target := range p.targets.replaced {
-		if err := remove(r, &m, target); err != nil {
-			return m, err
+		if err := remove(tx, target); err != nil {
+			return err
 		}
 	}
 	d := p.draft
 	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
-	m.Writes = append(m.Writes, record.Write{
+	tx.BlindWrite(record.Write{
 		Key: pointerKey(d.Person, id), Version: attempt.Version(),
 		Attributes: a.encode(), Body: d.stamped(id, p.begun, p.requester.KeepDates).JSON(),
 	})
-	return m, nil
+	return nil
 }
 
 // Heard implements Procedure.

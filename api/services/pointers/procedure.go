@@ -3,6 +3,7 @@ package pointers
 import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -24,7 +25,7 @@ func outcome(r result, person record.Subject, id ID) record.Outcome {
 // replayed is the answer to a repeated request.
 func replayed(o *record.Outcome) (fhir.Answer, error) {
 	if len(o.Note) == 0 {
-		return fhir.Answer{}, ErrCorruptPointer
+		return fhir.Answer{}, txn.ErrCorrupt
 	}
 	return result(o.Note[0]).answer(ID(o.Note[1:])), nil
 }

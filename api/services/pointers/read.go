@@ -49,7 +49,7 @@ func Repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
 	if err != nil || !found || a.Until.After(now) {
 		return nil, false
 	}
-	return alias.NewAbandonment(id.name(), a, alias.OldExists(exists)), true
+	return alias.NewAbandonment(id.name(), a, exists), true
 }
 
 // ReadOwn answers a producer with its pointer as it is stored.

@@ -7,6 +7,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -20,7 +21,7 @@ func (Registrar) NewID(random io.Reader, custodian string, person record.Subject
 }
 
 // Add implements service.Pointers.
-func (Registrar) Add(r record.Reader, m *record.Mutation, p service.Pointer, now time.Time) error {
+func (Registrar) Add(tx *txn.Tx, p service.Pointer, now time.Time) error {
 	d := Draft{Person: record.Subject(p.Person), custodian: p.Custodian, kind: snomed + "|" + p.Type}
 	var category, display string
 	for _, t := range knownTypes {
@@ -41,16 +42,16 @@ func (Registrar) Add(r record.Reader, m *record.Mutation, p service.Pointer, now
 			"format", fhir.Object("system", p.Format.System, "code", p.Format.Code))))
 	a := attributes{created: now, organisation: d.custodian, category: d.category, kind: d.kind}
 	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Attributes: a.encode(), Body: d.stamped(ID(p.ID), now, false).JSON()}
-	m.Reads, m.Writes = append(m.Reads, record.Read{Key: write.Key}), append(m.Writes, write)
-	return alias.OldAdd(r, m, ID(p.ID).name(), d.Person)
+	tx.Require(write.Key, 0)
+	tx.Put(write)
+	return alias.Add(tx, ID(p.ID).name(), d.Person)
 }
 
 // Remove implements service.Pointers.
-func (Registrar) Remove(r record.Reader, m *record.Mutation, person record.Subject, id string) error {
-	p, found, err := load(r, person, ID(id))
+func (Registrar) Remove(tx *txn.Tx, person record.Subject, id string) error {
+	p, found, err := load(tx, person, ID(id))
 	if err != nil || !found {
 		return err
 	}
-	m.Reads = append(m.Reads, record.Read{Key: p.record.Key, Version: p.record.Version})
-	return remove(r, m, p)
+	return remove(tx, p)
 }

@@ -6,26 +6,25 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // seedPermissions takes a seed's nrlPermissions: what organisations may see of pointers. The sandbox's own organisation may see
 // all types through the applications of its personas, unless a seed or an operator has said otherwise.
-func seedPermissions(seed service.Seed) (service.OldSeeding, error) {
+func seedPermissions(seed service.Seed) (service.Seeding, error) {
 	var permissions []Permission
 	if err := seed.Take("nrlPermissions", &permissions); err != nil {
 		return nil, err
 	}
 	for i, p := range permissions {
-		if _, err := Grant(service.Empty{}, p); err != nil {
+		if err := p.validate(); err != nil {
 			return nil, &service.SeedError{Field: fmt.Sprintf("seed.nrlPermissions[%d]", i), Reason: err.Error()}
 		}
 	}
-	return func(ctx context.Context, change service.OldChange) error {
+	return func(ctx context.Context, change service.UpdateFunc) error {
 		for _, p := range permissions {
-			err := change(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(r record.Reader) (record.Mutation, error) {
-				d, err := Grant(r, p)
-				return d.Mutation, err
+			err := change(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(tx *txn.Tx) error {
+				return Grant(tx, p)
 			})
 			if err != nil {
 				return service.SeedAt("seed.nrlPermissions", err)
@@ -34,12 +33,11 @@ func seedPermissions(seed service.Seed) (service.OldSeeding, error) {
 		for _, persona := range []string{"healthcare-worker", "app", "privileged-application-restricted"} {
 			caller, _ := access.PersonaCaller(persona)
 			key := PermissionKey(caller.Application, caller.Organisation)
-			err := change(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
-				if _, found, err := r.Get(key); found || err != nil {
-					return record.Mutation{}, err
+			err := change(ctx, key.Subject, func(tx *txn.Tx) error {
+				if _, found, err := tx.Get(key); found || err != nil {
+					return err
 				}
-				d, err := Grant(r, Permission{Application: caller.Application, Organisation: caller.Organisation, Types: KnownTypes()})
-				return d.Mutation, err
+				return Grant(tx, Permission{Application: caller.Application, Organisation: caller.Organisation, Types: KnownTypes()})
 			})
 			if err != nil {
 				return service.SeedAt("seed.nrlPermissions", err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -86,36 +85,24 @@ func (s Search) shows(p stored) bool {
 
 // bundle is the searchset: with a link for consumers, with the total alone for a
 // count, and with an entry that is empty rather than absent (contract 2.9).
-func (s Search) bundle(found []stored, links string) []byte {
-	size := 512
-	for i := range found {
-		size += len(found[i].record.Body) + 16
-	}
-	b := append(make([]byte, 0, size), `{"resourceType":"Bundle","type":"searchset","total":`...)
-	b = strconv.AppendInt(b, int64(len(found)), 10)
+func (s Search) bundle(found []stored, baseURL string) []byte {
 	if s.audience == Count {
-		return append(b, '}')
+		return fhir.Bundle{Total: len(found)}.JSON()
 	}
+	entries := make([]fhir.Entry, 0, 32) // a constant capacity keeps this on the stack
+	for i := range found {
+		entries = append(entries, fhir.Entry{Resource: found[i].record.Body})
+	}
+	b := fhir.Bundle{Total: len(found), Entries: entries, KeepEmptyEntry: true}
 	if s.audience == Consumer {
-		b = append(b, `,"link":[{"relation":"self","url":`...)
-		// The link is the same for GET and POST.
-		url := links + "/record-locator/consumer/FHIR/R4/DocumentReference?" +
-			paramSubject + "=" + numberSystem + "|" + string(s.Person)
+		url := baseURL + consumerPrefix + "/DocumentReference?" + paramSubject + "=" + numberSystem + "|" + string(s.Person)
 		if s.custodian != "" {
 			url += "&" + paramCustodian + "=" + odsSystem + "|" + s.custodian
 		}
 		if s.filter != "" {
 			url += "&" + paramType + "=" + s.filter
 		}
-		b = append(fhir.AppendString(b, url), `}]`...)
+		b.Links = []fhir.Link{{Relation: "self", URL: url}}
 	}
-	b = append(b, `,"entry":[`...)
-	for i := range found {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = append(b, `{"resource":`...)
-		b = append(append(b, found[i].record.Body...), '}')
-	}
-	return append(b, ']', '}')
+	return b.JSON()
 }

@@ -20,32 +20,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service declares the interface of one audience.
-func Service(a Audience) service.OldService {
-	s := service.OldService{
-		Name: "pointers", Prefix: "/record-locator/consumer/FHIR/R4", NoCorrelationID: true, Access: table, PlainStatus: true,
-		Capability: capability.Details{Description: "Record locator, consumer"},
-		Say:        func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
-		Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
-			if len(allowed) == 0 || strings.HasSuffix(path, "/") { // behind which there is no id
-				return UnknownPath()
-			}
-			return MethodNotAllowed()
+// The paths of the two APIs.
+const (
+	consumerPrefix = "/record-locator/consumer/FHIR/R4"
+	producerPrefix = "/record-locator/producer/FHIR/R4"
+)
+
+// module returns the declarations that the producer and consumer APIs share.
+func module(prefix, description string, proto service.Binding) service.Module {
+	return service.Module{
+		Name: "pointers",
+		API: service.API{
+			Prefix: prefix, Proto: proto, NoCorrelationID: true, PlainStatus: true,
+			Capability: capability.Details{Description: description},
+		},
+		Access: service.Access{Policy: table},
+		Errors: service.ErrorFormat{
+			Translate: func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
+			Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
+				if len(allowed) == 0 || strings.HasSuffix(path, "/") {
+					return UnknownPath()
+				}
+				return MethodNotAllowed()
+			},
 		},
 	}
-	if a == Producer {
-		s.Capability.Description = "Record locator, producer"
-		s.Prefix, s.Seed = "/record-locator/producer/FHIR/R4", seedPermissions
-		s.Protections = map[record.Table]service.Protection{record.PointerPermissions: service.Narrowed(narrowPermission)}
-		s.Errors = []service.ErrorMapping{
-			service.Refusal[*Refusal]("pointers.Refusal"),
-			service.Fault("pointers.ErrNoID", ErrNoID),
-			service.Fault("pointers.ErrBadPermission", ErrBadPermission),
-			service.Corrupt("pointers.ErrCorruptPermission", ErrCorruptPermission),
-			service.Corrupt("pointers.ErrCorruptPointer", ErrCorruptPointer),
-		}
-	}
-	return s
 }
 
 // server is what both interfaces have.
@@ -170,9 +169,14 @@ func sentJSON(c service.Call, body *httpbody.HttpBody) error {
 	return CheckContentType(cmp.Or(body.GetContentType(), c.Request().Header("Content-Type")))
 }
 
-// ServeConsumer returns the operations of the consumer's interface.
-func ServeConsumer(e *service.Env) vertebrav1.PointerConsumerServer {
-	return &consumer{server: server{e}}
+// NewConsumer returns the consumer API.
+func NewConsumer(env *service.Env) service.Module {
+	s := &consumer{server: server{env}}
+	m := module(consumerPrefix, "Record locator, consumer", service.Bind[vertebrav1.PointerConsumerServer](s,
+		vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer))
+	kinds := s.kinds()
+	m.Hooks = service.Hooks{Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")}}
+	return m
 }
 
 type consumer struct {
@@ -214,7 +218,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 
 // Held implements service.Holder. Pointers are read as a consumer's search finds them: those of the types that the caller's
 // application may see on behalf of its organisation.
-func (s *consumer) Held() []service.Held {
+func (s *consumer) kinds() []service.Held {
 	return []service.Held{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
 		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
@@ -269,9 +273,4 @@ func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, er
 		return Requester{}, err
 	}
 	return s.permitted(ctx, c, q)
-}
-
-// Sections implements service.Sectioned.
-func (s *consumer) Sections() []service.Section {
-	return []service.Section{s.Held()[0].Section("pointers")}
 }

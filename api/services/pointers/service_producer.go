@@ -11,9 +11,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// ServeProducer returns the operations of the producer's interface.
-func ServeProducer(e *service.Env) vertebrav1.PointerProducerServer {
-	return &producer{server: server{e}}
+// NewProducer returns the producer API, which also declares the storage and error mappings of both APIs.
+func NewProducer(env *service.Env) service.Module {
+	s := &producer{server: server{env}}
+	m := module(producerPrefix, "Record locator, producer", service.Bind[vertebrav1.PointerProducerServer](s,
+		vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer))
+	m.Errors.Mappings = []service.ErrorMapping{
+		service.Refusal[*Refusal]("pointers.Refusal"),
+		service.Fault("pointers.ErrNoID", ErrNoID),
+		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
+	}
+	m.Storage.Protections = map[record.Table]service.Protection{permissionTable.ID: service.Narrowed(narrowPermission)}
+	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
+	return m
 }
 
 type producer struct {

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/pointers"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -196,11 +197,13 @@ func requestID(r request) (id record.RequestID) {
 // grant stores a permission.
 func (s *service) grant(t testing.TB, application, organisation string, types ...string) {
 	t.Helper()
-	d, err := pointers.Grant(s, pointers.Permission{Application: application, Organisation: organisation, Types: types})
+	d, err := txn.Run(s, pointers.PermissionKey(application, organisation).Subject, func(tx *txn.Tx) error {
+		return pointers.Grant(tx, pointers.Permission{Application: application, Organisation: organisation, Types: types})
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Put(t, d.Mutation)
+	s.Put(t, d)
 }
 
 // at returns the text at a dotted path of an answer, "" where there is none.

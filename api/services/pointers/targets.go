@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -21,8 +22,6 @@ type targets struct {
 	replaced []stored
 	// elsewhere are ids that the person has no pointer of, where that is no fault.
 	elsewhere []ID
-	// reads are all of the person's pointers that were looked for, with the version each had.
-	reads []record.Read
 	// any: there is an entry that replaces.
 	any bool
 }
@@ -40,7 +39,6 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		if _, valid := ParseID(related.target); !valid {
 			continue // no pointer has such an id, and no key room for it
 		}
-		t.reads = append(t.reads, record.Read{Key: pointerKey(d.Person, id), Version: p.record.Version})
 		switch {
 		case related.code != "replaces":
 		case !found:
@@ -92,11 +90,11 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 
 // remove adds to a mutation that a pointer is deleted, which the mutation says to have
 // read: with its alias, where that is in the same slot.
-func remove(r record.Reader, m *record.Mutation, p stored) error {
+func remove(tx *txn.Tx, p stored) error {
 	id := ID(p.record.Key.Rest)
-	m.Writes = append(m.Writes, record.Write{Key: p.record.Key})
+	tx.Delete(p.record.Key)
 	if !id.name().AtHome(p.record.Key.Subject) {
 		return nil
 	}
-	return alias.OldRemove(r, m, id.name(), p.attempt)
+	return alias.Remove(tx, id.name(), p.attempt)
 }

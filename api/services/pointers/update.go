@@ -31,14 +31,14 @@ func (u *Update) Next(time.Time) (Step, bool) {
 	case u.done:
 		return Step{}, false
 	case u.person == "":
-		return Step{Subject: AliasSubject(u.draft.ID), Func: txn.OldRule(u.look)}, true
+		return Step{Subject: AliasSubject(u.draft.ID), Func: u.look}, true
 	}
-	return Step{Subject: u.person, Request: u.request, Func: txn.OldRule(u.replace)}, true
+	return Step{Subject: u.person, Request: u.request, Func: u.replace}, true
 }
 
-func (u *Update) look(r record.Reader) (m record.Mutation, err error) {
-	u.person, err = Locate(r, u.draft.ID)
-	return m, err
+func (u *Update) look(tx *txn.Tx) (err error) {
+	u.person, err = Locate(tx, u.draft.ID)
+	return err
 }
 
 // Heard implements Procedure.
@@ -74,24 +74,24 @@ func withoutText(reference *fhir.Value) *fhir.Value {
 }
 
 // replace is the rule of an update. The date stays what it was.
-func (u *Update) replace(r record.Reader) (m record.Mutation, err error) {
-	old, found, err := load(r, u.person, u.draft.ID)
+func (u *Update) replace(tx *txn.Tx) (err error) {
+	old, found, err := load(tx, u.person, u.draft.ID)
 	switch {
 	case err != nil:
-		return m, err
+		return err
 	case !found:
-		return m, notFound()
+		return notFound()
 	}
 	document, err := fhir.ParseJSON(old.record.Body)
 	if err != nil {
-		return m, fmt.Errorf("%w: %w", ErrCorruptPointer, err)
+		return fmt.Errorf("%w: %w", txn.ErrCorrupt, err)
 	}
 	if subject := document.Get("subject"); fhir.Equal(withoutText(subject), u.draft.document.Get("subject")) {
 		u.draft.document.Set("subject", subject) // as its producer reads it whose patient's details are concealed
 	}
 	for _, name := range immutable {
 		if !fhir.Equal(document.Get(name), u.draft.document.Get(name)) {
-			return m, badRequest("The field '"+name+"' is immutable and cannot be updated", name)
+			return badRequest("The field '"+name+"' is immutable and cannot be updated", name)
 		}
 	}
 	next := u.draft.stamped(u.draft.ID, u.begun, false)
@@ -102,11 +102,8 @@ func (u *Update) replace(r record.Reader) (m record.Mutation, err error) {
 	}
 	a := old.attributes
 	a.category = u.draft.category
-	key := old.record.Key
 	u.answer = updated.answer(u.draft.ID)
-	return record.Mutation{
-		Subject: u.person, Request: u.request, Outcome: outcome(updated, u.person, u.draft.ID),
-		Reads:  []record.Read{{Key: key, Version: old.record.Version}},
-		Writes: []record.Write{{Key: key, Version: old.record.Version + 1, Attributes: a.encode(), Body: next.JSON()}},
-	}, nil
+	tx.Put(record.Write{Key: old.record.Key, Attributes: a.encode(), Body: next.JSON()})
+	tx.SetOutcome(u.request, outcome(updated, u.person, u.draft.ID))
+	return nil
 }

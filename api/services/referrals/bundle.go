@@ -71,22 +71,18 @@ type searchset struct {
 }
 
 func (s *server) found(set searchset) fhir.Answer {
-	links := fhir.Array(fhir.Object("relation", "self", "url", s.url(set.kind, set.query)))
+	bundle := fhir.Bundle{Total: max(set.total, len(set.matches))}
+	bundle.Links = []fhir.Link{{Relation: "self", URL: s.url(set.kind, set.query)}}
 	if set.next != nil {
-		links.Items = append(links.Items, fhir.Object("relation", "next", "url", s.url(set.kind, set.next)))
+		bundle.Links = append(bundle.Links, fhir.Link{Relation: "next", URL: s.url(set.kind, set.next)})
 	}
-	bundle := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", max(set.total, len(set.matches)), "link", links)
-	entries := fhir.Array()
 	for i, resource := range append(set.matches, set.includes...) {
 		mode := "match"
 		if i >= len(set.matches) {
 			mode = "include"
 		}
 		at := s.url(resource.Get("resourceType").Str()+"/"+resource.Get("id").Str(), nil)
-		entries.Items = append(entries.Items, fhir.Object("fullUrl", at, "resource", resource, "search", fhir.Object("mode", mode)))
-	}
-	if len(entries.Items) > 0 {
-		bundle.Set("entry", entries)
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: at, Value: resource, Mode: mode})
 	}
 	return fhir.Answer{Status: 200, Body: bundle.JSON()}
 }

@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -58,33 +59,28 @@ func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.
 	return c
 }
 
-func contactsKey(person record.Subject) record.Key {
-	return record.Key{Subject: person, Table: record.CareContacts}
-}
-
 // keepContacts adds to a mutation that its person has these contacts more, and loses those that are too old or too many.
-func keepContacts(r record.Reader, m *record.Mutation, now time.Time, more ...contact) error {
-	var all []contact
-	rec, err := read(r, m, contactsKey(m.Subject))
-	if err == nil && rec.Version != 0 {
-		err = decode(rec.Body, &all)
+func keepContacts(tx *txn.Tx, now time.Time, more ...contact) error {
+	key := contactTable.Key(tx.Subject(), "")
+	all, version, err := contactTable.Get(tx, key)
+	if err != nil {
+		return err
 	}
 	all = slices.DeleteFunc(append(more, all...), func(c contact) bool { return !c.Time.Add(contactsKept).After(now) })
 	slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
-	write := record.Write{Key: rec.Key}
-	if all = all[:min(len(all), maxContacts)]; len(all) > 0 {
-		// A version that begins anew after a deletion could meet the condition of a rule that has read an older record.
-		write.Version = max(rec.Version+1, uint64(now.UnixMicro()))
-		write.Body, write.Postings = encode(all), due(all[len(all)-1].Time.Add(contactsKept))
+	if all = all[:min(len(all), maxContacts)]; len(all) == 0 {
+		tx.Delete(key)
+		return nil
 	}
-	m.Writes = append(m.Writes, write)
-	return err
+	// Versions must not restart after a deletion, or a precondition on the deleted record could hold again.
+	version = max(version+1, uint64(now.UnixMicro()))
+	contactTable.BlindPut(tx, key, version, all, record.Due(all[len(all)-1].Time.Add(contactsKept)))
+	return nil
 }
 
 // trimContacts is the timer of a person's contacts.
-func trimContacts(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-	m := record.Mutation{Subject: key.Subject}
-	return m, keepContacts(r, &m, now)
+func trimContacts(tx *txn.Tx, key record.Key, now time.Time) error {
+	return keepContacts(tx, now)
 }
 
 // resource is the contact as an Encounter. Without place it does not say where.
@@ -138,8 +134,8 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 			return fhir.Answer{}, err
 		}
 		noted := contactAt(own, sent, derivedID(string(c.request[:])), "", c.now)
-		return c.decide(ctx, record.Subject(p.Number), func(r record.Reader, m *record.Mutation) error {
-			return cmp.Or(p.living(), keepContacts(r, m, c.now, noted))
+		return c.decide(ctx, record.Subject(p.Number), func(tx *txn.Tx, _ *record.Outcome) error {
+			return cmp.Or(p.living(), keepContacts(tx, c.now, noted))
 		}, func(record.Outcome) fhir.Answer {
 			return fhir.Answer{Status: 200, Body: noted.resource(p.Number, true).JSON()}
 		})
@@ -159,20 +155,16 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		set := searchset{kind: "Encounter", query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
 		since := c.now.Add(-contactsShown)
 		if date != "" {
-			text, bounded := strings.CutPrefix(withPlus(date), "ge")
+			bound, text := params.CutPrefix(withPlus(date))
 			first, ok := fhir.ParseDateTime(text)
-			if !bounded || !ok {
+			if bound != params.Ge || !ok {
 				return fhir.Answer{}, badRequest("value", "The parameter date must be ge and a date or time")
 			}
 			since, set.query["date"] = first.Time, []string{withPlus(date)}
 		}
 		var all []contact
 		p, err := c.personOf(ctx, c.View, n, func(r record.Reader, under fhir.Number, _ []state) error {
-			var some []contact
-			rec, found, err := r.Get(contactsKey(record.Subject(under)))
-			if found {
-				err = decode(rec.Body, &some)
-			}
+			some, _, err := contactTable.Get(r, contactTable.Key(record.Subject(under), ""))
 			all = append(all, some...)
 			return err
 		})
@@ -182,7 +174,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
 		for _, one := range all {
 			if !one.Time.Before(since) && one.Time.Add(contactsKept).After(c.now) {
-				set.matches = append(set.matches, one.resource(p.Number, p.Concealed.From(c.Caller()) == nil || one.Organisation == c.organisation))
+				set.matches = append(set.matches, one.resource(p.Number, p.Redaction == nil || one.Organisation == c.organisation))
 			}
 		}
 		return s.found(set), nil

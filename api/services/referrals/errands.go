@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -24,35 +25,28 @@ type errand struct {
 }
 
 // add adds the errand to a mutation. The same errand twice is one, so it has no condition.
-func (e errand) add(m *record.Mutation, person record.Subject, name string, at time.Time) {
-	key := record.Key{Subject: person, Table: record.ReferralErrands, Rest: name}
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: uint64(at.UnixMicro()), Body: encode(e), Postings: due(at)})
+func (e errand) add(tx *txn.Tx, person record.Subject, name string, at time.Time) {
+	taskTable.BlindPut(tx, taskTable.Key(person, name), uint64(at.UnixMicro()), e, record.Due(at))
 }
 
-// Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{record.TimeSlots: s.slotDue, record.ReferralErrands: s.errandDue}
-}
-
-func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
-	var e errand
-	rec, _, err := r.Get(key)
-	if err == nil {
-		err = decode(rec.Body, &e)
+func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+	e, version, err := taskTable.Get(r, key)
+	if err == nil && version == 0 {
+		err = txn.ErrCorrupt
 	}
-	return func(ctx context.Context) service.OldTimer {
+	return func(ctx context.Context) service.Timer {
 		var err error
 		if slot := slotKey(e.Of, e.Free); e.Free != "" {
-			err = s.env.Store.OldChange(ctx, slot.Subject, endHold(slot, key.Rest, false))
+			err = s.env.Store.Update(ctx, slot.Subject, endHold(slot, key.Rest, false))
 		} else if e.Move {
 			err = s.finishMove(ctx, s.env.Store, lastPart(string(key.Subject)))
 		} else if e.Purge {
 			left := stateKey(record.Subject(placeholderOf(lastPart(key.Rest))), lastPart(key.Rest))
-			err = s.env.Store.OldChange(ctx, left.Subject, func(r record.Reader) (record.Mutation, error) {
-				if _, found, err := r.Get(left); err != nil || !found {
-					return record.Mutation{}, err
+			err = s.env.Store.Update(ctx, left.Subject, func(tx *txn.Tx) error {
+				if _, found, err := tx.Get(left); err != nil || !found {
+					return err
 				}
-				return s.expire(r, left, now)
+				return s.expire(tx, left, now)
 			})
 		} else {
 			var numbers []fhir.Number
@@ -63,43 +57,42 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 				return err
 			})
 			for i := 0; err == nil && dead && i < len(numbers); i++ {
-				err = s.env.Store.OldChange(ctx, record.Subject(numbers[i]), func(r record.Reader) (record.Mutation, error) {
-					m := record.Mutation{Subject: record.Subject(numbers[i])}
-					return m, s.endAll(r, &m, m.Subject, now)
+				err = s.env.Store.Update(ctx, record.Subject(numbers[i]), func(tx *txn.Tx) error {
+					return s.endAll(tx, tx.Subject(), now)
 				})
 			}
 		}
 		if err == nil {
 			return forget
 		}
-		return func(_ record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			m := record.Mutation{Subject: key.Subject}
-			e.add(&m, key.Subject, key.Rest, now.Add(retryAfter))
-			return m, nil
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			e.add(tx, key.Subject, key.Rest, now.Add(retryAfter))
+			return nil
 		}
 	}, err
 }
 
 // endAtDeath is service.OldService.Follow: the mutation that records a death ends the person's referrals and bookings (contract 7).
-func (n Node) endAtDeath(r record.Reader, m *record.Mutation, now time.Time) error {
-	i := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
+func (n Node) endAtDeath(tx *txn.Tx, now time.Time) error {
+	writes := tx.Pending().Writes
+	i := slices.IndexFunc(writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
 	if i < 0 {
 		return nil
 	}
-	person := m.Writes[i].Key.Subject
-	merged, err := people.NoteOf(r, fhir.Number(person))
+	person := writes[i].Key.Subject
+	merged, err := people.NoteOf(tx.Untracked(), fhir.Number(person))
 	if err != nil {
 		return err
 	}
 	if len(merged.Numbers) > 0 {
-		errand{}.add(m, person, "death", now)
+		errand{}.add(tx, person, "death", now)
 	}
-	return n.endAll(r, m, person, now)
+	return n.endAll(tx, person, now)
 }
 
 // endAll adds to a mutation that the open referrals under a number are revoked, and the bookings to come cancelled.
-func (n Node) endAll(r record.Reader, m *record.Mutation, person record.Subject, now time.Time) error {
-	all, err := statesOf(r, m, person)
+func (n Node) endAll(tx *txn.Tx, person record.Subject, now time.Time) error {
+	all, err := guardedStates(tx, person)
 	if err != nil {
 		return err
 	}
@@ -112,11 +105,11 @@ func (n Node) endAll(r record.Reader, m *record.Mutation, person record.Subject,
 			next.Status = "cancelled"
 		}
 		next.touch(now)
-		m.Reads = append(m.Reads, record.Read{Key: stateKey(person, old.ID), Version: old.Version})
-		if err := n.save(r, m, old, &next, now); err != nil {
+		tx.Require(stateKey(person, old.ID), old.Version)
+		if err := n.save(tx, old, &next, now); err != nil {
 			return err
 		}
-		m.Events = append(m.Events, record.Event{Type: eventEnded, Subject: person, Body: []byte(old.ID)})
+		tx.Emit(record.Event{Type: eventEnded, Subject: person, Body: []byte(old.ID)})
 	}
 	return nil
 }

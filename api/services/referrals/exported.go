@@ -12,8 +12,8 @@ func Exported() service.Exported {
 			if rec.Key.Rest == "" {
 				return nil, nil
 			}
-			var s state
-			if err := decode(rec.Body, &s); err != nil {
+			s, err := stateTable.Value(rec)
+			if err != nil {
 				return nil, err
 			}
 			resource, err := s.resource(r)

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -70,17 +71,17 @@ func decodeSlot(rec record.Record) (slot, error) {
 		copy(s.Holder.Request[:], c.Take(len(s.Holder.Request)))
 	}
 	if c.Bad || format != slotFormat {
-		return slot{}, ErrCorrupt
+		return slot{}, txn.ErrCorrupt
 	}
 	return s, nil
 }
 
 // loadSlot reads a slot, and makes a mutation conditional on it. One that is absent has version 0.
-func loadSlot(r record.Reader, m *record.Mutation, key record.Key) (slot, error) {
+func loadSlot(r record.Reader, key record.Key) (slot, error) {
 	if !fhir.IsUUID(key.Rest) {
 		return slot{}, nil
 	}
-	rec, err := read(r, m, key)
+	rec, _, err := r.Get(key)
 	if err != nil || rec.Version == 0 {
 		return slot{}, err
 	}
@@ -90,7 +91,7 @@ func loadSlot(r record.Reader, m *record.Mutation, key record.Key) (slot, error)
 func (s slot) resource() (*fhir.Value, error) {
 	resource, err := fhir.ParseJSON(s.record.Body)
 	if err != nil {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	if s.Holder != nil {
 		resource.Set("status", fhir.NewString("busy"))
@@ -102,39 +103,38 @@ func (s slot) resource() (*fhir.Value, error) {
 // the same request, if that one holds the slot or has it.
 func (s *server) hold(ctx context.Context, c *call, booking state) (id string, err error) {
 	key := slotKey(booking.Receiver, booking.Slot)
-	rule := func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		one, err := loadSlot(r, &m, key)
+	rule := func(tx *txn.Tx) error {
+		one, err := loadSlot(tx, key)
 		switch h := one.Holder; {
 		case err != nil:
-			return m, err
+			return err
 		case one.record.Version == 0:
-			return m, notFound("slot")
+			return notFound("slot")
 		case !one.Start.Equal(booking.Start) || !one.End.Equal(booking.End):
-			return m, badContent("invariant", "start and end of the Appointment must be those of its slot")
+			return badContent("invariant", "start and end of the Appointment must be those of its slot")
 		case h != nil && h.Request == c.request && h.Person == booking.Number:
 			id = h.Appointment
-			return record.Mutation{}, nil
+			return nil
 		case h != nil && h.Until.IsZero():
-			return m, conflict("The slot is taken")
+			return conflict("The slot is taken")
 		case h != nil:
-			return m, errHeld
+			return errHeld
 		case !one.End.After(c.now):
-			return m, conflict("The slot is in the past")
+			return conflict("The slot is in the past")
 		}
 		id, one.Holder = booking.ID, &holder{Person: booking.Number, Appointment: booking.ID, Until: c.now.Add(holdTime), Request: c.request}
-		m.Writes = append(m.Writes, one.write())
-		return m, nil
+		tx.Put(one.write())
+		return nil
 	}
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		// A look comes first. Decisions about one slot queue, and those who cannot have it would hold up the one who has.
 		err := c.current(ctx, key.Subject, func(r record.Reader) error {
-			_, err := rule(r)
+			_, err := txn.Run(r, key.Subject, rule)
 			return err
 		})
 		if err == nil {
-			_, err = c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, rule)
+			err = c.Store().Update(ctx, key.Subject, rule)
 		}
 		if !errors.Is(err, errHeld) {
 			return id, err
@@ -146,20 +146,19 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 }
 
 // endHold is the rule that makes a slot busy, or frees it, if a booking still has it. It changes nothing otherwise.
-func endHold(key record.Key, appointment string, booked bool) func(record.Reader) (record.Mutation, error) {
-	return func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		one, err := loadSlot(r, &m, key)
+func endHold(key record.Key, appointment string, booked bool) txn.Func {
+	return func(tx *txn.Tx) error {
+		one, err := loadSlot(tx, key)
 		switch h := one.Holder; {
 		case err != nil || h == nil || h.Appointment != appointment || booked && h.Until.IsZero():
-			return record.Mutation{}, err
+			return err
 		case booked:
 			h.Until = time.Time{}
 		default:
 			one.Holder = nil
 		}
-		m.Writes = append(m.Writes, one.write())
-		return m, nil
+		tx.Put(one.write())
+		return nil
 	}
 }
 
@@ -170,50 +169,47 @@ func refusalKey(person record.Subject, appointment string) record.Key {
 // settle reports whether a booking has its slot. Where it has not been made, it never will be from then on.
 func (s *server) settle(ctx context.Context, person record.Subject, appointment string) (booked bool, err error) {
 	now := s.env.Now()
-	err = s.env.Store.OldChange(ctx, person, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: person}
-		made, err := loadState(r, &m, person, appointment)
+	err = s.env.Store.Update(ctx, person, func(tx *txn.Tx) error {
+		made, err := loadState(tx, person, appointment)
 		if booked = made.hasSlot(); err != nil || made.Version != 0 {
-			return record.Mutation{}, err
+			return err
 		}
-		refusal, err := read(r, &m, refusalKey(person, appointment))
-		if refusal.Version == 0 {
-			m.Writes = append(m.Writes, record.Write{Key: refusal.Key, Version: 1, Postings: due(now.Add(refusalKept))})
+		if fence := refusalKey(person, appointment); tx.Version(fence) == 0 {
+			tx.Put(record.Write{Key: fence, Postings: due(now.Add(refusalKept))})
 		}
-		return m, err
+		return nil
 	})
 	return booked, err
 }
 
 // slotDue is the task of a slot whose hold has run out, or that has been kept long enough.
-func (s *server) slotDue(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
-	one, err := loadSlot(r, &record.Mutation{}, key)
+func (s *server) slotDue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	one, err := loadSlot(r, key)
 	if err != nil {
 		return nil, err
 	}
 	h := one.Holder
-	return func(ctx context.Context) service.OldTimer {
+	return func(ctx context.Context) service.Timer {
 		if h == nil || h.Until.IsZero() {
-			return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-				m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}
+			return func(tx *txn.Tx, key record.Key, now time.Time) error {
 				if one.End.Add(slotKept).After(now) {
-					return record.Mutation{}, nil
+					return nil
 				}
-				return m, countSlots(r, &m, -1)
+				tx.BlindDelete(key)
+				return countSlots(tx, -1)
 			}
 		}
 		booked, unreached := s.settle(ctx, record.Subject(h.Person), h.Appointment)
-		return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
 			if unreached == nil {
-				return endHold(key, h.Appointment, booked)(r)
+				return endHold(key, h.Appointment, booked)(tx)
 			}
-			m := record.Mutation{Subject: key.Subject}
-			one, err := loadSlot(r, &m, key)
+			one, err := loadSlot(tx, key)
 			if err == nil && one.Holder != nil && !one.Holder.Until.IsZero() {
 				one.Holder.Until = now.Add(retryAfter)
-				m.Writes = append(m.Writes, one.write())
+				tx.Put(one.write())
 			}
-			return m, err
+			return err
 		}
 	}, nil
 }

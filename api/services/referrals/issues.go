@@ -2,16 +2,13 @@ package referrals
 
 import (
 	"encoding/json"
-	"errors"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 )
 
 // words are the code system of the service's refusals (contract 2). Diagnostics say nothing about a person.
 var words = fhir.Words{System: "https://fhir.nhs.uk/Codesystem/http-error-codes"}
-
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("referrals: corrupt record")
 
 func refuse(status int, coding, code, diagnostics string) *fhir.Issue {
 	return words.Coded(status, code, coding, "", diagnostics)
@@ -87,7 +84,7 @@ func parseResource(body []byte, kind string) (*fhir.Value, error) {
 // decode reads what encode wrote. The error of encoding/json may quote the bytes, and is not passed on.
 func decode(stored []byte, into any) error {
 	if json.Unmarshal(stored, into) != nil {
-		return ErrCorrupt
+		return txn.ErrCorrupt
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -65,8 +66,9 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 	}
 	for part := range slices.Chunk(l.bundle, partBytes) {
 		write := record.Write{Key: l.parts().Key(l.key.Subject, l.Parts), Version: 1, Body: part, Postings: due(c.now.Add(partWait))}
-		err := s.env.Store.OldChange(ctx, l.key.Subject, func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Subject: l.key.Subject, Writes: []record.Write{write}}, nil
+		err := s.env.Store.Update(ctx, l.key.Subject, func(tx *txn.Tx) error {
+			tx.BlindWrite(write)
+			return nil
 		})
 		if err != nil {
 			return l, err
@@ -78,24 +80,25 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 }
 
 // send adds to a mutation that the letter is kept, and the event that delivers it.
-func (l letter) send(m *record.Mutation) {
-	m.Writes = append(m.Writes, record.Write{Key: l.key, Version: 1, Attributes: encode(l), Body: l.bundle})
+func (l letter) send(tx *txn.Tx) {
+	tx.BlindWrite(record.Write{Key: l.key, Version: 1, Attributes: encode(l), Body: l.bundle})
 	if l.Mailbox != "" {
-		m.Events = append(m.Events, record.Event{Type: eventMessage, Subject: l.key.Subject, Body: []byte(l.key.Rest)})
+		tx.Emit(record.Event{Type: eventMessage, Subject: l.key.Subject, Body: []byte(l.key.Rest)})
 	}
 }
 
 // sweepPart is the timer of a part: it stays if its message was sent, and goes otherwise.
-func sweepPart(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+func sweepPart(tx *txn.Tx, key record.Key, now time.Time) error {
 	message := key
 	message.Rest = key.Rest[:max(0, strings.LastIndexByte(key.Rest, '/'))]
-	if _, sent, err := r.Get(message); err != nil {
-		return record.Mutation{}, err
+	if _, sent, err := tx.Untracked().Get(message); err != nil {
+		return err
 	} else if !sent {
-		return forget(r, key, now)
+		return forget(tx, key, now)
 	}
-	part, _, err := r.Get(key)
-	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key, Version: part.Version + 1, Body: bytes.Clone(part.Body)}}}, err
+	part, _, err := tx.Get(key)
+	tx.Put(record.Write{Key: key, Body: bytes.Clone(part.Body)})
+	return err
 }
 
 // told is service.OldService.Told. A record that cannot be decoded makes no notice: an error would hold up the shard's later events.

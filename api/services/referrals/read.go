@@ -53,7 +53,7 @@ func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody
 			return fhir.Answer{}, err
 		case resource == nil:
 			return fhir.Answer{}, notFound(kind)
-		case application && !found.involves(c.organisation), c.Caller().Mode == access.Patient && !p.isCaller(c):
+		case application && !found.involves(c.organisation), p.OtherPatient:
 			return fhir.Answer{}, forbidden("The " + kind + " is another organisation's, or another person's")
 		case !application && found.unidentified(): // it has no pointer that could lead a user to it
 			return fhir.Answer{}, forbidden("Only its two organisations may read a " + kind + " without an NHS number")
@@ -102,7 +102,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 		switch {
 		case err != nil:
 			return fhir.Answer{}, err
-		case own && !p.isCaller(c):
+		case p.OtherPatient:
 			return fhir.Answer{}, forbidden("Patients may ask for their own referrals and bookings only")
 		case size > maxFoundBytes:
 			return fhir.Answer{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
@@ -117,10 +117,10 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 }
 
 // Sections implements service.Sectioned. The visibility rules limit the search to what the caller's pointers lead to.
-func (s *server) Sections() []service.Section {
+func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-			states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
+			states, err := statesOf(r, record.Subject(holder.Number))
 			for i := 0; i < len(states) && err == nil; i++ {
 				var resource *fhir.Value
 				if resource, err = states[i].resource(r); err == nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -80,7 +81,7 @@ func (s section) get(r record.Reader, id string) (resource *fhir.Value, version 
 		return nil, 0, err
 	}
 	if resource, err = fhir.ParseJSON(rec.Body); err != nil {
-		return nil, 0, ErrCorrupt
+		return nil, 0, txn.ErrCorrupt
 	}
 	return resource, rec.Version, nil
 }
@@ -108,38 +109,31 @@ func (s section) of(r record.Reader, organisation string, most int) (ids []strin
 }
 
 // replace adds to a mutation that the entry of an id becomes another; nil deletes it. It sets the mutation's outcome.
-func (s section) replace(r record.Reader, m *record.Mutation, id string, next *fhir.Value, now time.Time) error {
-	old, version, err := s.get(r, id)
+func (s section) replace(tx *txn.Tx, id string, next *fhir.Value, now time.Time) (record.Write, error) {
+	old, version, err := s.get(tx, id)
 	if err != nil {
-		return err
+		return record.Write{}, err
 	}
 	write := record.Write{Key: s.byID(id)}
 	if next != nil {
 		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version+1, 10), "lastUpdated", timestamp(now)))
 		write.Version, write.Body = version+1, next.JSON()
 	}
-	m.Reads, m.Writes = append(m.Reads, record.Read{Key: write.Key, Version: version}), append(m.Writes, write)
-	m.Outcome.Version, m.Outcome.Note = write.Version, write.Body
-
+	tx.BlindWrite(write)
 	before, after := s.leads(old), s.leads(next)
 	for _, key := range slices.Concat(before, after) {
 		stood, stands := slices.Contains(before, key), slices.Contains(after, key)
-		if stood && stands {
-			continue
-		}
-		lead, err := read(r, m, key)
 		switch {
-		case err != nil:
-			return err
+		case stood && stands:
 		case stood:
-			m.Writes = append(m.Writes, record.Write{Key: key})
-		case lead.Version != 0:
-			return conflict("Another " + s.kind + " has that identifier")
+			tx.Delete(key)
+		case tx.Version(key) != 0:
+			return write, conflict("Another " + s.kind + " has that identifier")
 		default:
-			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: []byte(id)})
+			tx.Put(record.Write{Key: key, Body: []byte(id)})
 		}
 	}
-	return nil
+	return write, nil
 }
 
 // parse reads an entry that an organisation has sent.

@@ -8,7 +8,9 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -58,12 +60,12 @@ func (s *server) putEntry(ctx context.Context, verb string, in section, id strin
 				return fhir.Answer{}, forbidden("address names a mailbox of another organisation")
 			}
 		}
-		return c.decide(ctx, registerSubject, func(r record.Reader, m *record.Mutation) error {
-			old, version, err := in.get(r, id)
+		return c.decide(ctx, registerSubject, func(tx *txn.Tx, outcome *record.Outcome) error {
+			old, version, err := in.get(tx, id)
 			if err != nil {
 				return err
 			}
-			endpoint, _, err := endpoints.get(r, lastPart(next.Get("endpoint").At(0).Get("reference").Str()))
+			endpoint, _, err := endpoints.get(tx.Untracked(), lastPart(next.Get("endpoint").At(0).Get("reference").Str()))
 			switch match := c.Request().Header("If-Match"); {
 			case err != nil:
 				return err
@@ -74,7 +76,7 @@ func (s *server) putEntry(ctx context.Context, verb string, in section, id strin
 			case match != "" && match != fhir.ETag(version):
 				return conflict("The " + in.kind + " has changed since it was read")
 			case old == nil:
-				others, err := in.of(r, c.organisation, maxEntriesOfOne)
+				others, err := in.of(tx.Untracked(), c.organisation, maxEntriesOfOne)
 				if err != nil {
 					return err
 				}
@@ -82,16 +84,18 @@ func (s *server) putEntry(ctx context.Context, verb string, in section, id strin
 					return unprocessable("too-costly", fmt.Sprintf("An organisation may register %d of this kind", maxEntriesOfOne))
 				}
 				if verb == "Put" {
-					m.Outcome.Status = 201
+					outcome.Status = 201
 				}
 			case in == services && identifierIn(old.Get("identifier"), serviceSystem) != identifierIn(next.Get("identifier"), serviceSystem):
 				// The identifier may be another service's, which is a conflict whatever else is wrong.
-				if err := in.replace(r, &record.Mutation{}, id, next, c.now); err != nil {
+				if _, err := in.replace(tx, id, next, c.now); err != nil {
 					return err
 				}
 				return badContent("invariant", "The number of a service cannot change: referrals and slots name it")
 			}
-			return in.replace(r, m, id, next, c.now)
+			written, err := in.replace(tx, id, next, c.now)
+			outcome.Version, outcome.Note = written.Version, written.Body
+			return err
 		}, func(o record.Outcome) fhir.Answer {
 			return fhir.Answer{Status: int(o.Status), Version: o.Version, Body: o.Note, Header: map[string]string{"Location": s.url(in.kind+"/"+id, nil)}}
 		})
@@ -152,8 +156,8 @@ func (s *server) deleteEntry(ctx context.Context, in section, id string) (*httpb
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return c.decide(ctx, registerSubject, func(r record.Reader, m *record.Mutation) error {
-			switch old, _, err := in.get(r, id); {
+		return c.decide(ctx, registerSubject, func(tx *txn.Tx, _ *record.Outcome) error {
+			switch old, _, err := in.get(tx, id); {
 			case err != nil:
 				return err
 			case old == nil || seen == nil:
@@ -163,7 +167,8 @@ func (s *server) deleteEntry(ctx context.Context, in section, id string) (*httpb
 			case open.TooMany || len(open.Matches) > 0:
 				return conflict("The service has open referrals or bookings. Set active to false, and delete it when they have ended")
 			}
-			return in.replace(r, m, id, nil, c.now)
+			_, err := in.replace(tx, id, nil, c.now)
+			return err
 		}, func(record.Outcome) fhir.Answer { return deleted(in.kind) })
 	})
 }
@@ -204,7 +209,7 @@ func (s *server) searchEntries(ctx context.Context, in section, p parameters, ot
 			var byIdentifier *fhir.Value
 			for _, name := range [...]string{own, other} {
 				token, err := p.one(name, false)
-				switch system, value, _ := strings.Cut(token, "|"); {
+				switch system, value, _ := params.Token(token); {
 				case token == "":
 				case system == "" || value == "":
 					err = badRequest("value", "The parameter "+name+" must be SYSTEM|VALUE")

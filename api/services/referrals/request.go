@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 )
@@ -125,7 +126,7 @@ func codesIn(concepts *fhir.Value, system string) (codes []string) {
 
 // tokenIn is the value of SYSTEM|VALUE where that is the system; "" otherwise.
 func tokenIn(token, system string) string {
-	if sent, value, _ := strings.Cut(token, "|"); plainSystem(sent) == plainSystem(system) {
+	if sent, value, _ := params.Token(token); plainSystem(sent) == plainSystem(system) {
 		return value
 	}
 	return ""
@@ -144,8 +145,9 @@ type parameters map[string][]string
 
 // one is the value of a parameter that may come once; "" where it is absent and not required.
 func (p parameters) one(name string, required bool) (string, error) {
-	switch value := strings.TrimSpace(strings.Join(p[name], "")); {
-	case len(p[name]) > 1:
+	value, once := params.Single(p[name])
+	switch value = strings.TrimSpace(value); {
+	case !once:
 		return "", badRequest("value", "The parameter "+name+" must come once")
 	case value == "" && required:
 		return "", badRequest("required", "The parameter "+name+" is missing")

@@ -6,19 +6,18 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
-	"vertebra/storage/record"
+	"vertebra/api/framework/txn"
 )
 
 // seedFixtures registers three services where a seed asks for the sandbox's own mailboxes (contract 11).
-func seedFixtures(seed service.Seed) (service.OldSeeding, error) {
+func seedFixtures(seed service.Seed) (service.Seeding, error) {
 	var mailboxes json.RawMessage
 	err := seed.Take("mailboxes", &mailboxes)
-	return func(ctx context.Context, change service.OldChange) error {
+	return func(ctx context.Context, change service.UpdateFunc) error {
 		if string(mailboxes) != `"fixtures"` {
 			return nil
 		}
-		return service.SeedAt("seed.mailboxes", change(ctx, registerSubject, func(r record.Reader) (record.Mutation, error) {
-			m := record.Mutation{Subject: registerSubject}
+		return service.SeedAt("seed.mailboxes", change(ctx, registerSubject, func(tx *txn.Tx) error {
 			for _, f := range [...]struct{ number, name, organisation, mailbox string }{
 				{"2000099991", "Halifax Urgent Treatment Centre", "X26", "X26ABC1"},
 				{"2000099992", "West Yorkshire 111", "X27", "X26ABC3"},
@@ -31,14 +30,14 @@ func seedFixtures(seed service.Seed) (service.OldSeeding, error) {
 					endpoints.owner, owner, "address", "mesh://"+f.mailbox)
 				provided := fhir.Object("resourceType", services.kind, "identifier", fhir.Array(identifier(serviceSystem, f.number)), "active", true,
 					services.owner, owner, "name", f.name, "endpoint", fhir.Array(fhir.Object("reference", "Endpoint/"+f.number)))
-				if err := endpoints.replace(r, &m, f.number, endpoint, seed.Now); err != nil {
-					return m, err
+				if _, err := endpoints.replace(tx, f.number, endpoint, seed.Now); err != nil {
+					return err
 				}
-				if err := services.replace(r, &m, f.number, provided, seed.Now); err != nil {
-					return m, err
+				if _, err := services.replace(tx, f.number, provided, seed.Now); err != nil {
+					return err
 				}
 			}
-			return m, nil
+			return nil
 		}))
 	}, err
 }

@@ -11,6 +11,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -26,6 +27,8 @@ const (
 
 // Node is what the service needs of the node that it runs on.
 type Node struct {
+	// Since is the cluster version that introduced the service.
+	Since int
 	// Pointers keeps the record locator's pointers to referrals and bookings.
 	Pointers service.Pointers
 	// Post says whose a mailbox is.
@@ -34,20 +37,37 @@ type Node struct {
 	AcceptsUnidentified func() bool
 }
 
-// Service declares referrals and bookings. since is the cluster version that brought them.
-func Service(since int, n Node) service.OldService {
-	return service.OldService{
-		Name: "referrals", Since: since, Prefix: prefix, Words: fhir.SpineWords, Say: say, Types: []string{contentType, "application/json"},
-		Access: table, Capability: capabilities(), PlainStatus: true, Seed: seedFixtures,
-		Errors:  []service.ErrorMapping{service.Corrupt("referrals.ErrCorrupt", ErrCorrupt)},
+// New returns the referrals and bookings service.
+func (n Node) New(env *service.Env) service.Module {
+	s := &server{env: env, Node: n}
+	return service.Module{
+		Name:  "referrals",
+		Since: n.Since,
+		API: service.API{
+			Prefix: prefix, ContentTypes: []string{contentType, "application/json"},
+			Capability: capabilities(), PlainStatus: true,
+			Proto: service.Bind[vertebrav1.ReferralsServer](s,
+				vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
+		},
+		Access:  service.Access{Policy: table},
+		Errors:  service.ErrorFormat{Codes: fhir.SpineWords, Translate: say},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
-		Notices: workflow, Told: told, Follow: n.endAtDeath,
-		Timers: map[record.Table]service.OldTimer{
-			record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
-			record.BookingRefusals: forget, record.ReferralRequests: forget,
+		Hooks: service.Hooks{
+			OnMutation: n.endAtDeath, Notify: told, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
+			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralErrands: s.errandDue},
+			Timers: map[record.Table]service.Timer{
+				record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
+				record.BookingRefusals: forget, record.ReferralRequests: forget,
+			},
 		},
 	}
 }
+
+var (
+	stateTable   = txn.Table[state]{ID: record.Referrals}
+	contactTable = txn.Table[[]contact]{ID: record.CareContacts}
+	taskTable    = txn.Table[errand]{ID: record.ReferralErrands}
+)
 
 // table: applications may come to every operation. Which service, referral or booking is theirs the operations decide.
 var table = func() (lines access.Table) {
@@ -68,9 +88,6 @@ var table = func() (lines access.Table) {
 	}
 	return lines
 }()
-
-// Serve returns the service's operations.
-func (n Node) Serve(e *service.Env) vertebrav1.ReferralsServer { return &server{env: e, Node: n} }
 
 type server struct {
 	vertebrav1.UnsafeReferralsServer
@@ -150,27 +167,22 @@ func isApplication(c access.Caller) bool {
 
 // decide has a rule's mutation made under the call's request id. The rule adds to the mutation and sets its outcome,
 // from which answer makes the answer: the first time and for a retry.
-func (c *call) decide(ctx context.Context, subject record.Subject, rule func(record.Reader, *record.Mutation) error, answer func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
-	return c.OldDecide(ctx, subject, c.request, func(r record.Reader) (fhir.Decision, error) {
-		m := record.Mutation{Subject: subject, Request: c.request, Outcome: record.Outcome{Status: 200, Subject: subject}}
-		if err := rule(r, &m); err != nil {
-			return fhir.Decision{}, err
+func (c *call) decide(ctx context.Context, subject record.Subject, fn func(*txn.Tx, *record.Outcome) error,
+	respond func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
+	return c.Write(ctx, subject, c.request, func(tx *txn.Tx) (fhir.Answer, error) {
+		outcome := record.Outcome{Status: 200, Subject: subject}
+		if err := fn(tx, &outcome); err != nil {
+			return fhir.Answer{}, err
 		}
-		return fhir.Decision{Mutation: m, Answer: answer(m.Outcome)}, nil
-	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return answer(o), nil })
-}
-
-// read reads a record, and makes a mutation conditional on it. One that is absent has its key and version 0.
-func read(r record.Reader, m *record.Mutation, key record.Key) (record.Record, error) {
-	rec, _, err := r.Get(key)
-	rec.Key = key
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
-	return rec, err
+		tx.SetOutcome(c.request, outcome)
+		return respond(outcome), nil
+	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return respond(o), nil })
 }
 
 // forget is the timer of records that are only kept for a while.
-func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
-	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
+	tx.BlindDelete(key)
+	return nil
 }
 
 func due(at time.Time) []record.Posting { return []record.Posting{record.Due(at)} }

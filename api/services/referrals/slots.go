@@ -15,7 +15,9 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -44,13 +46,14 @@ func slotID(start time.Time, random [10]byte) string {
 }
 
 // countSlots adds to a mutation that a service has so many slots more, or fewer.
-func countSlots(r record.Reader, m *record.Mutation, more int) error {
-	counter, err := read(r, m, record.Key{Subject: m.Subject, Table: record.TimeSlots})
+func countSlots(tx *txn.Tx, more int) error {
+	key := record.Key{Subject: tx.Subject(), Table: record.TimeSlots}
+	counter, _, err := tx.Get(key)
 	count, _ := binary.Varint(counter.Body)
 	if count += int64(more); err == nil && more > 0 && count > maxSlots {
 		return unprocessable("too-costly", fmt.Sprintf("A service may have %d slots", maxSlots))
 	}
-	m.Writes = append(m.Writes, record.Write{Key: counter.Key, Version: counter.Version + 1, Body: binary.AppendVarint(nil, count)})
+	tx.Put(record.Write{Key: key, Body: binary.AppendVarint(nil, count)})
 	return err
 }
 
@@ -117,30 +120,26 @@ func (s *server) OfferSlots(ctx context.Context, r *vertebrav1.ReferralsBodyRequ
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		entries := fhir.Array()
+		offered := fhir.Bundle{Type: "collection", OmitTotal: true}
 		for _, one := range slots {
-			resource, err := one.resource()
-			if err != nil {
-				return fhir.Answer{}, err
-			}
-			entries.Items = append(entries.Items, fhir.Object("fullUrl", s.url("Slot/"+one.record.Key.Rest, nil), "resource", resource))
+			url := s.url("Slot/"+one.record.Key.Rest, nil)
+			offered.Entries = append(offered.Entries, fhir.Entry{FullURL: url, Resource: one.record.Body})
 		}
-		return c.decide(ctx, slots[0].record.Key.Subject, func(r record.Reader, m *record.Mutation) error {
+		return c.decide(ctx, slots[0].record.Key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
 			if late != nil {
 				return late
 			}
 			added := 0
 			for _, one := range slots {
 				// One that is there is of the same request, sent again after its outcome was forgotten. It may be booked by now.
-				if old, err := read(r, m, one.record.Key); err != nil {
-					return err
-				} else if old.Version == 0 {
-					m.Writes, added = append(m.Writes, one.write()), added+1
+				if tx.Version(one.record.Key) == 0 {
+					tx.Put(one.write())
+					added++
 				}
 			}
-			return countSlots(r, m, added)
+			return countSlots(tx, added)
 		}, func(record.Outcome) fhir.Answer {
-			return fhir.Answer{Status: 200, Body: fhir.Object("resourceType", "Bundle", "type", "collection", "entry", entries).JSON()}
+			return fhir.Answer{Status: 200, Body: offered.JSON()}
 		})
 	})
 }
@@ -152,8 +151,8 @@ func (s *server) DeleteSlot(ctx context.Context, r *vertebrav1.ReferralsIDReques
 			return fhir.Answer{}, forbidden("Only the organisation that provides a service may take its slots back")
 		}
 		key := slotKey(c.target.party, r.GetId())
-		return c.decide(ctx, key.Subject, func(r record.Reader, m *record.Mutation) error {
-			switch old, err := loadSlot(r, m, key); {
+		return c.decide(ctx, key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
+			switch old, err := loadSlot(tx, key); {
 			case err != nil:
 				return err
 			case old.record.Version == 0:
@@ -161,8 +160,8 @@ func (s *server) DeleteSlot(ctx context.Context, r *vertebrav1.ReferralsIDReques
 			case old.Holder != nil:
 				return conflict("The slot is busy")
 			}
-			m.Writes = append(m.Writes, record.Write{Key: key})
-			return countSlots(r, m, -1)
+			tx.Delete(key)
+			return countSlots(tx, -1)
 		}, func(record.Outcome) fhir.Answer { return deleted("Slot") })
 	})
 }
@@ -191,17 +190,18 @@ func parseSlotQuery(p parameters, target string) (q slotQuery, err error) {
 		}
 	}
 	for _, value := range p["start"] {
-		at, ok := instant(withPlus(value[min(2, len(value)):]))
+		bound, text := params.CutPrefix(value)
+		at, ok := instant(withPlus(text))
 		switch {
-		case ok && strings.HasPrefix(value, "ge") && q.from.IsZero():
+		case ok && bound == params.Ge && q.from.IsZero():
 			q.from = at
-		case ok && strings.HasPrefix(value, "le") && q.to.IsZero():
+		case ok && bound == params.Le && q.to.IsZero():
 			q.to = at
 		default:
 			return q, badRequest("value", "The parameter start must come once with ge and once with le, each before a time with an offset")
 		}
 	}
-	includes := strings.Split(strings.Join(p["_include"], ","), ",")
+	includes := params.List(p["_include"])
 	actor, err := p.one("Schedule.actor:HealthcareService", false)
 	if err == nil {
 		q.after, err = p.one("_after", false)

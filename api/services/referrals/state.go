@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -100,32 +101,32 @@ func (s state) involves(organisation string) bool {
 func (s state) between(service party) bool { return s.Sender.is(service) || s.Receiver.is(service) }
 
 // loadState reads a state, and makes a mutation conditional on it.
-func loadState(r record.Reader, m *record.Mutation, person record.Subject, id string) (s state, err error) {
-	rec, err := read(r, m, stateKey(person, id))
-	if err == nil && rec.Version != 0 {
-		err = decode(rec.Body, &s)
-	}
+func loadState(r record.Reader, person record.Subject, id string) (state, error) {
+	s, _, err := stateTable.Get(r, stateKey(person, id))
 	return s, err
 }
 
+// guardedStates lists the states under a number. The only precondition is the guard record, which every insert updates.
+func guardedStates(tx *txn.Tx, person record.Subject) ([]state, error) {
+	tx.Version(stateKey(person, ""))
+	return statesOf(tx.Untracked(), person)
+}
+
 // statesOf lists the states under a number, and makes a mutation conditional on there being no more.
-func statesOf(r record.Reader, m *record.Mutation, person record.Subject) (all []state, err error) {
-	count := record.Read{Key: stateKey(person, "")}
+func statesOf(r record.Reader, person record.Subject) (all []state, err error) {
 	for rec, err := range r.Scan(person, record.Referrals) {
 		if err != nil {
 			return nil, err
 		}
 		if rec.Key.Rest == "" {
-			count.Version = rec.Version
 			continue
 		}
-		var s state
-		if err := decode(rec.Body, &s); err != nil {
+		s, err := stateTable.Value(rec)
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, s)
 	}
-	m.Reads = append(m.Reads, count)
 	return all, nil
 }
 
@@ -146,7 +147,7 @@ func (s state) content(r record.Reader) (*fhir.Value, error) {
 	}
 	content, err := fhir.ParseJSON(rec.Body)
 	if err != nil {
-		return nil, ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
 	return content, nil
 }
@@ -169,18 +170,18 @@ func (s *state) touch(now time.Time) {
 
 // save adds next, as the version after old, to a mutation that has read old. If the new status ends the record, it
 // also removes the pointer and releases the slot.
-func (n Node) save(r record.Reader, m *record.Mutation, old state, next *state, now time.Time) error {
+func (n Node) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 	next.Version, next.Changed = old.Version+1, now
 	if next.Pointer != "" && !next.current() {
-		if err := n.Pointers.Remove(r, m, next.person(), next.Pointer); err != nil {
+		if err := n.Pointers.Remove(tx, next.person(), next.Pointer); err != nil {
 			return err
 		}
 		next.Pointer = ""
 	}
 	if old.hasSlot() && !next.hasSlot() {
-		errand{Free: next.Slot, Of: next.Receiver}.add(m, next.person(), next.ID, now)
+		errand{Free: next.Slot, Of: next.Receiver}.add(tx, next.person(), next.ID, now)
 	}
-	m.Writes = append(m.Writes, next.write())
+	tx.Put(next.write())
 	return nil
 }
 
@@ -205,31 +206,31 @@ func (s state) write() record.Write {
 }
 
 // expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
-func (n Node) expire(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-	m := record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}
-	s, err := loadState(r, &m, key.Subject, key.Rest)
+func (n Node) expire(tx *txn.Tx, key record.Key, now time.Time) error {
+	tx.BlindDelete(key)
+	s, err := loadState(tx, key.Subject, key.Rest)
 	if err == nil && s.Pointer != "" {
-		err = n.Pointers.Remove(r, &m, key.Subject, s.Pointer)
+		err = n.Pointers.Remove(tx, key.Subject, s.Pointer)
 	}
 	if err != nil {
-		return m, err
+		return err
 	}
 	for _, table := range [...]record.Table{record.ReferralContents, record.ReferralMessages} {
-		for rec, err := range r.ScanFrom(key.Subject, table, s.ID+"/") {
+		for rec, err := range tx.Untracked().ScanFrom(key.Subject, table, s.ID+"/") {
 			if err != nil {
-				return m, err
+				return err
 			}
 			if !strings.HasPrefix(rec.Key.Rest, s.ID+"/") {
 				break
 			}
-			m.Writes = append(m.Writes, record.Write{Key: rec.Key})
+			tx.BlindDelete(rec.Key)
 		}
 	}
 	if s.Adopted { // the alias and the earlier messages are under the placeholder
-		errand{Purge: true}.add(&m, key.Subject, "purge/"+s.ID, now)
-		return m, nil
+		errand{Purge: true}.add(tx, key.Subject, "purge/"+s.ID, now)
+		return nil
 	}
-	return m, alias.OldRemove(r, &m, idName(s.ID), alias.Attempt{})
+	return alias.Remove(tx, idName(s.ID), alias.Attempt{})
 }
 
 // The search for open referrals and bookings of a service, which keep it in the register.
@@ -271,8 +272,7 @@ func openAt(args []byte) (*index.Query, error) {
 
 // person is the person of an NHS number, with the referrals and bookings under all numbers that they have had.
 type person struct {
-	// Holder is of the number that counts.
-	people.Holder
+	people.Patient
 	numbers []fhir.Number
 	dead    bool
 	states  []state
@@ -281,21 +281,22 @@ type person struct {
 // personOf reads a person, and has what they conceal taken from the call's answer. more, unless it is nil, is called on the view of each number.
 func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
 	c.Audit().AddPatient(record.Subject(n))
-	err = in.Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+	resolved, err := people.Resolve(ctx, in, c.Caller(), n, func(r record.Reader, holder people.Holder) error {
 		if p.numbers = append(p.numbers, holder.Number); holder.Into == "" {
 			patient, _, err := r.Get(people.Key(holder.Number))
 			if err != nil {
 				return err
 			}
-			p.Holder, p.dead = holder, people.DeathOf(patient.Body).Dead
+			p.dead = people.DeathOf(patient.Body).Dead
 			c.Redact(careRule, holder)
 		}
-		states, err := statesOf(r, &record.Mutation{}, record.Subject(holder.Number))
+		states, err := statesOf(r, record.Subject(holder.Number))
 		if p.states = append(p.states, states...); err != nil || more == nil {
 			return err
 		}
 		return more(r, holder.Number, states)
 	})
+	p.Patient = resolved
 	return p, err
 }
 

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -105,17 +106,16 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 	caller := c.Caller()
 	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Request().Header("X-Request-Id"))))
 	key := record.Key{Subject: record.Subject("referral-request/" + hex.EncodeToString(sum[:])), Table: record.ReferralRequests}
-	_, err = c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		old, err := read(r, &m, key)
+	err = c.Store().Update(ctx, key.Subject, func(tx *txn.Tx) error {
+		old, _, err := tx.Get(key)
 		switch retry = old.Version != 0; {
 		case err != nil:
 		case !retry:
-			m.Writes = []record.Write{{Key: key, Version: 1, Body: c.request[:], Postings: due(c.now.Add(requestKept))}}
+			tx.Put(record.Write{Key: key, Body: c.request[:], Postings: due(c.now.Add(requestKept))})
 		case !bytes.Equal(old.Body, c.request[:]):
 			err = refuse(409, "REC_CONFLICT", "duplicate", "The X-Request-Id was used for another message")
 		}
-		return m, err
+		return err
 	})
 	return retry, err
 }
@@ -129,7 +129,7 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 		}
 	}
 	for _, n := range numbers {
-		answer, err = s.decide(ctx, c, t, record.Subject(n), func(record.Reader) (fhir.Decision, error) { return fhir.Decision{}, nil })
+		answer, err = s.decide(ctx, c, t, record.Subject(n), func(*txn.Tx) (fhir.Answer, error) { return fhir.Answer{}, nil })
 		if err != nil || answer.Status != 0 {
 			break
 		}
@@ -138,8 +138,8 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 }
 
 // decide has a rule decided under the call's request id. The outcome of a request is the state that it has made.
-func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
-	return c.OldDecide(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule service.WriteFunc) (fhir.Answer, error) {
+	return c.Write(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 		var made state
 		if err := decode(o.Note, &made); err != nil {
 			return fhir.Answer{}, err
@@ -190,12 +190,12 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 
 	var made state
 	if err = s.address(ctx, c, t); err == nil {
-		answer, err = s.decide(ctx, c, t, t.next.person(), func(r record.Reader) (d fhir.Decision, err error) {
+		answer, err = s.decide(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Answer, err error) {
 			var resource *fhir.Value
-			if made, resource, err = s.apply(r, &d.Mutation, c, t); err == nil {
-				d.Answer = s.answer(c, t, made, resource)
+			if made, resource, err = s.apply(tx, c, t); err == nil {
+				a = s.answer(c, t, made, resource)
 			}
-			return d, err
+			return a, err
 		})
 	}
 
@@ -208,10 +208,10 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 			booked, unsettled = s.settle(ctx, t.next.person(), t.next.ID)
 		}
 		if unsettled == nil {
-			_, _ = c.Store().OldDecide(ctx, slot.Subject, record.RequestID{}, endHold(slot, t.next.ID, booked))
+			_ = c.Store().Update(ctx, slot.Subject, endHold(slot, t.next.ID, booked))
 		}
 	case err == nil && made.Kind == appointment && !made.hasSlot():
-		_, _ = c.Store().OldDecide(ctx, slot.Subject, record.RequestID{}, endHold(slot, made.ID, false))
+		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, made.ID, false))
 	}
 	return answer, err
 }
@@ -314,9 +314,9 @@ func tooManyOpen(kind string) error {
 }
 
 // forward adds to a mutation only the delivery of a response to a referral that is already completed.
-func (t *transition) forward(r record.Reader, m *record.Mutation, completed state) (*fhir.Value, error) {
+func (t *transition) forward(tx *txn.Tx, completed state) (*fhir.Value, error) {
 	kept := 0
-	for rec, err := range r.ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {
+	for rec, err := range tx.Untracked().ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {
 		if err != nil {
 			return nil, err
 		}
@@ -331,27 +331,31 @@ func (t *transition) forward(r record.Reader, m *record.Mutation, completed stat
 		return nil, tooMany(maxVersions, "messages about one "+t.kind)
 	}
 	for _, l := range t.letters {
-		l.send(m)
+		l.send(tx)
 	}
-	m.Outcome = record.Outcome{Status: 200, Version: completed.Version, Subject: completed.person(), Note: encode(completed)}
-	return completed.resource(r)
+	return completed.resource(tx.Untracked())
+}
+
+// outcome returns the stored outcome of the request that produced the state.
+func (s state) outcome() record.Outcome {
+	return record.Outcome{Status: 200, Version: s.Version, Subject: s.person(), Note: encode(s)}
 }
 
 // apply builds the mutation of a transition. It returns the new state and its resource.
-func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transition) (next state, resource *fhir.Value, err error) {
+func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource *fhir.Value, err error) {
 	person := t.next.person()
-	*m = record.Mutation{Subject: person, Request: c.request}
-	old, err := loadState(r, m, person, t.next.ID)
+	old, err := loadState(tx, person, t.next.ID)
 	if err != nil {
 		return next, nil, err
 	}
 	if t.event == referralResponse && old.Status == "completed" && old.Owner == "" {
-		resource, err = t.forward(r, m, old)
+		tx.SetOutcome(c.request, old.outcome())
+		resource, err = t.forward(tx, old)
 		return old, resource, err
 	}
 	if next = t.next; t.creates() {
 		next.LastUpdated = t.lastUpdated
-		err = s.create(r, m, c, t)
+		err = s.create(tx, c, t)
 	} else {
 		next, err = t.advance(old, c)
 	}
@@ -367,19 +371,19 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 
 	if next.Unnoted && !next.unidentified() && t.step.replaces {
 		next.Unnoted = false
-		if err := t.noteEncounter(r, m, c.now); err != nil {
+		if err := t.noteEncounter(tx, c.now); err != nil {
 			return next, nil, err
 		}
 	}
 	if t.basis.person() == person {
-		if basis, err := loadState(r, m, person, t.basis.ID); err != nil {
+		if basis, err := loadState(tx, person, t.basis.ID); err != nil {
 			return next, nil, err
 		} else if basis.Status != "active" {
 			return next, nil, conflict("The referral that basedOn names is not active")
 		}
 	}
 	if t.creates() {
-		others, err := statesOf(r, m, person)
+		others, err := guardedStates(tx, person)
 		if err != nil {
 			return next, nil, err
 		}
@@ -387,8 +391,7 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 			return next, nil, tooMany(maxStates, "referrals and bookings of one person")
 		}
 		// Two requests at once must not both be admitted: each changes the count that the other has read.
-		count := m.Reads[len(m.Reads)-1]
-		m.Writes = append(m.Writes, record.Write{Key: count.Key, Version: count.Version + 1})
+		tx.Put(record.Write{Key: stateKey(person, "")})
 		elsewhere := slices.DeleteFunc(slices.Clone(t.person.states), func(s state) bool { return s.person() == person })
 		if err := t.admit(append(others, elsewhere...), c.now); err != nil {
 			return next, nil, err
@@ -397,33 +400,33 @@ func (s *server) apply(r record.Reader, m *record.Mutation, c *call, t *transiti
 
 	if t.step.replaces {
 		next.Content = old.Version + 1
-		m.Writes = append(m.Writes, record.Write{Key: next.contentKey(), Version: 1, Body: t.content.JSON()})
+		tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: t.content.JSON()})
 	}
-	if err := s.save(r, m, old, &next, c.now); err != nil {
+	if err := s.save(tx, old, &next, c.now); err != nil {
 		return next, nil, err
 	}
 	for _, l := range t.letters {
-		l.send(m)
+		l.send(tx)
 	}
-	m.Outcome = record.Outcome{Status: 200, Version: next.Version, Subject: person, Note: encode(next)}
+	tx.SetOutcome(c.request, next.outcome())
 	if t.step.replaces {
 		return next, next.over(t.content), nil
 	}
-	resource, err = next.resource(r)
+	resource, err = next.resource(tx.Untracked())
 	return next, resource, err
 }
 
 // create adds the alias of a new record to a mutation. If the record has an NHS number, it also adds the pointer and,
 // for a referral, the encounter.
-func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transition) error {
+func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 	next, person := t.next, t.next.person()
 	// A death or a merge since the person was read either comes first and is seen here, or finds the new record.
-	patient, err := read(r, m, people.Key(t.person.Number))
+	patient, _, err := tx.Get(people.Key(t.person.Number))
 	if _, merged := people.SupersededBy(patient); err == nil && (merged || people.DeathOf(patient.Body).Dead) {
 		err = overtaken()
 	}
 	if err == nil {
-		err = alias.OldAdd(r, m, idName(next.ID), person)
+		err = alias.Add(tx, idName(next.ID), person)
 	}
 	if errors.Is(err, alias.ErrContended) && next.unidentified() { // a concurrent try of the same request was first
 		err = conflict("This message has already been accepted")
@@ -432,22 +435,21 @@ func (s *server) create(r record.Reader, m *record.Mutation, c *call, t *transit
 		return err
 	}
 	if t.kind == appointment {
-		var refusal record.Record
-		if refusal, err = read(r, m, refusalKey(person, next.ID)); refusal.Version != 0 {
+		if tx.Version(refusalKey(person, next.ID)) != 0 {
 			err = overtaken()
 		}
 	} else if !next.unidentified() {
-		err = t.noteEncounter(r, m, c.now)
+		err = t.noteEncounter(tx, c.now)
 	}
 	if err != nil || next.unidentified() {
 		return err
 	}
-	return s.Pointers.Add(r, m, s.pointerTo(next), c.now)
+	return s.Pointers.Add(tx, s.pointerTo(next), c.now)
 }
 
 // noteEncounter adds the referral's Encounter to the patient's recent contacts.
-func (t *transition) noteEncounter(r record.Reader, m *record.Mutation, now time.Time) error {
-	return keepContacts(r, m, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
+func (t *transition) noteEncounter(tx *txn.Tx, now time.Time) error {
+	return keepContacts(tx, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
 }
 
 // pointerTo returns the record locator's pointer to a referral or booking.

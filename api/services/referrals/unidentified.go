@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -72,7 +73,7 @@ func (s *server) locate(ctx context.Context, c *call, in people.ViewFunc, kind, 
 		case !there:
 			err = notFound(kind)
 		case isPlaceholder(n):
-			left, err = loadState(r, &record.Mutation{}, found.Person, strings.ToLower(id))
+			left, err = loadState(r, found.Person, strings.ToLower(id))
 		}
 		return err
 	})
@@ -175,7 +176,7 @@ func (s *server) findBasis(ctx context.Context, c *call, t *transition) error {
 	}
 	subject := record.Subject(placeholderOf(id))
 	return c.current(ctx, subject, func(r record.Reader) error {
-		basis, err := loadState(r, &record.Mutation{}, subject, strings.ToLower(id))
+		basis, err := loadState(r, subject, strings.ToLower(id))
 		if basis.Kind == referral && basis.Owner == "" && basis.involves(c.organisation) {
 			t.person.states = append(t.person.states, basis)
 		}
@@ -194,15 +195,12 @@ func requestIndex(from, to party, bundleID string) record.Subject {
 // is harmless if the request then fails.
 func (c *call) indexRequest(ctx context.Context, t *transition) error {
 	key := record.Key{Subject: requestIndex(t.next.Sender, t.next.Receiver, t.sent.bundle.Get("id").Str()), Table: record.ReferralRequests, Rest: t.next.ID}
-	_, err := c.Store().OldDecide(ctx, key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: key.Subject}
-		old, err := read(r, &m, key)
-		if old.Version == 0 {
-			m.Writes = []record.Write{{Key: key, Version: 1, Postings: due(c.now.AddDate(yearsKept, 0, 0))}}
+	return c.Store().Update(ctx, key.Subject, func(tx *txn.Tx) error {
+		if tx.Version(key) == 0 {
+			tx.Put(record.Write{Key: key, Postings: due(c.now.AddDate(yearsKept, 0, 0))})
 		}
-		return m, err
+		return nil
 	})
-	return err
 }
 
 // referralsRequestedBy returns the ids of the referrals that a response may be about, according to the requestIndex.
@@ -236,19 +234,18 @@ func (s *server) identify(ctx context.Context, c *call, t *transition) error {
 		return tooManyOpen(t.kind)
 	}
 	subject := t.next.person()
-	_, err := c.Store().OldDecide(ctx, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: subject}
-		old, err := loadState(r, &m, subject, t.next.ID)
+	err := c.Store().Update(ctx, subject, func(tx *txn.Tx) error {
+		old, err := loadState(tx, subject, t.next.ID)
 		if err == nil {
 			_, err = t.advance(old, c)
 		}
 		if err != nil {
-			return m, err
+			return err
 		}
 		old.Owner = string(t.claimant.Number)
-		m.Writes = append(m.Writes, record.Write{Key: stateKey(subject, old.ID), Version: old.Version + 1, Body: encode(old)})
-		errand{Move: true}.add(&m, subject, "move", c.now)
-		return m, nil
+		stateTable.Put(tx, stateKey(subject, old.ID), old)
+		errand{Move: true}.add(tx, subject, "move", c.now)
+		return nil
 	})
 	if err != nil {
 		return err
@@ -262,7 +259,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 	var left state
 	var content *fhir.Value
 	err := steps.View(ctx, from, func(r record.Reader) (err error) {
-		if left, err = loadState(r, &record.Mutation{}, from, id); err == nil && left.Owner != "" && !left.Moved {
+		if left, err = loadState(r, from, id); err == nil && left.Owner != "" && !left.Moved {
 			content, err = left.content(r)
 		}
 		return err
@@ -281,45 +278,39 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 		}
 	}
 	now := s.env.Now()
-	if _, err := steps.OldDecide(ctx, to, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		return s.adopt(r, left, content, pointer, now)
+	if err := steps.Update(ctx, to, func(tx *txn.Tx) error {
+		return s.adopt(tx, left, content, pointer, now)
 	}); err != nil {
 		return err
 	}
-	_, err = steps.OldDecide(ctx, from, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
-		m := record.Mutation{Subject: from}
-		current, err := loadState(r, &m, from, id)
+	return steps.Update(ctx, from, func(tx *txn.Tx) error {
+		current, err := loadState(tx, from, id)
 		if err != nil || current.Moved || current.Version == 0 {
-			return record.Mutation{}, err
+			return err
 		}
 		current.Moved = true
 		// Neither this write nor that of identify changes the version that clients see.
-		m.Writes = append(m.Writes, record.Write{Key: stateKey(from, id), Version: current.Version + 2, Body: encode(current)})
-		return m, nil
+		stateTable.Put(tx, stateKey(from, id), current)
+		return nil
 	})
-	return err
 }
 
 // adopt returns the mutation that stores a moving record under its owner. It is empty if the record is already there.
-func (s *server) adopt(r record.Reader, left state, content *fhir.Value, pointer string, now time.Time) (record.Mutation, error) {
+func (s *server) adopt(tx *txn.Tx, left state, content *fhir.Value, pointer string, now time.Time) error {
 	next := left
 	next.Number, next.Owner, next.Adopted = left.Owner, "", true
-	m := record.Mutation{Subject: next.person()}
-	there, err := loadState(r, &m, m.Subject, next.ID)
+	there, err := loadState(tx, tx.Subject(), next.ID)
 	if err != nil || there.Version != 0 {
-		return record.Mutation{}, err
+		return err
 	}
-	count, err := read(r, &m, stateKey(m.Subject, "")) // a concurrent death must see the new record
-	if err != nil {
-		return m, err
-	}
-	m.Writes = append(m.Writes, record.Write{Key: count.Key, Version: count.Version + 1}, record.Write{Key: next.contentKey(), Version: 1, Body: content.JSON()})
+	tx.Put(record.Write{Key: stateKey(tx.Subject(), "")}) // a concurrent death must see the new record
+	tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: content.JSON()})
 	if next.current() {
 		next.Pointer = pointer
-		if err := s.Pointers.Add(r, &m, s.pointerTo(next), now); err != nil {
-			return m, err
+		if err := s.Pointers.Add(tx, s.pointerTo(next), now); err != nil {
+			return err
 		}
 	}
-	m.Writes = append(m.Writes, next.write())
-	return m, nil
+	tx.Put(next.write())
+	return nil
 }

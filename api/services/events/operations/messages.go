@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -34,24 +35,42 @@ const followAge = time.Second
 // contentTypeXML is what answers in XML are in.
 const contentTypeXML = events.FormXML + "; charset=utf-8"
 
-// Messages declares the service of messages.
-func Messages() service.OldService {
-	return service.OldService{
-		Name: "events", Prefix: messagesPrefix, Words: fhir.SpineWordsSTU3, Untyped: true,
-		Types:    []string{events.FormXML, "application/xml+fhir", events.FormJSON, "application/json+fhir"},
-		Access:   events.Rules(),
-		Unrouted: withoutID(fhir.SpineWordsSTU3), Seed: seedSystems,
-		Timers: map[record.Table]service.OldTimer{record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal},
-		Form:   inFormAskedFor, Capability: capability.Details{Formats: []string{"json", "xml"}},
-		Large: map[string]int{publishPath: events.MaxMessageBytes},
-		Errors: []service.ErrorMapping{
-			service.Corrupt("events.ErrCorrupt", events.ErrCorrupt),
-			service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),
-			service.Corrupt("fact.ErrCorrupt", fact.ErrCorrupt),
-			{Name: "events.ErrBadHook", Is: service.Equals(events.ErrBadHook), Issue: func(error) *fhir.Issue {
-				return issues.WithStatus(400, "value", "There is no such webhook, or cannot be")
-			}},
+// Messages configures the event message service (NEMS).
+type Messages struct {
+	Owner Owner
+	// PublishHooks returns the hooks that receive every published message.
+	PublishHooks func() []service.PublishHook
+	// OptionalServiceType reports whether every node can deliver to a subscription that has no serviceType.
+	OptionalServiceType func() bool
+}
+
+// New returns the event message service.
+func (c Messages) New(env *service.Env) service.Module {
+	s := &messagesServer{env: env, config: c}
+	return service.Module{
+		Name: "events",
+		API: service.API{
+			Prefix: messagesPrefix, Encode: inFormAskedFor, ContentTypeOptional: true,
+			ContentTypes: []string{events.FormXML, "application/xml+fhir", events.FormJSON, "application/json+fhir"},
+			BodyLimits:   map[string]int{publishPath: events.MaxMessageBytes},
+			Capability:   capability.Details{Formats: []string{"json", "xml"}},
+			Proto: service.Bind[vertebrav1.EventMessagesServer](s,
+				vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer),
 		},
+		Access: service.Access{Policy: events.Rules()},
+		Errors: service.ErrorFormat{
+			Codes: fhir.SpineWordsSTU3, Unrouted: withoutID(fhir.SpineWordsSTU3),
+			Mappings: []service.ErrorMapping{
+				service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),
+				service.Corrupt("fact.ErrCorrupt", fact.ErrCorrupt),
+				{Name: "events.ErrBadHook", Is: service.Equals(events.ErrBadHook), Issue: func(error) *fhir.Issue {
+					return issues.WithStatus(400, "value", "There is no such webhook, or cannot be")
+				}},
+			},
+		},
+		Hooks: service.Hooks{Seed: seedSystems, Timers: map[record.Table]service.Timer{
+			record.EventParts: events.DuePart, record.EventStages: events.DueTestSignal,
+		}},
 	}
 }
 
@@ -108,19 +127,10 @@ func formAskedFor(sent service.RequestInfo) string {
 // Owner returns the ODS code of a mailbox's owner, as the shards show it; "" of a mailbox that there is not.
 type Owner func(ctx context.Context, in people.ViewFunc, mailbox string) (ods string, err error)
 
-// ServeMessages returns the operations of the event message service. Every published message is passed to the keepers.
-// optionalServiceType reports whether every node can deliver to a subscription that has no serviceType.
-func ServeMessages(e *service.Env, owner Owner, keepers func() []service.PublishHook, optionalServiceType func() bool) vertebrav1.EventMessagesServer {
-	return &messagesServer{env: e, owner: owner, keepers: keepers, optionalServiceType: optionalServiceType}
-}
-
 type messagesServer struct {
 	vertebrav1.UnsafeEventMessagesServer
-	env     *service.Env
-	owner   Owner
-	keepers func() []service.PublishHook
-
-	optionalServiceType func() bool
+	env    *service.Env
+	config Messages
 }
 
 // serve has a call answered whose headers fit the interaction.
@@ -149,7 +159,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if err := q.Criteria.RequireServiceType(); err != nil && !s.optionalServiceType() {
+		if err := q.Criteria.RequireServiceType(); err != nil && !s.config.OptionalServiceType() {
 			return fhir.Answer{}, err
 		}
 		if err := s.checkOwner(ctx, q); err != nil {
@@ -173,9 +183,9 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 			return fhir.Answer{}, err
 		}
 		now, request := s.env.Now(), c.Request().ID(body.GetData())
-		return c.OldDecide(ctx, q.Place(), request,
-			func(r record.Reader) (fhir.Decision, error) {
-				return events.Subscribe(r, q, id, messagesPrefix, request, stages, now)
+		return c.Write(ctx, q.Place(), request,
+			func(tx *txn.Tx) (fhir.Answer, error) {
+				return events.Subscribe(tx, q, id, messagesPrefix, request, stages, now)
 			},
 			func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
 				return events.ReplaySubscribe(o, messagesPrefix), nil
@@ -187,7 +197,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 // again where it is certain, since the mailbox may be new.
 func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refusal error) {
 	for _, age := range [...]time.Duration{followAge, 0} {
-		ods, err := s.owner(ctx, s.env.Store.Within(age), q.Mailbox())
+		ods, err := s.config.Owner(ctx, s.env.Store.Within(age), q.Mailbox())
 		if err != nil {
 			return err
 		}
@@ -213,9 +223,9 @@ func (s *messagesServer) DeleteSubscription(ctx context.Context, r *vertebrav1.S
 	remove := service.Operation{Name: "DeleteSubscription", Writes: true}
 	return s.serve(ctx, remove, events.DeleteInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		request := c.Request().ResourceID(r.GetId(), nil)
-		return c.OldDecide(ctx, events.Place(r.GetId()), request,
-			func(v record.Reader) (fhir.Decision, error) {
-				return events.Unsubscribe(v, r.GetId(), c.Caller(), request)
+		return c.Write(ctx, events.Place(r.GetId()), request,
+			func(tx *txn.Tx) (fhir.Answer, error) {
+				return events.Unsubscribe(tx, r.GetId(), c.Caller(), request)
 			},
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return fhir.Answer{Status: 200}, nil })
 	})
@@ -242,18 +252,18 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 			return fhir.Answer{}, err
 		}
 		subject, request := record.Subject(p.Person), c.Request().ID(body.GetData())
-		for _, keeper := range s.keepers() {
-			if err := keeper(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
+		for _, hook := range s.config.PublishHooks() {
+			if err := hook(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
 		for _, piece := range p.Pieces(id, s.env.Now()) {
-			if err := s.env.Store.OldChange(ctx, subject, func(record.Reader) (record.Mutation, error) { return piece, nil }); err != nil {
+			if err := s.env.Store.Update(ctx, subject, func(tx *txn.Tx) error { tx.Put(piece); return nil }); err != nil {
 				return fhir.Answer{}, err
 			}
 		}
-		return c.OldDecide(ctx, subject, request,
-			func(record.Reader) (fhir.Decision, error) { return events.Publish(p, id, request), nil },
+		return c.Write(ctx, subject, request,
+			func(tx *txn.Tx) (fhir.Answer, error) { return events.Publish(tx, p, id, request), nil },
 			func(record.Reader, record.Outcome) (fhir.Answer, error) { return fhir.Answer{Status: 202}, nil })
 	})
 }

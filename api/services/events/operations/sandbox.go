@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/storage/record"
 )
 
 // The system that a sandbox always has, and whose it is; its local authority, and where that one's notices go.
@@ -18,7 +18,7 @@ const (
 )
 
 // seedSystems takes the systems of a seed's organisations.
-func seedSystems(seed service.Seed) (service.OldSeeding, error) {
+func seedSystems(seed service.Seed) (service.Seeding, error) {
 	owners := map[string]string{fixtureASID: fixtureOrganisation}
 	for i, o := range seed.Organisations {
 		for j, asid := range o.ASIDs {
@@ -28,17 +28,17 @@ func seedSystems(seed service.Seed) (service.OldSeeding, error) {
 			owners[asid] = o.ODS
 		}
 	}
-	return func(ctx context.Context, change service.OldChange) error {
+	return func(ctx context.Context, change service.UpdateFunc) error {
 		for asid, ods := range owners {
-			err := change(ctx, events.SystemKey(asid).Subject, func(r record.Reader) (record.Mutation, error) {
-				return events.SetSystem(r, asid, ods)
+			err := change(ctx, events.SystemKey(asid).Subject, func(tx *txn.Tx) error {
+				return events.SetSystem(tx, asid, ods)
 			})
 			if err != nil {
 				return service.SeedAt("seed.organisations", err)
 			}
 		}
-		return service.SeedAt("seed.organisations", change(ctx, events.AuthoritySubject, func(r record.Reader) (record.Mutation, error) {
-			return events.SetAuthority(r, fixtureAuthority, fixtureNotices)
+		return service.SeedAt("seed.organisations", change(ctx, events.AuthoritySubject, func(tx *txn.Tx) error {
+			return events.SetAuthority(tx, fixtureAuthority, fixtureNotices)
 		}))
 	}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
@@ -26,15 +27,22 @@ const (
 	contentTypeCloudEvent = "application/cloudevents+json"
 )
 
-// Signals declares the service of signals. It refuses calls in JSON of its own, but for methods and paths that it does not have.
-func Signals() service.OldService {
-	return service.OldService{
-		Name: "events", Prefix: signalsPrefix, Words: fhir.SpineWords, Access: events.Rules(), Unrouted: withoutID(fhir.SpineWords),
-		Plain: func(_ service.RequestInfo, status int, text, _ string) (body []byte, contentType string) {
-			refusal := events.NewRefusal(status, text)
-			return refusal.JSON(), refusal.ContentType()
+// New returns the signal service (MNS). Its errors are plain JSON, except for unknown methods and paths.
+func (c Sending) New(env *service.Env) service.Module {
+	s := &signalsServer{env: env, takes: c}
+	return service.Module{
+		Name: "events",
+		API: service.API{Prefix: signalsPrefix, Proto: service.Bind[vertebrav1.EventSignalsServer](s,
+			vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer)},
+		Access: service.Access{Policy: events.Rules()},
+		Errors: service.ErrorFormat{
+			Codes: fhir.SpineWords, Unrouted: withoutID(fhir.SpineWords),
+			Mappings: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
+			Render: func(f service.Failure) (body []byte, contentType string) {
+				refusal := events.NewRefusal(f.Status, f.Text)
+				return refusal.JSON(), refusal.ContentType()
+			},
 		},
-		Errors: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
 	}
 }
 
@@ -51,11 +59,6 @@ type Sending struct {
 	Uncorrelated bool
 	// First reports whether signals of version 1 may be published, which older builds do not know.
 	First func() bool
-}
-
-// ServeSignals returns the operations of the service of signals.
-func ServeSignals(e *service.Env, takes Sending) vertebrav1.EventSignalsServer {
-	return &signalsServer{env: e, takes: takes}
 }
 
 type signalsServer struct {
@@ -106,8 +109,8 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 }
 
 // decide has a decision made. A repeated request is answered as the first was.
-func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule func(record.Reader) (fhir.Decision, error)) (fhir.Answer, error) {
-	return c.OldDecide(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
+	return c.Write(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
 		return events.ReplaySignals(o), nil
 	})
 }
@@ -125,8 +128,8 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 			return fhir.Answer{}, err
 		}
 		now, request := s.env.Now(), c.Request().ID(r.GetBody().GetData())
-		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
-			return events.SubscribeSignals(v, q, id, c.Caller(), request, now)
+		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return events.SubscribeSignals(tx, q, id, c.Caller(), request, now)
 		})
 	})
 }
@@ -165,8 +168,8 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 			return fhir.Answer{}, err
 		}
 		now, request := s.env.Now(), c.Request().ResourceID(r.GetId(), r.GetBody().GetData())
-		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
-			return events.ReplaceSignals(v, q, r.GetId(), c.Caller(), request, now)
+		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return events.ReplaceSignals(tx, q, r.GetId(), c.Caller(), request, now)
 		})
 	})
 }
@@ -176,8 +179,8 @@ func (s *signalsServer) UnsubscribeSignals(ctx context.Context, r *vertebrav1.Su
 	unsubscribe := service.Operation{Name: "UnsubscribeSignals", Writes: true}
 	return s.serve(ctx, unsubscribe, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		request := c.Request().ResourceID(r.GetId(), nil)
-		return decide(ctx, c, events.Register, request, func(v record.Reader) (fhir.Decision, error) {
-			return events.UnsubscribeSignals(v, r.GetId(), c.Caller(), request)
+		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return events.UnsubscribeSignals(tx, r.GetId(), c.Caller(), request)
 		})
 	})
 }
@@ -209,8 +212,8 @@ func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.Publish
 			return fhir.Answer{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return decide(ctx, c, events.SignalSubject(event), request, func(record.Reader) (fhir.Decision, error) {
-			return events.PublishSignal(event, request), nil
+		return decide(ctx, c, events.SignalSubject(event), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			return events.PublishSignal(tx, event, request), nil
 		})
 	})
 }

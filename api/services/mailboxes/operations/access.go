@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -38,7 +39,7 @@ func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now ti
 	if _, err := io.ReadFull(s.env.Random, use[:]); err != nil {
 		return err
 	}
-	return s.repeat(ctx, s.env.Cluster.IsOutcomeUnknown, a.NonceSubject(), func(r record.Reader) (record.Mutation, error) { return mailboxes.UseNonce(r, a, use, now) })
+	return s.repeat(ctx, s.env.Cluster.IsOutcomeUnknown, a.NonceSubject(), func(tx *txn.Tx) error { return mailboxes.UseNonce(tx, a, use, now) })
 }
 
 // Mailbox returns a registered mailbox, false when there is none of that id. One that this
@@ -62,7 +63,7 @@ const persistence = 20 * time.Second
 
 // persist has a mutation made that may be made twice, and does not give up while a leader
 // is being elected.
-func (s *Server) persist(ctx context.Context, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+func (s *Server) persist(ctx context.Context, subject record.Subject, rule txn.Func) error {
 	ctx, cancel := context.WithTimeout(ctx, persistence)
 	defer cancel()
 	passing := func(err error) bool { return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) }
@@ -70,9 +71,9 @@ func (s *Server) persist(ctx context.Context, subject record.Subject, rule func(
 }
 
 // repeat has a mutation made that may be made twice, again while it fails as again says.
-func (s *Server) repeat(ctx context.Context, again func(error) bool, subject record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
+func (s *Server) repeat(ctx context.Context, again func(error) bool, subject record.Subject, rule txn.Func) error {
 	for {
-		err := s.env.Store.OldChange(ctx, subject, rule)
+		err := s.env.Store.Update(ctx, subject, rule)
 		if err == nil || !again(err) || service.Pause(ctx, 100*time.Millisecond) != nil {
 			return err
 		}

@@ -4,12 +4,12 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -19,28 +19,24 @@ var errNoReader = errors.New("mailboxes: no service reads the mailbox")
 
 // Tasks implements service.Worker: a report is delivered to the sender of a message, or a message handed to the service whose
 // mailbox it came to.
-func (s *Server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{
-		record.MailboxErrands: func(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
-			errand, err := mailboxes.FindErrand(r, key)
-			if err != nil {
-				return nil, err
-			}
-			return func(ctx context.Context) service.OldTimer {
-				var rest time.Duration
-				err := s.run(ctx, errand, func(after time.Duration) { rest = max(after, time.Millisecond) })
-				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-					if err != nil {
-						return record.Mutation{}, err
-					}
-					if rest > 0 {
-						return mailboxes.PostponeErrand(r, key, now.Add(rest))
-					}
-					return mailboxes.FinishErrand(r, key, now)
-				}
-			}, nil
-		},
+func (s *Server) followUp(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	errand, err := mailboxes.FindErrand(r, key)
+	if err != nil {
+		return nil, err
 	}
+	return func(ctx context.Context) service.Timer {
+		var rest time.Duration
+		err := s.run(ctx, errand, func(after time.Duration) { rest = max(after, time.Millisecond) })
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			if err != nil {
+				return err
+			}
+			if rest > 0 {
+				return mailboxes.PostponeErrand(tx, key, now.Add(rest))
+			}
+			return mailboxes.FinishErrand(tx, key, now)
+		}
+	}, nil
 }
 
 func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(time.Duration)) error {
@@ -51,13 +47,13 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 	}
 	if errand.Report != nil {
 		now := s.env.Now()
-		return s.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) {
-			return mailboxes.Deliver(r, now, *errand.Report)
+		return s.persist(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error {
+			return mailboxes.Deliver(tx, now, *errand.Report)
 		})
 	}
 	inbox, found := s.node.Inbox(m.To)
 	if !found {
-		return fmt.Errorf("%w", errNoReader)
+		return errNoReader
 	}
 	inChunks := func(ctx context.Context, workflow string, chunks int, chunk func(int) io.Reader) (bool, error) {
 		if !registered {

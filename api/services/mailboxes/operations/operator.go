@@ -8,6 +8,7 @@ import (
 	"net/url"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -19,7 +20,7 @@ const maxMailboxBytes = 256 << 10
 //
 //	POST /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers a mailbox, or replaces it
 //	GET  /admin/v1/mailboxes?ods=&id=                     the mailboxes behind that one, without their secrets
-func (s *Server) Operate() []service.OperatorCall {
+func (s *Server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "POST /admin/v1/mailboxes", Most: maxMailboxBytes, Answer: s.register},
 		{Pattern: "GET /admin/v1/mailboxes", Answer: s.addresses},
@@ -34,7 +35,7 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 	if err := decoder.Decode(&m); err != nil {
 		return nil, &service.BadOperationError{Reason: "not JSON of a mailbox"}
 	}
-	err := s.env.Store.OldChange(ctx, mailboxes.RegistrySubject(m.ID), func(r record.Reader) (record.Mutation, error) { return mailboxes.Register(r, m) })
+	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error { return mailboxes.Register(tx, m) })
 	if errors.Is(err, mailboxes.ErrBadMailbox) {
 		return nil, &service.BadOperationError{Reason: err.Error()}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -31,12 +32,12 @@ func (Post) Owner(ctx context.Context, in people.ViewFunc, mailbox string) (stri
 }
 
 // Deliver implements service.Post.
-func (Post) Deliver(r record.Reader, now time.Time, messages []service.Message) (record.Mutation, error) {
+func (Post) Deliver(tx *txn.Tx, now time.Time, messages []service.Message) error {
 	drafts := make([]mailboxes.Draft, len(messages))
 	for i, m := range messages {
 		drafts[i] = mailboxes.Draft{Message: Notification(m), Body: m.Body}
 	}
-	return mailboxes.Deliver(r, now, drafts...)
+	return mailboxes.Deliver(tx, now, drafts...)
 }
 
 // Notification is a message of the services as mailboxes keep it.

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -78,8 +79,8 @@ func (c *call) count(ctx context.Context) error {
 func (c *call) acknowledge(ctx context.Context) error {
 	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
 	now, places := c.on.env.Now(), c.on.node.Places()
-	err := c.on.persist(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (record.Mutation, error) {
-		return mailboxes.Acknowledge(r, mailbox, id, now, places)
+	err := c.on.persist(ctx, mailboxes.Whose(id, mailbox), func(tx *txn.Tx) error {
+		return mailboxes.Acknowledge(tx, mailbox, id, now, places)
 	})
 	if err != nil {
 		return err

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
-	"vertebra/storage/record"
 )
 
 // The password and shared key of every mailbox of a sandbox that is not given its own.
@@ -20,7 +20,7 @@ const (
 )
 
 // seedMailboxes takes the mailboxes that a seed asks for, a list or the word fixtures, and those of its organisations.
-func seedMailboxes(s service.Seed) (service.OldSeeding, error) {
+func seedMailboxes(s service.Seed) (service.Seeding, error) {
 	var text json.RawMessage
 	if err := s.Take("mailboxes", &text); err != nil {
 		return nil, err
@@ -68,11 +68,11 @@ func seedMailboxes(s service.Seed) (service.OldSeeding, error) {
 		}
 		all = append(all, m)
 	}
-	return func(ctx context.Context, change service.OldChange) error {
+	return func(ctx context.Context, change service.UpdateFunc) error {
 		for i, m := range all {
 			m.Renamed = true // a seed says how things are, and not who they were
-			err := change(ctx, mailboxes.RegistrySubject(m.ID), func(v record.Reader) (record.Mutation, error) {
-				return mailboxes.Register(v, m)
+			err := change(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error {
+				return mailboxes.Register(tx, m)
 			})
 			if errors.Is(err, mailboxes.ErrBadMailbox) {
 				return &service.SeedError{Field: fmt.Sprintf("seed.mailboxes[%d]", i), Reason: err.Error()}

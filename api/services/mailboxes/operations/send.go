@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
 )
@@ -48,7 +49,7 @@ func (c *call) send(ctx context.Context) error {
 	}
 	// The sender keeps a record of the message.
 	now := c.on.env.Now()
-	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(r record.Reader) (record.Mutation, error) { return mailboxes.Note(r, m, now) }); err != nil {
+	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error { return mailboxes.Note(tx, m, now) }); err != nil {
 		return err
 	}
 	c.write(202, c.format.Sent(m.ID))
@@ -191,11 +192,11 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 	now := s.env.Now()
 	if m.Chunks == 1 && body.last {
 		id := name(body.sum())
-		err := s.persist(ctx, mailboxes.Whose(id, m.To), func(r record.Reader) (change record.Mutation, err error) {
-			if m.ID, err = mailboxes.SentAgain(r, id); err != nil {
-				return change, err
+		err := s.persist(ctx, mailboxes.Whose(id, m.To), func(tx *txn.Tx) (err error) {
+			if m.ID, err = mailboxes.SentAgain(tx, id); err != nil {
+				return err
 			}
-			return mailboxes.Deliver(r, now, mailboxes.Draft{Message: m, Body: body.piece})
+			return mailboxes.Deliver(tx, now, mailboxes.Draft{Message: m, Body: body.piece})
 		})
 		return m, err
 	}
@@ -205,7 +206,7 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 	}
 	m.ID = mailboxes.MessageID(m.To, own)
 	m = m.Place()
-	err = s.persist(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (record.Mutation, error) { return mailboxes.Begin(r, m, now) })
+	err = s.persist(ctx, mailboxes.Whose(m.ID, m.To), func(tx *txn.Tx) error { return mailboxes.Begin(tx, m, now) })
 	if err != nil {
 		return m, err
 	}
@@ -227,7 +228,7 @@ func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *c
 	if err != nil {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
 		defer cancel()
-		_ = s.persist(clean, u.Message.ContentSubject(), func(r record.Reader) (record.Mutation, error) { return u.Discard(r) })
+		_ = s.persist(clean, u.Message.ContentSubject(), u.Discard)
 	}
 	return m, err
 }
@@ -251,18 +252,18 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 	}
 	all.Sum = body.sum()
 	now := s.env.Now()
-	err = s.persist(ctx, u.Message.ContentSubject(), func(r record.Reader) (change record.Mutation, err error) {
-		change, m, err = u.Commit(r, name(all.Sum), all, now)
-		return change, err
+	err = s.persist(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
+		m, err = u.Commit(tx, name(all.Sum), all, now)
+		return err
 	})
 	return m, err
 }
 
 // uploadStep decides one step of an upload; done says that the chunk is there already.
-func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(record.Reader) (record.Mutation, bool, error)) (done bool, err error) {
-	err = s.persist(ctx, u.Message.ContentSubject(), func(r record.Reader) (change record.Mutation, err error) {
-		change, done, err = step(r)
-		return change, err
+func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*txn.Tx) (bool, error)) (done bool, err error) {
+	err = s.persist(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
+		done, err = step(tx)
+		return err
 	})
 	return done, err
 }
@@ -275,5 +276,5 @@ func (s *Server) uploadPiece(ctx context.Context, u mailboxes.Upload, piece int,
 		return false, ctx.Err()
 	}
 	defer func() { <-s.pieces }()
-	return s.uploadStep(ctx, u, func(r record.Reader) (record.Mutation, bool, error) { return u.Piece(r, piece, body) })
+	return s.uploadStep(ctx, u, func(tx *txn.Tx) (bool, error) { return u.Piece(tx, piece, body) })
 }

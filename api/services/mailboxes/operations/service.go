@@ -16,7 +16,7 @@ import (
 )
 
 // Service declares message exchange. It is plain HTTP: bodies are as large as clients like and pass through piece by piece.
-func Service() service.OldService {
+func (s *Server) Module() service.Module {
 	// A mailbox is opened by its own password, and look-ups by nothing.
 	var table access.Table
 	for _, r := range routes() {
@@ -26,27 +26,34 @@ func Service() service.OldService {
 		}
 		table = append(table, access.Line{Operation: r.Name, Without: without})
 	}
-	return service.OldService{
-		Name: "mailboxes", Prefix: "/messageexchange", Access: table,
-		Seed:    seedMailboxes,
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf)}},
-		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
-			if allowed == nil {
-				return mailboxes.NoSuchPath()
-			}
-			return mailboxes.WrongMethod()
+	return service.Module{
+		Name:   "mailboxes",
+		API:    service.API{Prefix: "/messageexchange", Routes: s.boundRoutes()},
+		Access: service.Access{Policy: table},
+		Errors: service.ErrorFormat{
+			Render: renderError, RenderRoute: renderError,
+			Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
+				if allowed == nil {
+					return mailboxes.NoSuchPath()
+				}
+				return mailboxes.WrongMethod()
+			},
+			Mappings: []service.ErrorMapping{
+				{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: inFHIR},
+				service.Fault("mailboxes.ErrBadMailbox", mailboxes.ErrBadMailbox),
+				service.Fault("mailboxes.ErrBadDraft", mailboxes.ErrBadDraft),
+			},
 		},
-		Plain: func(sent service.RequestInfo, status int, text, id string) ([]byte, string) {
-			return refusal(sent, &mailboxes.Issue{Status: status, Text: text}, id)
-		},
-		Timers: map[record.Table]service.OldTimer{
-			record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue, record.MailboxNonces: mailboxes.NonceDue,
-		},
-		Errors: []service.ErrorMapping{
-			{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: inFHIR},
-			service.Corrupt("mailboxes.ErrCorrupt", mailboxes.ErrCorrupt),
-			service.Fault("mailboxes.ErrBadMailbox", mailboxes.ErrBadMailbox),
-			service.Fault("mailboxes.ErrBadDraft", mailboxes.ErrBadDraft),
+		Storage: service.Storage{Protections: map[record.Table]service.Protection{
+			record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf),
+		}},
+		Hooks: service.Hooks{
+			Seed: seedMailboxes, Admin: s.adminCalls(),
+			Tasks: map[record.Table]service.Task{record.MailboxErrands: s.followUp},
+			Timers: map[record.Table]service.Timer{
+				record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue,
+				record.MailboxNonces: mailboxes.NonceDue,
+			},
 		},
 	}
 }
@@ -59,15 +66,19 @@ func inFHIR(err error) *fhir.Issue {
 }
 
 // refusal renders an issue in the version of the interface that the client accepts.
-func refusal(sent service.RequestInfo, issue *mailboxes.Issue, id string) ([]byte, string) {
+func renderError(f service.Failure) ([]byte, string) {
+	issue, ok := errors.AsType[*mailboxes.Issue](f.Err)
+	if !ok {
+		issue = &mailboxes.Issue{Status: f.Status, Text: f.Text}
+	}
 	first := func(name string) string {
-		if values := sent.Header(name); len(values) > 0 {
+		if values := f.Request.Header(name); len(values) > 0 {
 			return values[0]
 		}
 		return ""
 	}
 	format := mailboxes.ParseAccept(first("Accept"))
-	return format.Refusal(issue, cmp.Or(id, first(headerCorrelationID))), format.ContentType()
+	return format.Refusal(issue, cmp.Or(f.ID, first(headerCorrelationID))), format.ContentType()
 }
 
 // Node is what message exchange is told of the node that it runs on.
@@ -133,7 +144,7 @@ func routes() []route {
 }
 
 // Routes implements service.OldHTTPServer.
-func (s *Server) Routes() []service.Route {
+func (s *Server) boundRoutes() []service.Route {
 	var all []service.Route
 	for _, r := range routes() {
 		r.Admit = func(ctx context.Context, h service.HTTPCall) (access.Caller, func(context.Context) error, error) {
@@ -148,15 +159,6 @@ func (s *Server) Routes() []service.Route {
 		all = append(all, r.Route)
 	}
 	return all
-}
-
-// Refusal implements service.OldHTTPServer.
-func (*Server) Refusal(sent service.RequestInfo, err error, status int, text, id string) ([]byte, string) {
-	var issue *mailboxes.Issue
-	if !errors.As(err, &issue) {
-		issue = &mailboxes.Issue{Status: status, Text: text}
-	}
-	return refusal(sent, issue, id)
 }
 
 // call is one request of a mailbox's owner.

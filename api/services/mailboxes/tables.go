@@ -1,0 +1,30 @@
+package mailboxes
+
+import (
+	"encoding/json"
+
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+var (
+	mailboxTable = txn.Table[Mailbox]{ID: record.Mailboxes}
+	addressTable = txn.Table[Address]{ID: record.MailboxAddresses}
+	sentTable    = txn.Table[Message]{ID: record.SentMessages}
+	taskTable    = txn.Table[Message]{ID: record.MailboxErrands}
+	chunkTable   = txn.Table[chunk]{ID: record.MessageChunks}
+
+	// messageTable stores a message in the record's attributes, and its inline content in the body.
+	messageTable = txn.Table[held]{
+		ID: record.Messages,
+		Encode: func(h held, w *record.Write) (err error) {
+			w.Body = h.Body
+			w.Attributes, err = json.Marshal(h.Message)
+			return err
+		},
+		Decode: func(rec record.Record) (held, error) {
+			m, err := txn.DecodeJSON[Message](record.Record{Key: rec.Key, Body: rec.Attributes})
+			return held{rec, m}, err
+		},
+	}
+)
