@@ -16,6 +16,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
@@ -74,12 +75,7 @@ func (r *personaRig) loadPerson(line string) {
 		return err
 	}
 	if err == nil {
-		err = seed.LoadMerged(func() error {
-			return change(seed.Subject(), func(v record.Reader) (record.Mutation, error) {
-				d, err := demographics.Merge(v, seed)
-				return d.Mutation, err
-			})
-		}, change)
+		err = seed.Store(func(at record.Subject, fn txn.Func) error { return change(at, txn.Rule(at, fn)) })
 	}
 	if err != nil {
 		r.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/quota"
@@ -108,10 +109,7 @@ func (r *rig) put(t testing.TB, people ...string) {
 		if err != nil {
 			t.Fatal(err, err.(*fhir.Issue).Diagnostics)
 		}
-		_, err = r.cluster.Decide(context.Background(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			d, err := demographics.Load(v, seed)
-			return d.Mutation, err
-		})
+		_, err = r.cluster.Decide(context.Background(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
 		if err != nil {
 			t.Fatal(err)
 		}

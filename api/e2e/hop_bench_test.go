@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
@@ -24,10 +25,7 @@ func largePatient(t testing.TB, r *rig) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.cluster.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		d, err := demographics.Load(v, seed)
-		return d.Mutation, err
-	}); err != nil {
+	if _, err := r.cluster.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 		t.Fatal(err)
 	}
 	return line

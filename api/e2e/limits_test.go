@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
@@ -328,9 +329,10 @@ func TestLateCreate(t *testing.T) {
 	}
 	const drawn = "9990000018" // allocated to the first request
 	_, err = r.cluster.Decide(t.Context(), drawn, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		d, err := demographics.Create(v, n, demographics.Creation{Now: r.cluster.Time, NewID: func() string { return "8F1A21BC" },
+		tx := txn.Begin(v, drawn)
+		_, err := demographics.Create(tx, n, demographics.Creation{Now: r.cluster.Time, NewID: func() string { return "8F1A21BC" },
 			Claim: demographics.Claim{Number: drawn, Until: r.cluster.Time.Add(time.Minute)}})
-		return d.Mutation, err
+		return tx.End(err)
 	})
 	if !errors.Is(err, demographics.ErrNumberTaken) {
 		t.Errorf("the first was created late: %v", err)

@@ -95,7 +95,7 @@ func TestMatching(t *testing.T) {
 func TestMatchingTravels(t *testing.T) {
 	t.Parallel()
 	probe := matching.Probe{Name: matching.Name{Family: "O’Leary", Given: "Niamh"}, Gender: "female", Birth: "1975-06-07", Postcode: "LS1 4AP"}
-	makers := demographics.Service().Queries
+	makers := demographics.Config{}.New(nil).Storage.Queries
 	for _, query := range []func(matching.Probe, int) *index.Query{demographics.Index{}.Exact, demographics.Index{}.Fuzzy} {
 		q := query(probe, 1000)
 		again, err := makers[q.Name](q.Args)

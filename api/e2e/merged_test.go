@@ -24,6 +24,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
@@ -374,12 +375,7 @@ func mergeInSteps(t *testing.T, over *apitest.Cluster, seed demographics.Seed) i
 			_, err := over.Decide(t.Context(), of, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return rule(v) })
 			return err
 		}
-		yield(cmp.Or(seed.LoadMerged(func() error {
-			return decide(seed.Subject(), func(v record.Reader) (record.Mutation, error) {
-				d, err := demographics.Merge(v, seed)
-				return d.Mutation, err
-			})
-		}, decide), io.EOF))
+		yield(cmp.Or(seed.Store(func(at record.Subject, fn txn.Func) error { return decide(at, txn.Rule(at, fn)) }), io.EOF))
 	}
 }
 
@@ -571,10 +567,7 @@ func TestOldMergesAreNoted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			d, err := demographics.Load(v, seed)
-			return d.Mutation, err
-		}); err != nil {
+		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
@@ -267,10 +268,7 @@ func TestOldMergesRestrict(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			d, err := demographics.Load(v, seed) // without updating the other number
-			return d.Mutation, err
-		}); err != nil {
+		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -232,12 +232,7 @@ func (s *spine) load(lines ...string) {
 	for _, line := range lines {
 		seed, err := demographics.ParseSeedAt([]byte(line), s.Now())
 		if err == nil {
-			err = seed.LoadMerged(func() error {
-				return change(seed.Subject(), func(r record.Reader) (record.Mutation, error) {
-					d, err := demographics.Merge(r, seed)
-					return d.Mutation, err
-				})
-			}, change)
+			err = seed.Store(func(at record.Subject, fn txn.Func) error { return change(at, txn.Rule(at, fn)) })
 		}
 		if err != nil {
 			s.t.Errorf("%#v: %s", err, line)

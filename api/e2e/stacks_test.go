@@ -16,6 +16,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
@@ -45,10 +46,7 @@ func TestCallsAreShallow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		d, err := demographics.Load(v, seed)
-		return d.Mutation, err
-	}); err != nil {
+	if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 		t.Fatal(err)
 	}
 	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: personas{}}, Random: &counter{}, Audit: &writtenDown{},

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
@@ -47,10 +48,7 @@ func TestWhereabouts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.cluster.Decide(t.Context(), seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			d, err := demographics.Load(v, seed)
-			return d.Mutation, err
-		}); err != nil {
+		if _, err := r.cluster.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 			t.Fatal(err)
 		}
 	}

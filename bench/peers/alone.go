@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/index"
@@ -63,10 +64,7 @@ func (a *alone) write(ctx context.Context, value []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.node.Decide(ctx, seed.Subject(), record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		decision, err := demographics.Load(v, seed)
-		return decision.Mutation, err
-	})
+	_, err = a.node.Decide(ctx, seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
 	return err
 }
 

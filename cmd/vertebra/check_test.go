@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -38,12 +39,12 @@ func TestEndedRestrictionsAreListed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			decision, err := demographics.Load(view, seed)
+			loaded, err := txn.Run(view, seed.Subject(), seed.Put)
 			view.Close()
 			if err != nil {
 				t.Fatal(err)
 			}
-			result, err := opened.Apply(opened.AppliedIndex()+1, 1, []record.Command{{Kind: record.KindMutation, Mutation: decision.Mutation}})
+			result, err := opened.Apply(opened.AppliedIndex()+1, 1, []record.Command{{Kind: record.KindMutation, Mutation: loaded}})
 			if err != nil || result[0].Conflict != nil {
 				t.Fatal(result, err)
 			}

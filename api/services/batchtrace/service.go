@@ -11,9 +11,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -38,21 +40,25 @@ const (
 	rowCost, searchCost = 150 * time.Microsecond, 200 * time.Microsecond
 )
 
-// Service declares the batch trace. since is the cluster version that brought it.
-func Service(since int) service.OldService {
-	return service.OldService{
-		Name: "batchtrace", Since: since,
-		Timers: map[record.Table]service.OldTimer{record.Traces: expire},
-		Errors: []service.ErrorMapping{service.Corrupt("batchtrace.ErrCorrupt", ErrCorrupt)},
-	}
+// Config configures the service.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since int
+	// Index searches for patients.
+	Index matching.Index
 }
 
-// Serve returns what reads the service's mailbox.
-func Serve(e *service.Env, index matching.Index) service.OldRecipient {
-	return &server{
-		env: e, matcher: matching.Matcher{Store: e.Store, Index: index, Age: time.Second},
-		rows: prometheus.NewCounter(prometheus.CounterOpts{Name: "vertebra_batchtrace_rows_total", Help: "Rows of batch traces that this node has answered."}),
-	}
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index, Age: time.Second}}
+	s.rows = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "vertebra_batchtrace_rows_total", Help: "Rows of batch traces that this node has answered.",
+	})
+	return service.Module{Name: "batchtrace", Since: c.Since, Hooks: service.Hooks{
+		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
+		Timers:  map[record.Table]service.Timer{record.Traces: expire},
+		Metrics: []prometheus.Collector{s.rows},
+	}}
 }
 
 type server struct {
@@ -61,45 +67,39 @@ type server struct {
 	rows    prometheus.Counter
 }
 
-// Metrics implements service.Measured.
-func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.rows} }
-
-// Inbox implements service.OldRecipient. A message with another workflow, no subject or no local id gets no reply.
-func (s *server) Inbox() service.Inbox {
-	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
-		if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
-			return nil
-		}
-		err := s.turn(ctx, l)
-		if errors.Is(err, errOvertaken) {
-			l.Later(time.Second / 4)
-			return nil
-		}
-		return err
-	}}
+// receive works on a file for one time slice. It ignores a message with another workflow, no subject or no local ID.
+func (s *server) receive(ctx context.Context, l service.Letter) error {
+	if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
+		return nil
+	}
+	err := s.turn(ctx, l)
+	if errors.Is(err, job.ErrSuperseded) {
+		l.Later(time.Second / 4)
+		return nil
+	}
+	return err
 }
 
 // turn performs the next of the steps that the package comment lists.
 func (s *server) turn(ctx context.Context, l service.Letter) error {
-	var p progress
-	key := record.Key{Subject: record.Subject("trace/" + l.From.Application), Table: record.Traces}
-	if s.env.Cluster.Enabled() {
-		err := s.env.Store.View(ctx, key.Subject, func(r record.Reader) (err error) {
-			p, err = readProgress(r, key)
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	delay := min(time.Second/4+s.env.Now().Sub(l.Arrived).Abs()/8, 30*time.Second)
+	if !s.env.Cluster.Enabled() {
+		l.Later(delay)
+		return nil
 	}
+	c, err := job.Load(ctx, s.env.Store, traces, traces.Key(record.Subject("trace/"+l.From.Application), ""))
+	if err != nil {
+		return err
+	}
+	p := &c.State
 	switch {
-	case p.key != key, p.version != 0 && p.Message != l.ID && !p.Replied: // it waits for an upgrade, or for another file
-		l.Later(min(time.Second/4+s.env.Now().Sub(l.Arrived).Abs()/8, 30*time.Second))
+	case c.Version != 0 && p.Message != l.ID && !p.Replied: // another file is in progress
+		l.Later(delay)
 		return nil
 	case p.Message != l.ID, !p.SkipsEmptyRows && p.Answered < p.Rows: // a new file, or one that an older release has begun
-		dropped := p.dropParts()
-		p = progress{Message: l.ID, key: key, version: p.version}
-		if err := s.save(ctx, &p, dropped...); err != nil {
+		old := *p
+		*p = progress{Message: l.ID}
+		if err := s.save(ctx, c, old.dropParts); err != nil {
 			return err
 		}
 	}
@@ -107,27 +107,26 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	case p.Replied:
 		return nil
 	case p.Code == "":
-		var err error
 		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
 			return err
 		}
 		l.Later(0)
-		return s.save(ctx, &p)
+		return s.save(ctx, c, nil)
 	case p.Answered < p.Rows:
 		in := textlines.NewRows(l.Body, maxFileBytes)
-		err := in.Skip(p.Offset)
-		for began := time.Now(); err == nil && p.Answered < p.Rows && time.Since(began) < turnTime; {
-			if in.Offset() != p.Offset { // a part has ended early
-				break
-			}
-			err = s.answerPart(ctx, l, in, &p)
+		if err = in.Skip(p.Offset); err == nil {
+			_, err = job.Run(ctx, turnTime, func() (bool, error) {
+				err := s.answerPart(ctx, l, in, c)
+				// If the part ended early, in has read past the next row, so the next turn must reopen the file.
+				return p.Answered >= p.Rows || in.Offset() != p.Offset, err
+			})
 		}
 		l.Later(0)
 		return err
 	}
 	chunks := max(1, (p.Parts+chunkParts-1)/chunkParts)
 	whole, err := l.ReplyInChunks(ctx, replyWorkflow, chunks, func(n int) io.Reader {
-		body := &parts{ctx: ctx, look: s.env.Store.Within(0), of: p, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
+		body := &parts{ctx: ctx, look: s.env.Store.Within(0), of: *c, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
 		if n == 1 {
 			appendRow(&body.held, p.Reference, replyWorkflow, strconv.Itoa(p.Rows), p.Code)
 		}
@@ -137,13 +136,14 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 		l.Later(0)
 		return err
 	}
-	dropped := p.dropParts()
+	old := *p
 	p.Replied, p.Parts = true, 0
-	return s.save(ctx, &p, dropped...)
+	return s.save(ctx, c, old.dropParts)
 }
 
 // answerPart matches the next rows, and stores their results as one part.
-func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines.Rows, p *progress) error {
+func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines.Rows, c *checkpoint) error {
+	p := &c.State
 	type line struct {
 		row   []string
 		end   int64
@@ -189,7 +189,11 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 		return err
 	}
 	p.Parts++
-	if err := s.save(ctx, p, record.Write{Key: p.partKey(p.Parts - 1), Version: 1, Body: part.Bytes()}); err != nil {
+	err = s.save(ctx, c, func(tx *txn.Tx) error {
+		tx.BlindWrite(record.Write{Key: partKey(tx.Subject(), p.Parts-1), Version: 1, Body: part.Bytes()})
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	s.rows.Add(float64(p.Answered - before))

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -142,9 +143,9 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 	}
 	lines, now := make([][]byte, len(x.invitees)), x.env.Now()
 	err := service.Parallel(ctx, len(lines), invitedAtOnce, func(ctx context.Context, i int) error {
-		return x.env.Store.OldChange(ctx, record.Subject(x.invitees[i]), func(r record.Reader) (m record.Mutation, err error) {
-			m, lines[i], err = x.invitation(r, x.invitees[i], now)
-			return m, err
+		return x.env.Store.Update(ctx, record.Subject(x.invitees[i]), func(tx *txn.Tx) (err error) {
+			lines[i], err = x.invitation(tx, x.invitees[i], now)
+			return err
 		})
 	})
 	var listed []record.Subject
@@ -162,31 +163,28 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 }
 
 // invitation decides with the person's record as it is now, and returns the line of a person called in this round.
-func (x *extraction) invitation(r record.Reader, n fhir.Number, now time.Time) (m record.Mutation, line []byte, err error) {
-	own, found, err := r.Get(people.Key(n))
+func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []byte, err error) {
+	own, found, err := tx.Get(people.Key(n))
 	if !found {
-		return m, nil, err
+		return nil, err
 	}
 	standing, err := people.StandingOf(own)
 	if err != nil || !x.mayShow(standing) {
-		return m, nil, err
+		return nil, err
 	}
 	category, rest := x.Round.rests()
-	counter, barred := record.Read{Key: record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: category}}, false
-	for rec, err := range r.ScanFrom(own.Key.Subject, record.Communications, category) {
+	barred := false
+	for rec, err := range tx.Untracked().ScanFrom(own.Key.Subject, record.Communications, category) {
 		switch {
 		case err != nil:
-			return m, nil, err
-		case rec.Key.Rest == category:
-			counter.Version = rec.Version
+			return nil, err
 		case rec.Key.Rest == rest && string(rec.Attributes) == x.job.Application: // by a turn that was cut off
-			line, err = x.letter(rec.Body, own)
-			return m, line, err
+			return x.letter(rec.Body, own)
 		}
 		barred = barred || x.Round.bars(rec, now)
 	}
 	if barred || people.DeathOf(own.Body).Dead {
-		return m, nil, nil
+		return nil, nil
 	}
 	coding := fhir.Object("code", x.Round.Code)
 	if x.Round.System != "" {
@@ -195,11 +193,11 @@ func (x *extraction) invitation(r record.Reader, n fhir.Number, now time.Time) (
 	body := fhir.Object("resourceType", "Communication", "id", fmt.Sprintf("%x", sha256.Sum256([]byte(x.job.ID+string(n)+instant(now))))[:32],
 		"identifier", fhir.Array(fhir.Object("system", "urn:vertebra:round", "value", x.Round.Name)), "status", "completed",
 		"category", fhir.Array(fhir.Object("coding", fhir.Array(coding))), "subject", fhir.Object("reference", "Patient/"+string(n)), "sent", instant(now)).JSON()
-	line, err = x.letter(body, own)
-	return record.Mutation{Subject: own.Key.Subject, Reads: []record.Read{{Key: own.Key, Version: own.Version}, counter}, Writes: []record.Write{
-		{Key: counter.Key, Version: counter.Version + 1},
-		{Key: record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: rest}, Version: 1, Attributes: []byte(x.job.Application), Body: body},
-	}}, line, err
+	key := record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: category}
+	tx.Put(record.Write{Key: key}) // this guard record makes concurrent invitations in a category conflict
+	key.Rest = rest
+	tx.BlindWrite(record.Write{Key: key, Version: 1, Attributes: []byte(x.job.Application), Body: body})
+	return x.letter(body, own)
 }
 
 // letter is an invitation with what it takes to reach the person, as far as the caller may see that.

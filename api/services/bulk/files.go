@@ -45,12 +45,13 @@ func filesOf(segments []segment) (files []file) {
 }
 
 // result reads the job that a call's path names, and its order and files if it is done.
-func (s *server) result(ctx context.Context, c call) (j job, o order, files []file, err error) {
+func (s *server) result(ctx context.Context, c call) (j jobState, o order, files []file, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		if j, err = s.ownJob(r, c); err != nil || j.Expires.IsZero() || j.Failure != "" {
+		own, err := s.ownJob(r, c)
+		if j = own.State; err != nil || j.Expires.IsZero() || j.Failure != "" {
 			return err
 		}
-		if _, err = read(r, j.orderKey(), &o); err != nil {
+		if o, _, err = orders.Get(r, j.orderKey()); err != nil {
 			return err
 		}
 		segments, err := segmentsOf(r, j)

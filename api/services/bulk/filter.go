@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 )
@@ -177,10 +178,7 @@ func anyItem(v gjson.Result, fits func(gjson.Result) bool) bool {
 // token compares codings with code, system|code, |code or system|.
 func token(paths ...string) parameter {
 	return func(value string) test {
-		system, code, both := strings.Cut(value, "|")
-		if !both {
-			code = value
-		}
+		system, code, both := params.Token(value)
 		system, code = strings.TrimSpace(system), strings.TrimSpace(code)
 		fits := func(coding gjson.Result) bool {
 			// String also reads a code that an earlier release stored as a JSON number.
@@ -205,24 +203,11 @@ func organisation(path string) parameter {
 	}
 }
 
-// comparison cuts eq, ge or le from a value, and says which sides it bounds.
-func comparison(value string) (rest string, low, high bool) {
-	switch strings.ToLower(value[:min(2, len(value))]) {
-	case "ge":
-		return value[2:], true, false
-	case "le":
-		return value[2:], false, true
-	case "eq":
-		return value[2:], true, true
-	}
-	return value, true, true
-}
-
 // date compares the first of the fields that is present: a date, a time or a period. It matches if the field and the
 // value overlap. Two times are compared as instants; otherwise a time stands for its British day.
 func date(paths ...string) parameter {
 	return func(value string) test {
-		value, low, high := comparison(strings.ReplaceAll(value, " ", "+"))
+		bound, value := params.CutPrefixFold(strings.ReplaceAll(value, " ", "+"))
 		asked, ok := fhir.ParseDateTime(value)
 		if !ok {
 			return nil
@@ -244,7 +229,7 @@ func date(paths ...string) parameter {
 			for _, path := range paths {
 				v := gjson.GetBytes(r.Body, path)
 				if start, end := cmp.Or(v.Str, v.Get("start").Str), cmp.Or(v.Str, v.Get("end").Str); start != "" || end != "" {
-					return (!low || end == "" || compare(end) >= 0) && (!high || start == "" || compare(start) <= 0)
+					return (!bound.Lower() || end == "" || compare(end) >= 0) && (!bound.Upper() || start == "" || compare(start) <= 0)
 				}
 			}
 			return false
@@ -262,7 +247,7 @@ func britishDay(text string, parsed fhir.Date) string {
 
 // age compares whole years on the British day of the extract. A birth without a day counts from the first of its month or year.
 func age(value string) test {
-	value, low, high := comparison(value)
+	bound, value := params.CutPrefixFold(value)
 	asked, err := strconv.Atoi(value)
 	if err != nil || asked < 0 {
 		return nil
@@ -274,7 +259,7 @@ func age(value string) test {
 		if cmp.Or(cmp.Compare(month, born.Time.Month()), cmp.Compare(day, born.Time.Day())) < 0 {
 			years--
 		}
-		return ok && (!low || years >= asked) && (!high || years <= asked)
+		return ok && (!bound.Lower() || years >= asked) && (!bound.Upper() || years <= asked)
 	}
 }
 

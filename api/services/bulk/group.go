@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -112,23 +113,49 @@ func (g group) resource() *fhir.Value {
 	return v
 }
 
-// changeGroups makes or deletes a group, with its name and the count.
-func changeGroups(r record.Reader, application string, g group, by int) (record.Mutation, error) {
-	counter, count, version := groupKey(application, ""), 0, uint64(max(by, 0))
-	was, err := read(r, counter, &count)
-	if count+by > maxGroups {
-		return record.Mutation{}, words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
+// The records of an application's groups. Every change updates the count, which therefore guards the others.
+var (
+	groups      = txn.Table[group]{ID: record.Groups}
+	groupNames  = txn.Table[string]{ID: record.Groups}
+	groupCounts = txn.Table[int]{ID: record.Groups}
+)
+
+// countGroups adds to an application's number of groups, and enforces maxGroups.
+func countGroups(tx *txn.Tx, application string, delta int) error {
+	key := groupKey(application, "")
+	count, _, err := groupCounts.Get(tx, key)
+	if count+delta > maxGroups {
+		return words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
 	}
-	m := record.Mutation{Subject: counter.Subject, Reads: []record.Read{{Key: counter, Version: was}}, Writes: []record.Write{
-		{Key: counter, Version: was + 1, Body: encoded(count + by)}, {Key: groupKey(application, g.ID), Version: version},
-	}}
-	if g.Name != "" {
-		m.Writes = append(m.Writes, record.Write{Key: nameKey(application, g.Name), Version: version})
+	groupCounts.Put(tx, key, count+delta)
+	return err
+}
+
+// insertGroup stores a new group. It does nothing if the ID exists, because the request is then a retry.
+func insertGroup(tx *txn.Tx, application string, g group) error {
+	key, name := groupKey(application, g.ID), nameKey(application, g.Name)
+	switch {
+	case tx.Version(key) != 0:
+		return nil
+	case tx.Version(name) != 0:
+		return words.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
+	case g.Name != "":
+		groupNames.Put(tx, name, g.ID)
 	}
-	for i, body := range [][]byte{encoded(g), encoded(g.ID)}[:(len(m.Writes)-1)*int(version)] {
-		m.Writes[1+i].Body = body
+	groups.Put(tx, key, g)
+	return countGroups(tx, application, +1)
+}
+
+// removeGroup deletes a group and frees its name.
+func removeGroup(tx *txn.Tx, application, id string) error {
+	g, err := loadGroup(tx, application, id)
+	if err != nil {
+		return err
 	}
-	return m, err
+	if tx.Delete(groupKey(application, id)); g.Name != "" {
+		tx.Delete(nameKey(application, g.Name))
+	}
+	return countGroups(tx, application, -1)
 }
 
 func (s *server) createGroup(ctx context.Context, c call) error {
@@ -144,17 +171,7 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 		return err
 	}
 	key := groupKey(c.caller.Application, g.ID)
-	err = s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
-		if _, again, err := r.Get(key); again || err != nil {
-			return record.Mutation{}, err
-		}
-		if _, taken, err := r.Get(nameKey(c.caller.Application, g.Name)); err != nil {
-			return record.Mutation{}, err
-		} else if taken {
-			return record.Mutation{}, words.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
-		}
-		return changeGroups(r, c.caller.Application, g, +1)
-	})
+	err = s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) error { return insertGroup(tx, c.caller.Application, g) })
 	if err == nil {
 		c.Response().SetHeader("Location", c.Request().Origin()+prefix+"/Group/"+g.ID)
 		c.Response().Send(201, fhirJSON, g.resource().JSON())
@@ -167,7 +184,7 @@ func isID(text string) bool { return len(text) == 32 && strings.Trim(text, "0123
 
 func loadGroup(r record.Reader, application, id string) (g group, err error) {
 	if isID(id) {
-		_, err = read(r, groupKey(application, id), &g)
+		g, _, err = groups.Get(r, groupKey(application, id))
 	}
 	if err == nil && g.ID == "" {
 		err = notFound("group")
@@ -194,20 +211,21 @@ func (s *server) readGroup(ctx context.Context, c call) error {
 
 // searchGroups answers with the group of a name. Without a name it lists all, and leaves their members out.
 func (s *server) searchGroups(ctx context.Context, c call) error {
-	query, application, entries := c.Request().Query(), c.caller.Application, fhir.Array()
+	query, application := c.Request().Query(), c.caller.Application
 	for name := range query {
 		if name != "name" && name != "name:exact" && name != "_format" {
 			return unsupported("The parameter '%s' is not supported: groups are found by name", quoted(name))
 		}
 	}
 	name := query.Get("name") + query.Get("name:exact")
+	var entries []fhir.Entry
 	add := func(g group) {
-		entries.Items = append(entries.Items, fhir.Object("fullUrl", c.Request().Origin()+prefix+"/Group/"+g.ID, "resource", g.resource(), "search", fhir.Object("mode", "match")))
+		entries = append(entries, fhir.Entry{FullURL: c.Request().Origin() + prefix + "/Group/" + g.ID, Value: g.resource(), Mode: "match"})
 	}
 	err := s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		if name != "" {
-			var id string
-			if found, err := read(r, nameKey(application, name), &id); found == 0 {
+			id, version, err := groupNames.Get(r, nameKey(application, name))
+			if err != nil || version == 0 {
 				return err
 			}
 			g, err := loadGroup(r, application, id)
@@ -226,23 +244,15 @@ func (s *server) searchGroups(ctx context.Context, c call) error {
 		}
 		return nil
 	})
-	bundle := fhir.Object("resourceType", "Bundle", "type", "searchset", "total", len(entries.Items))
-	if len(entries.Items) > 0 {
-		bundle.Set("entry", entries)
-	}
 	if err == nil {
-		c.Response().Send(200, fhirJSON, bundle.JSON())
+		c.Response().Send(200, fhirJSON, fhir.Bundle{Total: len(entries), Entries: entries}.JSON())
 	}
 	return err
 }
 
 func (s *server) deleteGroup(ctx context.Context, c call) error {
-	err := s.env.Store.OldChange(ctx, groupKey(c.caller.Application, "").Subject, func(r record.Reader) (record.Mutation, error) {
-		g, err := loadGroup(r, c.caller.Application, c.Request().Arguments()[0])
-		if err != nil {
-			return record.Mutation{}, err
-		}
-		return changeGroups(r, c.caller.Application, g, -1)
+	err := s.env.Store.Update(ctx, groupKey(c.caller.Application, "").Subject, func(tx *txn.Tx) error {
+		return removeGroup(tx, c.caller.Application, c.Request().Arguments()[0])
 	})
 	if err == nil {
 		c.Response().Send(204, "", nil)

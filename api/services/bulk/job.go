@@ -13,8 +13,10 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -26,7 +28,7 @@ const (
 )
 
 // job is how far a job has come. Its record is due when there is something to do.
-type job struct {
+type jobState struct {
 	ID           string `json:"id"`
 	Application  string `json:"application"`
 	Organisation string `json:"organisation,omitempty"`
@@ -41,24 +43,35 @@ type job struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Failure says why it has no files.
 	Failure string `json:"failure,omitempty"`
-
-	version uint64
 }
+
+// checkpoint is passed by value, so that a transaction function that runs again starts from the same state.
+type checkpoint = job.Checkpoint[jobState]
+
+// The records of jobs, all of which are in the control group.
+var (
+	jobStates    = txn.Table[jobState]{ID: record.BulkJobs}
+	registers    = txn.Table[register]{ID: record.BulkJobs}
+	orders       = txn.Table[order]{ID: record.BulkNotes}
+	turnSegments = txn.Table[[]segment]{ID: record.BulkNotes}
+	extracts     = txn.Table[extract]{ID: record.BulkNotes}
+	snapshots    = txn.Table[record.Moment]{ID: record.KeptMoments}
+)
 
 func jobKey(id string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "bulk/" + id), Table: record.BulkJobs}
 }
 
 // orderKey names the job's order, turnKey the segments of one turn, and momentKey the record that keeps its moment.
-func (j job) orderKey() record.Key {
+func (j jobState) orderKey() record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes}
 }
 
-func (j job) turnKey(n int) record.Key {
+func (j jobState) turnKey(n int) record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes, Rest: fmt.Sprintf("%08d", n)}
 }
 
-func (j job) momentKey() record.Key {
+func (j jobState) momentKey() record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.KeptMoments}
 }
 
@@ -70,38 +83,31 @@ type register struct {
 
 var registerKey = jobKey("running")
 
-func loadJob(r record.Reader, id string) (j job, err error) {
-	j.version, err = read(r, jobKey(id), &j)
-	return j, err
-}
-
 // ownJob returns the job that a call's path names, if it is the caller's and still there.
-func (s *server) ownJob(r record.Reader, c call) (j job, err error) {
-	if isID(c.Request().Arguments()[0]) {
-		j, err = loadJob(r, c.Request().Arguments()[0])
+func (s *server) ownJob(r record.Reader, c call) (checkpoint, error) {
+	id := c.Request().Arguments()[0]
+	if !isID(id) {
+		return checkpoint{}, notFound("job")
 	}
-	if err == nil && (j.version == 0 || j.Application != c.caller.Application || !j.Expires.IsZero() && !s.env.Now().Before(j.Expires)) {
+	own, err := job.Read(r, jobStates, jobKey(id))
+	expired := !own.State.Expires.IsZero() && !s.env.Now().Before(own.State.Expires)
+	if err == nil && (own.Version == 0 || own.State.Application != c.caller.Application || expired) {
 		err = notFound("job")
 	}
-	return j, err
+	return *own, err
 }
 
-// saved is the mutation that stores the job, due at a time.
-func (j job) saved(due time.Time, with ...record.Write) record.Mutation {
-	key := jobKey(j.ID)
-	return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: j.version}},
-		Writes: append(with, record.Write{Key: key, Version: j.version + 1, Body: encoded(j), Postings: []record.Posting{record.Due(due)}})}
-}
-
-// ended is the mutation that ends the job's run, and lets go of its moment.
-func (j job) ended(r record.Reader, expires time.Time, with ...record.Write) (record.Mutation, error) {
-	var running register
-	version, err := read(r, registerKey, &running)
-	delete(running.Applications, j.ID)
-	j.Expires = expires
-	m := j.saved(expires, append(with, record.Write{Key: j.momentKey()}, record.Write{Key: registerKey, Version: version + 1, Body: encoded(running)})...)
-	m.Reads = append(m.Reads, record.Read{Key: registerKey, Version: version})
-	return m, err
+// endJob stops a job, releases its snapshot and schedules the removal of its files.
+func endJob(tx *txn.Tx, c checkpoint, expires time.Time) error {
+	running, _, err := registers.Get(tx, registerKey)
+	if err != nil {
+		return err
+	}
+	delete(running.Applications, c.State.ID)
+	registers.Put(tx, registerKey, running)
+	tx.BlindDelete(c.State.momentKey())
+	c.State.Expires = expires
+	return c.Put(tx, record.Due(expires))
 }
 
 // export is the kick-off of an extract.
@@ -144,14 +150,14 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 
 // begin makes the moment of an order, and its job.
 func (s *server) begin(ctx context.Context, c call, body []byte, o order, group string) (err error) {
-	j := job{Application: c.caller.Application, Organisation: c.caller.Organisation}
+	j := jobState{Application: c.caller.Application, Organisation: c.caller.Organisation}
 	if j.ID, err = s.newID(c, body); err != nil {
 		return err
 	}
 	// First without a moment, which holds all writes up for a round trip: a refused client may ask again and again.
 	again := false
 	err = s.env.Store.View(ctx, registerKey.Subject, func(r record.Reader) (err error) {
-		_, _, again, err = j.room(r)
+		_, again, err = j.room(r)
 		return err
 	})
 	if err == nil && !again {
@@ -163,7 +169,7 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 		}
 	}
 	if err == nil && !again {
-		err = s.env.Store.OldChange(ctx, registerKey.Subject, func(r record.Reader) (record.Mutation, error) { return j.begun(r, o, s.env.Now()) })
+		err = s.env.Store.Update(ctx, registerKey.Subject, func(tx *txn.Tx) error { return j.begun(tx, o, s.env.Now()) })
 		c.Audit().SetReason(o.explained(j.ID))
 	}
 	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
@@ -177,37 +183,37 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 }
 
 // room reads the register, and refuses one more job. again says that the job is there already.
-func (j job) room(r record.Reader) (running register, version uint64, again bool, err error) {
+func (j jobState) room(r record.Reader) (running register, again bool, err error) {
 	if _, again, err = r.Get(jobKey(j.ID)); again || err != nil {
-		return running, 0, again, err
+		return running, again, err
 	}
-	running.Applications = map[string]string{}
-	version, err = read(r, registerKey, &running)
+	if running, _, err = registers.Get(r, registerKey); running.Applications == nil {
+		running.Applications = map[string]string{}
+	}
 	own := len(slices.DeleteFunc(slices.Collect(maps.Values(running.Applications)), func(a string) bool { return a != j.Application }))
 	if own >= maxOwnJobs || len(running.Applications) >= maxJobs {
 		err = words.Coded(429, "throttled", "TOO_MANY_REQUESTS", "Too many requests",
 			fmt.Sprintf("An application has at most %d jobs under way, and the cluster %d", maxOwnJobs, maxJobs))
 	}
-	return running, version, false, err
+	return running, false, err
 }
 
 // begun is the mutation that makes the job.
-func (j job) begun(r record.Reader, o order, now time.Time) (record.Mutation, error) {
-	running, version, again, err := j.room(r)
+func (j jobState) begun(tx *txn.Tx, o order, now time.Time) error {
+	running, again, err := j.room(tx)
 	if again || err != nil {
-		return record.Mutation{}, err
+		return err
 	}
 	if !o.Moment.Time.After(running.Last) {
 		o.Moment.Time = running.Last.Add(time.Millisecond)
 	}
 	running.Applications[j.ID], running.Last = j.Application, o.Moment.Time
 	j.Began, j.Shards = o.Moment.Time, len(o.Moment.Spans)-1
-	m := j.saved(now,
-		record.Write{Key: j.orderKey(), Version: 1, Body: encoded(o)},
-		record.Write{Key: j.momentKey(), Version: 1, Body: encoded(o.Moment)},
-		record.Write{Key: registerKey, Version: version + 1, Body: encoded(running)})
-	m.Subject, m.Reads = registerKey.Subject, append(m.Reads, record.Read{Key: registerKey, Version: version})
-	return m, nil
+	orders.BlindPut(tx, j.orderKey(), 1, o)
+	snapshots.BlindPut(tx, j.momentKey(), 1, o.Moment)
+	registers.Put(tx, registerKey, running)
+	jobStates.Put(tx, jobKey(j.ID), j, record.Due(now))
+	return nil
 }
 
 // resolve finds the people that an order names as they are at its moment, and the extract that it follows.
@@ -232,7 +238,7 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 			return err
 		}
 		o.People = listed
-		x, err := s.newExtraction(ctx, job{}, *o)
+		x, err := s.newExtraction(ctx, jobState{}, *o)
 		if err != nil {
 			return err
 		}
@@ -299,7 +305,7 @@ func inOrder(numbers []fhir.Number) []fhir.Number {
 }
 
 // answerProgress answers for a job that runs.
-func (j job) answerProgress(c call, now time.Time) {
+func (j jobState) answerProgress(c call, now time.Time) {
 	done, left := float64(j.Cursor.Slot)/record.Slots, time.Duration(0)
 	progress := fmt.Sprintf("%d%% of %d shards", int(100*done), j.Shards)
 	if done > 0 {
@@ -312,26 +318,28 @@ func (j job) answerProgress(c call, now time.Time) {
 }
 
 func (s *server) deleteJob(ctx context.Context, c call) error {
-	err := s.env.Store.OldChange(ctx, jobKey(c.Request().Arguments()[0][:min(len(c.Request().Arguments()[0]), 32)]).Subject, func(r record.Reader) (record.Mutation, error) {
-		j, err := s.ownJob(r, c)
+	id := c.Request().Arguments()[0]
+	err := s.env.Store.Update(ctx, jobKey(id[:min(len(id), 32)]).Subject, func(tx *txn.Tx) error {
+		own, err := s.ownJob(tx, c)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
-		return j.ended(r, time.UnixMicro(1)) // and not now: the next node's clock may be behind
+		return endJob(tx, own, time.UnixMicro(1)) // and not now: the next node's clock may be behind
 	})
 	if err == nil {
-		c.Audit().SetReason("job " + c.Request().Arguments()[0])
+		c.Audit().SetReason("job " + id)
 		c.Response().Send(202, "", nil)
 	}
 	return err
 }
 
 // forget is the timer of a record that is only kept for a while.
-func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
-	return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key}}}, nil
+func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
+	tx.BlindDelete(key)
+	return nil
 }
 
 // caller is the job's application, as the audit log has it.
-func (j job) caller() access.Caller {
+func (j jobState) caller() access.Caller {
 	return access.Caller{Mode: access.Application, Application: j.Application, Organisation: j.Organisation}
 }

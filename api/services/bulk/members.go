@@ -1,10 +1,8 @@
 package bulk
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -30,7 +29,7 @@ type extract struct {
 	Moment       record.Moment `json:"moment"`
 }
 
-func extractOf(j job, o order) extract {
+func extractOf(j jobState, o order) extract {
 	return extract{j.ID, j.Application, j.Organisation, o.Audience, o.Domain != "", o.Moment}
 }
 
@@ -39,16 +38,16 @@ func extractKey(at time.Time) record.Key {
 	return record.Key{Subject: record.ControlPrefix + "bulk/extracts", Table: record.BulkNotes, Rest: fmt.Sprintf("%019d", math.MaxInt64-max(at.UnixMicro(), 0))}
 }
 
-func (e extract) written() record.Write {
+func (e extract) put(tx *txn.Tx) {
 	// A day before its members go, so that no extract that runs finds some of them.
-	return record.Write{Key: extractKey(e.Moment.Time), Version: 1, Body: encoded(e), Postings: []record.Posting{record.Due(e.Moment.Time.Add(rememberTime - keepTime))}}
+	extracts.BlindPut(tx, extractKey(e.Moment.Time), 1, e, record.Due(e.Moment.Time.Add(rememberTime-keepTime)))
 }
 
 // extractAt returns an application's extract of a time; nil if there is none.
 func (s *server) extractAt(ctx context.Context, application string, at time.Time) (found *extract, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		var e extract
-		if _, err = read(r, extractKey(at), &e); e.ID != "" && e.Application == application {
+		e, _, err := extracts.Get(r, extractKey(at))
+		if e.ID != "" && e.Application == application {
 			found = &e
 		}
 		return err
@@ -92,12 +91,12 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 	}
 	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(rememberTime))}}
 	w.block, w.last = nil, 0
-	return env.Store.OldChange(ctx, write.Key.Subject, func(r record.Reader) (record.Mutation, error) {
+	return env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
 		// Of two blocks with one end the first stays: the blocks before it are there, and those before the other may not be.
-		if _, there, err := r.Get(write.Key); there || err != nil {
-			return record.Mutation{}, err
+		if tx.Version(write.Key) == 0 {
+			tx.Put(write)
 		}
-		return record.Mutation{Subject: write.Key.Subject, Reads: []record.Read{{Key: write.Key}}, Writes: []record.Write{write}}, nil
+		return nil
 	})
 }
 
@@ -122,7 +121,7 @@ func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bo
 					m.given[number] = member&1 == 1
 				}
 				if c.Bad {
-					return ErrCorrupt
+					return txn.ErrCorrupt
 				}
 				return err
 			}
@@ -143,8 +142,11 @@ func ExtractsOf(ctx context.Context, env *service.Env, numbers []record.Subject,
 	err = env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		for rec, err := range r.ScanFrom(extractKey(to).Subject, record.BulkNotes, extractKey(to).Rest) {
 			var e extract
-			if err != nil || json.Unmarshal(rec.Body, &e) != nil {
-				return cmp.Or(err, ErrCorrupt)
+			if err == nil {
+				e, err = extracts.Value(rec)
+			}
+			if err != nil {
+				return err
 			}
 			if e.Moment.Time.Before(from) {
 				break

@@ -17,7 +17,7 @@ import (
 type extraction struct {
 	order
 	*server
-	job job
+	job jobState
 	at  people.ViewFunc
 	// tables are those that make a subject worth a visit.
 	tables                    []record.Table
@@ -32,7 +32,7 @@ type extraction struct {
 	invitees []fhir.Number
 }
 
-func (s *server) newExtraction(ctx context.Context, j job, o order) (x *extraction, err error) {
+func (s *server) newExtraction(ctx context.Context, j jobState, o order) (x *extraction, err error) {
 	x = &extraction{order: o, server: s, job: j, at: s.at(o.Moment), tables: []record.Table{record.Demographics}}
 	parse := func(texts []string) (all []filter) {
 		for _, text := range texts {

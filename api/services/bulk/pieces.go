@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -45,11 +46,12 @@ func (s segment) pieceKey(n int) record.Key {
 }
 
 func (s segment) remove(ctx context.Context, env *service.Env) error {
-	m := record.Mutation{Subject: record.Subject(s.Subject)}
-	for n := range s.Pieces {
-		m.Writes = append(m.Writes, record.Write{Key: s.pieceKey(n)})
-	}
-	return env.Store.OldChange(ctx, m.Subject, func(record.Reader) (record.Mutation, error) { return m, nil })
+	return env.Store.Update(ctx, record.Subject(s.Subject), func(tx *txn.Tx) error {
+		for n := range s.Pieces {
+			tx.BlindDelete(s.pieceKey(n))
+		}
+		return nil
+	})
 }
 
 var encoder = sync.OnceValue(func() *zstd.Encoder {
@@ -73,7 +75,7 @@ type openSegment struct {
 	lines, frames []byte
 }
 
-func newWriter(env *service.Env, j job, o order) (*writer, error) {
+func newWriter(env *service.Env, j jobState, o order) (*writer, error) {
 	name, err := service.NewUUID(env.Random)
 	return &writer{env: env, name: "bulk/" + name, parquet: o.Parquet, expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
 }
@@ -116,8 +118,9 @@ func (w *writer) store(ctx context.Context, all bool) error {
 		for len(s.frames) >= pieceBytes || all && len(s.frames) > 0 {
 			n := min(len(s.frames), pieceBytes)
 			write := record.Write{Key: s.pieceKey(s.Pieces), Version: 1, Body: s.frames[:n:n], Postings: []record.Posting{record.Due(w.expires)}}
-			err := w.env.Store.OldChange(ctx, write.Key.Subject, func(record.Reader) (record.Mutation, error) {
-				return record.Mutation{Subject: write.Key.Subject, Writes: []record.Write{write}}, nil
+			err := w.env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
+				tx.BlindWrite(write)
+				return nil
 			})
 			if err != nil {
 				return err

@@ -35,9 +35,6 @@ const (
 	callScope   = "bulk:call"
 )
 
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("bulk: corrupt record")
-
 var words = fhir.SpineWords
 
 // Pseudonyms are those of one domain.
@@ -49,7 +46,9 @@ type Pseudonyms interface {
 }
 
 // Others is what extracts need of other services.
-type Others struct {
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since    int
 	Exported []service.Exported
 	// Policy decides what exports and their filters see of each resource type.
 	Policy visibility.Policy
@@ -60,12 +59,14 @@ type Others struct {
 }
 
 // sources are all tables that extracts read, those of this package too.
-func (o Others) sources() []service.Exported {
-	return append(slices.Clip(o.Exported), invitations(), activities())
+func (c Config) sources() []service.Exported {
+	return append(slices.Clip(c.Exported), invitations(), activities())
 }
 
-// Service declares the service. since is the cluster version that brought it.
-func (o Others) Service(since int) service.OldService {
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, others: c, sources: c.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has put into the files of extracts and calls."})}
 	line := func(operation string, needs ...string) access.Line {
 		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
 	}
@@ -75,49 +76,49 @@ func (o Others) Service(since int) service.OldService {
 		line("ReadJob", jobs...), line("DeleteJob", jobs...), line("ReadFile", jobs...),
 		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
 	}
-	return service.OldService{
-		Name: "bulk", Since: since, Prefix: prefix, Words: words, Types: []string{fhirJSON, "application/json"}, Access: table,
-		Capability: capabilities(), PlainStatus: true, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
-		Allow: func(operation string, caller access.Caller) error {
-			if l := table.Line(operation); !l.Admits(caller) {
-				return words.Forbidden("This takes an application with the scope " + l.Needs[0])
-			}
-			return allowSMART(operation, caller.SMART)
+	return service.Module{
+		Name: "bulk", Since: c.Since,
+		API: service.API{
+			Prefix: prefix, Routes: s.routes(), ContentTypes: []string{fhirJSON, "application/json"},
+			Capability: capabilities(), PlainStatus: true,
 		},
-		Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
-			if allowed == nil {
-				return notFound("path")
-			}
-			return words.MethodNotAllowed()
+		Access: service.Access{
+			Policy: table, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
+			Allow: func(operation string, caller access.Caller) error {
+				if l := table.Line(operation); !l.Admits(caller) {
+					return words.Forbidden("This takes an application with the scope " + l.Needs[0])
+				}
+				return allowSMART(operation, caller.SMART)
+			},
 		},
-		Timers: map[record.Table]service.OldTimer{record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget},
-		Follow: noteRemovals(o.sources()),
-		Errors: []service.ErrorMapping{
-			service.Corrupt("bulk.ErrCorrupt", ErrCorrupt),
-			service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), words.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
+		Errors: service.ErrorFormat{
+			Codes: words, RenderRoute: renderError,
+			Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
+				if allowed == nil {
+					return notFound("path")
+				}
+				return words.MethodNotAllowed()
+			},
+			Mappings: []service.ErrorMapping{
+				service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), words.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
+			},
+		},
+		Hooks: service.Hooks{
+			Timers: map[record.Table]service.Timer{
+				record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget,
+			},
+			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
+			OnMutation: noteRemovals(s.sources),
+			Metrics:    []prometheus.Collector{s.written},
 		},
 	}
 }
 
-// Serve returns the service's routes and its work.
-func (o Others) Serve(e *service.Env) service.OldHTTPServer {
-	return &server{env: e, others: o, sources: o.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has put into the files of extracts and calls."})}
-}
-
 type server struct {
 	env     *service.Env
-	others  Others
+	others  Config
 	sources []service.Exported
 	written prometheus.Counter
-}
-
-// Metrics implements service.Measured.
-func (s *server) Metrics() []prometheus.Collector { return []prometheus.Collector{s.written} }
-
-// Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{record.BulkJobs: s.due}
 }
 
 // call is one call of an admitted application.
@@ -126,8 +127,7 @@ type call struct {
 	caller access.Caller
 }
 
-// Routes implements service.OldHTTPServer.
-func (s *server) Routes() []service.Route {
+func (s *server) routes() []service.Route {
 	route := func(name, path string, writes bool, answer func(context.Context, call) error, methods ...string) service.Route {
 		return service.Route{Name: name, Path: path, Writes: writes, Methods: methods, Streams: name == "ReadFile",
 			Admit: func(ctx context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
@@ -151,12 +151,12 @@ func (s *server) Routes() []service.Route {
 	}
 }
 
-// Refusal implements service.OldHTTPServer.
-func (s *server) Refusal(_ service.RequestInfo, err error, status int, text, _ string) ([]byte, string) {
+// renderError renders an error as an OperationOutcome.
+func renderError(f service.Failure) ([]byte, string) {
 	var issue *fhir.Issue
-	if !errors.As(err, &issue) {
+	if !errors.As(f.Err, &issue) {
 		kinds := map[int]string{401: "login", 403: "forbidden", 413: "too-long", 429: "throttled", 500: "exception", 503: "transient", 504: "timeout"}
-		issue = &fhir.Issue{Severity: "error", Type: cmp.Or(kinds[status], "invalid"), Diagnostics: text}
+		issue = &fhir.Issue{Severity: "error", Type: cmp.Or(kinds[f.Status], "invalid"), Diagnostics: f.Text}
 	}
 	return fhir.OutcomeJSON(issue), fhirJSON
 }
@@ -208,15 +208,6 @@ func (s *server) newID(c call, body []byte) (string, error) {
 	}
 	_, err := io.ReadFull(s.env.Random, id[:])
 	return fmt.Sprintf("%x", id), err
-}
-
-// read decodes a record that is JSON, and returns its version: 0 if there is none.
-func read(r record.Reader, key record.Key, into any) (uint64, error) {
-	rec, found, err := r.Get(key)
-	if found && json.Unmarshal(rec.Body, into) != nil {
-		err = ErrCorrupt
-	}
-	return rec.Version, err
 }
 
 // encoded is a value of this package in JSON, which none of them fails to be.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -22,9 +23,10 @@ func activities() service.Exported {
 
 // noteRemovals returns what follows from a mutation that deletes a person's record: a note of each resource in it. A deletion
 // itself is collected within minutes, and the next extract with _since may be a year away.
-func noteRemovals(sources []service.Exported) func(record.Reader, *record.Mutation, time.Time) error {
-	return func(r record.Reader, m *record.Mutation, now time.Time) error {
-		for _, w := range m.Writes {
+func noteRemovals(sources []service.Exported) func(*txn.Tx, time.Time) error {
+	return func(tx *txn.Tx, now time.Time) error {
+		r := tx.Untracked()
+		for _, w := range tx.Pending().Writes {
 			at := slices.IndexFunc(sources, func(s service.Exported) bool { return w.Version == 0 && s.Table == w.Key.Table })
 			if at < 0 {
 				continue
@@ -39,7 +41,7 @@ func noteRemovals(sources []service.Exported) func(record.Reader, *record.Mutati
 			}
 			for _, one := range all {
 				sum := sha256.Sum256([]byte(one.Type + "/" + one.ID))
-				m.Writes = append(m.Writes, record.Write{
+				tx.BlindWrite(record.Write{
 					Key: record.Key{Subject: w.Key.Subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
 					Body: []byte(one.Type + "/" + one.ID), Postings: []record.Posting{record.Due(now.Add(rememberTime))},
 				})

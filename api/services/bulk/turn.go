@@ -2,13 +2,14 @@ package bulk
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -25,26 +26,26 @@ const (
 )
 
 // due is the task of a job's record.
-func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
-	var j job
-	var o order
-	version, err := read(r, key, &j)
-	if j.version = version; err == nil && !j.Expires.IsZero() {
-		return s.sweep(r, j)
+func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+	c, err := job.Read(r, jobStates, key)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		_, err = read(r, j.orderKey(), &o)
+	j := c.State
+	if !j.Expires.IsZero() {
+		return s.sweep(r, *c)
 	}
-	return func(ctx context.Context) service.OldTimer {
+	o, _, err := orders.Get(r, j.orderKey())
+	return func(ctx context.Context) service.Timer {
 		made, next, err := s.turn(ctx, j, o, now)
 		if err != nil && !errors.Is(err, record.ErrMomentGone) && !s.passes(err) {
 			s.env.Log.Error("a turn of an extract has failed", "job", j.ID, "error", err)
 		}
-		return func(r record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
+		return func(tx *txn.Tx, _ record.Key, now time.Time) error {
 			if err != nil {
-				return j.failed(r, err, s.passes(err), now)
+				return recordFailure(tx, *c, err, s.passes(err), now)
 			}
-			return j.advanced(r, o, made, next, now)
+			return commitTurn(tx, *c, o, made, next, now)
 		}
 	}, err
 }
@@ -58,7 +59,7 @@ func (s *server) passes(err error) bool {
 var errLate = errors.New("bulk: the job has taken too long")
 
 // turn continues the job from its cursor for a few seconds. It returns the segments that it stored and the new cursor.
-func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made []segment, next record.Cursor, err error) {
+func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (made []segment, next record.Cursor, err error) {
 	if now.Sub(j.Began) > runTime {
 		return nil, next, errLate
 	}
@@ -75,12 +76,12 @@ func (s *server) turn(ctx context.Context, j job, o order, now time.Time) (made 
 		}
 	}
 	next = j.Cursor
-	for began := time.Now(); err == nil && !next.Ended() && time.Since(began) < turnTime && x.files.bytes < turnBytes; {
-		if next, err = x.page(ctx, next); err != nil {
-			break
+	_, err = job.Run(ctx, turnTime, func() (_ bool, err error) {
+		if next, err = x.page(ctx, next); err == nil {
+			err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.env, next, false), ctx.Err())
 		}
-		err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.env, next, false), ctx.Err())
-	}
+		return next.Ended() || x.files.bytes >= turnBytes, err
+	})
 	if err == nil && next.Ended() && o.Parquet {
 		err = x.warnOfOmittedColumns(ctx)
 	}
@@ -149,20 +150,22 @@ func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.
 }
 
 // advanced is the mutation that makes a turn count.
-func (j job) advanced(r record.Reader, o order, made []segment, next record.Cursor, now time.Time) (record.Mutation, error) {
-	writes := []record.Write{{Key: j.turnKey(j.Turns), Version: 1, Body: encoded(made)}}
+func commitTurn(tx *txn.Tx, c checkpoint, o order, made []segment, next record.Cursor, now time.Time) error {
+	j := &c.State
+	turnSegments.BlindPut(tx, j.turnKey(j.Turns), 1, made)
 	j.Turns, j.Faults, j.Cursor = j.Turns+1, 0, next
 	if !next.Ended() {
-		return j.saved(now.Add(time.Microsecond), writes...), nil
+		return c.Put(tx, record.Due(now.Add(time.Microsecond)))
 	}
 	if o.Round == nil {
-		writes = append(writes, extractOf(j, o).written())
+		extractOf(*j, o).put(tx)
 	}
-	return j.ended(r, now.Add(keepTime), writes...)
+	return endJob(tx, c, now.Add(keepTime))
 }
 
 // failed is the mutation after a turn that did not come to its end: it is taken again, or the job fails.
-func (j job) failed(r record.Reader, err error, passes bool, now time.Time) (record.Mutation, error) {
+func recordFailure(tx *txn.Tx, c checkpoint, err error, passes bool, now time.Time) error {
+	j := &c.State
 	if !passes {
 		j.Faults++
 	}
@@ -174,40 +177,43 @@ func (j job) failed(r record.Reader, err error, passes bool, now time.Time) (rec
 	case j.Faults >= maxFaults:
 		j.Failure = "The job has failed; the log of the cluster says why, under the job's id"
 	default:
-		return j.saved(now.Add(time.Second)), nil
+		return c.Put(tx, record.Due(now.Add(time.Second)))
 	}
-	return j.ended(r, now.Add(keepTime))
+	return endJob(tx, c, now.Add(keepTime))
 }
 
 // sweep is the task of a job that has expired or was deleted. It removes the files of some turns, and with the last the job.
-func (s *server) sweep(r record.Reader, j job) (service.OldJob, error) {
+func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
+	j := &c.State
 	var gone []record.Write
 	var segments []segment
 	for ; j.Turns > 0 && len(gone) < sweptAtOnce; j.Turns-- {
-		var made []segment
-		if _, err := read(r, j.turnKey(j.Turns-1), &made); err != nil {
+		made, _, err := turnSegments.Get(r, j.turnKey(j.Turns-1))
+		if err != nil {
 			return nil, err
 		}
 		gone, segments = append(gone, record.Write{Key: j.turnKey(j.Turns - 1)}), append(segments, made...)
 	}
-	return func(ctx context.Context) service.OldTimer {
+	return func(ctx context.Context) service.Timer {
 		// A piece that stays is removed by its own timer.
 		_ = service.Parallel(ctx, len(segments), 4, func(ctx context.Context, i int) error { return segments[i].remove(ctx, s.env) })
-		return func(_ record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			if j.Turns > 0 {
-				return j.saved(now.Add(time.Microsecond), slices.Clone(gone)...), nil
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			if tx.BlindWrite(gone...); j.Turns > 0 {
+				return c.Put(tx, record.Due(now.Add(time.Microsecond)))
 			}
-			return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(gone), record.Write{Key: j.orderKey()}, record.Write{Key: key})}, nil
+			tx.BlindDelete(j.orderKey())
+			tx.BlindDelete(key)
+			return nil
 		}
 	}, nil
 }
 
 // segmentsOf returns what all turns of a job have made, in their order.
-func segmentsOf(r record.Reader, j job) (all []segment, err error) {
+func segmentsOf(r record.Reader, j jobState) (all []segment, err error) {
 	for rec, err := range r.ScanFrom(jobKey(j.ID).Subject, record.BulkNotes, j.turnKey(0).Rest) {
 		var made []segment
-		if err == nil && json.Unmarshal(rec.Body, &made) != nil {
-			err = ErrCorrupt
+		if err == nil {
+			made, err = turnSegments.Value(rec)
 		}
 		if err != nil {
 			return nil, err

@@ -1,11 +1,10 @@
 package bulk
 
 import (
-	"strings"
-
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
@@ -109,18 +108,18 @@ func (x *extraction) filterView(one service.Resource) service.Resource {
 func asksForDropped(parameter, value string) bool {
 	switch parameter {
 	case "birthdate":
-		date, low, high := comparison(value)
+		bound, date := params.CutPrefixFold(value)
 		switch date[min(len(date), len("2006")):] {
 		case "":
 			return false
 		case "-01", "-01-01":
-			return high
+			return bound.Upper()
 		case "-12", "-12-31":
-			return low
+			return bound.Lower()
 		}
 		return true
 	case "code", "type", "class", "reason-code", "target-disease", "vaccine-code":
-		system, _, hasSystem := strings.Cut(value, "|")
+		system, _, hasSystem := params.Token(value)
 		return hasSystem && !visibility.IsPublicSystem(system)
 	}
 	return false

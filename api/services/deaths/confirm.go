@@ -87,8 +87,8 @@ func (s *server) dateDoubts(ctx context.Context, g registration, n fhir.Number) 
 	var own []link
 	alive := false
 	err = s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
-		var l link
-		if _, err = load(r, linkKey(of.Number), &l); err != nil {
+		l, _, err := links.Get(r, linkKey(of.Number))
+		if err != nil {
 			return err
 		}
 		if l.Registration == g.Number {

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record/recordtest"
 )
 
@@ -96,7 +97,8 @@ func FuzzParseEvent(f *testing.F) {
 			return
 		}
 		shelf := recordtest.New()
-		m, err := registration{Number: e.number, Status: cancelled, Received: noon, Changed: noon, Newest: e.at, Subject: e.subject}.write(shelf, noon)
+		tx := txn.Begin(shelf, registrationKey(e.number).Subject)
+		m, err := tx.End(registration{Number: e.number, Status: cancelled, Received: noon, Changed: noon, Newest: e.at, Subject: e.subject}.write(tx, noon))
 		if err == nil {
 			err = shelf.Apply(m)
 		}

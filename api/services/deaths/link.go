@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -15,9 +16,9 @@ import (
 type People struct {
 	Index matching.Index
 	// RecordDeath makes the person formally dead. date is deceasedDateTime, or empty.
-	RecordDeath func(r record.Reader, patient record.Record, date string, now time.Time) (record.Mutation, error)
+	RecordDeath func(tx *txn.Tx, patient record.Record, date string, now time.Time) error
 	// WithdrawDeath makes the person live again.
-	WithdrawDeath func(r record.Reader, patient record.Record, now time.Time) (record.Mutation, error)
+	WithdrawDeath func(tx *txn.Tx, patient record.Record, now time.Time) error
 	// Activities lists the records that count as signs of life.
 	Activities []Activity
 }
@@ -63,30 +64,29 @@ const (
 	unfit = "unfit"
 )
 
-func linkKey(n fhir.Number) record.Key {
-	return record.Key{Subject: record.Subject(n), Table: record.DeathRegistrationIDs}
-}
+var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: encode[link]}
+
+func linkKey(n fhir.Number) record.Key { return links.Key(record.Subject(n), "") }
 
 // take is the rule of the first step in a registration's plan. It takes a step once: a repeated one gets the same result, and
 // one that arrives after a later one changes nothing.
-func (p People) take(r record.Reader, g registration, now time.Time) (m record.Mutation, came result, err error) {
+func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, err error) {
 	s := g.Plan[0]
-	var l link
-	version, err := load(r, linkKey(s.Person), &l)
+	l, _, err := links.Get(tx, linkKey(s.Person))
 	if err != nil {
-		return m, came, err
+		return came, err
 	}
 	own := func(of result) bool { return of.Registration == g.Number }
 	if at := slices.IndexFunc(l.Results, own); at >= 0 && l.Results[at].Step >= g.Done {
-		return m, l.Results[at], nil
+		return l.Results[at], nil
 	}
-	patient, found, err := r.Get(people.Key(s.Person))
+	patient, found, err := tx.Get(people.Key(s.Person))
 	if err != nil {
-		return m, came, err
+		return came, err
 	}
-	holder, err := people.HolderOf(r, s.Person)
+	holder, err := people.HolderOf(tx.Untracked(), s.Person)
 	if err != nil {
-		return m, came, err
+		return came, err
 	}
 	caused, written := s.Inherited, ""
 	if l.Registration == g.Number {
@@ -106,7 +106,7 @@ func (p People) take(r record.Reader, g registration, now time.Time) (m record.M
 		came.Outcome = taken
 	case s.Withdraw:
 		if came.Outcome = withdrawn; ours {
-			m, err = p.WithdrawDeath(r, patient, now)
+			err = p.WithdrawDeath(tx, patient, now)
 		}
 	case caused == nil && isBefore(g.DeathDate, fhir.MemberText(patient.Body, "birthDate")):
 		came.Outcome = unfit
@@ -118,18 +118,15 @@ func (p People) take(r record.Reader, g registration, now time.Time) (m record.M
 			l.Written = next.Date
 		}
 		if next != death {
-			m, err = p.RecordDeath(r, patient, next.Date, now)
+			err = p.RecordDeath(tx, patient, next.Date, now)
 		}
 	}
 	if err != nil {
-		return m, came, err
+		return came, err
 	}
 	l.Results = remember(slices.DeleteFunc(l.Results, own), came)
-	body, err := encode(l)
-	m.Subject = record.Subject(s.Person)
-	m.Reads = append(m.Reads, record.Read{Key: linkKey(s.Person), Version: version}, record.Read{Key: people.Key(s.Person), Version: patient.Version})
-	m.Writes = append(m.Writes, record.Write{Key: linkKey(s.Person), Version: version + 1, Body: body})
-	return m, came, err
+	links.Put(tx, linkKey(s.Person), l)
+	return came, nil
 }
 
 // formal is what a person's record says once a registrar has given a date. A date that lacks the day leaves a recorded day that

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -49,16 +51,15 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 		if g.version == 0 {
 			status = 201
 		}
-		before, err := p.steps.OldDecide(ctx, p.key.Subject, request, func(r record.Reader) (record.Mutation, error) {
+		before, err := p.steps.UpdateOnce(ctx, p.key.Subject, request, func(tx *txn.Tx) error {
 			if changed == nil {
-				return record.Mutation{}, refusal
+				return refusal
 			}
-			m, err := changed.write(r, now)
-			m.Request, m.Outcome = request, record.Outcome{Status: uint16(status), Subject: p.key.Subject}
-			return m, err
+			tx.SetOutcome(request, record.Outcome{Status: uint16(status), Subject: p.key.Subject})
+			return changed.write(tx, now)
 		})
 		switch {
-		case errors.Is(err, errOvertaken):
+		case errors.Is(err, job.ErrSuperseded):
 			continue
 		case err != nil:
 			return g, 0, err
@@ -83,17 +84,17 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 		}
 		var came result
 		now := p.env.Now()
-		_, err = p.steps.OldDecide(ctx, record.Subject(g.Plan[0].Person), record.RequestID{}, func(r record.Reader) (m record.Mutation, err error) {
-			m, came, err = p.people.take(r, g, now)
-			return m, err
+		err = p.steps.Update(ctx, record.Subject(g.Plan[0].Person), func(tx *txn.Tx) (err error) {
+			came, err = p.people.take(tx, g, now)
+			return err
 		})
 		if err != nil {
 			return g, err
 		}
 		// Where the result is of a later step, the registration has a later version too, and this write is refused.
 		g.advance(came)
-		_, err = p.steps.OldDecide(ctx, p.key.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) { return g.write(r, now) })
-		if g.version++; !errors.Is(err, errOvertaken) && (err != nil || len(g.Plan) == 0) {
+		err = p.steps.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
+		if g.version++; !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
 			return g, err
 		}
 	}
@@ -177,8 +178,7 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 // linksOf reports whether a person, under any of their numbers, has this registration, and whether another.
 func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (same, other bool, err error) {
 	err = people.ViewFunc(p.steps.View).Each(ctx, n, func(r record.Reader, of people.Holder) error {
-		var l link
-		_, err := load(r, linkKey(of.Number), &l)
+		l, _, err := links.Get(r, linkKey(of.Number))
 		same, other = same || of.Number == g.Person, other || l.Registration != "" && l.Registration != g.Number
 		return err
 	})
@@ -230,11 +230,11 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 }
 
 // Tasks implements service.Worker. A registration comes due to have its plan finished, to be matched again, or to lose its details.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{record.DeathRegistrations: func(r record.Reader, key record.Key, now time.Time) (service.OldJob, error) {
+func (s *server) tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{record.DeathRegistrations: func(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
 		due, err := readRegistration(r, key)
 		p := procedure{s, s.env.Store, key}
-		return func(ctx context.Context) service.OldTimer {
+		return func(ctx context.Context) service.Timer {
 			_, _, err := p.change(ctx, record.RequestID{}, func(g registration) (*registration, error) {
 				switch {
 				case g.version != due.version: // the plan is finished, or a call came first
@@ -253,7 +253,7 @@ func (s *server) Tasks() map[record.Table]service.OldTask {
 				return &g, err
 			})
 			// Without an error the registration has a new version, and the timer is over before this is asked.
-			return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
+			return func(*txn.Tx, record.Key, time.Time) error { return err }
 		}, err
 	}}
 }

@@ -3,19 +3,17 @@ package deaths
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("deaths: corrupt record")
 
 // The statuses of a registration, the reasons of an unresolved one beside the outcomes of matching, and the ways in which one
 // was decided. The words are stored and answered.
@@ -89,29 +87,33 @@ type step struct {
 }
 
 func registrationKey(number string) record.Key {
-	return record.Key{Subject: record.Subject("death/" + number), Table: record.DeathRegistrations}
-}
-
-// load decodes the record of a key into value, and returns its version; 0 where there is none.
-func load(r record.Reader, key record.Key, value any) (uint64, error) {
-	rec, found, err := r.Get(key)
-	if err == nil && found && json.Unmarshal(rec.Body, value) != nil {
-		err = fmt.Errorf("%w of table %d", ErrCorrupt, key.Table)
-	}
-	return rec.Version, err
+	return registrations.Key(record.Subject("death/"+number), "")
 }
 
 // encode leaves < and & as they are, so that a subject is read back as the same bytes.
-func encode(value any) ([]byte, error) {
+func encode[T any](value T, w *record.Write) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	err := e.Encode(value)
-	return b.Bytes(), err
+	w.Body = b.Bytes()
+	return err
+}
+
+var registrations = txn.Table[registration]{
+	ID: record.DeathRegistrations,
+	Encode: func(g registration, w *record.Write) error {
+		w.Document = g.document()
+		for _, p := range profile().Postings(w.Document) {
+			w.Postings = append(w.Postings, record.Posting(p))
+		}
+		return encode(g, w)
+	},
 }
 
 func readRegistration(r record.Reader, key record.Key) (g registration, err error) {
-	g.version, err = load(r, key, &g)
+	g, version, err := registrations.Get(r, key)
+	g.version = version
 	return g, err
 }
 
@@ -127,7 +129,7 @@ func (g registration) details() (matching.Details, error) {
 			return d, nil
 		}
 	}
-	return matching.Details{}, fmt.Errorf("%w: the subject of a registration", ErrCorrupt)
+	return matching.Details{}, fmt.Errorf("%w: the subject of a registration", txn.ErrCorrupt)
 }
 
 // hasApplied reports whether an event is a repeated one, or was overtaken.
@@ -201,26 +203,16 @@ func (g registration) due(now time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// errOvertaken: the registration has changed since it was read. The caller reads it again.
-var errOvertaken = errors.New("deaths: the registration has changed")
-
 // write is the rule that stores the registration in place of the version that was read.
-func (g registration) write(r record.Reader, now time.Time) (record.Mutation, error) {
+func (g registration) write(tx *txn.Tx, now time.Time) error {
 	key := registrationKey(g.Number)
-	old, _, err := r.Get(key)
-	if err != nil {
-		return record.Mutation{}, err
+	if tx.Version(key) != g.version {
+		return job.ErrSuperseded
 	}
-	if old.Version != g.version {
-		return record.Mutation{}, errOvertaken
-	}
-	w := record.Write{Key: key, Version: g.version + 1, Document: g.document()}
-	for _, p := range profile().Postings(w.Document) {
-		w.Postings = append(w.Postings, record.Posting(p))
-	}
+	var timer []record.Posting
 	if at, is := g.due(now); is {
-		w.Postings = append(w.Postings, record.Due(at))
+		timer = append(timer, record.Due(at))
 	}
-	w.Body, err = encode(g)
-	return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: g.version}}, Writes: []record.Write{w}}, err
+	registrations.Put(tx, key, g, timer...)
+	return nil
 }

@@ -41,7 +41,7 @@ type finding struct {
 // Operate implements service.Operated:
 //
 //	GET /admin/v1/deaths/review?limit=&after=   recorded deaths that the current rules would doubt, oldest first
-func (s *server) Operate() []service.OperatorCall {
+func (s *server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "GET /admin/v1/deaths/review", Answer: s.review}}
 }
 
@@ -126,8 +126,7 @@ func (s *server) examine(ctx context.Context, key record.Key) (f finding, err er
 // still kept. The registration has overwritten any date of death in it.
 func (s *server) replacedDeath(ctx context.Context, g registration) (before people.Death, err error) {
 	err = s.env.Store.View(ctx, record.Subject(g.Person), func(r record.Reader) error {
-		var l link
-		if _, err := load(r, linkKey(g.Person), &l); err != nil || l.Caused != nil {
+		if l, _, err := links.Get(r, linkKey(g.Person)); err != nil || l.Caused != nil {
 			return err // the person was alive until the registration
 		}
 		seen := 0

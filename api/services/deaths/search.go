@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 )
 
@@ -90,7 +91,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 			return q, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: the arguments of a query", ErrCorrupt)
+	return nil, fmt.Errorf("%w: the arguments of a query", txn.ErrCorrupt)
 }
 
 // count returns how many are selected, and stops at maxTotal.

@@ -19,16 +19,35 @@ import (
 	"vertebra/index"
 )
 
-// Service declares the registration of deaths. since is the cluster version that brought it.
-func Service(since int) service.OldService {
-	return service.OldService{
-		Name: "deaths", Prefix: "/civil-registration/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
-		Access: table, Allow: allow, PerSecond: 100,
-		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
-		Errors: []service.ErrorMapping{
-			service.Corrupt("deaths.ErrCorrupt", ErrCorrupt),
-			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
+// Config configures the service.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since  int
+	People People
+}
+
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, people: c.People, matcher: matching.Matcher{Store: env.Store, Index: c.People.Index}}
+	s.events = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "vertebra_deaths_registrations_total",
+		Help: "Registrars' events, by the status that the registration had afterwards; ignored for those that changed nothing.",
+	}, []string{"outcome"})
+	for _, outcome := range [...]string{matched, unresolved, cancelled, dismissed, ignored} {
+		s.events.WithLabelValues(outcome)
+	}
+	return service.Module{
+		Name: "deaths", Since: c.Since,
+		API: service.API{
+			Prefix: "/civil-registration/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList, RateLimit: 100,
+			Proto: service.Bind[vertebrav1.DeathsServer](s, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		},
+		Access: service.Access{Policy: table, Allow: allow},
+		Errors: service.ErrorFormat{Codes: words, Mappings: []service.ErrorMapping{
+			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
+		}},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
+		Hooks:   service.Hooks{Tasks: s.tasks(), Admin: s.adminCalls(), Metrics: s.metrics()},
 	}
 }
 
@@ -63,19 +82,6 @@ func noRegistration() error { return words.NotFound("There is no registration wi
 
 func conflict(why string) error { return words.Coded(409, "conflict", "CONFLICT", "Conflict", why) }
 
-// Serve returns the service's operations.
-func Serve(e *service.Env, p People) vertebrav1.DeathsServer {
-	s := &server{env: e, people: p, matcher: matching.Matcher{Store: e.Store, Index: p.Index}}
-	s.events = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "vertebra_deaths_registrations_total",
-		Help: "Registrars' events, by the status that the registration had afterwards; ignored for those that changed nothing.",
-	}, []string{"outcome"})
-	for _, outcome := range [...]string{matched, unresolved, cancelled, dismissed, ignored} {
-		s.events.WithLabelValues(outcome)
-	}
-	return s
-}
-
 // ignored is the outcome of an event that was repeated or overtaken.
 const ignored = "ignored"
 
@@ -92,7 +98,7 @@ type server struct {
 
 // Metrics implements service.Measured. One scrape at a time counts the work list. The others get the last count, and so does one
 // that meets a shard without a leader.
-func (s *server) Metrics() []prometheus.Collector {
+func (s *server) metrics() []prometheus.Collector {
 	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
 	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
 		if !s.env.Cluster.Enabled() || s.counting.Swap(true) {

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -108,7 +109,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 	case strictest == people.Restricted && g.Subject != nil:
 		subject, err := fhir.ParseJSON(g.Subject)
 		if err != nil {
-			return e, ErrCorrupt
+			return e, txn.ErrCorrupt
 		}
 		subject.Properties = slices.DeleteFunc(subject.Properties, func(p fhir.Property) bool {
 			return !slices.Contains([]string{"name", "sex", "birthDate", "nhsNumber"}, p.Name)

@@ -36,7 +36,7 @@ const tooLong = "<json too long to display>"
 // IgnoresPotential reads the parameter ignore_potential_matches of a birth notification.
 func IgnoresPotential(text string) (bool, error) {
 	const name = "ignore_potential_matches"
-	return params{map[string][]string{name: {text}}}.boolean(name)
+	return queryValues{map[string][]string{name: {text}}}.boolean(name)
 }
 
 // ParseBirth reads the body of POST /Patient/$process-birth-details: a transaction
@@ -212,21 +212,12 @@ func (b *birth) checkDeath() error {
 // record, from the day of birth (contract 1.7, reference only).
 func (n Newcomer) motherWrite(c Creation) record.Write {
 	id := c.NewID()
-	text := func(name, value string) fhir.Property {
-		return fhir.Property{Name: name, Value: fhir.NewString(value)}
-	}
-	object := func(name string, properties ...fhir.Property) fhir.Property {
-		return fhir.Property{Name: name, Value: fhir.NewObject(properties...)}
-	}
-	coding := fhir.NewObject(text("system", "http://hl7.org/fhir/ValueSet/relatedperson-relationshiptype"),
-		text("code", "MTH"), text("display", "mother"))
-	mother := fhir.NewObject(
-		text("resourceType", "RelatedPerson"), text("id", id),
-		object("patient", object("identifier", text("system", people.NumberSystem), text("value", string(n.mother)))),
-		fhir.Property{Name: "active", Value: &fhir.Value{Kind: fhir.KindBool, Text: "true"}},
-		object("period", fhir.Property{Name: "start", Value: n.patient.Get("birthDate")}),
-		fhir.Property{Name: "relationship", Value: fhir.NewArray(fhir.NewObject(fhir.Property{Name: "coding", Value: fhir.NewArray(coding)}))},
-	)
+	coding := fhir.Object("system", "http://hl7.org/fhir/ValueSet/relatedperson-relationshiptype",
+		"code", "MTH", "display", "mother")
+	mother := fhir.Object("resourceType", "RelatedPerson", "id", id,
+		"patient", fhir.Object("identifier", newIdentifier(people.NumberSystem, string(n.mother))),
+		"active", true, "period", fhir.Object("start", n.patient.Get("birthDate")),
+		"relationship", fhir.Array(fhir.Object("coding", fhir.Array(coding))))
 	return record.Write{
 		Key:     record.Key{Subject: record.Subject(c.Claim.Number), Table: record.RelatedPersons, Rest: id},
 		Version: 1, KeepHistory: true, Body: mother.JSON(),

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -48,8 +49,6 @@ func RetainedCoverage(r record.Reader, n fhir.Number, links string, now time.Tim
 type covered struct {
 	number  fhir.Number
 	version uint64
-	// reads are the conditions under which it is so.
-	reads []record.Read
 	// body is nil when nobody has written any.
 	body []byte
 }
@@ -64,9 +63,7 @@ func coverage(r record.Reader, n fhir.Number) (covered, error) {
 		return covered{}, err
 	}
 	rec, found, err := r.Get(coverageKey(n))
-	c := covered{number: n, version: owner.Version, reads: []record.Read{
-		{Key: owner.Key, Version: owner.Version}, {Key: coverageKey(n), Version: rec.Version},
-	}}
+	c := covered{number: n, version: owner.Version}
 	if found {
 		c.version, c.body = rec.Version, rec.Body
 	}
@@ -81,9 +78,9 @@ func WrittenCoverage(rec record.Record, status int, links string, now time.Time)
 }
 
 func (c *covered) answer(status int, links string, now time.Time) fhir.Answer {
-	set := fhir.Searchset{Timestamp: now, VersionID: c.version}
+	set := fhir.Bundle{Timestamp: now, VersionID: c.version}
 	if c.body != nil {
-		set.Entries = []fhir.Entry{{
+		set.Total, set.Entries = 1, []fhir.Entry{{
 			FullURL:  links + basePath + "/Coverage?subscriber:identifier=" + string(c.number),
 			Resource: c.body,
 		}}
@@ -115,48 +112,38 @@ func CoverageSubscriber(body []byte) (string, error) {
 
 // ReplaceCoverage decides a POST /Coverage (contract 1.11). Upon *SupersededError the
 // caller asks again with Retained.
-func ReplaceCoverage(r record.Reader, req CoverageRequest) (fhir.Decision, error) {
+func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Answer, error) {
 	if err := Allow(OpReplaceCoverage, req.Caller); err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if err := checkIfMatch(req.IfMatch); err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	resource, err := parseCoverage(req.Body)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	subscriber := resource.Get("subscriber").Get("identifier").Get("value")
 	n, err := Asked(OpReplaceCoverage, req.Caller, subscriber.Str())
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if req.Retained != "" {
 		n = req.Retained
 		subscriber.Text = string(n)
 	}
-	c, err := coverage(r, n)
+	c, err := coverage(tx, n)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if err := checkVersion(req.IfMatch, c.version); err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	c.version++
 	c.body = asKept(resource).JSON()
-	subject := record.Subject(c.number)
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Subject: subject,
-			Request: req.RequestID,
-			Outcome: record.Outcome{Status: 201, Version: c.version, Subject: subject},
-			Reads:   c.reads,
-			Writes: []record.Write{{
-				Key: coverageKey(c.number), Version: c.version, KeepHistory: true, Body: c.body,
-			}},
-		},
-		Answer: c.answer(201, req.Links, req.Now),
-	}, nil
+	tx.Put(record.Write{Key: coverageKey(n), Version: c.version, KeepHistory: true, Body: c.body})
+	tx.SetOutcome(req.RequestID, record.Outcome{Status: 201, Version: c.version, Subject: record.Subject(n)})
+	return c.answer(201, req.Links, req.Now), nil
 }
 
 const (

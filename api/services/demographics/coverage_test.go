@@ -31,7 +31,7 @@ func TestCoverage(t *testing.T) {
 	if err != nil || answer.Status != 200 || answer.Version != 4 || string(answer.Body) != none {
 		t.Fatalf("%v, %d, %s", err, answer.Version, answer.Body)
 	}
-	d, err := demographics.ReplaceCoverage(s, coverageRequest(coverageBody, 4))
+	d, err := runReplaceCoverage(s, coverageRequest(coverageBody, 4))
 	if err != nil {
 		t.Fatal(issueOf(err))
 	}
@@ -51,10 +51,10 @@ func TestCoverage(t *testing.T) {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}
 	}
-	if _, err := demographics.ReplaceCoverage(s, coverageRequest(coverageBody, 4)); issueOf(err) != "409 RESOURCE_VERSION_MISMATCH" {
+	if _, err := runReplaceCoverage(s, coverageRequest(coverageBody, 4)); issueOf(err) != "409 RESOURCE_VERSION_MISMATCH" {
 		t.Errorf("%q", issueOf(err))
 	}
-	if d, err := demographics.ReplaceCoverage(s, coverageRequest(coverageBody, 5)); err != nil || d.Answer.Version != 6 {
+	if d, err := runReplaceCoverage(s, coverageRequest(coverageBody, 5)); err != nil || d.Answer.Version != 6 {
 		t.Errorf("%v, version %d", err, d.Answer.Version)
 	}
 }
@@ -87,21 +87,21 @@ func TestCoverageRefusals(t *testing.T) {
 		{"no JSON", `{"a":`, badValue("<not JSON>", "a")},
 		{"too large", `"` + strings.Repeat("x", 20_000) + `"`, badValue("<too large>", "Coverage")},
 	} {
-		if _, err := demographics.ReplaceCoverage(s, coverageRequest(c.body, 4)); issueOf(err) != c.want {
+		if _, err := runReplaceCoverage(s, coverageRequest(c.body, 4)); issueOf(err) != c.want {
 			t.Errorf("%s: %q\nwant %q", c.name, issueOf(err), c.want)
 		}
 	}
-	if d, err := demographics.ReplaceCoverage(s, coverageRequest(replace(`"Spain"`, `null`), 4)); err != nil || strings.Contains(string(d.Answer.Body), "null") {
+	if d, err := runReplaceCoverage(s, coverageRequest(replace(`"Spain"`, `null`), 4)); err != nil || strings.Contains(string(d.Answer.Body), "null") {
 		t.Errorf("what says nothing is not kept: %q %s", issueOf(err), d.Answer.Body)
 	}
 	req := coverageRequest(coverageBody, 4)
 	req.IfMatch = ""
-	if _, err := demographics.ReplaceCoverage(s, req); !strings.HasPrefix(issueOf(err), "412 PRECONDITION_FAILED") {
+	if _, err := runReplaceCoverage(s, req); !strings.HasPrefix(issueOf(err), "412 PRECONDITION_FAILED") {
 		t.Errorf("%q", issueOf(err))
 	}
 	req.Caller = worker
 	const refused = "403 ACCESS_DENIED Your app has insufficient permissions to use this operation. Please contact support."
-	if _, err := demographics.ReplaceCoverage(s, req); issueOf(err) != refused {
+	if _, err := runReplaceCoverage(s, req); issueOf(err) != refused {
 		t.Errorf("%q", issueOf(err))
 	}
 	if _, err := demographics.ReadCoverage(s, app, fullNumber, publicBase, now()); issueOf(err) != refused {
@@ -127,11 +127,11 @@ func TestCoverageOfASupersededNumber(t *testing.T) {
 	}
 	req := coverageRequest(strings.Replace(coverageBody, fullNumber, deceasedNumber, 1), 4)
 	req.Caller = patient(deceasedNumber)
-	if _, err := demographics.ReplaceCoverage(s, req); !errors.As(err, &superseded) {
+	if _, err := runReplaceCoverage(s, req); !errors.As(err, &superseded) {
 		t.Fatal(err)
 	}
 	req.Retained = superseded.By
-	d, err := demographics.ReplaceCoverage(s, req)
+	d, err := runReplaceCoverage(s, req)
 	if err != nil || d.Mutation.Subject != fullNumber || get(t, d.Answer.Body, "entry.0.resource.subscriber.identifier.value") != fullNumber {
 		t.Errorf("%v: %s", err, d.Answer.Body)
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -21,9 +23,6 @@ const ClaimHold = 60 * time.Second
 // ErrNumberTaken is returned when the allocated number has a record or was refused:
 // the caller allocates another and takes the claim again.
 var ErrNumberTaken = errors.New("demographics: number is taken")
-
-// ErrCorruptClaim is returned for a stored claim that TakeClaim did not write.
-var ErrCorruptClaim = errors.New("demographics: corrupt claim")
 
 // ClaimHeldError is returned while another request creates the same person.
 type ClaimHeldError struct {
@@ -69,10 +68,11 @@ func (n Newcomer) Claim() record.Subject {
 // taken are the numbers that Create said are taken, and those refused: a claim does not
 // get one of them again. The caller proposes the Decision, then searches, creates and
 // releases: see DESIGN.md.
-func TakeClaim(r record.Reader, n Newcomer, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, fhir.Decision, error) {
-	old, version, err := readClaim(r, n.Claim())
+func TakeClaim(tx *txn.Tx, n Newcomer, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, error) {
+	key := claims.Key(n.Claim(), "")
+	old, version, err := claims.Get(tx, key)
 	if err != nil {
-		return Claim{}, fhir.Decision{}, err
+		return Claim{}, err
 	}
 	next := Claim{Number: number, Request: request, Until: now.Add(ClaimHold)}
 	switch {
@@ -82,42 +82,35 @@ func TakeClaim(r record.Reader, n Newcomer, number fhir.Number, request record.R
 			next.Number, next.Repeated = old.Number, true
 		}
 	case old.Until.After(now):
-		return Claim{}, fhir.Decision{}, &ClaimHeldError{Until: old.Until}
+		return Claim{}, &ClaimHeldError{Until: old.Until}
 	case !old.Until.IsZero() && !slices.Contains(taken, old.Number):
-		return Claim{}, fhir.Decision{}, &ClaimHeldError{Until: old.Until, Expired: old.Number}
+		return Claim{}, &ClaimHeldError{Until: old.Until, Expired: old.Number}
 	}
-	return next, writeClaim(n.Claim(), next, version), nil
+	claims.Put(tx, key, next)
+	return next, nil
 }
 
 // Release ends the claim once the person is created, or is not to be. The record
 // stays, expired, so that a repeated request is led to the number that it created.
 // A claim that another took over meanwhile is left alone.
-func Release(r record.Reader, n Newcomer, c Claim) (fhir.Decision, error) {
-	held, version, err := readClaim(r, n.Claim())
-	if err != nil || version == 0 || held.Request != c.Request {
-		return fhir.Decision{}, err
+func Release(tx *txn.Tx, n Newcomer, c Claim) error {
+	key := claims.Key(n.Claim(), "")
+	held, version, err := claims.Get(tx, key)
+	if err == nil && version != 0 && held.Request == c.Request {
+		held.Until = time.Time{}
+		claims.Put(tx, key, held)
 	}
-	held.Until = time.Time{}
-	return writeClaim(n.Claim(), held, version), nil
+	return err
 }
 
 // RefuseNumber forbids the creation of a person under the number of a claim that is to be
 // taken over: Create is conditional on there being no refusal. Where the person
 // was created already it changes nothing, and the search that follows finds the person.
-func RefuseNumber(r record.Reader, number fhir.Number) (fhir.Decision, error) {
-	subject := record.Subject(number)
-	patient := record.Key{Subject: subject, Table: record.Demographics}
-	refusal := originKey(number)
-	for _, key := range []record.Key{patient, refusal} {
-		if _, found, err := r.Get(key); err != nil || found {
-			return fhir.Decision{}, err
-		}
+func RefuseNumber(tx *txn.Tx, number fhir.Number) error {
+	if tx.Version(people.Key(number)) == 0 && tx.Version(originKey(number)) == 0 {
+		tx.Put(record.Write{Key: originKey(number)})
 	}
-	return fhir.Decision{Mutation: record.Mutation{
-		Subject: subject,
-		Reads:   []record.Read{{Key: patient}, {Key: refusal}},
-		Writes:  []record.Write{{Key: refusal, Version: 1}},
-	}}, nil
+	return nil
 }
 
 // originKey names the record beside a Patient that says which request created it
@@ -144,36 +137,25 @@ func decodeOrigin(b []byte) (o origin, ok bool) {
 	return o, true
 }
 
-func readClaim(r record.Reader, subject record.Subject) (c Claim, version uint64, err error) {
-	rec, found, err := r.Get(record.Key{Subject: subject, Table: record.Claims})
-	if err != nil || !found {
-		return Claim{}, 0, err
-	}
-	c, err = decodeClaim(rec.Body)
-	return c, rec.Version, err
-}
+var claims = txn.Table[Claim]{ID: record.Claims, Encode: encodeClaim, Decode: decodeClaim}
 
-func writeClaim(subject record.Subject, c Claim, version uint64) fhir.Decision {
-	key := record.Key{Subject: subject, Table: record.Claims}
-	until := int64(0)
+func encodeClaim(c Claim, w *record.Write) error {
+	var until int64
 	if !c.Until.IsZero() {
 		until = c.Until.UnixMicro()
 	}
-	body := binary.BigEndian.AppendUint64(append(make([]byte, 0, claimBytes), c.Request[:]...), uint64(until))
-	return fhir.Decision{Mutation: record.Mutation{
-		Subject: subject,
-		Reads:   []record.Read{{Key: key, Version: version}},
-		Writes:  []record.Write{{Key: key, Version: version + 1, Body: append(body, c.Number...)}},
-	}}
+	w.Body = append(binary.BigEndian.AppendUint64(c.Request[:], uint64(until)), c.Number...)
+	return nil
 }
 
 // claimBytes is the length of a stored claim: request, end in microseconds, number.
 const claimBytes = len(record.RequestID{}) + 8 + 10
 
-func decodeClaim(b []byte) (Claim, error) {
+func decodeClaim(rec record.Record) (Claim, error) {
+	b := rec.Body
 	var c Claim
 	if len(b) != claimBytes {
-		return c, ErrCorruptClaim
+		return c, txn.ErrCorrupt
 	}
 	rest := b[copy(c.Request[:], b):]
 	if until := int64(binary.BigEndian.Uint64(rest)); until != 0 {

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -152,7 +153,7 @@ func cleanList(list *fhir.Value, today string, members ...string) *fhir.Value {
 			}
 		}
 		if one.Get("period") == nil {
-			one.Set("period", fhir.NewObject(fhir.Property{Name: "start", Value: fhir.NewString(today)}))
+			one.Set("period", fhir.Object("start", today))
 		}
 		kept.Items = append(kept.Items, one)
 	}
@@ -361,30 +362,30 @@ const createBefore = ClaimHold / 2
 // *ClaimHeldError when the claim has too little time left, upon which it is taken
 // again. When an earlier attempt of the same request created the person, the answer
 // is that person and the mutation is empty.
-func Create(r record.Reader, n Newcomer, c Creation) (fhir.Decision, error) {
+func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 	if c.Claim.Until.Sub(c.Now) < createBefore {
-		return fhir.Decision{}, &ClaimHeldError{Until: c.Claim.Until}
+		return fhir.Answer{}, &ClaimHeldError{Until: c.Claim.Until}
 	}
 	subject := record.Subject(c.Claim.Number)
 	patient := record.Key{Subject: subject, Table: record.Demographics}
-	mark, marked, err := r.Get(originKey(c.Claim.Number))
+	mark, marked, err := tx.Get(originKey(c.Claim.Number))
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	_, found, err := r.Get(patient)
+	_, found, err := tx.Get(patient)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if made, ok := decodeOrigin(mark.Body); found && ok && made.request == c.Request {
-		return n.createdBefore(r, made, c)
+		return n.createdBefore(tx, made, c)
 	}
 	if found || marked {
-		return fhir.Decision{}, ErrNumberTaken
+		return fhir.Answer{}, ErrNumberTaken
 	}
 	body := n.body(c)
 	writes, err := PersonWrites(Person{Number: c.Claim.Number, Version: 1, Body: body})
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	writes = append(writes, record.Write{Key: originKey(c.Claim.Number), Version: 1, Body: n.origin(c).encode()})
 	if n.mother != "" {
@@ -392,40 +393,34 @@ func Create(r record.Reader, n Newcomer, c Creation) (fhir.Decision, error) {
 	}
 	events, err := n.facts(c.Claim.Number)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	stored := record.Record{Key: patient, Version: 1, Attributes: writes[0].Attributes, Body: body}
 	shown, err := View(c.Caller, stored, stored) // as a repeated request is answered
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Subject: subject, Request: c.Request,
-			Outcome: record.Outcome{Status: 201, Version: 1, Subject: subject, Note: []byte(n.origin(c).notification)},
-			Reads:   []record.Read{{Key: patient}, {Key: originKey(c.Claim.Number)}},
-			Writes:  writes,
-			Events:  events,
-		},
-		Answer: n.answer(c, shown),
-	}, nil
+	tx.BlindWrite(writes...)
+	tx.Emit(events...)
+	tx.SetOutcome(c.Request, record.Outcome{Status: 201, Version: 1, Subject: subject, Note: []byte(n.origin(c).notification)})
+	return n.answer(c, shown), nil
 }
 
 // createdBefore answers a request that has created the person already. Much may have happened to
 // the person since, so this is a read like any other.
-func (n Newcomer) createdBefore(r record.Reader, made origin, c Creation) (fhir.Decision, error) {
+func (n Newcomer) createdBefore(r record.Reader, made origin, c Creation) (fhir.Answer, error) {
 	now, err := ReadRetained(r, c.Caller, c.Claim.Number)
 	var merged *people.SupersededError
 	if errors.As(err, &merged) {
 		err = singleMatch(string(merged.By))
 	}
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	c.NotificationID = made.notification
 	answer := n.answer(c, now.Body)
 	answer.Version = now.Version
-	return fhir.Decision{Mutation: record.Mutation{Subject: record.Subject(c.Claim.Number)}, Answer: answer}, nil
+	return answer, nil
 }
 
 func (n Newcomer) origin(c Creation) origin {
@@ -447,22 +442,14 @@ func (n Newcomer) answer(c Creation, body []byte) fhir.Answer {
 // body is the stored Patient: the newcomer with a number and ids.
 func (n Newcomer) body(c Creation) []byte {
 	ids := objectIDs{next: c.NewID, used: map[string]bool{}}
-	p := fhir.NewObject()
-	text := func(name, value string) fhir.Property {
-		return fhir.Property{Name: name, Value: fhir.NewString(value)}
-	}
-	p.Set("resourceType", fhir.NewString("Patient"))
-	p.Set("id", fhir.NewString(string(c.Claim.Number)))
 	const status = "UKCore-NHSNumberVerificationStatus"
-	verified := fhir.NewObject(text("system", "https://fhir.hl7.org.uk/CodeSystem/"+status),
-		text("version", "1.0.0"), text("code", "01"), text("display", "Number present and verified"))
-	concept := fhir.NewObject(fhir.Property{Name: "coding", Value: fhir.NewArray(verified)})
-	p.Set("identifier", fhir.NewArray(fhir.NewObject(
-		text("system", people.NumberSystem), text("value", string(c.Claim.Number)),
-		fhir.Property{Name: "extension", Value: fhir.NewArray(fhir.NewObject(
-			text("url", "https://fhir.hl7.org.uk/StructureDefinition/Extension-"+status),
-			fhir.Property{Name: "valueCodeableConcept", Value: concept}))})))
-	p.Set("meta", fhir.NewObject(text("versionId", "1"), fhir.Property{Name: "security", Value: securityLabel(n.security.Stricter(people.Unrestricted))}))
+	verified := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/"+status,
+		"version", "1.0.0", "code", "01", "display", "Number present and verified")
+	identifier := newIdentifier(people.NumberSystem, string(c.Claim.Number))
+	identifier.Set("extension", fhir.Array(fhir.Object("url", "https://fhir.hl7.org.uk/StructureDefinition/Extension-"+status,
+		"valueCodeableConcept", fhir.Object("coding", fhir.Array(verified)))))
+	p := fhir.Object("resourceType", "Patient", "id", string(c.Claim.Number), "identifier", fhir.Array(identifier),
+		"meta", fhir.Object("versionId", "1", "security", securityLabel(n.security.Stricter(people.Unrestricted))))
 	for _, m := range n.patient.Clone().Properties {
 		switch m.Name {
 		case "name", "address", "telecom", "contact":

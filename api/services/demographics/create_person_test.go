@@ -242,7 +242,7 @@ func TestClaims(t *testing.T) {
 	}
 	ours, theirs := record.RequestID{1}, record.RequestID{2}
 	take := func(request record.RequestID, number fhir.Number, at time.Time, taken ...fhir.Number) (demographics.Claim, error) {
-		claim, d, err := demographics.TakeClaim(s, n, number, request, at, taken...)
+		claim, d, err := runTakeClaim(s, n, number, request, at, taken...)
 		if err == nil && !s.apply(d.Mutation) {
 			t.Fatal("conflict")
 		}
@@ -269,10 +269,10 @@ func TestClaims(t *testing.T) {
 	if err != nil || after.Number != jayne || after.Repeated {
 		t.Fatalf("after its end: %v", err)
 	}
-	if d, err := demographics.Release(s, n, again); err != nil || len(d.Mutation.Writes) != 0 {
+	if d, err := runRelease(s, n, again); err != nil || len(d.Mutation.Writes) != 0 {
 		t.Errorf("a claim that is another's was released: %v", err)
 	}
-	d, err := demographics.Release(s, n, after)
+	d, err := runRelease(s, n, after)
 	if err != nil || !s.apply(d.Mutation) {
 		t.Fatal(err)
 	}
@@ -345,7 +345,7 @@ func TestTakenNumber(t *testing.T) {
 	if answer, err := s.createAs(t, other, record.RequestID{3}, anne); !errors.Is(err, demographics.ErrNumberTaken) {
 		t.Fatalf("another request's person: %s, %v", answer.Body, err)
 	}
-	claim, _, err := demographics.TakeClaim(s, n, jayne, request, noon(), jane)
+	claim, _, err := runTakeClaim(s, n, jayne, request, noon(), jane)
 	if err != nil || claim.Number != jayne || claim.Repeated {
 		t.Errorf("not exchanged: %v", err)
 	}
@@ -357,31 +357,31 @@ func TestRefusedCreate(t *testing.T) {
 	s := newShelf()
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
 	c := demographics.Creation{Claim: demographics.Claim{Number: jane, Until: noon().Add(time.Minute)}, Now: noon(), NewID: func() string { return "00000001" }}
-	late, err := demographics.Create(s, n, c)
+	late, err := runCreate(s, n, c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	refusal, err := demographics.RefuseNumber(s, jane)
+	refusal, err := runRefuseNumber(s, jane)
 	if err != nil || !s.apply(refusal.Mutation) {
 		t.Fatal(err)
 	}
 	if s.apply(late.Mutation) {
 		t.Error("a refused number became a person")
 	}
-	if _, err := demographics.Create(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
+	if _, err := runCreate(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
 		t.Errorf("a refused number: %v", err)
 	}
 	c.Now = noon().Add(31 * time.Second)
 	var held *demographics.ClaimHeldError
-	if _, err := demographics.Create(s, n, c); !errors.As(err, &held) {
+	if _, err := runCreate(s, n, c); !errors.As(err, &held) {
 		t.Errorf("with half a minute left: %v", err)
 	}
 	s.load(t, resident{number: jayne, names: named("usual", "X"), birth: "1984-03-02"}.seed())
 	c.Claim.Number, c.Now = jayne, noon()
-	if _, err := demographics.Create(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
+	if _, err := runCreate(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
 		t.Errorf("somebody's number: %v", err)
 	}
-	if d, err := demographics.RefuseNumber(s, jayne); err != nil || len(d.Mutation.Writes) != 0 {
+	if d, err := runRefuseNumber(s, jayne); err != nil || len(d.Mutation.Writes) != 0 {
 		t.Errorf("a person's number was refused: %v", err)
 	}
 }
@@ -435,7 +435,7 @@ func TestAllocate(t *testing.T) {
 // TestObjectIDs: a source that repeats itself still gives unique ids.
 func TestObjectIDs(t *testing.T) {
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
-	d, err := demographics.Create(newShelf(), n, demographics.Creation{
+	d, err := runCreate(newShelf(), n, demographics.Creation{
 		Claim: demographics.Claim{Number: jane, Until: noon().Add(time.Hour)}, Now: noon(), NewID: func() string { return "10000001" },
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -81,8 +82,8 @@ func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, e
 		}
 		n.newcomer = n.newcomer.As(holder.Security)
 	}
-	return n.call.OldDecide(ctx, record.Subject(claim.Number), n.request, func(r record.Reader) (fhir.Decision, error) {
-		return Create(r, n.newcomer, Creation{Claim: claim, Request: n.request, Caller: n.call.Caller(),
+	return n.call.Write(ctx, record.Subject(claim.Number), n.request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return Create(tx, n.newcomer, Creation{Claim: claim, Request: n.request, Caller: n.call.Caller(),
 			Now: n.env.Now(), NewID: newIDs(n.env.Random), NotificationID: notification})
 	}, ReplayPatient(n.call.Caller()))
 }
@@ -98,17 +99,17 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 	wait := claimWaitFirst
 	for {
 		var claim Claim
-		err := n.change(ctx, n.newcomer.Claim(), func(r record.Reader) (d fhir.Decision, err error) {
-			claim, d, err = TakeClaim(r, n.newcomer, number, n.request, n.env.Now(), n.taken...)
-			return d, err
+		err := n.env.Store.Update(ctx, n.newcomer.Claim(), func(tx *txn.Tx) (err error) {
+			claim, err = TakeClaim(tx, n.newcomer, number, n.request, n.env.Now(), n.taken...)
+			return err
 		})
 		var held *ClaimHeldError
 		if !errors.As(err, &held) {
 			return claim, err
 		}
 		if held.Expired != "" {
-			err := n.change(ctx, record.Subject(held.Expired), func(r record.Reader) (fhir.Decision, error) {
-				return RefuseNumber(r, held.Expired) // now the claim's last holder creates nobody any more
+			err := n.env.Store.Update(ctx, record.Subject(held.Expired), func(tx *txn.Tx) error {
+				return RefuseNumber(tx, held.Expired) // now the claim's last holder creates nobody any more
 			})
 			if err != nil {
 				return Claim{}, err
@@ -165,16 +166,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 func (n *creation) release(ctx context.Context, claim Claim) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = n.change(ctx, n.newcomer.Claim(), func(r record.Reader) (fhir.Decision, error) {
-		return Release(r, n.newcomer, claim)
-	})
-}
-
-// change makes a step that is not remembered by its request: repeating it is
-// harmless.
-func (n *creation) change(ctx context.Context, subject record.Subject, rule func(record.Reader) (fhir.Decision, error)) error {
-	return n.env.Store.OldChange(ctx, subject, func(r record.Reader) (record.Mutation, error) {
-		decision, err := rule(r)
-		return decision.Mutation, err
+	_ = n.env.Store.Update(ctx, n.newcomer.Claim(), func(tx *txn.Tx) error {
+		return Release(tx, n.newcomer, claim)
 	})
 }

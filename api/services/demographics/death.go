@@ -5,33 +5,30 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
 // RecordDeath returns the mutation by which a stored person is formally dead. date is the value of deceasedDateTime, and empty
 // where the day is not known.
-func RecordDeath(r record.Reader, patient record.Record, date string, now time.Time) (record.Mutation, error) {
-	return notifyDeath(r, patient, deathFormal, "Formal - death notice received from Registrar of Deaths", date, now)
+func RecordDeath(tx *txn.Tx, patient record.Record, date string, now time.Time) error {
+	return notifyDeath(tx, patient, deathFormal, "Formal - death notice received from Registrar of Deaths", date, now)
 }
 
 // WithdrawDeath returns the mutation by which a stored person lives again.
-func WithdrawDeath(r record.Reader, patient record.Record, now time.Time) (record.Mutation, error) {
-	return notifyDeath(r, patient, deathRemoved, "Removed", "", now)
+func WithdrawDeath(tx *txn.Tx, patient record.Record, now time.Time) error {
+	return notifyDeath(tx, patient, deathRemoved, "Removed", "", now)
 }
 
 // notifyDeath replaces the person's date of death and death notification in a new version, of which subscribers are told.
-func notifyDeath(r record.Reader, patient record.Record, code, display, date string, now time.Time) (record.Mutation, error) {
+func notifyDeath(tx *txn.Tx, patient record.Record, code, display, date string, now time.Time) error {
 	notification := informalDeath()
 	coding := subExtension(notification, "deathNotificationStatus").Get("valueCodeableConcept").Get("coding").At(0)
 	coding.Set("code", fhir.NewString(code))
 	coding.Set("display", fhir.NewString(display))
 	parts := notification.Get("extension")
-	parts.Items = append(parts.Items, fhir.NewObject(
-		fhir.Property{Name: "url", Value: fhir.NewString("systemEffectiveDate")},
-		fhir.Property{Name: "valueDateTime", Value: fhir.NewString(string(fhir.AppendTimestamp(nil, now)))},
-	))
-	m := record.Mutation{Reads: []record.Read{{Key: patient.Key, Version: patient.Version}}}
-	p, err := rewrite(r, &m, patient, patient.Version+1, func(tree *fhir.Value, _ *Register) {
+	parts.Items = append(parts.Items, effectiveDate(now))
+	p, err := rewrite(tx, patient, patient.Version+1, func(tree *fhir.Value, _ *Register) {
 		canonicalURLs(tree)
 		tree.Delete("deceasedBoolean")
 		if date == "" {
@@ -47,8 +44,7 @@ func notifyDeath(r record.Reader, patient record.Record, code, display, date str
 		}
 	})
 	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
-	m.Events, err = p.facts()
-	return m, err
+	return p.emitFacts(tx)
 }

@@ -31,7 +31,7 @@ func documentsOf(t testing.TB, n int) []index.Document {
 	g, s := synthetic.New(11), newShelf()
 	var all []index.Document
 	for i := range n {
-		d, err := demographics.Load(s, seedOf(t, g, i))
+		d, err := runLoad(s, seedOf(t, g, i))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestDocumentSizes(t *testing.T) {
 	g, s := synthetic.New(11), newShelf()
 	var document, postings, postingBytes int
 	for i := range n {
-		d, err := demographics.Load(s, seedOf(t, g, i))
+		d, err := runLoad(s, seedOf(t, g, i))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func BenchmarkPersonWrites(b *testing.B) {
 	g, s := synthetic.New(11), newShelf()
 	persons := make([]demographics.Person, 512)
 	for i := range persons {
-		d, err := demographics.Load(s, seedOf(b, g, i))
+		d, err := runLoad(s, seedOf(b, g, i))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -240,7 +240,7 @@ func BenchmarkLoad(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := demographics.Load(s, seed); err != nil {
+		if _, err := runLoad(s, seed); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -269,7 +269,7 @@ func BenchmarkReload(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || d.Mutation.Writes[0].SameDocument == 0 {
 			b.Fatal("made a search record anew", err)
 		}

@@ -125,7 +125,7 @@ func TestRepair(t *testing.T) {
 			t.Errorf("%s: whole %v", c.patient, whole)
 		}
 		for range 2 {
-			m, err := demographics.Repair(s, jane)
+			m, err := runRepair(s, jane)
 			if err != nil || !s.apply(m) {
 				t.Fatal(err)
 			}
@@ -211,7 +211,7 @@ func FuzzStored(f *testing.F) {
 		if err != nil || !s.apply(record.Mutation{Writes: writes}) {
 			return
 		}
-		m, err := demographics.Repair(s, jane)
+		m, err := runRepair(s, jane)
 		if err != nil || !s.apply(m) {
 			t.Fatal(err)
 		}

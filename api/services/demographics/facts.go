@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -60,21 +61,22 @@ func securityOf(patient *fhir.Value) string {
 	return string(byte(people.Unrestricted))
 }
 
-// facts of a person who is loaded over another version.
-func (p Person) facts() ([]record.Event, error) {
+// emitFacts emits the events for the change from p.Before to p.
+func (p Person) emitFacts(tx *txn.Tx) error {
 	was, err := attributesOf(p.Before)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	before, err := fhir.ParseJSON(p.Before.Body)
 	if err != nil {
-		return nil, fmt.Errorf("demographics: stored Patient: %w", err)
+		return fmt.Errorf("demographics: stored Patient: %w", err)
 	}
 	after, err := fhir.ParseJSON(p.Body)
 	if err != nil {
-		return nil, fmt.Errorf("demographics: loaded Patient: %w", err)
+		return fmt.Errorf("demographics: loaded Patient: %w", err)
 	}
-	return facts(p.Number, p.Version, before, after, was.Status, p.Status), nil
+	tx.Emit(facts(p.Number, p.Version, before, after, was.Status, p.Status)...)
+	return nil
 }
 
 // facts of a creation: a birth is told, with its notification. Anybody else's first

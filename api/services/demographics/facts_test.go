@@ -61,7 +61,7 @@ func TestLoadTells(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil {
 			t.Fatal(err)
 		}

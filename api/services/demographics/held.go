@@ -7,12 +7,13 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
-// Held implements service.Holder.
-func (s *server) Held() []service.Held {
+// kinds returns the record kinds that the locator serves for this service.
+func (s *server) kinds() []service.Held {
 	asked := func(op Operation) func(access.Caller, string) error {
 		return func(caller access.Caller, number string) error {
 			_, err := Asked(op, caller, number)
@@ -48,15 +49,13 @@ func (s *server) load(resource []byte) (service.Loading, error) {
 	_, merges := seed.Merges()
 	return service.Loading{
 		Subject: seed.Subject(), Alone: merges,
-		Rule: service.OldWrite(func(r record.Reader) (fhir.Decision, error) {
-			decision, err := Merge(r, seed)
-			decision.Answer.Body = nil // the client that loads has it
-			return decision, err
-		}),
+		Rule: func(tx *txn.Tx) (fhir.Answer, error) {
+			answer, err := Merge(tx, seed)
+			answer.Body = nil // the client that loads has it
+			return answer, err
+		},
 		Around: func(ctx context.Context, once func() error) error {
-			return seed.LoadMerged(once, func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-				return s.env.Store.OldChange(ctx, at, rule)
-			})
+			return seed.LoadMerged(once, func(at record.Subject, fn txn.Func) error { return s.env.Store.Update(ctx, at, fn) })
 		},
 	}, nil
 }
@@ -77,5 +76,5 @@ func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.Pa
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	return c.OldDecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(caller))
+	return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, ReplayPatient(caller))
 }

@@ -69,7 +69,7 @@ func WithTestNumber(line []byte) (numbered []byte, given bool, err error) {
 }
 
 func newIdentifier(system, value string) *fhir.Value {
-	return fhir.NewObject(fhir.Property{Name: "system", Value: fhir.NewString(system)}, fhir.Property{Name: "value", Value: fhir.NewString(value)})
+	return fhir.Object("system", system, "value", value)
 }
 
 // testNumber makes an NHS number of an id. Numbers that begin with 9 are issued to nobody. Those with 999 are left to the

@@ -34,14 +34,14 @@ func TestTestNumbers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := demographics.Load(s, seed); err == nil || !strings.Contains(diagnostics(err), "another person") {
+	if _, err := runLoad(s, seed); err == nil || !strings.Contains(diagnostics(err), "another person") {
 		t.Errorf("another person was loaded over the first: %v", err)
 	}
 	s.load(t, `{"resourceType":"Patient","id":"`+number+`"}`) // a line with the number itself
 	if seed, err = demographics.ParseSeed(first); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := demographics.Load(s, seed); err == nil {
+	if _, err := runLoad(s, seed); err == nil {
 		t.Error("loaded over a person whose own number it is")
 	}
 }

@@ -2,11 +2,13 @@ package demographics
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
 	"strconv"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -23,24 +25,21 @@ import (
 // Patient and register are one mutation: a person is loaded wholly or not at all. Others
 // are told of what a load changes only when the seed asks for it (pds.announce): filling
 // a cluster with millions of people is no change of theirs.
-func Load(r record.Reader, s Seed) (fhir.Decision, error) {
+func Load(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	patient := record.Key{Subject: s.Subject(), Table: record.Demographics}
 	register := record.Key{Subject: s.Subject(), Table: record.Register}
-	old, found, err := r.Get(patient)
+	old, found, err := tx.Get(patient)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	s, conditions, err := s.secure(r, old)
-	if err != nil {
-		return fhir.Decision{}, err
+	if s, err = s.secure(tx, old); err != nil {
+		return fhir.Answer{}, err
 	}
-	conditions = append(conditions, record.Read{Key: patient, Version: old.Version})
 	var oldRegister record.Record
 	if found { // a register is only ever written with its Patient
-		if oldRegister, _, err = r.Get(register); err != nil {
-			return fhir.Decision{}, err
+		if oldRegister, _, err = tx.Get(register); err != nil {
+			return fhir.Answer{}, err
 		}
-		conditions = append(conditions, record.Read{Key: register, Version: oldRegister.Version})
 	}
 	p := Person{
 		Number: s.number, Version: max(s.version, 1), Register: s.register, Status: s.status,
@@ -49,34 +48,30 @@ func Load(r record.Reader, s Seed) (fhir.Decision, error) {
 	status := 201
 	if found {
 		if err := s.checkOwner(old.Body); err != nil {
-			return fhir.Decision{}, err
+			return fhir.Answer{}, err
 		}
 		status, p.Version = 200, old.Version
 		if same, err := s.isStored(p); same || err != nil {
-			return fhir.Decision{Answer: fhir.Answer{Status: status, Version: p.Version, Body: s.body(p.Version)}}, err
+			return fhir.Answer{Status: status, Version: p.Version, Body: s.body(p.Version)}, err
 		}
 		p.Version++
 	}
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	var events []record.Event
+	tx.BlindWrite(writes...)
 	if s.announce && found {
-		if events, err = p.facts(); err != nil {
-			return fhir.Decision{}, err
-		}
+		err = p.emitFacts(tx)
 	}
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Events:  events,
-			Subject: s.Subject(),
-			Reads:   conditions,
-			Writes:  writes,
-		},
-		Answer: fhir.Answer{Status: status, Version: p.Version, Body: p.Body},
-	}, nil
+	return fhir.Answer{Status: status, Version: p.Version, Body: p.Body}, err
+}
+
+// Put is Load without the response. Use Store for a seed that may merge NHS numbers.
+func (s Seed) Put(tx *txn.Tx) error {
+	_, err := Load(tx, s)
+	return err
 }
 
 // isStored reports whether writing p, with the version that is stored, would change nothing. The
@@ -109,37 +104,30 @@ func (s Seed) body(version uint64) []byte {
 
 // LoadRelatedPersons decides that a person's related people are these RelatedPerson
 // resources and no others. Each is found by its id; the error names the one at fault.
-func LoadRelatedPersons(r record.Reader, number fhir.Number, resources [][]byte) (fhir.Decision, error) {
-	subject := record.Subject(number)
-	m := record.Mutation{Subject: subject}
+func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
+	subject := tx.Subject()
 	keep := map[string]bool{}
 	for i, body := range resources {
 		v, err := fhir.ParseJSON(body)
 		path := strconv.Itoa(i)
 		if err != nil {
-			return fhir.Decision{}, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - "+err.Error()+" in field '"+path+"'")
+			return issues.NewIssue(issues.CodeInvalidValue, "Invalid value - "+err.Error()+" in field '"+path+"'")
 		}
 		id := v.Get("id").Str()
 		if id == "" || len(id) > maxListItems*4 || keep[id] {
-			return fhir.Decision{}, seedFault(v.Get("id"), path+"/id")
+			return seedFault(v.Get("id"), path+"/id")
 		}
 		keep[id] = true
 		key := record.Key{Subject: subject, Table: record.RelatedPersons, Rest: id}
-		old, _, err := r.Get(key)
-		if err != nil {
-			return fhir.Decision{}, err
-		}
-		m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-		m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, KeepHistory: true, Body: v.JSON()})
+		tx.Put(record.Write{Key: key, KeepHistory: true, Body: v.JSON()})
 	}
-	for rec, err := range r.Scan(subject, record.RelatedPersons) {
+	for rec, err := range tx.Scan(subject, record.RelatedPersons) {
 		if err != nil {
-			return fhir.Decision{}, err
+			return err
 		}
 		if !keep[rec.Key.Rest] {
-			m.Reads = append(m.Reads, record.Read{Key: rec.Key, Version: rec.Version})
-			m.Writes = append(m.Writes, record.Write{Key: rec.Key})
+			tx.Delete(rec.Key)
 		}
 	}
-	return fhir.Decision{Mutation: m, Answer: fhir.Answer{Status: 200}}, nil
+	return nil
 }

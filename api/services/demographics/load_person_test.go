@@ -2,6 +2,7 @@ package demographics_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -45,7 +46,7 @@ func TestLoad(t *testing.T) {
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func TestLoad(t *testing.T) {
 		}
 	}
 	first, _ := demographics.ParseSeed([]byte(with.seed()))
-	stale, err := demographics.Load(newShelf(), first)
+	stale, err := runLoad(newShelf(), first)
 	if err != nil || s.apply(stale.Mutation) {
 		t.Error("a load decided on an older state was applied")
 	}
@@ -143,11 +144,11 @@ func TestSeedRefusals(t *testing.T) {
 func TestLoadRelatedPersons(t *testing.T) {
 	s := town(t)
 	load := func(resources ...string) {
-		var all [][]byte
+		var all []json.RawMessage
 		for _, r := range resources {
 			all = append(all, []byte(r))
 		}
-		d, err := demographics.LoadRelatedPersons(s, jane, all)
+		d, err := runLoadRelatedPersons(s, jane, all)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(diagnostics(err))
 		}
@@ -167,7 +168,7 @@ func TestLoadRelatedPersons(t *testing.T) {
 	if got := total(); got != `["B2","C3"]` {
 		t.Error(got)
 	}
-	if _, err := demographics.LoadRelatedPersons(s, jane, [][]byte{[]byte(`{"resourceType":"RelatedPerson"}`)}); diagnostics(err) != "MISSING_VALUE: Missing value - '0/id'" {
+	if _, err := runLoadRelatedPersons(s, jane, []json.RawMessage{[]byte(`{"resourceType":"RelatedPerson"}`)}); diagnostics(err) != "MISSING_VALUE: Missing value - '0/id'" {
 		t.Error(diagnostics(err))
 	}
 }
@@ -202,7 +203,7 @@ func TestLoadIsFound(t *testing.T) {
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		d, err := demographics.Load(newShelf(), seed)
+		d, err := runLoad(newShelf(), seed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -234,7 +235,7 @@ func FuzzLoadLine(f *testing.F) {
 			return
 		}
 		s := newShelf()
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -253,7 +254,7 @@ func FuzzLoadLine(f *testing.F) {
 		if err != nil {
 			t.Fatalf("what was stored cannot be loaded: %s", diagnostics(err))
 		}
-		if d, err := demographics.Load(s, again); err != nil || !s.apply(d.Mutation) || d.Answer.Status != 200 {
+		if d, err := runLoad(s, again); err != nil || !s.apply(d.Mutation) || d.Answer.Status != 200 {
 			t.Fatalf("loaded again: %v", err)
 		}
 	})

@@ -35,7 +35,7 @@ func (s *shelf) load(t testing.TB, lines ...string) {
 		if err != nil {
 			t.Fatalf("seed: %v in %s", diagnostics(err), line)
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatalf("load: %v", err)
 		}

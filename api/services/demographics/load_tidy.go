@@ -168,21 +168,10 @@ func (f seedForm) readDeath() error {
 
 // informalDeath is the notification of a death that no registrar has told of.
 func informalDeath() *fhir.Value {
-	object := func(pairs ...any) *fhir.Value {
-		o := fhir.NewObject()
-		for i := 0; i < len(pairs); i += 2 {
-			value, ok := pairs[i+1].(*fhir.Value)
-			if !ok {
-				value = fhir.NewString(pairs[i+1].(string))
-			}
-			o.Set(pairs[i].(string), value)
-		}
-		return o
-	}
-	coding := object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", "1",
+	coding := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", "1",
 		"display", "Informal - death notice received via an update from a local NHS Organisation such as GP or Trust")
-	return object("url", extensionDeath, "extension", fhir.NewArray(object("url", "deathNotificationStatus",
-		"valueCodeableConcept", object("coding", fhir.NewArray(coding)))))
+	return fhir.Object("url", extensionDeath, "extension", fhir.NewArray(fhir.Object("url", "deathNotificationStatus",
+		"valueCodeableConcept", fhir.Object("coding", fhir.NewArray(coding)))))
 }
 
 func (f seedForm) readNames() error {

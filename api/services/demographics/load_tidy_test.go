@@ -41,7 +41,7 @@ func TestLoadOthersForms(t *testing.T) {
 			t.Errorf("%s: %s", c.name, diagnostics(err))
 			continue
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func TestTypedMeetsStored(t *testing.T) {
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(err)
 		}

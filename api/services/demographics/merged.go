@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -43,36 +44,35 @@ func (s Seed) Noted(e *UnnotedError) Seed {
 // version, whereby a merge of theirs that began before is made to look again, and so finds this one.
 // Each becomes at least as restricted as the seed's person. A way that comes by the seed's own number
 // is a circle, and refused.
-func (s Seed) NoteMerge(r record.Reader, at record.Subject) (m record.Mutation, next record.Subject, err error) {
+func (s Seed) NoteMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err error) {
 	n := fhir.Number(at)
-	note, err := people.NoteOf(r, n)
+	note, err := people.NoteOf(tx, n)
 	if err != nil {
-		return m, "", err
+		return "", err
 	}
 	first := n == s.status.MergedInto && !slices.Contains(note.Numbers, s.number)
 	if n == s.number || first && len(note.Numbers) >= people.MaxMerged {
-		return m, "", issues.InvalidValue(string(s.status.MergedInto), "pds/supersededBy")
+		return "", issues.InvalidValue(string(s.status.MergedInto), "pds/supersededBy")
 	}
 	if first {
 		note.Numbers = append(note.Numbers, s.number)
 	}
-	rec, _, err := r.Get(people.Key(n))
+	rec, _, err := tx.Get(people.Key(n))
 	if err != nil {
-		return m, "", err
+		return "", err
 	}
 	by, _ := people.SupersededBy(rec)
-	m = note.Write()
-	m.Reads = append(m.Reads, record.Read{Key: people.Key(n), Version: rec.Version})
+	note.Put(tx)
 	if rec.Version == 0 || s.noted == nil {
-		return m, record.Subject(by), nil
+		return record.Subject(by), nil
 	}
-	return m, record.Subject(by), s.raise(r, &m, rec, by == "")
+	return record.Subject(by), s.raise(tx, rec, by == "")
 }
 
 // raise makes the record of a number on the way at least as restricted as the seed's person. The one that stays also
 // gets a version above those that the other had. Who has read the other before the merge, and updates it behind, is led
 // to this one: with the same version there, they would change what they have not seen.
-func (s Seed) raise(r record.Reader, m *record.Mutation, rec record.Record, stays bool) error {
+func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	standing, err := people.StandingOf(rec)
 	if err != nil {
 		return err
@@ -85,18 +85,18 @@ func (s Seed) raise(r record.Reader, m *record.Mutation, rec record.Record, stay
 	if !outgrown && security == standing.Security {
 		return nil
 	}
-	p, err := rewrite(r, m, rec, version, relabelled(standing.Security, security))
+	p, err := rewrite(tx, rec, version, relabelled(standing.Security, security))
 	if err == nil && s.announce && security != standing.Security {
-		m.Events, err = p.facts()
+		err = p.emitFacts(tx)
 	}
 	return err
 }
 
 // rewrite adds to a mutation that a stored person gets another version, and what change makes of the Patient and the
 // register, in which nothing is but what it puts there.
-func rewrite(r record.Reader, m *record.Mutation, rec record.Record, version uint64, change func(*fhir.Value, *Register)) (p Person, err error) {
+func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Value, *Register)) (p Person, err error) {
 	key := record.Key{Subject: rec.Key.Subject, Table: record.Register}
-	stored, _, err := r.Get(key)
+	stored, _, err := tx.Get(key)
 	if err != nil {
 		return p, err
 	}
@@ -117,9 +117,8 @@ func rewrite(r record.Reader, m *record.Mutation, rec record.Record, version uin
 	p = Person{Number: fhir.Number(key.Subject), Version: version, Body: tree.JSON(), Register: register, Now: time.UnixMicro(rec.Time),
 		Status: standing.Status, Before: rec, RegisterBefore: stored}
 	writes, err := PersonWrites(p)
-	m.Subject = key.Subject
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: stored.Version})
-	m.Writes = append(m.Writes, writes...)
+	tx.Require(rec.Key, rec.Version)
+	tx.BlindWrite(writes...)
 	return p, err
 }
 
@@ -129,43 +128,41 @@ func rewrite(r record.Reader, m *record.Mutation, rec record.Record, version uin
 // were noted. In a circle each merge would have come by the next number before that one's merge
 // set out, all the way round. What is merged already is loaded like anything else, unless it becomes
 // more restricted: then so do the numbers on its way.
-func Merge(r record.Reader, s Seed) (fhir.Decision, error) {
+func Merge(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	if s.status.State != people.Superseded {
-		return Load(r, s)
+		return Load(tx, s)
 	}
-	old, _, err := r.Get(people.Key(s.number))
+	old, _, err := tx.Get(people.Key(s.number))
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	s, _, err = s.secure(r, old) // Load takes its conditions
-	if err != nil {
-		return fhir.Decision{}, err
+	if s, err = s.secure(tx, old); err != nil {
+		return fhir.Answer{}, err
 	}
 	standing, unread := people.StandingOf(old)
 	restricts := unread == nil && standing.Security.Stricter(s.security) != standing.Security
 	if by, is := people.SupersededBy(old); is && by == s.status.MergedInto && !restricts {
-		return Load(r, s)
+		return Load(tx, s)
 	}
-	note, err := people.NoteOf(r, s.number)
+	note, err := people.NoteOf(tx, s.number)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	way := UnnotedError{since: note.Version, read: old.Version, security: s.security}
 	if s.noted == nil || *s.noted != way {
-		return fhir.Decision{}, &way
+		return fhir.Answer{}, &way
 	}
-	d, err := Load(r, s)
-	d.Mutation.Reads = append(d.Mutation.Reads, note.Unchanged())
-	return d, err
+	return Load(tx, s)
 }
 
 // NoteMerge decides the note, with the number that is retained, that another is merged into it, for a merge that was made
 // without one. What is there already may be more than people.MaxMerged; one more than that is enough to tell.
-func NoteMerge(r record.Reader, old, retained fhir.Number) (record.Mutation, error) {
-	note, err := people.NoteOf(r, retained)
+func NoteMerge(tx *txn.Tx, old, retained fhir.Number) error {
+	note, err := people.NoteOf(tx, retained)
 	if err != nil || len(note.Numbers) > people.MaxMerged || slices.Contains(note.Numbers, old) {
-		return record.Mutation{}, err
+		return err
 	}
 	note.Numbers = append(note.Numbers, old)
-	return note.Write(), nil
+	note.Put(tx)
+	return nil
 }

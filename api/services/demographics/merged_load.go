@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -12,7 +13,7 @@ import (
 // end, the numbers that were merged into the person's are asked before. Where others merge
 // the same numbers meanwhile, it begins again. Merges that would make a circle may hold each other up in
 // step, so those into a lower number, of which each circle has one, give up before the others.
-func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(record.Reader) (record.Mutation, error)) error) error {
+func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Func) error) error {
 	tries := people.MaxHops
 	if into, _ := s.Merges(); into < s.Subject() {
 		tries /= 2
@@ -25,9 +26,9 @@ func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(re
 			var strictest people.Security
 			for _, number := range unasked.Numbers {
 				var security people.Security
-				err := decide(record.Subject(number), func(r record.Reader) (m record.Mutation, err error) {
-					m, security, err = s.AskMerged(r, number)
-					return m, err
+				err := update(record.Subject(number), func(tx *txn.Tx) (err error) {
+					security, err = s.AskMerged(tx, number)
+					return err
 				})
 				if err != nil {
 					return err
@@ -48,9 +49,9 @@ func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(re
 				return people.ErrCircle
 			}
 			var next record.Subject
-			err := decide(at, func(r record.Reader) (m record.Mutation, err error) {
-				m, next, err = s.NoteMerge(r, at)
-				return m, err
+			err := update(at, func(tx *txn.Tx) (err error) {
+				next, err = s.NoteMerge(tx, at)
+				return err
 			})
 			if err != nil {
 				return err
@@ -59,4 +60,14 @@ func (s *Seed) LoadMerged(load func() error, decide func(record.Subject, func(re
 		}
 	}
 	return ErrContended
+}
+
+// Store is like LoadMerged, but runs all transactions through update.
+func (s Seed) Store(update func(record.Subject, txn.Func) error) error {
+	return s.LoadMerged(func() error {
+		return update(s.Subject(), func(tx *txn.Tx) error {
+			_, err := Merge(tx, s)
+			return err
+		})
+	}, update)
 }

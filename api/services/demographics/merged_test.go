@@ -16,7 +16,7 @@ func TestNoteMerge(t *testing.T) {
 	s := newShelf()
 	note := func(old fhir.Number) {
 		t.Helper()
-		m, err := demographics.NoteMerge(s, old, retained)
+		m, err := runNoteMerge(s, old, retained)
 		if err != nil || !m.IsZero() && !s.apply(m) {
 			t.Fatal(err)
 		}
@@ -35,12 +35,12 @@ func TestNoteMerge(t *testing.T) {
 		if into, merges := seed.Merges(); into != retained || !merges {
 			t.Fatal(into, merges)
 		}
-		if _, _, err := seed.NoteMerge(s, retained); (err != nil) != (i >= people.MaxMerged) {
+		if _, err := runSeedNote(s, seed, retained); (err != nil) != (i >= people.MaxMerged) {
 			t.Errorf("load %d: %v", i, diagnostics(err))
 		}
 		note(n)
 		note(n)
-		if _, _, err := seed.NoteMerge(s, retained); (err != nil) != (i > people.MaxMerged) {
+		if _, err := runSeedNote(s, seed, retained); (err != nil) != (i > people.MaxMerged) {
 			t.Errorf("load %d, again: %v", i, diagnostics(err))
 		}
 	}

@@ -21,7 +21,7 @@ const versionPause = time.Minute
 //	POST /admin/v1/history {"nhsNumber": "..."}   every kept version, a Bundle of type history
 //
 // The number is in the body: paths are logged, by us and by whatever is between.
-func (s *server) Operate() []service.OperatorCall {
+func (s *server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "POST /admin/v1/history", Most: 4 << 10, Answer: s.history}}
 }
 

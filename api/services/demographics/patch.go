@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -39,36 +40,35 @@ type PatchRequest struct {
 // *fhir.Issue. Upon *SupersededError the caller asks again with n the retained
 // number: If-Match then has to name the retained record's version, which a client that
 // has read the old number holds; any other gets 409.
-func (req PatchRequest) Rule(r record.Reader, n fhir.Number) (fhir.Decision, error) {
-	req.Number = string(n)
+func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Answer, error) {
+	req.Number = string(tx.Subject())
 	n, err := req.admit()
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	rec, a, err := person(r.Get(people.Key(n)))
+	rec, a, err := person(tx.Get(people.Key(n)))
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	patches, err := parsePatches(req.Body)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if err := checkVersion(req.IfMatch, rec.Version); err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	if a.Security != people.Unrestricted && !req.Caller.Privileged {
-		return fhir.Decision{}, issues.ForbiddenUpdate("updates to a restricted patient are not permitted")
+		return fhir.Answer{}, issues.ForbiddenUpdate("updates to a restricted patient are not permitted")
 	}
 	before, after, err := patched(rec, a.Security, patches, req)
 	if a.Security != people.Unrestricted {
 		err = untold(err)
 	}
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
-	d, err := req.decide(r, n, rec, after.JSON())
-	d.Mutation.Events = facts(n, rec.Version+1, before, after, people.Status{}, people.Status{})
-	return d, err
+	tx.Emit(facts(n, rec.Version+1, before, after, people.Status{}, people.Status{})...)
+	return req.decide(tx, n, rec, after.JSON())
 }
 
 // untold takes the reason out of a refusal that may quote what is stored: who may update a restricted
@@ -151,15 +151,15 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 }
 
 // decide turns the new body into the mutation and the answer.
-func (req *PatchRequest) decide(r record.Reader, n fhir.Number, rec record.Record, body []byte) (fhir.Decision, error) {
+func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, body []byte) (fhir.Answer, error) {
 	registerKey := record.Key{Subject: rec.Key.Subject, Table: record.Register}
-	stored, _, err := r.Get(registerKey)
+	stored, _, err := tx.Get(registerKey)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	register, err := DecodeRegister(stored.Body)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	next := Person{
 		Number: n, Version: rec.Version + 1, Body: body, Now: req.Now,
@@ -167,21 +167,11 @@ func (req *PatchRequest) decide(r record.Reader, n fhir.Number, rec record.Recor
 	}
 	writes, err := PersonWrites(next)
 	if err != nil {
-		return fhir.Decision{}, err
+		return fhir.Answer{}, err
 	}
 	made := record.Record{Attributes: writes[0].Attributes, Body: body}
 	view, err := View(req.Caller, made, made)
-	if err != nil {
-		return fhir.Decision{}, err
-	}
-	return fhir.Decision{
-		Mutation: record.Mutation{
-			Subject: rec.Key.Subject,
-			Request: req.RequestID,
-			Outcome: record.Outcome{Status: 200, Version: next.Version, Subject: rec.Key.Subject},
-			Reads:   []record.Read{{Key: rec.Key, Version: rec.Version}, {Key: registerKey, Version: stored.Version}},
-			Writes:  writes,
-		},
-		Answer: fhir.Answer{Status: 200, Version: next.Version, Body: view},
-	}, nil
+	tx.BlindWrite(writes...)
+	tx.SetOutcome(req.RequestID, record.Outcome{Status: 200, Version: next.Version, Subject: rec.Key.Subject})
+	return fhir.Answer{Status: 200, Version: next.Version, Body: view}, err
 }

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/text/language"
@@ -179,10 +180,7 @@ func (u *update) checkDeathNotification(c *change) error {
 // setEffective says since when the status of a death notification is known here, whatever the client says.
 func (u *update) setEffective(c *change, status string) {
 	const url = "systemEffectiveDate"
-	date := fhir.NewObject(
-		fhir.Property{Name: "url", Value: fhir.NewString(url)},
-		fhir.Property{Name: "valueDateTime", Value: fhir.NewString(string(fhir.AppendTimestamp(nil, u.req.Now)))},
-	)
+	date := effectiveDate(u.req.Now)
 	if was := subExtension(c.before, url); was != nil && deathCode(c.before) == status {
 		date = was.Clone()
 	}
@@ -192,4 +190,8 @@ func (u *update) setEffective(c *change, status string) {
 		return
 	}
 	parts.Items = append(parts.Items, date)
+}
+
+func effectiveDate(now time.Time) *fhir.Value {
+	return fhir.Object("url", "systemEffectiveDate", "valueDateTime", string(fhir.AppendTimestamp(nil, now)))
 }

@@ -261,9 +261,7 @@ func (c *change) checkCode(member string, codes ...string) error {
 // already. An item that came whole without one starts today (contract 1.9.3).
 func (u *update) checkPeriod(c *change, begun bool) error {
 	if c.whole && c.after.Get("period") == nil {
-		c.after.Set("period", fhir.NewObject(fhir.Property{
-			Name: "start", Value: fhir.NewString(u.today.Format("2006-01-02")),
-		}))
+		c.after.Set("period", fhir.Object("start", u.today.Format("2006-01-02")))
 		return nil
 	}
 	if !c.touched("period") {

@@ -33,8 +33,8 @@ func patchRequest(number string, version uint64, patches string) demographics.Pa
 }
 
 // decidePatch decides a request about the number that it names.
-func decidePatch(r record.Reader, req demographics.PatchRequest) (fhir.Decision, error) {
-	return req.Rule(r, fhir.Number(req.Number))
+func decidePatch(r record.Reader, req demographics.PatchRequest) (result, error) {
+	return runWrite(r, record.Subject(req.Number), req.Rule)
 }
 
 func TestPatchEnvelope(t *testing.T) {

@@ -124,7 +124,7 @@ func documentOf(t *rapid.T, line string) index.Document {
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	d, err := demographics.Load(newShelf(), seed)
+	d, err := runLoad(newShelf(), seed)
 	if err != nil {
 		t.Fatal(err)
 	}

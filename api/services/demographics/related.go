@@ -33,7 +33,7 @@ func RetainedRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	set := fhir.Searchset{Timestamp: now}
+	set := fhir.Bundle{Timestamp: now}
 	if !viewOf(caller, a.Security).Has(classHomeAddress) {
 		return fhir.Answer{Status: 200, Body: set.JSON()}, nil
 	}
@@ -41,6 +41,7 @@ func RetainedRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number
 		if err != nil {
 			return fhir.Answer{}, err
 		}
+		set.Total++
 		set.Entries = append(set.Entries, fhir.Entry{
 			FullURL:  links + basePath + "/Patient/" + string(n) + "/RelatedPerson/" + rec.Key.Rest,
 			Resource: rec.Body,

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -17,7 +18,7 @@ import (
 const seedsAtATime = 64
 
 // seedPeople takes a seed's patients, and its relatedPersons: RelatedPerson resources by the NHS number whose relatives they are.
-func seedPeople(seed service.Seed) (service.OldSeeding, error) {
+func seedPeople(seed service.Seed) (service.Seeding, error) {
 	persons := make([]Seed, len(seed.Patients))
 	for i, patient := range seed.Patients {
 		var err error
@@ -33,35 +34,21 @@ func seedPeople(seed service.Seed) (service.OldSeeding, error) {
 	if err := seed.Take("relatedPersons", &related); err != nil {
 		return nil, err
 	}
-	relate := func(r record.Reader, number string) (record.Mutation, error) {
-		resources := make([][]byte, len(related[number]))
-		for i, resource := range related[number] {
-			resources[i] = resource
-		}
-		d, err := LoadRelatedPersons(r, fhir.Number(number), resources)
-		return d.Mutation, err
-	}
+	relate := func(tx *txn.Tx) error { return LoadRelatedPersons(tx, related[string(tx.Subject())]) }
 	for number, resources := range related {
 		if _, ok := fhir.ParseNumber(number); !ok || len(resources) > service.MaxSeeded {
 			return nil, &service.SeedError{Field: "seed.relatedPersons", Reason: "is keyed by NHS numbers, with at most 10000 people each"}
 		}
-		if _, err := relate(service.Empty{}, number); err != nil {
+		if _, err := txn.Run(service.Empty{}, record.Subject(number), relate); err != nil {
 			return nil, service.SeedAt("seed.relatedPersons", err)
 		}
 	}
-	return func(ctx context.Context, change service.OldChange) error {
+	return func(ctx context.Context, update service.UpdateFunc) error {
 		loads, loading := errgroup.WithContext(ctx)
 		loads.SetLimit(seedsAtATime)
 		for i, person := range persons {
 			loads.Go(func() error {
-				err := person.LoadMerged(func() error {
-					return change(loading, person.Subject(), func(r record.Reader) (record.Mutation, error) {
-						d, err := Merge(r, person)
-						return d.Mutation, err
-					})
-				}, func(of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-					return change(loading, of, rule)
-				})
+				err := person.Store(func(of record.Subject, fn txn.Func) error { return update(loading, of, fn) })
 				return service.SeedAt(fmt.Sprintf("seed.patients[%d]", i), err)
 			})
 		}
@@ -69,8 +56,7 @@ func seedPeople(seed service.Seed) (service.OldSeeding, error) {
 			return err
 		}
 		for number := range related {
-			err := change(ctx, record.Subject(number), func(r record.Reader) (record.Mutation, error) { return relate(r, number) })
-			if err != nil {
+			if err := update(ctx, record.Subject(number), relate); err != nil {
 				return service.SeedAt("seed.relatedPersons", err)
 			}
 		}

@@ -47,7 +47,7 @@ func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Answer, er
 	if len(shown) > s.limit {
 		return fhir.Answer{}, issues.TooManyMatches()
 	}
-	set := fhir.Searchset{Timestamp: now}
+	set := fhir.Bundle{Timestamp: now, Total: len(shown), SearchFirst: true}
 	for _, h := range shown {
 		view, err := SearchView(s.caller, h.Record)
 		if err != nil {

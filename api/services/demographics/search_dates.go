@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/params"
 )
 
 // dateRange is what one or two values of a date parameter ask for: all of them
@@ -24,20 +25,15 @@ func (r dateRange) holds(date string) bool {
 func parseDateRange(name string, values []string) (dateRange, error) {
 	var r dateRange
 	for _, text := range values {
-		prefix, date := "eq", text
-		for _, p := range []string{"eq", "ge", "le"} {
-			if rest, ok := strings.CutPrefix(text, p); ok {
-				prefix, date = p, rest
-			}
-		}
+		prefix, date := params.CutPrefix(text)
 		if _, err := time.Parse(time.DateOnly, date); err != nil {
 			return dateRange{}, issues.InvalidValue(text, name)
 		}
 		day := strings.ReplaceAll(date, "-", "")
-		if prefix != "le" {
+		if prefix.Lower() {
 			r.low = max(r.low, day)
 		}
-		if prefix != "ge" && (r.high == "" || day < r.high) {
+		if prefix.Upper() && (r.high == "" || day < r.high) {
 			r.high = day
 		}
 	}

@@ -46,7 +46,7 @@ func TestNarrowSearchesMissNobody(t *testing.T) {
 			t.Fatal(diagnostics(err))
 		}
 		s := newShelf()
-		d, err := demographics.Load(s, seed)
+		d, err := runLoad(s, seed)
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(err)
 		}

@@ -1,13 +1,14 @@
 package demographics
 
 import (
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 )
 
@@ -73,8 +74,8 @@ type Search struct {
 // contract 1.6.2. Who may search at all is looked at before what for.
 func ParseSearch(values map[string][]string, caller access.Caller) (Search, error) {
 	s := Search{caller: caller}
-	p := params{values: values}
-	steps := []func(params) error{
+	p := queryValues{values: values}
+	steps := []func(queryValues) error{
 		s.parseAccess, checkNames, s.parseDates, checkMultiplicity,
 		s.parseSwitches, s.parseText, s.checkMinimum, checkGender,
 	}
@@ -87,9 +88,9 @@ func ParseSearch(values map[string][]string, caller access.Caller) (Search, erro
 }
 
 // params reads request parameters.
-type params struct{ values map[string][]string }
+type queryValues struct{ values map[string][]string }
 
-func (p params) first(name string) string {
+func (p queryValues) first(name string) string {
 	if v := p.values[name]; len(v) > 0 {
 		return v[0]
 	}
@@ -97,10 +98,10 @@ func (p params) first(name string) string {
 }
 
 // plain is the parameter's first value in the form that is compared.
-func (p params) plain(name string) string { return plain(p.first(name)) }
+func (p queryValues) plain(name string) string { return plain(p.first(name)) }
 
 // parseAccess refuses patients, and applications that ask for more than one.
-func (s *Search) parseAccess(p params) error {
+func (s *Search) parseAccess(p queryValues) error {
 	if err := Allow(OpSearch, s.caller); err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (s *Search) parseAccess(p params) error {
 	return nil
 }
 
-func checkNames(p params) error {
+func checkNames(p queryValues) error {
 	if len(p.values) == 0 {
 		return issues.UnsupportedService()
 	}
@@ -141,7 +142,7 @@ func checkNames(p params) error {
 
 // parseDates reads both kinds of date before it misses a birth date: a malformed
 // one is reported first (1.6.2, 3 and 4).
-func (s *Search) parseDates(p params) (err error) {
+func (s *Search) parseDates(p queryValues) (err error) {
 	if s.birth, err = parseDateRange(paramBirth, p.values[paramBirth]); err != nil {
 		return err
 	}
@@ -157,14 +158,8 @@ func (s *Search) parseDates(p params) (err error) {
 }
 
 // checkMultiplicity refuses a repeated parameter that can mean one thing only.
-func checkMultiplicity(p params) error {
-	for _, name := range slices.Sorted(func(yield func(string) bool) {
-		for name := range p.values {
-			if !yield(name) {
-				return
-			}
-		}
-	}) {
+func checkMultiplicity(p queryValues) error {
+	for _, name := range slices.Sorted(maps.Keys(p.values)) {
 		most := 1
 		switch name {
 		case paramBirth, paramDeath:
@@ -185,7 +180,7 @@ func checkMultiplicity(p params) error {
 	return nil
 }
 
-func (s *Search) parseSwitches(p params) (err error) {
+func (s *Search) parseSwitches(p queryValues) (err error) {
 	if s.fuzzy, err = p.boolean(paramFuzzy); err != nil {
 		return err
 	}
@@ -196,17 +191,14 @@ func (s *Search) parseSwitches(p params) (err error) {
 		return err
 	}
 	s.history = s.history || s.fuzzy // a fuzzy search always includes history (1.6.1)
-	if text := p.first(paramMaxResults); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 1 || n > MaxResults {
-			return issues.InvalidValue(text, paramMaxResults)
-		}
-		s.limit = n
+	var ok bool
+	if s.limit, ok = params.Limit(p.first(paramMaxResults), s.limit, MaxResults); !ok {
+		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults)
 	}
 	return nil
 }
 
-func (p params) boolean(name string) (bool, error) {
+func (p queryValues) boolean(name string) (bool, error) {
 	switch text := p.first(name); strings.ToLower(text) {
 	case "", "false":
 		return false, nil
@@ -217,7 +209,7 @@ func (p params) boolean(name string) (bool, error) {
 	}
 }
 
-func (s *Search) parseText(p params) error {
+func (s *Search) parseText(p queryValues) error {
 	for _, name := range []string{paramFamily, paramGiven, paramPostcode, paramPostcodeOld,
 		paramPractice, paramOrganisation, paramEmail, paramPhone} {
 		most := maxCriterionCharacters
@@ -248,7 +240,7 @@ func (s *Search) parseText(p params) error {
 
 // checkMinimum refuses a search that is not narrow enough, and a wildcard where
 // none may stand: both are answered alike (1.6.1, 1.6.2).
-func (s *Search) checkMinimum(params) error {
+func (s *Search) checkMinimum(queryValues) error {
 	if s.fuzzy {
 		family, given := s.family != "", len(s.given) > 0
 		place := s.gender != "" && s.postcode != ""
@@ -277,7 +269,7 @@ func wildcardTooEarly(s string) bool {
 }
 
 // checkGender comes last of all (1.6.2).
-func checkGender(p params) error {
+func checkGender(p queryValues) error {
 	if text := p.first(paramGender); text != "" && !isGender(text) {
 		return issues.InvalidValue(text, paramGender)
 	}

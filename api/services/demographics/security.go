@@ -6,6 +6,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -38,23 +39,20 @@ func securityLabel(s people.Security) *fhir.Value {
 	case people.Restricted:
 		display = "restricted"
 	}
-	text := func(name, value string) fhir.Property {
-		return fhir.Property{Name: name, Value: fhir.NewString(value)}
-	}
-	return fhir.NewArray(fhir.NewObject(text("system", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality"),
-		text("code", string(rune(s))), text("display", display)))
+	return fhir.Array(fhir.Object("system", "http://terminology.hl7.org/CodeSystem/v3-Confidentiality",
+		"code", string(rune(s)), "display", display))
 }
 
 // secure returns the seed with the confidentiality that the person is to have, old being the stored record: what the
 // seed says, else what is stored, and no less than that of the numbers that were merged into the person's. Those count
 // in the stored record already, so they are asked only where that is to be lowered or does not exist. The reads are
 // conditions of the load.
-func (s Seed) secure(r record.Reader, old record.Record) (_ Seed, reads []record.Read, err error) {
+func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 	var stored people.Security
 	if old.Version != 0 {
 		standing, err := people.StandingOf(old)
 		if err != nil {
-			return s, nil, err
+			return s, err
 		}
 		stored = standing.Security
 	}
@@ -63,14 +61,13 @@ func (s Seed) secure(r record.Reader, old record.Record) (_ Seed, reads []record
 		wanted = stored
 	}
 	if stored == 0 || stored.Stricter(wanted) != wanted {
-		note, err := people.NoteOf(r, s.number)
+		note, err := people.NoteOf(tx, s.number)
 		if err != nil {
-			return s, nil, err
+			return s, err
 		}
-		reads = []record.Read{note.Unchanged()}
 		if len(note.Numbers) > 0 {
 			if s.asked == nil || s.asked.since != note.Version {
-				return s, nil, &UnaskedError{Numbers: note.Numbers, since: note.Version}
+				return s, &UnaskedError{Numbers: note.Numbers, since: note.Version}
 			}
 			wanted = wanted.Stricter(s.asked.security)
 		}
@@ -78,7 +75,7 @@ func (s Seed) secure(r record.Reader, old record.Record) (_ Seed, reads []record
 	if s.security.Stricter(people.Unrestricted) != wanted.Stricter(people.Unrestricted) {
 		err = s.restrict(wanted)
 	}
-	return s, reads, err
+	return s, err
 }
 
 // restrict gives the seed's Patient another confidentiality.
@@ -118,43 +115,42 @@ func (s Seed) Asked(e *UnaskedError, security people.Security) Seed {
 // AskMerged returns the confidentiality that n adds to that of the seed's person: none where n is not merged into it.
 // It gives n's own note a new version, so that a merge of n that began before begins again. Otherwise that merge could
 // have raised the person's record before the load, and be made behind it.
-func (s Seed) AskMerged(r record.Reader, n fhir.Number) (record.Mutation, people.Security, error) {
-	rec, _, err := r.Get(people.Key(n))
+func (s Seed) AskMerged(tx *txn.Tx, n fhir.Number) (people.Security, error) {
+	rec, _, err := tx.Get(people.Key(n))
 	if err != nil {
-		return record.Mutation{}, 0, err
+		return 0, err
 	}
-	note, err := people.NoteOf(r, n)
+	note, err := people.NoteOf(tx, n)
 	if err != nil {
-		return record.Mutation{}, 0, err
+		return 0, err
 	}
-	m := note.Write()
-	m.Reads = append(m.Reads, record.Read{Key: people.Key(n), Version: rec.Version})
+	note.Put(tx)
 	if into, is := people.SupersededBy(rec); !is || into != s.number {
-		return m, 0, nil
+		return 0, nil
 	}
 	standing, err := people.StandingOf(rec)
-	return m, standing.Security, err
+	return standing.Security, err
 }
 
 // restrictAgain is the service.Protection of a Patient.
-func restrictAgain(restored record.Reader, later record.Record) (record.Mutation, error) {
+func restrictAgain(tx *txn.Tx, later record.Record) error {
 	standing, err := people.StandingOf(later)
 	if err != nil {
-		return record.Mutation{}, err
+		return err
 	}
-	return Restrict(restored, fhir.Number(later.Key.Subject), standing.Security)
+	return Restrict(tx, fhir.Number(later.Key.Subject), standing.Security)
 }
 
 // Restrict makes the record of n at least as strict as that. It changes nothing where it is, or where n is nobody's.
-func Restrict(r record.Reader, n fhir.Number, as people.Security) (m record.Mutation, err error) {
-	rec, found, err := r.Get(people.Key(n))
+func Restrict(tx *txn.Tx, n fhir.Number, as people.Security) error {
+	rec, found, err := tx.Get(people.Key(n))
 	if err != nil || !found {
-		return m, err
+		return err
 	}
 	standing, err := people.StandingOf(rec)
 	if err != nil || standing.Security.Stricter(as) == standing.Security {
-		return m, err
+		return err
 	}
-	_, err = rewrite(r, &m, rec, rec.Version+1, relabelled(standing.Security, as))
-	return m, err
+	_, err = rewrite(tx, rec, rec.Version+1, relabelled(standing.Security, as))
+	return err
 }

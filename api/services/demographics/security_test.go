@@ -123,17 +123,17 @@ func TestMergeBesideALoad(t *testing.T) {
 		if before != "" {
 			s.load(t, resident{number: retained, names: named("usual", "Smith", "Jane"), birth: "1984-03-02", security: before}.seed())
 		}
-		load, err := demographics.Load(s, parse(resident{number: retained, security: "U"}))
+		load, err := runLoad(s, parse(resident{number: retained, security: "U"}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		merge := parse(resident{number: merged, security: "R", pds: `{"supersededBy":"` + retained + `"}`})
-		_, err = demographics.Merge(s, merge)
+		_, err = runMerge(s, merge)
 		var unnoted *demographics.UnnotedError
 		if !errors.As(err, &unnoted) {
 			t.Fatal(err)
 		}
-		note, _, err := merge.Noted(unnoted).NoteMerge(s, retained)
+		note, err := runSeedNote(s, merge.Noted(unnoted), retained)
 		if err != nil || !s.apply(note) || s.apply(load.Mutation) {
 			t.Errorf("over %q: the load is made: %v", before, err)
 		}

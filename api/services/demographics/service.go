@@ -10,22 +10,43 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// Service declares the people's own records.
-func Service() service.OldService {
-	return service.OldService{
-		Name: "demographics", Prefix: basePath, NoCorrelationID: true, OnTrust: true, Access: table, Seed: seedPeople,
+// Config configures the service.
+type Config struct {
+	// Numbers allocates the NHS number of a new patient.
+	Numbers func() (fhir.Number, error)
+	// Sandbox treats a Coverage request without a token as the patient's own, as the public sandbox does.
+	Sandbox bool
+	// These are the cluster versions from which a merge is listed with the surviving number, the surviving record
+	// inherits restrictions, loads normalise patients, and records have people.UnusualPosting.
+	MergesSince, RestrictionsSince, NormalisedSince, UnusualSince int
+}
+
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox}
+	return service.Module{
+		Name: "demographics",
+		API: service.API{
+			Prefix: basePath, NoCorrelationID: true, StatusNeedsKey: true,
+			Proto: service.Bind[vertebrav1.DemographicsServer](s,
+				vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer),
+		},
+		Access: service.Access{Policy: table, TokenOptional: true},
+		Hooks:  service.Hooks{Kinds: s.kinds(), Admin: s.adminCalls(), Seed: seedPeople},
 		Storage: service.Storage{
+			Backfills:   c.backfills(),
 			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},
 			Profiles:    map[record.Table]*index.Profile{record.Demographics: Profile()},
 			Documents:   map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
-			Protections: map[record.Table]service.Protection{record.Demographics: service.OldProtection(restrictAgain)},
+			Protections: map[record.Table]service.Protection{record.Demographics: restrictAgain},
 		},
-		Errors: []service.ErrorMapping{
+		Errors: service.ErrorFormat{Mappings: []service.ErrorMapping{
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
@@ -33,15 +54,8 @@ func Service() service.OldService {
 			{Name: "demographics.UnaskedError", Is: service.Is[*UnaskedError], Fault: true}, // LoadMerged asks
 			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
 			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
-			service.Corrupt("demographics.ErrCorruptClaim", ErrCorruptClaim),
-		},
+		}},
 	}
-}
-
-// Serve returns the service's operations. numbers allocates the NHS number of a new person. sandbox: a call about Coverage
-// without a token is the covered person's own, as the public sandbox has it.
-func Serve(e *service.Env, numbers func() (fhir.Number, error), sandbox bool) vertebrav1.DemographicsServer {
-	return &server{env: e, numbers: numbers, sandbox: sandbox}
 }
 
 type server struct {
@@ -145,11 +159,11 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 		}
 		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
 			Now: s.env.Now(), RequestID: c.Request().ID(body.GetData())}
-		return c.OldDecidePerson(ctx, asked, request.RequestID,
-			func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
+		return c.Write(ctx, record.Subject(asked), request.RequestID,
+			func(tx *txn.Tx) (fhir.Answer, error) {
 				request := request
-				request.Retained = n
-				return ReplaceCoverage(r, request)
+				request.Retained = fhir.Number(tx.Subject())
+				return ReplaceCoverage(tx, request)
 			},
 			func(r record.Reader, o record.Outcome) (fhir.Answer, error) { // whatever has become of the person's number since
 				rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)

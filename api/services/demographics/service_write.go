@@ -28,7 +28,7 @@ func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		return c.OldDecidePerson(ctx, asked, r.RequestID, r.Rule, ReplayPatient(r.Caller))
+		return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, ReplayPatient(r.Caller))
 	})
 }
 

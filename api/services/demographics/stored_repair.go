@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -24,14 +25,13 @@ func IsWhole(rec record.Record) bool {
 }
 
 // Repair decides what a stored person gets, with a new version. It tells nobody, since nothing happened to the person.
-func Repair(r record.Reader, n fhir.Number) (m record.Mutation, err error) {
-	rec, found, err := r.Get(people.Key(n))
+func Repair(tx *txn.Tx, n fhir.Number) error {
+	rec, found, err := tx.Get(people.Key(n))
 	if err != nil || !found || IsWhole(rec) {
-		return m, err
+		return err
 	}
-	m.Reads = append(m.Reads, record.Read{Key: rec.Key, Version: rec.Version})
-	_, err = rewrite(r, &m, rec, rec.Version+1, repair)
-	return m, err
+	_, err = rewrite(tx, rec, rec.Version+1, repair)
+	return err
 }
 
 func repair(patient *fhir.Value, _ *Register) {

@@ -126,7 +126,7 @@ func (s *shelf) create(t testing.TB, body string, mode access.Mode) (fhir.Answer
 
 func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.RequestID, number fhir.Number) (fhir.Answer, error) {
 	t.Helper()
-	claim, taken, err := demographics.TakeClaim(s, n, number, request, noon())
+	claim, taken, err := runTakeClaim(s, n, number, request, noon())
 	if err != nil {
 		return fhir.Answer{}, err
 	}
@@ -134,7 +134,7 @@ func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.R
 		t.Fatal("the claim met a conflict")
 	}
 	defer func() {
-		released, err := demographics.Release(s, n, claim)
+		released, err := runRelease(s, n, claim)
 		if err != nil || !s.apply(released.Mutation) {
 			t.Fatalf("release: %v", err)
 		}
@@ -143,7 +143,7 @@ func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.R
 		return fhir.Answer{}, err
 	}
 	ids := 0
-	d, err := demographics.Create(s, n, demographics.Creation{
+	d, err := runCreate(s, n, demographics.Creation{
 		Claim: claim, Request: request, Now: noon(),
 		NewID:          func() string { ids++; return fmt.Sprintf("A1B2C%03X", ids) },
 		NotificationID: "0f3c3d9e-0000-4000-8000-000000000001",

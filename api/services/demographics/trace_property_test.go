@@ -163,7 +163,7 @@ func TestSearchEqualsRule(t *testing.T) {
 			if err != nil {
 				t.Fatal(diagnostics(err), village[i].seed())
 			}
-			d, err := demographics.Load(s, seed)
+			d, err := runLoad(s, seed)
 			if err != nil || !s.apply(d.Mutation) {
 				t.Fatal(err)
 			}
@@ -218,7 +218,7 @@ func TestFuzzyRecall(t *testing.T) {
 	var living []people.Person
 	for i := range n {
 		p := g.Person(i)
-		d, err := demographics.Load(s, seedOf(t, g, i))
+		d, err := runLoad(s, seedOf(t, g, i))
 		if err != nil || !s.apply(d.Mutation) {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ func ownRecord(t *testing.T, code string) *shelf {
 		t.Fatal(err)
 	}
 	s := newShelf()
-	d, err := demographics.Load(s, seed)
+	d, err := runLoad(s, seed)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,7 +74,7 @@ func TestAttributesTellMore(t *testing.T) {
 // told of cannot be taken away.
 func TestAttributesOfWhoPatches(t *testing.T) {
 	s := shelfWith(t, asked("1", "AFN"))
-	patch := func(operations string) (fhir.Decision, error) {
+	patch := func(operations string) (result, error) {
 		request := patchRequest(fullNumber, 4, operations)
 		request.Caller.Attributes = access.Attributes{access.SharingConsent, access.ConfidentialRemovals}
 		return decidePatch(s, request)

@@ -8,8 +8,26 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// Service declares the locator.
-func Service() service.OldService { return service.OldService{Name: "locator", Access: table} }
+// Config configures the service.
+type Config struct {
+	// Kinds are the record kinds of the other services, in the order of responses.
+	Kinds []Kind
+}
+
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, kinds: c.Kinds}
+	for i := range s.kinds {
+		if s.kinds[i].Kind == vertebrav1.Kind_KIND_PATIENT {
+			s.patients = &s.kinds[i]
+		}
+	}
+	return service.Module{
+		Name:   "locator",
+		API:    service.API{Proto: service.Bind[vertebrav1.LocatorServer](s, vertebrav1.RegisterLocatorServer, nil)},
+		Access: service.Access{Policy: table},
+	}
+}
 
 // table: what is read by a batch its kind's service says, and what is written too. To put records as they are takes a permission
 // of its own.
@@ -21,17 +39,6 @@ var table = access.Table{
 
 func batched(operation string) access.Line {
 	return access.Line{Operation: operation, Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Patient: access.Asked, Late: true}
-}
-
-// Serve returns the service's operations on what other services hold.
-func Serve(e *service.Env, kinds []Kind) vertebrav1.LocatorServer {
-	s := &server{env: e, kinds: kinds}
-	for i := range kinds {
-		if kinds[i].Kind == vertebrav1.Kind_KIND_PATIENT {
-			s.patients = &kinds[i]
-		}
-	}
-	return s
 }
 
 type server struct {

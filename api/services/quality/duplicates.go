@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -32,14 +33,14 @@ const (
 )
 
 // Tasks implements service.Worker.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{
-		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
-			return func(ctx context.Context) service.OldTimer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
+func (s *server) tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{
+		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+			return func(ctx context.Context) service.Timer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
 		},
 		record.QualityQueues: s.workOff,
-		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.OldJob, error) {
-			return func(ctx context.Context) service.OldTimer {
+		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.Job, error) {
+			return func(ctx context.Context) service.Timer {
 				_, err := s.count(ctx, true)
 				return ended(err)
 			}, nil
@@ -48,8 +49,8 @@ func (s *server) Tasks() map[record.Table]service.OldTask {
 }
 
 // ended is the timer of a job that has written its record itself, or has failed and is to be done again.
-func ended(err error) service.OldTimer {
-	return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }
+func ended(err error) service.Timer {
+	return func(*txn.Tx, record.Key, time.Time) error { return err }
 }
 
 // detailsOf are what a person's duplicates are looked for by.
@@ -71,7 +72,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 			return err
 		}
 		var patient record.Record
-		if read, patient, _, err = current(r, n); holder.Into == "" && !holder.Invalidated {
+		if read, patient, err = current(r, n); holder.Into == "" && !holder.Invalidated {
 			own = detailsOf(patient.Body)
 		}
 		return err
@@ -139,14 +140,13 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 // update changes a person's state.
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
 	now := s.env.Now()
-	return s.env.Store.OldChange(ctx, record.Subject(n), func(r record.Reader) (record.Mutation, error) {
-		state, patient, m, err := current(r, n)
+	return s.env.Store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+		state, patient, err := current(tx, n)
 		if err != nil || patient.Version == 0 {
-			return m, err
+			return err
 		}
 		change(&state)
-		err = state.write(&m, now, true, patient.Version)
-		return m, err
+		return state.write(tx, now, true, patient.Version)
 	})
 }
 
@@ -174,22 +174,21 @@ func head(key record.Key, version uint64, body string, due time.Time) record.Wri
 }
 
 // enqueue adds a person to the queue of the person's slot. Loads into one slot do not conflict: only the first writes the head.
-func enqueue(r record.Reader, m *record.Mutation, person record.Subject, now time.Time) error {
+func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
 	slot := person.Slot()
 	key := record.Key{Subject: queueSubjects()[slot], Table: record.QualityQueues}
-	old, _, err := r.Get(key)
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
+	old, _, err := tx.Get(key)
 	if string(old.Body) != queueOpen { // the slots take turns, so that their work is spread evenly
-		m.Writes = append(m.Writes, head(key, old.Version+1, queueOpen, now.Add(15*time.Second+queueInterval*time.Duration(slot)/record.Slots)))
+		tx.Put(head(key, old.Version+1, queueOpen, now.Add(15*time.Second+queueInterval*time.Duration(slot)/record.Slots)))
 	}
 	key.Rest = entryRest
-	m.Appends = append(m.Appends, record.Append{Key: key, Body: []byte(person)})
+	tx.Append(key, []byte(person))
 	return err
 }
 
 // workOff is the task of a queue's head. An entry may be added after a view that shows none, so an empty queue is closed in two
 // steps: once the head says closing, every load that saw it open conflicts, and the next view shows all entries.
-func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
+func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	queue, _, err := r.Get(key)
 	if err != nil {
 		return nil, err
@@ -209,7 +208,7 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 			break
 		}
 	}
-	return func(ctx context.Context) service.OldTimer {
+	return func(ctx context.Context) service.Timer {
 		for _, n := range numbers {
 			if err := s.check(ctx, n); err != nil {
 				return ended(err)
@@ -220,16 +219,17 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 }
 
 // workedOff removes some entries of a queue, and says when its next turn is.
-func workedOff(done []record.Write) service.OldTimer {
-	return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+func workedOff(done []record.Write) service.Timer {
+	return func(tx *txn.Tx, key record.Key, now time.Time) error {
+		r := tx.Untracked() // a timer already depends on its own record
 		old, _, err := r.Get(key)
 		if err != nil {
-			return record.Mutation{}, err
+			return err
 		}
 		left := 0
 		for _, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
 			if err != nil {
-				return record.Mutation{}, err
+				return err
 			}
 			if left++; left > len(done) {
 				break
@@ -247,6 +247,8 @@ func workedOff(done []record.Write) service.OldTimer {
 		default:
 			next = head(key, next.Version, queueOpen, now.Add(backlogInterval))
 		}
-		return record.Mutation{Subject: key.Subject, Writes: append(slices.Clone(done), next)}, nil
+		tx.BlindWrite(done...)
+		tx.BlindWrite(next)
+		return nil
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -13,13 +14,13 @@ func TestQueuesWithABacklogTakeTurnsEvenly(t *testing.T) {
 	now, secondTurns := time.Unix(1e9, 0), map[time.Duration]int{}
 	for _, subject := range queueSubjects()[:40] {
 		key := record.Key{Subject: subject, Table: record.QualityQueues}
-		shelf, loaded := recordtest.New(), record.Mutation{Subject: subject}
-		err := enqueue(shelf, &loaded, subject, now)
+		shelf := recordtest.New()
+		loaded, err := txn.Run(shelf, subject, func(tx *txn.Tx) error { return enqueue(tx, subject, now) })
 		if err := errors.Join(err, shelf.Apply(loaded)); err != nil {
 			t.Fatal(err)
 		}
 		takeTurn := func() (rest time.Duration) {
-			turn, err := workedOff(nil)(shelf, key, now)
+			turn, err := workedOff(nil).Rule(shelf, key, now)
 			if err := errors.Join(err, shelf.Apply(turn)); err != nil {
 				t.Fatal(err)
 			}

@@ -3,7 +3,7 @@ package quality
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -12,7 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -100,7 +102,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 	if q := s.query(low, high); err == nil && slices.Equal(q.Args, args) {
 		return q, nil
 	}
-	return nil, fmt.Errorf("%w: the arguments of a query", ErrCorrupt)
+	return nil, fmt.Errorf("%w: the arguments of a query", txn.ErrCorrupt)
 }
 
 // tally is a count of people and their issues.
@@ -165,27 +167,30 @@ func (t tally) summary(practice string) summary {
 	return s
 }
 
+// census is the checkpoint of the count of all patients. Once it is stored, at least one field is set.
+type census struct {
+	Last    *tally `json:"last,omitempty"`
+	Running *tally `json:"running,omitempty"`
+}
+
+var censuses = txn.Table[census]{ID: record.QualitySummaries}
+
 // countTime is how long the count of all people goes on at a time, and how long it rests then.
 const countTime = 2 * time.Second
 
 // count returns the last count of all people, or before the first has ended what it has so far. The first question begins counting.
 // From then on the record's timer does, with goOn set: once a day, and every ten minutes while people lack their states.
 func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
-	key := record.Key{Subject: "quality/summary", Table: record.QualitySummaries}
-	var stored struct {
-		Last    *tally `json:"last,omitempty"`
-		Running *tally `json:"running,omitempty"`
+	c, err := job.Load(ctx, s.env.Store, censuses, censuses.Key("quality/summary", ""))
+	if err != nil {
+		return tally{}, err
 	}
-	var version uint64
-	err := s.env.Store.View(ctx, key.Subject, func(r record.Reader) error {
-		rec, found, err := r.Get(key)
-		if version = rec.Version; err == nil && found && (json.Unmarshal(rec.Body, &stored) != nil || stored.Last == nil && stored.Running == nil) {
-			return ErrCorrupt
-		}
-		return err
-	})
-	if err != nil || version != 0 && !goOn {
-		return *cmp.Or(stored.Last, stored.Running, &tally{}), err
+	stored := &c.State
+	switch {
+	case c.Version != 0 && *stored == census{}:
+		return tally{}, txn.ErrCorrupt
+	case c.Version != 0 && !goOn:
+		return *cmp.Or(stored.Last, stored.Running), nil
 	}
 	if stored.Running == nil {
 		begun, err := s.begin(ctx)
@@ -204,15 +209,8 @@ func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 			rest = 10 * time.Minute
 		}
 	}
-	body, err := json.Marshal(stored)
-	if err != nil {
-		return *t, err
+	if err = c.Save(ctx, s.env.Store, nil, record.Due(s.env.Now().Add(rest))); errors.Is(err, job.ErrSuperseded) {
+		err = nil // another node has counted the same range
 	}
-	write := record.Write{Key: key, Version: version + 1, Body: body, Postings: []record.Posting{record.Due(s.env.Now().Add(rest))}}
-	return *t, s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (record.Mutation, error) {
-		if rec, _, err := r.Get(key); err != nil || rec.Version != version { // another node has counted the same
-			return record.Mutation{}, err
-		}
-		return record.Mutation{Subject: key.Subject, Reads: []record.Read{{Key: key, Version: version}}, Writes: []record.Write{write}}, nil
-	})
+	return *t, err
 }

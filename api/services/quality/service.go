@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -23,16 +24,30 @@ import (
 // backfillName is on disk.
 const backfillName = "quality"
 
-// Service declares data quality. since is the cluster version that brought it.
-func Service(since int) service.OldService {
-	return service.OldService{
-		Name: "quality", Prefix: "/data-quality/v1", Since: since, Words: words, Form: service.ErrorList, Types: []string{service.PlainJSON},
-		Access: table, Allow: allow, Follow: follow,
+// Config configures the service.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since int
+	// Index searches for patients.
+	Index matching.Index
+}
+
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index}}
+	return service.Module{
+		Name: "quality", Since: c.Since,
+		API: service.API{
+			Prefix: "/data-quality/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList,
+			Proto: service.Bind[vertebrav1.QualityServer](s, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
+		},
+		Access: service.Access{Policy: table, Allow: allow},
+		Errors: service.ErrorFormat{Codes: words},
 		Storage: service.Storage{
 			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
-			Backfills: []service.Backfill{{Name: backfillName, Since: since, Table: record.Demographics, Update: service.OldOwed(backfill)}},
+			Backfills: []service.Backfill{{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill}},
 		},
-		Errors: []service.ErrorMapping{service.Corrupt("quality.ErrCorrupt", ErrCorrupt)},
+		Hooks: service.Hooks{OnMutation: follow, Tasks: s.tasks()},
 	}
 }
 
@@ -56,11 +71,6 @@ func allow(operation string, caller access.Caller) error {
 	return nil
 }
 
-// Serve returns the service's operations.
-func Serve(e *service.Env, index matching.Index) vertebrav1.QualityServer {
-	return &server{env: e, matcher: matching.Matcher{Store: e.Store, Index: index}}
-}
-
 type server struct {
 	vertebrav1.UnsafeQualityServer
 	env     *service.Env
@@ -82,19 +92,19 @@ func personAsked(caller access.Caller, text string) (fhir.Number, error) {
 }
 
 // own is current for the rule of a call: it leads on from a superseded number, and refuses one that no person has.
-func own(r record.Reader, n fhir.Number) (s state, patient record.Record, m record.Mutation, err error) {
+func own(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	holder, err := people.HolderOf(r, n)
 	switch {
 	case err != nil:
-		return s, patient, m, err
+		return s, patient, err
 	case holder.Into != "":
-		return s, patient, m, &people.SupersededError{By: holder.Into}
+		return s, patient, &people.SupersededError{By: holder.Into}
 	case !holder.Known || holder.Invalidated:
-		return s, patient, m, words.NotFound("No person has this NHS number")
+		return s, patient, words.NotFound("No person has this NHS number")
 	}
-	s, patient, m, err = current(r, n)
+	s, patient, err = current(r, n)
 	s.Restricted = holder.Security != people.Unrestricted
-	return s, patient, m, err
+	return s, patient, err
 }
 
 // ReadIssues implements vertebrav1.QualityServer.
@@ -105,7 +115,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 			return fhir.Answer{}, err
 		}
 		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
-			state, _, _, err := own(r, n)
+			state, _, err := own(r, n)
 			if err != nil {
 				return fhir.Answer{}, err
 			}
@@ -147,15 +157,14 @@ func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityR
 			return fhir.Answer{}, err
 		}
 		request, now, done := c.Request().ResourceID(string(n), nil), s.env.Now(), fhir.Answer{Status: 204}
-		return c.OldDecidePerson(ctx, n, request, func(r record.Reader, n fhir.Number) (fhir.Decision, error) {
-			state, patient, m, err := own(r, n)
+		return c.Write(ctx, record.Subject(n), request, func(tx *txn.Tx) (fhir.Answer, error) {
+			state, patient, err := own(tx, fhir.Number(tx.Subject()))
 			if err != nil {
-				return fhir.Decision{}, err
+				return fhir.Answer{}, err
 			}
 			state.Confirmed = today(now)
-			m.Request, m.Outcome = request, record.Outcome{Status: 204, Subject: record.Subject(n)}
-			err = state.write(&m, now, true, patient.Version)
-			return fhir.Decision{Mutation: m, Answer: done}, err
+			tx.SetOutcome(request, record.Outcome{Status: 204, Subject: tx.Subject()})
+			return done, state.write(tx, now, true, patient.Version)
 		}, func(record.Reader, record.Outcome) (fhir.Answer, error) { return done, nil })
 	})
 }

@@ -3,7 +3,6 @@ package quality
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -13,11 +12,9 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("quality: corrupt record")
 
 // state is what is stored beside a Patient. There is one for every person, so its members have short names.
 type state struct {
@@ -52,8 +49,8 @@ const checkRound = 10 * time.Second
 func readState(r record.Reader, person record.Subject) (s state, err error) {
 	key := record.Key{Subject: person, Table: record.Quality}
 	rec, found, err := r.Get(key)
-	if err == nil && found && json.Unmarshal(rec.Body, &s) != nil {
-		err = ErrCorrupt
+	if err == nil && found {
+		s, err = txn.DecodeJSON[state](rec)
 	}
 	s.stored = record.Record{Key: key, Version: rec.Version, Body: bytes.Clone(rec.Body)}
 	return s, err
@@ -127,12 +124,12 @@ func (s *state) ask() { s.Asked = s.stored.Version + 1 }
 
 // write adds the state to a mutation, unless it is stored just so. With tell set, subscribers hear of a first serious issue, or that
 // the last has gone. version is the Patient's.
-func (s state) write(m *record.Mutation, now time.Time, tell bool, version uint64) error {
+func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error {
 	all, since := s.issuesOn(today(now))
 	s.Since[implausibleAge] = since[implausibleAge]
 	if is := all&serious != 0; is != s.Serious {
 		if s.Serious = is; tell {
-			m.Events = append(m.Events, fact.Fact{Kind: fact.QualityChange, Of: s.stored.Key.Subject, Version: version}.Event())
+			tx.Emit(fact.Fact{Kind: fact.QualityChange, Of: s.stored.Key.Subject, Version: version}.Event())
 		}
 	}
 	body, err := json.Marshal(s)
@@ -151,20 +148,21 @@ func (s state) write(m *record.Mutation, now time.Time, tell bool, version uint6
 	case !s.Gone && s.TooOld != 0 && !all.has(implausibleAge):
 		w.Postings = append(w.Postings, record.Due(s.TooOld.date()))
 	}
-	m.Subject = w.Key.Subject
-	m.Reads, m.Writes = append(m.Reads, record.Read{Key: w.Key, Version: s.stored.Version}), append(m.Writes, w)
+	tx.Require(w.Key, s.stored.Version)
+	tx.Put(w)
 	return nil
 }
 
 // follow keeps the state in step with a Patient that a mutation writes. A client's change is told, and duplicates are looked for in
 // the next round, for a new person at once. A load, which has neither a request id nor events, is not told, and waits in its slot's queue.
-func follow(r record.Reader, m *record.Mutation, now time.Time) error {
+func follow(tx *txn.Tx, now time.Time) error {
+	m := tx.Pending()
 	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
 	if at < 0 {
 		return nil
 	}
 	w := m.Writes[at]
-	old, err := readState(r, w.Key.Subject)
+	old, err := readState(tx.Untracked(), w.Key.Subject)
 	if err != nil {
 		return err
 	}
@@ -176,7 +174,7 @@ func follow(r record.Reader, m *record.Mutation, now time.Time) error {
 	switch {
 	case old.stored.Version != 0 && s.Identity == old.Identity:
 	case loaded:
-		err = enqueue(r, m, w.Key.Subject, now)
+		err = enqueue(tx, w.Key.Subject, now)
 	default:
 		s.ask()
 	}
@@ -184,39 +182,38 @@ func follow(r record.Reader, m *record.Mutation, now time.Time) error {
 		return err
 	}
 	s.later = old.stored.Version != 0 && len(m.Events) > 0
-	return s.write(m, now, !loaded, w.Version)
+	return s.write(tx, now, !loaded, w.Version)
 }
 
 // current returns a person's state and Patient, with the condition that the Patient stays. The state of a person whom the backfill
 // has not reached is worked out. Without a Patient its version is 0.
-func current(r record.Reader, n fhir.Number) (s state, patient record.Record, m record.Mutation, err error) {
+func current(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	patient, found, err := r.Get(people.Key(n))
 	if err != nil || !found {
-		return s, patient, m, err
+		return s, patient, err
 	}
-	m = record.Mutation{Subject: record.Subject(n), Reads: []record.Read{{Key: people.Key(n), Version: patient.Version}}}
 	if s, err = readState(r, record.Subject(n)); err == nil && s.stored.Version == 0 {
 		s, err = s.after(patient, today(time.UnixMicro(patient.Time)))
 		all, _ := s.issuesOn(s.Changed)
 		s.Serious = all&serious != 0
 		s.ask()
 	}
-	return s, patient, m, err
+	return s, patient, err
 }
 
 // backfill gives a person whom an earlier build stored a state, as a load would have on that day.
-func backfill(of record.Record) (record.Subject, func(record.Reader) (record.Mutation, error)) {
+func backfill(of record.Record) (record.Subject, txn.Func) {
 	n := fhir.Number(of.Key.Subject)
-	return of.Key.Subject, func(r record.Reader) (record.Mutation, error) {
-		s, patient, m, err := current(r, n)
+	return of.Key.Subject, func(tx *txn.Tx) error {
+		s, patient, err := current(tx, n)
 		if err != nil || patient.Version == 0 || s.stored.Version != 0 {
-			return record.Mutation{}, err
+			return err
 		}
 		then := time.UnixMicro(patient.Time)
 		s.Asked = 0
-		if err = enqueue(r, &m, record.Subject(n), then); err == nil {
-			err = s.write(&m, then, false, patient.Version)
+		if err = enqueue(tx, record.Subject(n), then); err == nil {
+			err = s.write(tx, then, false, patient.Version)
 		}
-		return m, err
+		return err
 	}
 }

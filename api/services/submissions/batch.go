@@ -80,12 +80,12 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 		}
 		c.lines = append(c.lines, l)
 	}
-	var owners decisions
+	var updates decisions
 	for _, c := range claims {
 		last := c.lines[len(c.lines)-1]
-		owners.add(last.owner.Subject, len(last.text), func(r record.Reader, m *record.Mutation) error { return c.decide(r, m, stamp, from, now) })
+		updates.add(last.owner.Subject, len(last.text), func(tx *txn.Tx) error { return c.decide(tx, stamp, from, now) })
 	}
-	if err := s.env.Store.UpdateMany(ctx, owners.rules); err != nil {
+	if err := s.env.Store.UpdateMany(ctx, updates.rules); err != nil {
 		for _, c := range claims {
 			ahead = max(ahead, c.owner.stamp)
 		}
@@ -146,8 +146,8 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 			return nil
 		}
 		return stale(ctx, record.Subject(p.person), func(r record.Reader) error {
-			var m record.Mutation
-			err := p.add(r, &m, from.organisation, now)
+			tx := txn.Begin(r, record.Subject(p.person))
+			m, err := tx.End(p.add(tx, from.organisation, now))
 			p.needed = !m.IsZero()
 			return err
 		})
@@ -168,7 +168,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 		var changes decisions
 		for i := range placements {
 			if p := &placements[i]; p.needed {
-				changes.add(record.Subject(p.person), p.bytes(), func(r record.Reader, m *record.Mutation) error { return p.add(r, m, from.organisation, now) })
+				changes.add(record.Subject(p.person), p.bytes(), func(tx *txn.Tx) error { return p.add(tx, from.organisation, now) })
 			}
 		}
 		if err := s.env.Store.UpdateMany(ctx, changes.rules); err != nil {
@@ -185,24 +185,24 @@ type decisions struct {
 }
 
 type decision struct {
-	steps []func(record.Reader, *record.Mutation) error
+	steps []txn.Func
 	bytes int
 }
 
 // add adds a step that writes a line of so many bytes.
-func (all *decisions) add(subject record.Subject, bytes int, step func(record.Reader, *record.Mutation) error) {
+func (all *decisions) add(subject record.Subject, bytes int, step txn.Func) {
 	d := all.open[subject]
 	if d == nil || d.bytes > decisionBytes {
 		if d = new(decision); all.open == nil {
 			all.open = map[record.Subject]*decision{}
 		}
 		all.open[subject] = d
-		all.rules = append(all.rules, service.Update{Subject: subject, Func: txn.OldRule(func(r record.Reader) (m record.Mutation, err error) {
+		all.rules = append(all.rules, service.Update{Subject: subject, Func: func(tx *txn.Tx) (err error) {
 			for i := 0; i < len(d.steps) && err == nil; i++ {
-				err = d.steps[i](r, &m)
+				err = d.steps[i](tx)
 			}
-			return m, err
-		})})
+			return err
+		}})
 	}
 	d.steps, d.bytes = append(d.steps, step), d.bytes+bytes+stepBytes
 }

@@ -2,20 +2,15 @@ package submissions
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// ErrCorrupt is returned for a stored record that this package did not write.
-var ErrCorrupt = errors.New("submissions: corrupt record")
-
-// errOvertaken: another turn has done what this one was about to do.
-var errOvertaken = errors.New("submissions: another turn is ahead")
 
 // maxDepartures bounds those that an owner remembers. All but the last were carried out, unless files were given up half way.
 const maxDepartures = 8
@@ -33,8 +28,6 @@ type owner struct {
 	departures []departure
 	// waits: a line was kept to be matched later. It may have expired.
 	waits bool
-
-	version uint64
 }
 
 // departure says that a person has no resource of an earlier state.
@@ -43,20 +36,18 @@ type departure struct {
 	state  uint64
 }
 
-func readOwner(r record.Reader, key record.Key) (o owner, err error) {
-	rec, found, err := r.Get(key)
-	if err != nil || !found {
-		return o, err
-	}
+var owners = txn.Table[owner]{ID: record.ActivityOwners, Encode: encodeOwner, Decode: decodeOwner}
+
+func decodeOwner(rec record.Record) (o owner, err error) {
 	c := record.Cutter{Rest: rec.Body}
-	o = owner{version: rec.Version, stamp: c.Uvarint(), state: c.Uvarint(), waits: c.Uvarint() == 1, person: fhir.Number(c.Bytes())}
+	o = owner{stamp: c.Uvarint(), state: c.Uvarint(), waits: c.Uvarint() == 1, person: fhir.Number(c.Bytes())}
 	o.content.kind = string(c.Bytes())
 	if copy(o.content.hash[:], c.Bytes()) != len(o.content.hash) {
-		return o, ErrCorrupt
+		return o, txn.ErrCorrupt
 	}
 	for v := range slices.Chunk(c.Bytes(), 3) {
 		if len(v) < 3 || outcome(v[0]) >= outcomes || matching.Step(v[2]) > matching.Algorithmic {
-			return o, ErrCorrupt
+			return o, txn.ErrCorrupt
 		}
 		o.verdicts = append(o.verdicts, verdict{outcome(v[0]), reason(v[1]), matching.Step(v[2])})
 	}
@@ -64,13 +55,12 @@ func readOwner(r record.Reader, key record.Key) (o owner, err error) {
 		o.departures = append(o.departures, departure{fhir.Number(c.Bytes()), c.Uvarint()})
 	}
 	if c.Bad || len(c.Rest) > 0 {
-		return o, ErrCorrupt
+		return o, txn.ErrCorrupt
 	}
 	return o, nil
 }
 
-// write adds the owner to a mutation, in place of the version that was read.
-func (o *owner) write(m *record.Mutation, key record.Key) {
+func encodeOwner(o owner, w *record.Write) error {
 	var waits uint64
 	if o.waits {
 		waits = 1
@@ -85,8 +75,8 @@ func (o *owner) write(m *record.Mutation, key record.Key) {
 	for _, d := range o.departures {
 		b = binary.AppendUvarint(record.AppendBytes(b, []byte(d.person)), d.state)
 	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: o.version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: o.version + 1, Body: b})
+	w.Body = b
+	return nil
 }
 
 // become moves on to the next state, if it is another, and reports whether it is. A resource that changes its type is deleted
@@ -113,21 +103,21 @@ type claim struct {
 }
 
 // decide gives each line its verdict, and adds to a mutation the state that the last one leaves.
-func (c *claim) decide(r record.Reader, m *record.Mutation, stamp uint64, from sender, now time.Time) (err error) {
+func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (err error) {
 	key, o := c.lines[0].owner, &c.owner
 	c.changed = false
-	switch *o, err = readOwner(r, key); {
+	switch *o, _, err = owners.Get(tx, key); {
 	case err != nil:
 		return err
 	case o.stamp > stamp:
-		return errOvertaken
+		return job.ErrSuperseded
 	case o.stamp == stamp && len(o.verdicts) == len(c.lines):
-		o.write(m, key) // again, since a follower proves a mutation sooner than a read
+		owners.Put(tx, key, *o) // again, since a follower proves a mutation sooner than a read
 		return nil
 	}
 	var before record.Record
 	if o.waits || slices.ContainsFunc(c.lines, func(l *line) bool { return l.verdict.outcome == unmatched }) {
-		if before, _, err = r.Get(keptKey(key)); err != nil {
+		if before, _, err = tx.Get(keptKey(key)); err != nil {
 			return err
 		}
 	}
@@ -149,15 +139,12 @@ func (c *claim) decide(r record.Reader, m *record.Mutation, stamp uint64, from s
 		}
 	}
 	c.changed, o.waits = o.become(person, held), waits
-	o.write(m, key)
+	owners.Put(tx, key, *o)
 	if waits {
 		k := kept{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
-		m.Writes = append(m.Writes, k.write(key, before.Version+1, now))
+		k.put(tx, key, now)
 	} else if before.Version != 0 {
-		m.Writes = append(m.Writes, record.Write{Key: keptKey(key)})
-	}
-	if waits || before.Version != 0 {
-		m.Reads = append(m.Reads, record.Read{Key: keptKey(key), Version: before.Version})
+		tx.Delete(keptKey(key))
 	}
 	return nil
 }
@@ -193,24 +180,25 @@ func (p placement) bytes() int {
 
 // add adds the placement to a mutation, unless the person has that state or a later one. Once it adds nothing it never will, so
 // a view of any age can tell.
-func (p placement) add(r record.Reader, m *record.Mutation, organisation string, now time.Time) error {
+func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	key := record.Key{Subject: record.Subject(p.person), Table: record.Activities, Rest: p.id}
 	fenceKey := record.Key{Subject: key.Subject, Table: record.ActivityOwners, Rest: p.id}
-	held, _, err := r.Get(key)
+	held, _, err := tx.Untracked().Get(key)
 	if err != nil || held.Version >= p.state {
 		return err
 	}
-	fence, _, err := r.Get(fenceKey)
+	fence, _, err := tx.Untracked().Get(fenceKey)
 	if err != nil || fence.Version >= p.state {
 		return err
 	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: held.Version}, record.Read{Key: fenceKey, Version: fence.Version})
+	tx.Require(key, held.Version)
+	tx.Require(fenceKey, fence.Version)
 	if p.line != nil {
-		m.Writes = append(m.Writes, record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + organisation), Body: p.line.body(p.person, now)})
+		tx.Put(record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + organisation), Body: p.line.body(p.person, now)})
 		return nil
 	}
-	if m.Writes = append(m.Writes, record.Write{Key: fenceKey, Version: p.state}); held.Version != 0 {
-		m.Writes = append(m.Writes, record.Write{Key: key})
+	if tx.Put(record.Write{Key: fenceKey, Version: p.state}); held.Version != 0 {
+		tx.Delete(key)
 	}
 	return nil
 }

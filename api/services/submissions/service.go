@@ -3,16 +3,17 @@ package submissions
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -33,18 +34,21 @@ const (
 	lineCost = 50 * time.Microsecond
 )
 
-// Service declares submissions. since is the cluster version that brought them.
-func Service(since int) service.OldService {
-	return service.OldService{Name: "submissions", Since: since, Errors: []service.ErrorMapping{service.Corrupt("submissions.ErrCorrupt", ErrCorrupt)}}
+// Config configures the service.
+type Config struct {
+	// Since is the cluster version that introduced the service.
+	Since int
+	// Index searches for patients.
+	Index matching.Index
 }
 
-// Serve returns what reads the service's mailbox.
-func Serve(e *service.Env, index matching.Index) service.OldRecipient {
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
 	counter := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
 	}
 	s := &server{
-		env: e, index: index, storing: make(chan struct{}, 1),
+		env: env, index: c.Index, storing: make(chan struct{}, 1),
 		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files that this node has dealt with."),
 		files:   counter("vertebra_submissions_files_total", "Submitted files that this node has come to the end of."),
 		retries: counter("vertebra_submissions_retries_total", "Unmatched lines that this node has tried again."),
@@ -58,7 +62,11 @@ func Serve(e *service.Env, index matching.Index) service.OldRecipient {
 	for _, o := range []string{"matched", "unmatched", "expired"} {
 		s.retries.WithLabelValues(o)
 	}
-	return s
+	return service.Module{Name: "submissions", Since: c.Since, Hooks: service.Hooks{
+		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
+		Tasks:   s.tasks(),
+		Metrics: []prometheus.Collector{s.lines, s.files, s.retries},
+	}}
 }
 
 type server struct {
@@ -69,25 +77,18 @@ type server struct {
 	lines, files, retries *prometheus.CounterVec
 }
 
-// Metrics implements service.Measured.
-func (s *server) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{s.lines, s.files, s.retries}
-}
-
-// Inbox implements service.OldRecipient. A message of another workflow is not answered, nor is one of a mailbox that is gone.
-func (s *server) Inbox() service.Inbox {
-	return service.Inbox{Mailbox: mailbox, Receive: func(ctx context.Context, l service.Letter) error {
-		if l.Workflow != fileWorkflow || l.From.Organisation == "" {
-			s.files.WithLabelValues("ignored").Inc()
-			return nil
-		}
-		err := s.turn(ctx, l)
-		if errors.Is(err, errOvertaken) {
-			l.Later(time.Second / 4)
-			return nil
-		}
-		return err
-	}}
+// receive works on a file for one time slice. It ignores a message with another workflow or from a deleted mailbox.
+func (s *server) receive(ctx context.Context, l service.Letter) error {
+	if l.Workflow != fileWorkflow || l.From.Organisation == "" {
+		s.files.WithLabelValues("ignored").Inc()
+		return nil
+	}
+	err := s.turn(ctx, l)
+	if errors.Is(err, job.ErrSuperseded) {
+		l.Later(time.Second / 4)
+		return nil
+	}
+	return err
 }
 
 // The phases of a file. The words are on disk.
@@ -108,27 +109,10 @@ type progress struct {
 	// Surveyed counts the lines that are not blank.
 	Surveyed int64  `json:"surveyed,omitempty"`
 	Report   report `json:"report"`
-
-	key     record.Key
-	version uint64
 }
 
-// save stores the progress in place of the version that was read.
-func (s *server) save(ctx context.Context, p *progress) error {
-	body, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	read := record.Read{Key: p.key, Version: p.version}
-	p.version++
-	return s.env.Store.OldChange(ctx, p.key.Subject, func(r record.Reader) (record.Mutation, error) {
-		old, _, err := r.Get(read.Key)
-		if err == nil && old.Version != read.Version {
-			err = errOvertaken
-		}
-		return record.Mutation{Reads: []record.Read{read}, Writes: []record.Write{{Key: read.Key, Version: read.Version + 1, Body: body}}}, err
-	})
-}
+// progresses holds one checkpoint for each organisation.
+var progresses = txn.Table[progress]{ID: record.Submissions}
 
 // turn goes on with the steps in the package's comment.
 func (s *server) turn(ctx context.Context, l service.Letter) error {
@@ -138,17 +122,11 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 		l.Later(time.Second/4 + 10*patience)
 		return nil
 	}
-	p := &progress{key: record.Key{Subject: record.Subject("submission/" + l.From.Organisation), Table: record.Submissions}}
-	err := s.env.Store.View(ctx, p.key.Subject, func(r record.Reader) error {
-		rec, found, err := r.Get(p.key)
-		if p.version = rec.Version; err == nil && found && json.Unmarshal(rec.Body, p) != nil {
-			return ErrCorrupt
-		}
-		return err
-	})
+	c, err := job.Load(ctx, s.env.Store, progresses, progresses.Key(record.Subject("submission/"+l.From.Organisation), ""))
 	if err != nil {
 		return err
 	}
+	p := &c.State
 	if p.Message != l.ID {
 		// Asked after the progress was read, so that a turn which comes too late cannot begin its file again.
 		ahead, err := l.Ahead(ctx, p.Message)
@@ -156,31 +134,35 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 			l.Later(time.Duration(ahead)*time.Second/20 + patience)
 			return err
 		}
-		*p = progress{Message: l.ID, Phase: surveying, Stamp: p.Stamp + 1, key: p.key, version: p.version}
+		*p = progress{Message: l.ID, Phase: surveying, Stamp: p.Stamp + 1}
 	}
 	var f *file
-	for p.Phase != reporting {
-		if time.Since(began) > turnTime {
-			l.Later(0)
-			return nil
-		}
-		if p.Phase == surveying {
-			err = s.survey(ctx, l, p)
-		} else if f == nil {
+	done, err := job.Run(ctx, turnTime-time.Since(began), func() (_ bool, err error) {
+		switch {
+		case p.Phase == reporting:
+		case p.Phase == surveying:
+			err = s.survey(ctx, l, c)
+		case f == nil:
 			f, err = openFile(l.Stored, p.At)
-		} else {
-			err = s.storeNext(ctx, l, f, p, began)
+		default:
+			err = s.storeNext(ctx, l, f, c, began)
 		}
-		if err != nil {
-			return err
-		}
+		return p.Phase == reporting, err
+	})
+	if err != nil {
+		return err
+	}
+	if !done {
+		l.Later(0)
+		return nil
 	}
 	_, err = l.ReplyInChunks(ctx, reportWorkflow, 1, func(int) io.Reader { return bytes.NewReader(p.Report.ndjson()) })
 	return err
 }
 
 // survey reads on in a file of which nothing is stored yet.
-func (s *server) survey(ctx context.Context, l service.Letter, p *progress) error {
+func (s *server) survey(ctx context.Context, l service.Letter, c *job.Checkpoint[progress]) error {
+	p := &c.State
 	why, err := p.survey(l.Stored)
 	if err != nil {
 		return err
@@ -189,7 +171,7 @@ func (s *server) survey(ctx context.Context, l service.Letter, p *progress) erro
 		p.Report.add(max(p.At.Line, 1), verdict{outcome: refused, reason: why})
 		p.Phase, p.At, p.Report.Counts[refused] = reporting, place{}, max(p.Surveyed, 1)
 	}
-	if err = s.save(ctx, p); err == nil && why != 0 {
+	if err = c.Save(ctx, s.env.Store, nil); err == nil && why != 0 {
 		s.files.WithLabelValues("refused").Inc()
 	}
 	return err
@@ -227,7 +209,8 @@ func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) 
 }
 
 // storeNext stores the next batch, unless other files hold it up until the turn is over.
-func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *progress, began time.Time) error {
+func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, c *job.Checkpoint[progress], began time.Time) error {
+	p := &c.State
 	over := time.NewTimer(turnTime - time.Since(began) + time.Millisecond)
 	defer over.Stop()
 	select {
@@ -245,10 +228,10 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 	}
 	// Views that are no older than the turn show all that was acknowledged before the file was sent.
 	ahead, err := s.storeBatch(ctx, lines, p.Stamp, from, min(time.Since(began), time.Second))
-	if errors.Is(err, errOvertaken) {
+	if errors.Is(err, job.ErrSuperseded) {
 		// If the progress is still this turn's, the stamp is left from a batch that ran while a sandbox was reset.
 		p.Stamp = ahead + 1
-		return errors.Join(err, s.save(ctx, p))
+		return errors.Join(err, c.Save(ctx, s.env.Store, nil))
 	}
 	if err != nil {
 		return err
@@ -260,7 +243,7 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, p *pr
 	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
 		p.Phase, p.At = reporting, place{}
 	}
-	if err := s.save(ctx, p); err != nil {
+	if err := c.Save(ctx, s.env.Store, nil); err != nil {
 		return err
 	}
 	for o, n := range p.Report.Counts {

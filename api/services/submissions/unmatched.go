@@ -2,6 +2,7 @@ package submissions
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"time"
@@ -9,7 +10,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/job"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
@@ -41,21 +44,26 @@ func keptKey(of record.Key) record.Key {
 	return record.Key{Subject: of.Subject, Table: record.Unmatched, Rest: of.Rest}
 }
 
-func readKept(r record.Reader, of record.Key) (k kept, version uint64, err error) {
-	rec, found, err := r.Get(keptKey(of))
-	if err != nil || !found {
-		return k, 0, err
-	}
+var keptLines = txn.Table[kept]{ID: record.Unmatched, Encode: encodeKept, Decode: decodeKept}
+
+func encodeKept(k kept, w *record.Write) error {
+	b := binary.AppendUvarint(binary.AppendUvarint(nil, k.stamp), uint64(k.until.UnixMicro()))
+	b = record.AppendBytes(record.AppendBytes(b, []byte(k.from.mailbox)), []byte(k.from.organisation))
+	w.Body = record.AppendBytes(b, k.text)
+	return nil
+}
+
+func decodeKept(rec record.Record) (k kept, err error) {
 	c := record.Cutter{Rest: rec.Body}
 	k = kept{stamp: c.Uvarint(), until: time.UnixMicro(int64(c.Uvarint())), from: sender{string(c.Bytes()), string(c.Bytes())}, text: bytes.Clone(c.Bytes())}
 	if c.Bad {
-		err = ErrCorrupt
+		err = txn.ErrCorrupt
 	}
-	return k, rec.Version, err
+	return k, err
 }
 
 // write keeps the line until the next night, or its end.
-func (k kept) write(of record.Key, version uint64, now time.Time) record.Write {
+func (k kept) put(tx *txn.Tx, of record.Key, now time.Time) {
 	due := now.Truncate(day).Add(nightBegins + time.Duration(xxhash.Sum64String(of.Rest)%uint64(nightLasts)).Truncate(time.Second))
 	if !due.After(now) {
 		due = due.Add(day)
@@ -63,16 +71,14 @@ func (k kept) write(of record.Key, version uint64, now time.Time) record.Write {
 	if due.After(k.until) {
 		due = k.until
 	}
-	b := binary.AppendUvarint(binary.AppendUvarint(nil, k.stamp), uint64(k.until.UnixMicro()))
-	b = record.AppendBytes(record.AppendBytes(record.AppendBytes(b, []byte(k.from.mailbox)), []byte(k.from.organisation)), k.text)
-	return record.Write{Key: keptKey(of), Version: version, Body: b, Postings: []record.Posting{record.Due(due)}}
+	keptLines.Put(tx, keptKey(of), k, record.Due(due))
 }
 
 // Tasks implements service.Worker: an unmatched line is tried again.
-func (s *server) Tasks() map[record.Table]service.OldTask {
-	return map[record.Table]service.OldTask{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.OldJob, error) {
-		tried, _, err := readKept(r, key)
-		return func(ctx context.Context) service.OldTimer {
+func (s *server) tasks() map[record.Table]service.Task {
+	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+		tried, _, err := keptLines.Get(r, key)
+		return func(ctx context.Context) service.Timer {
 			matched, failed := s.retry(ctx, tried)
 			switch {
 			case failed != nil:
@@ -83,19 +89,19 @@ func (s *server) Tasks() map[record.Table]service.OldTask {
 			default:
 				s.retries.WithLabelValues("expired").Inc()
 			}
-			return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-				k, version, err := readKept(r, key)
+			return func(tx *txn.Tx, key record.Key, now time.Time) error {
+				k, _, err := keptLines.Get(tx, key)
 				switch {
-				case failed != nil:
-					return record.Mutation{}, failed
-				case err != nil:
-					return record.Mutation{}, err
+				case failed != nil || err != nil:
+					return cmp.Or(failed, err)
 				case k.stamp != tried.stamp:
-					return record.Mutation{}, errOvertaken
+					return job.ErrSuperseded
 				case matched || !now.Before(k.until):
-					return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
+					tx.Delete(key)
+				default:
+					k.put(tx, key, now)
 				}
-				return record.Mutation{Writes: []record.Write{k.write(key, version+1, now)}}, nil
+				return nil
 			}
 		}, err
 	}}
@@ -112,17 +118,17 @@ func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
 		return false, err
 	}
 	c, key := &claim{lines: []*line{l}}, l.owner
-	err = s.env.Store.OldChange(ctx, key.Subject, func(r record.Reader) (m record.Mutation, err error) {
-		if c.owner, err = readOwner(r, key); err != nil || !c.owner.waits || l.person == "" {
-			return m, err
+	err = s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) (err error) {
+		if c.owner, _, err = owners.Get(tx, key); err != nil || !c.owner.waits || l.person == "" {
+			return err
 		}
 		if c.owner.stamp != k.stamp {
-			return m, errOvertaken
+			return job.ErrSuperseded
 		}
 		c.owner.become(l.person, l.content)
 		c.owner.waits = false
-		c.owner.write(&m, key)
-		return m, nil
+		owners.Put(tx, key, c.owner)
+		return nil
 	})
 	if err != nil || c.owner.waits {
 		return false, err
