@@ -11,7 +11,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	persons "vertebra/api/framework/people"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	"vertebra/api/server/audit"
@@ -47,36 +47,41 @@ import (
 	"vertebra/storage/record"
 )
 
-// services lists every service, on an edge whose own fields are set. A new one is one more line.
+// services constructs all services. To add one, mount it in the list below.
 func services(e *Edge) edge.Services {
 	_, sandbox := e.config.Access.(access.Sandbox)
-	people := e.Mount(demographics.Config{
+	patients := e.Mount(demographics.Config{
 		Numbers: e.config.Numbers, Sandbox: sandbox,
 		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
 		NormalisedSince: cluster.VersionTidyPeople, UnusualSince: cluster.VersionUnusual,
 	}.New)
-	people.Unrouted = demographicsUnrouted
+	patients.Unrouted = demographicsUnrouted
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
-	referring := referrals.Node{Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{}, AcceptsUnidentified: acceptsUnidentified}
+	referring := referrals.Node{
+		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
+		AcceptsUnidentified: acceptsUnidentified,
+	}
 	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
 		Backfills: []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}}
 	policy := VisibilityPolicy()
-	given := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
+	recalls := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
 		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
 		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
 	}}
-	extracts := bulk.Config{
-		Since:    cluster.VersionBulk,
-		Exported: []service.Exported{demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported()},
+	exports := bulk.Config{
+		Since: cluster.VersionBulk,
+		Exported: []service.Exported{
+			demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported(),
+		},
 		Policy:   policy,
 		OptedOut: preferences.OptedOut,
-		Domain: func(ctx context.Context, env *service.Env, name string, at persons.ViewFunc) (bulk.Pseudonyms, error) {
+		Domain: func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},
 	}
 	all := e.List(
-		people,
+		patients,
 		e.Mount(summaries.New),
 		e.Mount(pointers.NewProducer),
 		e.Mount(pointers.NewConsumer),
@@ -90,16 +95,17 @@ func services(e *Edge) edge.Services {
 			OptionalServiceType: func() bool { return e.writes(cluster.VersionPostcodeSectors) },
 		}.New),
 		e.Mount(events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }}.New),
-		e.Mount(func(on *service.Env) service.Module {
-			e.mailboxes = messages.Serve(on, messages.Node{
+		e.Mount(func(env *service.Env) service.Module {
+			e.mailboxes = messages.Serve(env, messages.Node{
 				Wait: e.config.Limits.Wait, Places: func() bool { return e.writes(cluster.VersionMessagePlaces) },
-				Inbox: func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) }, Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
+				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
+				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
 			})
 			return e.mailboxes.Module()
 		}),
 		e.Mount(prescribing.New),
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
-		e.Mount(given.New),
+		e.Mount(recalls.New),
 		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
 			Activities: []deaths.Activity{
@@ -111,8 +117,9 @@ func services(e *Edge) edge.Services {
 		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}}.New),
 		e.Mount(referring.New),
 		e.Mount(quality.Config{Since: cluster.VersionQuality, Index: demographics.Index{}}.New),
-		e.Mount(extracts.New),
+		e.Mount(exports.New),
 	)
+	// These two services read the records of those above.
 	all = append(all, e.Mount(recordsearch.Config{Sections: sectionsOf(all), Policy: policy}.New))
 	return append(all, e.Mount(locator.Config{Kinds: kindsOf(all)}.New))
 }
@@ -124,8 +131,8 @@ func VisibilityPolicy() visibility.Policy {
 		message.Visibility(), immunisations.Visibility(), referrals.Visibility(), submissions.Visibility(), bulk.Visibility())
 }
 
-// demographicsUnrouted: the public gateway lets some paths through to the service; what
-// they do not lead to is an unsupported service, not a path (contract 1.1).
+// demographicsUnrouted mirrors the national API, whose gateway forwards certain paths to the service. An unknown
+// route below those is reported as an unsupported service instead of an unsupported path.
 func demographicsUnrouted(_ context.Context, _ *edge.Exchange, rest string) error {
 	if rest == "/Patient" || strings.HasPrefix(rest, "/Patient/") ||
 		strings.HasPrefix(rest, "/Coverage") || strings.HasPrefix(rest, "/_poll/") {
@@ -134,7 +141,7 @@ func demographicsUnrouted(_ context.Context, _ *edge.Exchange, rest string) erro
 	return &edge.UnsupportedPathError{Path: rest}
 }
 
-// kindsOf are what the services hold about people, in the order in which everything is answered: that of their numbers.
+// kindsOf returns the services' record kinds in numerical order, which is the order of the locator's responses.
 func kindsOf(all edge.Services) (kinds []locator.Kind) {
 	for _, s := range all {
 		for _, held := range s.Hooks.Kinds {
@@ -145,7 +152,7 @@ func kindsOf(all edge.Services) (kinds []locator.Kind) {
 	return kinds
 }
 
-// sectionsOf are the parts of a person's record in which text is found.
+// sectionsOf returns the sections that the record search covers.
 func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 	for _, s := range all {
 		for _, section := range s.Hooks.Sections {
@@ -155,7 +162,7 @@ func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 	return sections
 }
 
-// OperatorCalls lists what operators may ask: of each service, and of what stands beside them.
+// OperatorCalls returns the admin endpoints of the services and the server.
 func (e *Edge) OperatorCalls() (all []service.OperatorCall) {
 	for _, s := range e.services {
 		all = append(all, s.Hooks.Admin...)
@@ -174,7 +181,7 @@ func systemsRegister() registry.Systems {
 	return registry.Systems{Organisation: systems.Organisation, Set: systems.SetSystem}
 }
 
-// newOutbox returns the outbox of a node, which delivers what all services tell.
+// newOutbox returns an outbox that runs the services' Notify hooks.
 func newOutbox(of edge.Services) *Outbox {
 	var all []delivery.Told
 	for _, s := range of {
@@ -185,7 +192,7 @@ func newOutbox(of edge.Services) *Outbox {
 	return delivery.NewOutbox(messages.Post{}, all...)
 }
 
-// delivering is where the delivery of events and message exchange meet.
+// delivering connects event delivery to the mailbox service.
 type delivering struct {
 	// Deliverer sends events to URLs, and large ones to mailboxes.
 	Deliverer *delivery.Deliverer
@@ -193,34 +200,34 @@ type delivering struct {
 }
 
 func newDeliverer(e *Edge) *delivery.Deliverer {
-	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log, NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{},
-		Writes: e.writes,
+	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log,
+		NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{}, Writes: e.writes,
 		Send: func(ctx context.Context, m service.Message, body io.Reader) error {
 			return e.mailboxes.Send(ctx, messages.Notification(m), body)
 		}}
 }
 
-// writes reports whether all nodes know what a cluster version brought.
+// writes reports whether every node supports a cluster version.
 func (e *Edge) writes(version int) bool {
 	c, ok := e.config.Cluster.(backend.Versioned)
 	return ok && c.Writes(version)
 }
 
-// declared are the services without a node, for what they say of themselves.
+// declared constructs the services without a node. Only their declarations may be used.
 func declared() edge.Services { return services(&Edge{Edge: &edge.Edge{}}) }
 
-// What follows is all that the command line and the bench know of services: the bodies of operators' calls, and the few rules
-// that a client applies without a node.
+// The rest of this file re-exports what commands and benchmarks need from the services: the bodies of admin requests,
+// and a few rules that clients apply without a node.
 type (
-	// Outbox says where events go.
+	// Outbox routes events to their recipients.
 	Outbox = delivery.Outbox
-	// Signatures is what is asked of the signatures of prescriptions.
+	// Signatures is the policy for prescription signatures.
 	Signatures = message.Signatures
-	// EventsRequest is an operator's call about events.
+	// EventsRequest is an admin request about events.
 	EventsRequest = delivery.Request
-	// EventsAnswer is what is answered to it.
+	// EventsAnswer is the response to an EventsRequest.
 	EventsAnswer = delivery.Answer
-	// EventStage is where an event type is in its life; the zero one is active.
+	// EventStage is the lifecycle stage of an event type. The zero value is active.
 	EventStage = systems.Lifecycle
 	// Area holds the codes of the areas in which a postcode or a practice lies.
 	Area = systems.Area
@@ -242,7 +249,7 @@ const MaxPostcodeSectors = systems.MaxSectors
 // SplitPostcode splits a whole postcode into its sector and its last two letters. It reports false for any other text.
 func SplitPostcode(text string) (sector, unit string, ok bool) { return systems.SplitPostcode(text) }
 
-// Numbers returns what allocates the NHS numbers of new people: those that England and Wales issue, or test numbers.
+// Numbers returns an allocator of NHS numbers, from the range for England and Wales or from the test range.
 func Numbers(random io.Reader, test bool) func() (fhir.Number, error) {
 	from := demographics.NumberRange{First: 400_000_000, Last: 799_999_999} // by their nine leading digits
 	if test {
@@ -251,13 +258,13 @@ func Numbers(random io.Reader, test bool) func() (fhir.Number, error) {
 	return func() (fhir.Number, error) { return demographics.Allocate(random, from) }
 }
 
-// CheckPerson returns why a node would refuse to load a line about a person.
+// CheckPerson returns the error with which a node would reject a line of a patient file.
 func CheckPerson(line []byte, now time.Time) error {
 	_, err := demographics.ParseSeedAt(line, now)
 	return err
 }
 
-// HasNumber reports whether a Patient has anything that is meant as an NHS number.
+// HasNumber reports whether a Patient claims an NHS number, valid or not.
 func HasNumber(patient *fhir.Value) bool { return demographics.HasNumber(patient) }
 
 // WithTestNumber gives a Patient without an NHS number one that follows from its id. Any other line is returned as it is.
@@ -265,15 +272,15 @@ func WithTestNumber(line []byte) (numbered []byte, given bool, err error) {
 	return demographics.WithTestNumber(line)
 }
 
-// RestrictionEnded looks for the end of a restriction among the versions of a person's record, newest first.
+// RestrictionEnded finds the end of a restriction in the versions of a Patient, newest first.
 func RestrictionEnded(versions iter.Seq2[record.Record, error]) (demographics.RestrictionEnd, bool, error) {
 	return demographics.RestrictionEnded(versions)
 }
 
-// PointerNames are the types of pointers, and the flags of a PointerPermission.
+// PointerNames returns the pointer types and the flags of a PointerPermission.
 func PointerNames() (types, flags []string) { return pointers.KnownTypes(), pointers.KnownFlags() }
 
-// NewPointerID draws the id of a pointer as a node does.
+// NewPointerID generates a pointer ID as a node does.
 func NewPointerID(random io.Reader, producer string, person record.Subject) (pointers.ID, error) {
 	return pointers.NewID(random, producer, person)
 }
@@ -281,7 +288,7 @@ func NewPointerID(random io.Reader, producer string, person record.Subject) (poi
 // PrescriptionID adds its check character to the rest of a prescription's id.
 func PrescriptionID(key string) string { return key + string(prescriptions.CheckCharacter(key)) }
 
-// PrepareOrder returns what $prepare answers for an order.
+// PrepareOrder returns the response of $prepare for an order.
 func PrepareOrder(order []byte, now time.Time) ([]byte, error) {
 	b, err := message.ReadBundle(order)
 	if err != nil {
@@ -290,8 +297,8 @@ func PrepareOrder(order []byte, now time.Time) ([]byte, error) {
 	return message.Prepare(b, now)
 }
 
-// AfterRestore is what a restore changes in the control group for the services: the tables that it empties, and the records that
-// it writes. Tokens and sessions end, since one that was revoked after the moment would be good again. Webhooks are paused.
+// AfterRestore returns the tables that a restore empties in the control group, and the records that it writes. Tokens
+// and sessions are dropped, because the restore could revive revoked ones. Webhooks are paused.
 func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
 	return []record.Table{record.Tokens, record.Sessions}, map[record.Key][]byte{delivery.PauseKey(): []byte("restored")}
 }

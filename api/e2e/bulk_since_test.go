@@ -22,8 +22,8 @@ func (s *spine) putProcedure(i int, id, status string, fields ...string) {
 	s.t.Helper()
 	number := citizenNumber(i)
 	key := record.Key{Subject: record.Subject(number), Table: record.Activities, Rest: id}
-	_, err := s.Decide(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Rule(key.Subject, txn.OldRule(func(r record.Reader) (record.Mutation, error) {
-		old, _, err := r.Get(key)
+	_, err := s.Decide(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Rule(key.Subject, func(tx *txn.Tx) error {
+		old, _, err := tx.Get(key)
 		w := record.Write{Key: key}
 		if status != "" {
 			w.Version, w.Attributes = old.Version+1, []byte("Procedure\x00RR8")
@@ -31,8 +31,9 @@ func (s *spine) putProcedure(i int, id, status string, fields ...string) {
 				`"subject":{"reference":"Patient/%s","identifier":{"system":%q,"value":%[5]q}}}`,
 				id, status, strings.Join(fields, ""), snomedConcept("71651007", "Mammography"), number, people.NumberSystem)
 		}
-		return record.Mutation{Subject: key.Subject, Writes: []record.Write{w}}, err
-	})))
+		tx.BlindWrite(w)
+		return err
+	}))
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -131,9 +131,10 @@ func (s *spine) observe(i int, id, text string) {
 		w.Version, w.Attributes = 1, []byte("Observation\x00RR8")
 		w.Body = fmt.Appendf(nil, `{"resourceType":"Observation","id":%q,"status":"final","code":{"coding":[{"code":"1"}],"text":%q},"subject":{"reference":"Patient/%s"}}`, id, text, citizenNumber(i))
 	}
-	_, err := s.Decide(s.t.Context(), w.Key.Subject, record.RequestID{}, s.edge.Rule(w.Key.Subject, txn.OldRule(func(record.Reader) (record.Mutation, error) {
-		return record.Mutation{Subject: w.Key.Subject, Writes: []record.Write{w}}, nil
-	})))
+	_, err := s.Decide(s.t.Context(), w.Key.Subject, record.RequestID{}, s.edge.Rule(w.Key.Subject, func(tx *txn.Tx) error {
+		tx.BlindWrite(w)
+		return nil
+	}))
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -225,14 +225,14 @@ func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...strin
 // load loads people as vertebra load does, one after the other.
 func (s *spine) load(lines ...string) {
 	s.t.Helper()
-	change := func(at record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, txn.OldRule(rule)))
+	update := func(at record.Subject, fn txn.Func) error {
+		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, fn))
 		return err
 	}
 	for _, line := range lines {
 		seed, err := demographics.ParseSeedAt([]byte(line), s.Now())
 		if err == nil {
-			err = seed.Store(func(at record.Subject, fn txn.Func) error { return change(at, txn.Rule(at, fn)) })
+			err = seed.Store(update)
 		}
 		if err != nil {
 			s.t.Errorf("%#v: %s", err, line)

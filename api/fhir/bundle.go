@@ -50,19 +50,6 @@ type Bundle struct {
 	SearchFirst bool
 }
 
-// Searchset is a Bundle of search results. Its JSON omits the entry field if there are none.
-type Searchset struct {
-	Timestamp time.Time
-	// VersionID is meta.versionId. If it is 0, meta is omitted.
-	VersionID uint64
-	Entries   []Entry
-}
-
-// JSON encodes the searchset.
-func (s Searchset) JSON() []byte {
-	return Bundle{VersionID: s.VersionID, Timestamp: s.Timestamp, Total: len(s.Entries), Entries: s.Entries, SearchFirst: true}.JSON()
-}
-
 // JSON encodes the bundle.
 func (s Bundle) JSON() []byte {
 	b := append(make([]byte, 0, s.size()), `{"resourceType":"Bundle"`...)

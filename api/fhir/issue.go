@@ -1,7 +1,5 @@
 package fhir
 
-import "vertebra/storage/record"
-
 // Coding is a FHIR Coding. Its JSON omits empty fields.
 type Coding struct {
 	System  string `json:"system,omitempty"`
@@ -49,11 +47,4 @@ type Answer struct {
 	ContentType string
 	// Body is the resource, ready to send.
 	Body []byte
-}
-
-// Decision is the result of a transaction function: a mutation, which may be empty, and the response to send once the
-// mutation is visible.
-type Decision struct {
-	Mutation record.Mutation
-	Answer   Answer
 }

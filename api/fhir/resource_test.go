@@ -35,11 +35,11 @@ func TestOutcomeJSON(t *testing.T) {
 
 func TestSearchsetJSON(t *testing.T) {
 	now := time.Date(2019, 12, 25, 13, 0, 0, 999, time.FixedZone("", 3600))
-	empty := fhir.Searchset{Timestamp: now}
+	empty := fhir.Bundle{Timestamp: now}
 	if got, want := string(empty.JSON()), `{"resourceType":"Bundle","type":"searchset","timestamp":"2019-12-25T12:00:00+00:00","total":0}`; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
-	full := fhir.Searchset{Timestamp: now, VersionID: 7, Entries: []fhir.Entry{
+	full := fhir.Bundle{Timestamp: now, VersionID: 7, Total: 2, SearchFirst: true, Entries: []fhir.Entry{
 		{FullURL: "u/1", Score: 1, Resource: []byte(`{"id":"1"}`)}, {Resource: []byte(`{}`)},
 	}}
 	const want = `{"resourceType":"Bundle","type":"searchset","meta":{"versionId":"7"},"timestamp":"2019-12-25T12:00:00+00:00","total":2,"entry":[{"fullUrl":"u/1","search":{"score":1},"resource":{"id":"1"}},{"resource":{}}]}`
@@ -52,7 +52,7 @@ func TestScoreIsOneForAnExactMatchOnly(t *testing.T) {
 	for score, want := range map[float64]string{
 		1: "1", 0.99999: "0.9999", 0.9259: "0.9259", 0.92594: "0.9259", 0.965: "0.965", 0.5: "0.5", 0.00001: "0.0001",
 	} {
-		set := fhir.Searchset{Entries: []fhir.Entry{{Score: score, Resource: []byte("{}")}}}
+		set := fhir.Bundle{Entries: []fhir.Entry{{Score: score, Resource: []byte("{}")}}}
 		if got := string(set.JSON()); !strings.Contains(got, `"score":`+want+`}`) {
 			t.Errorf("%v was written in %s, want %s", score, got, want)
 		}

@@ -97,22 +97,6 @@ func NoteOf(r record.Reader, n fhir.Number) (Note, error) {
 	return note, nil
 }
 
-// Unchanged is the condition that the note is still this one.
-func (n Note) Unchanged() record.Read { return record.Read{Key: n.key(), Version: n.Version} }
-
-// Write is the change to a note of these Numbers, which gets a new version though they be the same.
-func (n Note) Write() record.Mutation {
-	body := make([]byte, 0, len(n.Numbers)*numberBytes)
-	for _, old := range n.Numbers {
-		body = append(body, old...)
-	}
-	return record.Mutation{
-		Subject: record.Subject(n.Of),
-		Reads:   []record.Read{n.Unchanged()},
-		Writes:  []record.Write{{Key: n.key(), Version: n.Version + 1, Body: body}},
-	}
-}
-
 // Put stores the list with a new version, even if it is unchanged. It must have been read in the same transaction.
 func (n Note) Put(tx *txn.Tx) {
 	body := make([]byte, 0, len(n.Numbers)*numberBytes)

@@ -51,7 +51,6 @@ func Body(sent *httpbody.HttpBody) *httpbody.HttpBody {
 // Its reads are as fresh as the client asked for, so they may be stale; use Store for a read that a write depends on.
 // The response headers report the position and age of the data, and the audit entry lists the patients.
 type Call interface {
-	oldCall
 	// Caller returns the authenticated caller.
 	Caller() access.Caller
 	// Request returns the request's headers and IDs.

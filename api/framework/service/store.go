@@ -15,7 +15,6 @@ import (
 // Store reads and writes records. It is linearizable unless a method says otherwise, and safe for concurrent use.
 // If ctx belongs to a request, the patients that are viewed or updated are added to its audit entry.
 type Store interface {
-	oldStore
 	// View calls fn with a view of the subject's shard. The records are valid until fn returns.
 	View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error
 	// Within returns a variant of View whose data may be up to age old. An age of 0 is linearizable.
