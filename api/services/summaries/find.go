@@ -51,17 +51,19 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	s := f.state
 	base := links + basePath
 	id := strings.ToLower(s.Current) // of another resource than the summary, and as lasting
-	b := append(make([]byte, 0, 2048), `{"resourceType":"DocumentReference","id":"`+id+`"`...)
+	b := fhir.AppendString(append(make([]byte, 0, 2048), `{"resourceType":"DocumentReference","id":`...), id)
 	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
 	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
 	b = fhir.AppendString(b, "Patient/"+s.Patient)
-	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":"`+string(cmp.Or(s.Permission, Ask))+`"}]}]`...)
+	b = append(b, `},"securityLabel":[{"coding":[{"system":"`+permissionSystem+`","code":`...)
+	b = append(fhir.AppendString(b, string(cmp.Or(s.Permission, Ask))), `}]}]`...)
 	b = append(b, `,"content":[{"attachment":{"url":`...)
 	b = fhir.AppendString(b, base+"/Bundle?composition.identifier="+s.Current+
 		"&composition.subject:Patient.identifier="+numberSystem+"|"+string(n))
 	b = append(b, `}}],"context":{"event":[`+documentType+`]}}`...)
 	patient := fhir.AppendString(append(b[len(b):], `{"resourceType":"Patient","id":`...), f.Patient)
-	patient = append(patient, `,"identifier":[{"system":"`+numberSystem+`","value":"`+string(n)+`"}]}`...)
+	patient = append(patient, `,"identifier":[{"system":"`+numberSystem+`","value":`...)
+	patient = append(fhir.AppendString(patient, string(n)), `}]}`...)
 	// The Patient is only the target of a reference, so the total does not count it.
 	return fhir.Answer{Status: 200, Body: fhir.Bundle{ID: answerID, Total: 1, Entries: []fhir.Entry{
 		{FullURL: base + "/DocumentReference/" + id, Resource: b, Mode: "match"},

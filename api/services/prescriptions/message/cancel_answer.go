@@ -61,24 +61,24 @@ func CancelledLater(c prescriptions.Cancel, r prescriptions.Result) []byte {
 func cancelBundle(c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
 	request := stored(c.Body)
 	if request == nil {
-		request = object()
+		request = fhir.Object()
 	}
 	asked := &Bundle{root: request}
-	id := nameUUID("cancelled", string(c.Message), r.Answer.Code())
-	item := nameUUID("item", id)
+	id := NameUUID("cancelled", string(c.Message), r.Answer.Code())
+	item := NameUUID("item", id)
 	sender := text(asked.resource("MessageHeader"), "sender", "identifier", "value")
 	if sender == "" {
 		sender = c.By.Organisation
 	}
-	header := object(str("resourceType", "MessageHeader"),
-		list("extension", extend(extMessageID, field("valueIdentifier", identified(uuidSystem, id)))),
-		field("eventCoding", coding(codeSystems+"message-event", "prescription-order-response", "Prescription Order Response")),
-		list("destination", object(str("endpoint", "urn:nhs-uk:addressing:ods:"+sender), field("receiver", identifiedBy(organisationCode, sender, "")))),
-		field("sender", identifiedBy(organisationCode, "X2601", "NHS Digital Spine")),
-		field("source", object(str("name", "NHS Spine"), str("endpoint", "https://directory.spineservices.nhs.uk/STU3/Organization/X2601"))),
-		field("response", object(str("identifier", string(c.Message)), str("code", "ok"))),
-		list("focus", reference(item)))
-	entries := []*fhir.Value{entry(nameUUID("header", id), header), entry(item, cancelledItem(asked, c, r, now))}
+	header := fhir.Object("resourceType", "MessageHeader",
+		"extension", list(extend(extMessageID, "valueIdentifier", identified(uuidSystem, id))),
+		"eventCoding", coding(codeSystems+"message-event", "prescription-order-response", "Prescription Order Response"),
+		"destination", list(fhir.Object("endpoint", nonEmpty("urn:nhs-uk:addressing:ods:"+sender), "receiver", identifiedBy(organisationCode, sender, ""))),
+		"sender", identifiedBy(organisationCode, "X2601", "NHS Digital Spine"),
+		"source", fhir.Object("name", "NHS Spine", "endpoint", "https://directory.spineservices.nhs.uk/STU3/Organization/X2601"),
+		"response", fhir.Object("identifier", nonEmpty(string(c.Message)), "code", "ok"),
+		"focus", list(reference(item)))
+	entries := []*fhir.Value{entry(NameUUID("header", id), header), entry(item, cancelledItem(asked, c, r, now))}
 	for _, e := range request.Get("entry").List() {
 		switch kind(e.Get("resource")) {
 		case "Patient", "Practitioner", "PractitionerRole", "Organization", "HealthcareService", "Location":
@@ -88,21 +88,21 @@ func cancelBundle(c prescriptions.Cancel, r prescriptions.Result, now time.Time)
 	if r.Answer == prescriptions.AnswerMarked {
 		entries = append(entries, holderEntries(r.Holder)...)
 	}
-	return object(str("resourceType", "Bundle"), str("id", id), field("identifier", identified(uuidSystem, id)),
-		str("type", "message"), when("timestamp", now), list("entry", entries...))
+	return fhir.Object("resourceType", "Bundle", "id", nonEmpty(id), "identifier", identified(uuidSystem, id),
+		"type", "message", "timestamp", instant(now), "entry", list(entries...))
 }
 
 // cancelledItem is the MedicationRequest of the request with how it ended.
 func cancelledItem(asked *Bundle, c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
 	request := asked.resource("MedicationRequest")
 	if request == nil {
-		request = object(str("resourceType", "MedicationRequest"), list("identifier", identified(itemNumberSystem, c.Item)))
+		request = fhir.Object("resourceType", "MedicationRequest", "identifier", list(identified(itemNumberSystem, c.Item)))
 	}
 	words := cancelWords[r.Answer]
 	request.Set("status", fhir.NewString(words.status))
-	history := extend(extStatusHistory, list("extension",
-		extend("status", field("valueCoding", coding(statusCodes, r.Answer.Code(), words.display))),
-		extend("statusDate", when("valueDateTime", now))))
+	history := extend(extStatusHistory, "extension", list(
+		extend("status", "valueCoding", coding(statusCodes, r.Answer.Code(), words.display)),
+		extend("statusDate", "valueDateTime", instant(now))))
 	addExtension(request, history)
 	if all := request.Get("extension").Items; len(all) > 1 { // clients look for it in the first place
 		request.Set("extension", fhir.NewArray(append([]*fhir.Value{history}, all[:len(all)-1]...)...))
@@ -110,31 +110,31 @@ func cancelledItem(asked *Bundle, c prescriptions.Cancel, r prescriptions.Result
 	if r.Answer == prescriptions.AnswerMarked {
 		dispense := request.Get("dispenseRequest")
 		if dispense == nil {
-			dispense = object()
+			dispense = fhir.Object()
 			request.Set("dispenseRequest", dispense)
 		}
-		dispense.Set("performer", object(
-			list("extension", extend(extDispensingPerformer, field("valueReference", reference(holderRole(r.Holder))))),
-			field("identifier", identified(organisationCode, r.Holder.Organisation)), str("display", r.Holder.OrganisationName)))
+		dispense.Set("performer", fhir.Object(
+			"extension", list(extend(extDispensingPerformer, "valueReference", reference(holderRole(r.Holder)))),
+			"identifier", identified(organisationCode, r.Holder.Organisation), "display", nonEmpty(r.Holder.OrganisationName)))
 	}
 	return request
 }
 
 func holderRole(h prescriptions.Holder) string {
-	return nameUUID("agent", h.Organisation, h.Role, h.User)
+	return NameUUID("agent", h.Organisation, h.Role, h.User)
 }
 
 // holderEntries are the PractitionerRole and Organization of who has it.
 func holderEntries(h prescriptions.Holder) []*fhir.Value {
 	organisation := stored(h.Owner)
 	if organisation == nil {
-		organisation = object(str("resourceType", "Organization"), list("identifier", identified(organisationCode, h.Organisation)), str("name", h.OrganisationName))
+		organisation = fhir.Object("resourceType", "Organization", "identifier", list(identified(organisationCode, h.Organisation)), "name", nonEmpty(h.OrganisationName))
 	}
 	role := stored(h.Agent)
 	if role == nil {
-		role = object(str("resourceType", "PractitionerRole"), list("identifier", identified(roleSystem, h.Role)))
+		role = fhir.Object("resourceType", "PractitionerRole", "identifier", list(identified(roleSystem, h.Role)))
 	}
-	place := nameUUID("owner", h.Organisation)
+	place := NameUUID("owner", h.Organisation)
 	role.Set("organization", reference(place))
 	return []*fhir.Value{entry(holderRole(h), role), entry(place, organisation)}
 }

@@ -3,6 +3,7 @@ package message
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -30,10 +31,10 @@ func Recent(p *prescriptions.Prescription, now time.Time) bool {
 // RequestGroups is the answer to GET /RequestGroup: a RequestGroup for each issue of each
 // prescription, behind the patient. What was ordered before a merge is of another number.
 func RequestGroups(found []Shown) []byte {
-	var entries []*fhir.Value
+	var entries []fhir.Entry
 	total := 0
 	for i, p := range found {
-		patient := nameUUID("patient", string(p.Person))
+		patient := NameUUID("patient", string(p.Person))
 		if i == 0 || p.Person != found[i-1].Person {
 			entries = append(entries, included(patient, patientOf(p, false)))
 		}
@@ -41,20 +42,16 @@ func RequestGroups(found []Shown) []byte {
 			number := place + 1
 			group := requestGroup(p, number, patient)
 			group.Set("extension", fhir.NewArray(groupExtensions(p, number, true)...))
-			entries = append(entries, matched(nameUUID("group", string(p.ID), strconv.Itoa(number)), group))
+			entries = append(entries, matched(NameUUID("group", string(p.ID), strconv.Itoa(number)), group))
 			total++
 		}
 	}
-	return object(str("resourceType", "Bundle"), str("type", "searchset"), count("total", total), field("entry", fhir.NewArray(entries...))).JSON()
-}
-
-func included(id string, resource *fhir.Value) *fhir.Value {
-	return object(str("fullUrl", "urn:uuid:"+id), field("search", object(str("mode", "include"))), field("resource", resource))
+	return fhir.Bundle{Total: total, Entries: entries, SearchFirst: true, KeepEmptyEntry: true}.JSON()
 }
 
 // patientOf is the Patient of the order; of a list the name only.
 func patientOf(p Shown, whole bool) *fhir.Value {
-	patient := object(str("resourceType", "Patient"), list("identifier", identified(nhsNumberSystem, string(p.Person))))
+	patient := fhir.Object("resourceType", "Patient", "identifier", list(identified(nhsNumberSystem, string(p.Person))))
 	sent := (&Bundle{root: stored(p.Order)}).resource("Patient")
 	members := []string{"name"}
 	if whole {
@@ -74,32 +71,32 @@ var groupIntents = map[prescriptions.Course]string{
 }
 
 func requestGroup(p Shown, number int, patient string) *fhir.Value {
-	return object(str("resourceType", "RequestGroup"),
-		list("identifier", identified(orderNumberSystem, p.ID.String())),
-		field("subject", reference(patient)), str("status", "active"), str("intent", groupIntents[p.Course]),
-		when("authoredOn", p.Written))
+	return fhir.Object("resourceType", "RequestGroup",
+		"identifier", list(identified(orderNumberSystem, p.ID.String())),
+		"subject", reference(patient), "status", "active", "intent", nonEmpty(groupIntents[p.Course]),
+		"authoredOn", instant(p.Written))
 }
 
 // groupExtensions are the status of an issue, which one it is, and whether it is to be
 // cancelled: of a list also whether an item is, and else why it ended as it did.
 func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
 	issue := p.IssueAt(number)
-	status := statusHistory(extend("status", field("valueCoding", coding(businessStatusSystem, issue.Status.Code(), issue.Status.Display()))))
+	status := statusHistory(extend("status", "valueCoding", coding(businessStatusSystem, issue.Status.Code(), issue.Status.Display())))
 	extensions := status[:1:1] // clients look for it in the first place
 	if !listed && p.Type != "" {
-		extensions = append(extensions, extend(extPrescriptionType, field("valueCoding", coding(codeSystems+"prescription-type", p.Type, ""))))
+		extensions = append(extensions, extend(extPrescriptionType, "valueCoding", coding(codeSystems+"prescription-type", p.Type, "")))
 	}
 	if p.Course != prescriptions.Acute {
-		extensions = append(extensions, extend(extRepeat, list("extension",
-			extend("numberOfRepeatsIssued", count("valueInteger", number)),
-			extend("numberOfRepeatsAllowed", count("valueInteger", p.Total())))))
+		extensions = append(extensions, extend(extRepeat, "extension", list(
+			extend("numberOfRepeatsIssued", "valueInteger", number),
+			extend("numberOfRepeatsAllowed", "valueInteger", p.Total()))))
 	}
 	some, all := pending(issue)
-	parts := []*fhir.Value{extend("prescriptionPendingCancellation", truth("valueBoolean", all))}
+	parts := []*fhir.Value{extend("prescriptionPendingCancellation", "valueBoolean", all)}
 	if listed {
-		parts = append(parts, extend("lineItemPendingCancellation", truth("valueBoolean", some)))
+		parts = append(parts, extend("lineItemPendingCancellation", "valueBoolean", some))
 	}
-	extensions = append(extensions, extend(extPending, list("extension", parts...)), status[1])
+	extensions = append(extensions, extend(extPending, "extension", list(parts...)), status[1])
 	if !listed {
 		extensions = append(extensions, groupReasons(issue, all)...)
 	}
@@ -109,7 +106,7 @@ func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
 // statusHistory says something of how an issue came to be, under today's name of the extension and under that of
 // earlier versions of the tracker.
 func statusHistory(what *fhir.Value) []*fhir.Value {
-	return []*fhir.Value{extend(extStatusHistory, list("extension", what)), extend(extHistory, list("extension", what))}
+	return []*fhir.Value{extend(extStatusHistory, "extension", list(what)), extend(extHistory, "extension", list(what))}
 }
 
 // groupReasons are why a whole issue was cancelled, or is going to be, or was not
@@ -119,9 +116,9 @@ func groupReasons(issue *prescriptions.Issue, pending bool) []*fhir.Value {
 		item := &issue.Items[i]
 		switch c := &item.Cancellation; {
 		case c.Asked() && (pending || issue.Status == prescriptions.Cancelled):
-			return statusHistory(extend("cancellationReason", field("valueCoding", coding(cancelReasonSystem, c.Reason, c.ReasonDisplay))))
+			return statusHistory(extend("cancellationReason", "valueCoding", coding(cancelReasonSystem, c.Reason, c.ReasonDisplay)))
 		case item.Reason != "" && issue.Status == prescriptions.NotDispensed:
-			return []*fhir.Value{extend(extNonDispensing, field("valueCoding", coding(dispenseReasonSystem, item.Reason, nonDispensingReasons[item.Reason])))}
+			return []*fhir.Value{extend(extNonDispensing, "valueCoding", coding(dispenseReasonSystem, item.Reason, nonDispensingReasons[item.Reason]))}
 		}
 	}
 	return nil
@@ -152,10 +149,10 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 		return nil, false
 	}
 	v := &clinicalView{Shown: p, issue: issue, number: number, order: &Bundle{root: stored(p.Order)},
-		patient: nameUUID("patient", string(p.Person)), prescriber: nameUUID("prescriber", string(p.ID))}
+		patient: NameUUID("patient", string(p.Person)), prescriber: NameUUID("prescriber", string(p.ID))}
 	patient := patientOf(p, true)
 	patient.Set("id", fhir.NewString(v.patient))
-	entries := []*fhir.Value{
+	entries := []fhir.Entry{
 		included(v.patient, patient),
 		included(v.prescriber, organisationRole(v.prescriber, p.Prescriber.Organisation)),
 	}
@@ -163,7 +160,7 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	for place := range p.Items {
 		id := v.itemID(place)
 		entries = append(entries, included(id, v.item(place)))
-		items = append(items, object(field("resource", reference(id))))
+		items = append(items, fhir.Object("resource", reference(id)))
 	}
 	dispenses, dispensed := v.dispensed()
 	entries = append(entries, dispenses...)
@@ -174,14 +171,14 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 		group.Set("author", author)
 	}
 	group.Set("extension", fhir.NewArray(groupExtensions(v.Shown, v.number, false)...))
-	supply := object(field("repeat", object(count("frequency", 1), count("period", v.SupplyDays), str("periodUnit", "d"))))
+	supply := fhir.Object("repeat", fhir.Object("frequency", 1, "period", v.SupplyDays, "periodUnit", "d"))
 	actions := []*fhir.Value{
-		v.action(items, str("title", "Prescription Line Items(Medications)"), field("timingTiming", supply)),
-		v.action(v.history(dispensed), str("title", "Prescription status transitions")),
+		v.action(items, "title", "Prescription Line Items(Medications)", "timingTiming", supply),
+		v.action(v.history(dispensed), "title", "Prescription status transitions"),
 	}
 	group.Set("action", fhir.NewArray(actions...))
 	entries = append(entries, matched(group.Get("id").Str(), group))
-	return object(str("resourceType", "Bundle"), str("type", "searchset"), count("total", 1), list("entry", entries...)).JSON(), true
+	return fhir.Bundle{Total: 1, Entries: entries, SearchFirst: true}.JSON(), true
 }
 
 // clinicalView is one issue on its way to a Bundle.
@@ -194,17 +191,17 @@ type clinicalView struct {
 }
 
 func organisationRole(id, ods string) *fhir.Value {
-	return object(str("resourceType", "PractitionerRole"), str("id", id), field("organization", identifiedBy(organisationCode, ods, "")))
+	return fhir.Object("resourceType", "PractitionerRole", "id", nonEmpty(id), "organization", identifiedBy(organisationCode, ods, ""))
 }
 
 func (v *clinicalView) itemID(place int) string {
-	return nameUUID("item", string(v.ID), strconv.Itoa(v.number), v.Items[place].ID)
+	return NameUUID("item", string(v.ID), strconv.Itoa(v.number), v.Items[place].ID)
 }
 
 // sent is the MedicationRequest of an item as it was ordered.
 func (v *clinicalView) sent(place int) *fhir.Value {
 	for _, r := range v.order.resources("MedicationRequest") {
-		if upper(identifier(r, itemNumberSystem)) == v.Items[place].ID {
+		if strings.ToUpper(identifier(r, itemNumberSystem)) == v.Items[place].ID {
 			return r
 		}
 	}
@@ -213,25 +210,25 @@ func (v *clinicalView) sent(place int) *fhir.Value {
 
 func (v *clinicalView) item(place int) *fhir.Value {
 	item, state, sent := v.Items[place], v.issue.Items[place], v.sent(place)
-	parts := []*fhir.Value{extend("dispenseStatus", field("valueCoding", itemStatus(state.Status)))}
+	parts := []*fhir.Value{extend("dispenseStatus", "valueCoding", itemStatus(state.Status))}
 	if state.Update.Status != "" {
-		parts = append(parts, extend("statusUpdate", str("valueString", state.Update.Status)), extend("statusUpdateTime", when("valueDateTime", state.Update.At)))
+		parts = append(parts, extend("statusUpdate", "valueString", nonEmpty(state.Update.Status)), extend("statusUpdateTime", "valueDateTime", instant(state.Update.At)))
 	}
-	dispense := object(field("quantity", at(sent, "dispenseRequest", "quantity")), field("performer", identifiedBy(organisationCode, v.Nominated, "")))
+	dispense := fhir.Object("quantity", at(sent, "dispenseRequest", "quantity"), "performer", identifiedBy(organisationCode, v.Nominated, ""))
 	if v.SiteType != "" {
-		dispense.Set("extension", fhir.NewArray(extend(extSiteType, field("valueCoding", coding(codeSystems+"dispensing-site-preference", v.SiteType, "")))))
+		dispense.Set("extension", fhir.NewArray(extend(extSiteType, "valueCoding", coding(codeSystems+"dispensing-site-preference", v.SiteType, ""))))
 	}
-	request := object(str("resourceType", "MedicationRequest"), str("id", v.itemID(place)),
-		list("identifier", identified(itemNumberSystem, item.ID)),
-		field("subject", reference(v.patient)), str("status", state.Status.RequestStatus()), str("intent", groupIntents[v.Course]),
-		field("requester", reference(v.prescriber)),
-		field("groupIdentifier", identified(orderNumberSystem, v.ID.String())),
-		field("medicationCodeableConcept", medication(item.Medication)),
-		field("courseOfTherapyType", object(list("coding", courseOf(v.Course)))),
-		field("dispenseRequest", dispense),
-		field("dosageInstruction", sent.Get("dosageInstruction")), field("substitution", sent.Get("substitution")),
-		list("extension", extend(extDispensing, list("extension", parts...)),
-			extend(extPending, list("extension", extend("lineItemPendingCancellation", truth("valueBoolean", state.Pending()))))))
+	request := fhir.Object("resourceType", "MedicationRequest", "id", nonEmpty(v.itemID(place)),
+		"identifier", list(identified(itemNumberSystem, item.ID)),
+		"subject", reference(v.patient), "status", nonEmpty(state.Status.RequestStatus()), "intent", nonEmpty(groupIntents[v.Course]),
+		"requester", reference(v.prescriber),
+		"groupIdentifier", identified(orderNumberSystem, v.ID.String()),
+		"medicationCodeableConcept", medication(item.Medication),
+		"courseOfTherapyType", fhir.Object("coding", list(courseOf(v.Course))),
+		"dispenseRequest", dispense,
+		"dosageInstruction", sent.Get("dosageInstruction"), "substitution", sent.Get("substitution"),
+		"extension", list(extend(extDispensing, "extension", list(parts...)),
+			extend(extPending, "extension", list(extend("lineItemPendingCancellation", "valueBoolean", state.Pending())))))
 	if c := state.Cancellation; c.Asked() && (state.Pending() || state.Status == prescriptions.ItemCancelled) {
 		request.Set("statusReason", concept(cancelReasonSystem, c.Reason, c.ReasonDisplay))
 	}
@@ -240,7 +237,7 @@ func (v *clinicalView) item(place int) *fhir.Value {
 
 // medication is a medicine by its name. The tracker has SNOMED CT's root beside it, which says no more.
 func medication(name string) *fhir.Value {
-	return object(list("coding", coding("http://snomed.info/sct", "138875005", "")), str("text", name))
+	return fhir.Object("coding", list(coding("http://snomed.info/sct", "138875005", "")), "text", nonEmpty(name))
 }
 
 // itemStatus is the status of an item as the clinical tracker displays it.
@@ -253,9 +250,9 @@ func itemStatus(s prescriptions.ItemStatus) *fhir.Value {
 
 // dispensed are what was said of each item by each notification that stands, behind
 // where that was, and by notification the references to them.
-func (v *clinicalView) dispensed() (entries []*fhir.Value, by map[prescriptions.MessageID][]*fhir.Value) {
+func (v *clinicalView) dispensed() (entries []fhir.Entry, by map[prescriptions.MessageID][]*fhir.Value) {
 	by = map[prescriptions.MessageID][]*fhir.Value{}
-	performer := nameUUID("performer", string(v.ID), strconv.Itoa(v.number))
+	performer := NameUUID("performer", string(v.ID), strconv.Itoa(v.number))
 	for _, c := range v.Changes {
 		stands := slices.ContainsFunc(v.issue.Notifications, func(n prescriptions.Notified) bool { return n.Message == c.Message })
 		if !stands || c.Event != prescriptions.EventNotify && c.Event != prescriptions.EventAmend {
@@ -268,31 +265,31 @@ func (v *clinicalView) dispensed() (entries []*fhir.Value, by map[prescriptions.
 			}
 			for place, moved := range step.Items {
 				for _, pack := range packs.of(v.Items[place].ID) {
-					id := nameUUID(append([]string{"dispense", string(c.Message), v.Items[place].ID}, pack.name...)...)
+					id := NameUUID(append([]string{"dispense", string(c.Message), v.Items[place].ID}, pack.name...)...)
 					entries = append(entries, included(id, pack.on(v.dispense(id, place, moved.To, step.To, performer))))
-					by[c.Message] = append(by[c.Message], object(field("resource", reference(id))))
+					by[c.Message] = append(by[c.Message], fhir.Object("resource", reference(id)))
 				}
 			}
 		}
 	}
 	if len(entries) > 0 {
 		role := included(performer, organisationRole(performer, v.issue.Dispenser.Organisation))
-		entries = append([]*fhir.Value{role}, entries...)
+		entries = append([]fhir.Entry{role}, entries...)
 	}
 	return entries, by
 }
 
 func (v *clinicalView) dispense(id string, place int, status prescriptions.ItemStatus, becomes prescriptions.Status, performer string) *fhir.Value {
 	state, sent := v.issue.Items[place], v.sent(place)
-	d := object(str("resourceType", "MedicationDispense"), str("id", id),
-		list("identifier", identified(itemNumberSystem, v.Items[place].ID)),
-		field("subject", reference(v.patient)), str("status", "in-progress"),
-		list("performer", object(field("actor", reference(performer)))),
-		field("type", object(list("coding", itemStatus(status)))),
-		list("authorizingPrescription", reference(v.itemID(place))),
-		field("medicationCodeableConcept", medication(v.Items[place].Medication)),
-		field("quantity", at(sent, "dispenseRequest", "quantity")), field("dosageInstruction", sent.Get("dosageInstruction")),
-		list("extension", extend(extBusinessStatus, field("valueCoding", coding(businessStatusSystem, becomes.Code(), becomes.Display())))))
+	d := fhir.Object("resourceType", "MedicationDispense", "id", nonEmpty(id),
+		"identifier", list(identified(itemNumberSystem, v.Items[place].ID)),
+		"subject", reference(v.patient), "status", "in-progress",
+		"performer", list(fhir.Object("actor", reference(performer))),
+		"type", fhir.Object("coding", list(itemStatus(status))),
+		"authorizingPrescription", list(reference(v.itemID(place))),
+		"medicationCodeableConcept", medication(v.Items[place].Medication),
+		"quantity", at(sent, "dispenseRequest", "quantity"), "dosageInstruction", sent.Get("dosageInstruction"),
+		"extension", list(extend(extBusinessStatus, "valueCoding", coding(businessStatusSystem, becomes.Code(), becomes.Display()))))
 	if status == prescriptions.ItemNotDispensed && state.Reason != "" {
 		d.Set("statusReasonCodeableConcept", concept(dispenseReasonSystem, state.Reason, nonDispensingReasons[state.Reason]))
 	}
@@ -300,13 +297,13 @@ func (v *clinicalView) dispense(id string, place int, status prescriptions.ItemS
 }
 
 func (v *clinicalView) groupID() string {
-	return nameUUID("group", string(v.ID), strconv.Itoa(v.number))
+	return NameUUID("group", string(v.ID), strconv.Itoa(v.number))
 }
 
 // action is an action with those that it is made of. FHIR wants a resource in one that is made of none (rqg-1): the
 // group itself, for want of any other.
-func (v *clinicalView) action(of []*fhir.Value, members ...fhir.Property) *fhir.Value {
-	action := object(members...)
+func (v *clinicalView) action(of []*fhir.Value, members ...any) *fhir.Value {
+	action := fhir.Object(members...)
 	if len(of) > 0 {
 		action.Set("action", fhir.NewArray(of...))
 	} else {
@@ -342,10 +339,10 @@ func (v *clinicalView) history(dispensed map[prescriptions.MessageID][]*fhir.Val
 		}
 		var participants []*fhir.Value
 		if who := identifiedBy(organisationCode, c.By.Organisation, ""); who != nil {
-			participants = append(participants, object(list("extension", extend(participantReference, field("valueReference", who)))))
+			participants = append(participants, fhir.Object("extension", list(extend(participantReference, "valueReference", who))))
 		}
-		actions = append(actions, v.action(dispensed[c.Message], str("title", title), when("timingDateTime", c.At),
-			list("code", codes...), list("participant", participants...)))
+		actions = append(actions, v.action(dispensed[c.Message], "title", nonEmpty(title), "timingDateTime", instant(c.At),
+			"code", list(codes...), "participant", list(participants...)))
 	}
 	return actions
 }

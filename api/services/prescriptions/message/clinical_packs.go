@@ -1,6 +1,11 @@
 package message
 
-import "vertebra/api/fhir"
+import (
+	"strconv"
+	"strings"
+
+	"vertebra/api/fhir"
+)
 
 // packs are what a notification says was handed over, by the id of the item. An item has several
 // where it was made up from several packs.
@@ -18,10 +23,10 @@ func packsOf(notification []byte) packs {
 	b, _ := ReadBundle(notification) // one that cannot be read has no lines
 	all := packs{}
 	for _, line := range b.resources("MedicationDispense") {
-		item := upper(identifier(authorising(line), itemNumberSystem))
+		item := strings.ToUpper(identifier(authorising(line), itemNumberSystem))
 		p := pack{medication: nameOf(b.medication(line)), quantity: line.Get("quantity"), directions: line.Get("dosageInstruction")}
 		if n := len(all[item]); n > 0 {
-			p.name = []string{decimal(n)}
+			p.name = []string{strconv.Itoa(n)}
 		}
 		all[item] = append(all[item], p)
 	}

@@ -16,13 +16,13 @@ func TestPacksOfANotification(t *testing.T) {
 	}
 	names, amounts := map[string]bool{}, ""
 	for _, p := range packsOf(n.Body).of(item) {
-		names[nameUUID(p.name...)] = true
+		names[NameUUID(p.name...)] = true
 		amounts += " " + p.quantity.Get("value").Text
 	}
 	if len(names) != 3 || amounts != " 20 1 2" {
 		t.Errorf("%d names, amounts%s", len(names), amounts)
 	}
-	ordered := object(field("medicationCodeableConcept", object(str("text", "Amoxicillin"))), count("quantity", 20))
+	ordered := fhir.Object("medicationCodeableConcept", fhir.Object("text", "Amoxicillin"), "quantity", 20)
 	was := string(ordered.JSON())
 	for _, body := range [][]byte{nil, []byte("{"), []byte("{}")} {
 		known := packsOf(body).of(item)

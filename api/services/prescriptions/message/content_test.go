@@ -3,6 +3,7 @@ package message
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -24,7 +25,7 @@ func withField(t *testing.T, body, path, value string) string {
 		paths = nil
 		for i, entry := range entries.Array() {
 			if entry.Get("resource.resourceType").Str == resourceType {
-				paths = append(paths, "entry."+decimal(i)+".resource."+field)
+				paths = append(paths, "entry."+strconv.Itoa(i)+".resource."+field)
 			}
 		}
 	}

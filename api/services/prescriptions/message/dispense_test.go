@@ -31,7 +31,7 @@ func morePacks(t *testing.T, b *Bundle, line *fhir.Value, more int) (packs []*fh
 		pack := tree(t, line.JSON())
 		pack.Get("quantity").Set("value", &fhir.Value{Kind: fhir.KindNumber, Text: strconv.Itoa(i + 1)})
 		entries := b.root.Get("entry")
-		entries.Items = append(entries.Items, object(str("fullUrl", nameUUID("pack", strconv.Itoa(len(entries.Items)))), field("resource", pack)))
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", nonEmpty(NameUUID("pack", strconv.Itoa(len(entries.Items)))), "resource", pack))
 		packs = append(packs, pack)
 	}
 	return packs
@@ -108,7 +108,7 @@ func TestTheIssueIsThatOfTheRelease(t *testing.T) {
 		n, err := noticeOf(t, func(_ *Bundle, lines []*fhir.Value) {
 			for _, line := range lines {
 				if c.released != nil {
-					authorising(line).Set("basedOn", fhir.NewArray(object(list("extension", repeatInformation(c.released[0], c.released[1])))))
+					authorising(line).Set("basedOn", fhir.NewArray(fhir.Object("extension", list(repeatInformation(c.released[0], c.released[1])))))
 				}
 				if c.counted != nil {
 					addExtension(line, repeatInformation(c.counted[0], c.counted[1]))

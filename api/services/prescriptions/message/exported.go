@@ -29,39 +29,39 @@ func exportedOf(p *prescriptions.Prescription) (all []service.Resource) {
 	organisation := func(a prescriptions.Actor) *fhir.Value {
 		return identifiedBy(organisationCode, a.Organisation, a.OrganisationName)
 	}
-	subject := field("subject", object(str("reference", "Patient/"+string(p.Person)), field("identifier", identified(nhsNumberSystem, string(p.Person)))))
-	add := func(kind, id string, there bool, members ...fhir.Property) {
+	subject := fhir.Object("reference", nonEmpty("Patient/"+string(p.Person)), "identifier", identified(nhsNumberSystem, string(p.Person)))
+	add := func(kind, id string, there bool, members ...any) {
 		one := service.Resource{Type: kind, ID: id}
 		if there && p.Deleted.IsZero() {
-			one.Body = object(append([]fhir.Property{str("resourceType", kind), str("id", id)}, members...)...).JSON()
+			one.Body = fhir.Object(append([]any{"resourceType", nonEmpty(kind), "id", nonEmpty(id)}, members...)...).JSON()
 		}
 		all = append(all, one)
 	}
 	for k, item := range p.Items {
-		request, status := nameUUID("request", string(p.ID), strconv.Itoa(k)), "unknown"
-		medicine := field("medicationCodeableConcept", concept("http://snomed.info/sct", item.Code, item.Medication))
+		request, status := NameUUID("request", string(p.ID), strconv.Itoa(k)), "unknown"
+		medicine := concept("http://snomed.info/sct", item.Code, item.Medication)
 		if items := p.CurrentIssue().Items; k < len(items) && items[k].Status.RequestStatus() != "" {
 			status = items[k].Status.RequestStatus()
 		}
-		add("MedicationRequest", request, true, list("identifier", identified(itemNumberSystem, strings.ToLower(item.ID))),
-			str("status", status), str("intent", "order"), medicine, subject, when("authoredOn", p.Written), field("requester", organisation(p.Prescriber)),
-			field("groupIdentifier", identified(orderNumberSystem, p.ID.String())), field("courseOfTherapyType", object(list("coding", courseOf(p.Course)))))
+		add("MedicationRequest", request, true, "identifier", list(identified(itemNumberSystem, strings.ToLower(item.ID))),
+			"status", nonEmpty(status), "intent", "order", "medicationCodeableConcept", medicine, "subject", subject, "authoredOn", instant(p.Written), "requester", organisation(p.Prescriber),
+			"groupIdentifier", identified(orderNumberSystem, p.ID.String()), "courseOfTherapyType", fhir.Object("coding", list(courseOf(p.Course))))
 		for place, issue := range p.Issues {
 			there := k < len(issue.Items) && !issue.Items[k].Dispensed.IsZero()
 			if !there && !wasHandedOver(p, place, k) {
 				continue
 			}
-			var members []fhir.Property
+			var members []any
 			if there {
 				state := issue.Items[k]
-				members = []fhir.Property{str("status", "completed"), medicine, subject,
-					list("authorizingPrescription", object(str("reference", "MedicationRequest/"+request))),
-					field("type", concept(dispenseTypeSystem, state.Status.Code(), state.Status.Display())), when("whenHandedOver", state.Dispensed)}
+				members = []any{"status", "completed", "medicationCodeableConcept", medicine, "subject", subject,
+					"authorizingPrescription", list(fhir.Object("reference", nonEmpty("MedicationRequest/"+request))),
+					"type", concept(dispenseTypeSystem, state.Status.Code(), state.Status.Display()), "whenHandedOver", instant(state.Dispensed)}
 				if actor := organisation(issue.Dispenser); actor != nil {
-					members = append(members, list("performer", object(field("actor", actor))))
+					members = append(members, "performer", list(fhir.Object("actor", actor)))
 				}
 			}
-			add("MedicationDispense", nameUUID("dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place)), there, members...)
+			add("MedicationDispense", NameUUID("dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place)), there, members...)
 		}
 	}
 	return all

@@ -232,7 +232,7 @@ func TestWhatIsPreparedIsWhatIsVerified(t *testing.T) {
 
 func TestVerificationSaysWhichOrderFails(t *testing.T) {
 	good, bad := tree(t, newSigner(t, nil).sign(t, algorithms[0], fixture(t, "order.json"))), tree(t, fixture(t, "order.json"))
-	set := object(str("resourceType", "Bundle"), str("type", "searchset"), list("entry", object(field("resource", good)), object(field("resource", bad))))
+	set := fhir.Object("resourceType", "Bundle", "type", "searchset", "entry", list(fhir.Object("resource", good), fhir.Object("resource", bad)))
 	body, err := Signatures{}.Verification(set.JSON(), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -389,17 +389,17 @@ func TestANotificationMadeAnewIsTheSame(t *testing.T) {
 		root := tree(t, fixture(t, "dispense.json"))
 		medication := fhir.NewObject()
 		medication.Set("resourceType", fhir.NewString("Medication"))
-		medication.Set("code", object(list("coding", coding("", "1", "amoxicillin"))))
+		medication.Set("code", fhir.Object("coding", list(coding("", "1", "amoxicillin"))))
 		entries := root.Get("entry")
-		payer := object(str("resourceType", "Organization"), str("name", "NHS BUSINESS SERVICES AUTHORITY"))
-		entries.Items = append(entries.Items, object(str("fullUrl", reference), field("resource", medication)), object(field("resource", payer)))
+		payer := fhir.Object("resourceType", "Organization", "name", "NHS BUSINESS SERVICES AUTHORITY")
+		entries.Items = append(entries.Items, fhir.Object("fullUrl", nonEmpty(reference), "resource", medication), fhir.Object("resource", payer))
 		b, err := ReadBundle(root.JSON())
 		if err != nil {
 			t.Fatal(err)
 		}
 		line := b.resource("MedicationDispense")
 		line.Delete("medicationCodeableConcept")
-		line.Set("medicationReference", object(str("reference", reference)))
+		line.Set("medicationReference", fhir.Object("reference", nonEmpty(reference)))
 		change(b, line)
 		return b.root.JSON()
 	}

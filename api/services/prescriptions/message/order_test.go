@@ -120,9 +120,9 @@ func TestWhatRepeatDispensingNeeds(t *testing.T) {
 			switch values[i] {
 			case "":
 			case "nothing":
-				addExtension(r, extend(extRepeatInformation))
+				addExtension(r, fhir.Object("url", extRepeatInformation))
 			default:
-				addExtension(r, extend(extRepeatInformation, list("extension", extend("authorisationExpiryDate", str("valueDateTime", values[i])))))
+				addExtension(r, extend(extRepeatInformation, "extension", list(extend("authorisationExpiryDate", "valueDateTime", nonEmpty(values[i])))))
 			}
 		}
 	}

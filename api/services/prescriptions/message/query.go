@@ -2,10 +2,10 @@ package message
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
+	"vertebra/api/fhir/params"
 	"vertebra/api/services/prescriptions"
 	"vertebra/storage/record"
 )
@@ -41,12 +41,7 @@ func ParseQuery(parameters map[string][]string) (q Query, err error) {
 		if len(values) == 0 {
 			continue
 		}
-		value, system, found := strings.Cut(values[0], "|")
-		if found {
-			value, system = system, value
-		} else {
-			value, system = values[0], ""
-		}
+		system, value, _ := params.Token(values[0])
 		if system != "" && p.system != "" && system != p.system {
 			return q, inWords("error", "invalid", "Query parameter "+p.name+" must have system "+p.system+" if specified.")
 		}
@@ -99,19 +94,16 @@ func (q *Query) isolate(given map[string]string) error {
 // dates reads authored-on, each of which bounds the time or names a day.
 func (q *Query) dates(values []string) error {
 	for _, value := range values {
-		prefix, day := "eq", value
-		if len(value) > 2 && slices.Contains([]string{"eq", "le", "ge"}, value[:2]) {
-			prefix, day = value[:2], value[2:]
-		}
+		prefix, day := params.CutPrefix(value)
 		from, end, ok := span(day)
 		if !ok {
 			return inWords("error", "invalid", "Invalid value of query parameter authored-on.")
 		}
 		until := end.Add(-1)
-		if prefix != "le" && (q.From.IsZero() || from.After(q.From)) {
+		if prefix.Lower() && (q.From.IsZero() || from.After(q.From)) {
 			q.From = from
 		}
-		if prefix != "ge" && (q.Until.IsZero() || until.Before(q.Until)) {
+		if prefix.Upper() && (q.Until.IsZero() || until.Before(q.Until)) {
 			q.Until = until
 		}
 	}

@@ -1,6 +1,8 @@
 package message
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -12,43 +14,41 @@ import (
 // says what the items were then: it is the same whenever the release comes again.
 func Released(response string, results []prescriptions.Result) []byte {
 	var at time.Time
-	var passed, failed []*fhir.Value
+	var passed, failed []fhir.Entry
 	passes, failures := 0, 0
 	for i := range results {
 		r := &results[i]
 		if r.At.After(at) {
 			at = r.At
 		}
-		id := nameUUID("released", response, string(r.Prescription.ID))
+		id := NameUUID("released", response, string(r.Prescription.ID))
 		order := releasedOrder(id, r)
 		if !r.Failed {
 			passed = append(passed, matched(id, order))
 			passes++
 			continue
 		}
-		outcomeID := nameUUID("refused", response, string(r.Prescription.ID))
+		outcomeID := NameUUID("refused", response, string(r.Prescription.ID))
 		failed = append(failed, matched(outcomeID, signatureOutcome(outcomeID, id, r.At)), matched(id, order))
 		failures++
 	}
-	return object(str("resourceType", "Parameters"), str("id", response), list("parameter",
-		object(str("name", "passedPrescriptions"), field("resource", searchset(nameUUID("passed", response), at, passes, passed))),
-		object(str("name", "failedPrescriptions"), field("resource", searchset(nameUUID("failed", response), at, failures, failed))),
-	)).JSON()
-}
-
-func matched(id string, resource *fhir.Value) *fhir.Value {
-	return object(str("fullUrl", "urn:uuid:"+id), field("search", object(str("mode", "match"))), field("resource", resource))
+	return slices.Concat(fhir.AppendString([]byte(`{"resourceType":"Parameters","id":`), response),
+		[]byte(`,"parameter":[{"name":"passedPrescriptions","resource":`),
+		searchset(NameUUID("passed", response), at, passes, passed),
+		[]byte(`},{"name":"failedPrescriptions","resource":`),
+		searchset(NameUUID("failed", response), at, failures, failed),
+		[]byte(`}]}`))
 }
 
 // signatureOutcome says why an order was not given out.
 func signatureOutcome(id, order string, at time.Time) *fhir.Value {
-	issue := object(str("severity", "error"), str("code", "invalid"),
-		field("details", object(list("coding", coding(spineSystem, "INVALID_VALUE", "Signature is invalid.")))),
-		str("diagnostics", "Signature is invalid."),
-		list("expression", fhir.NewString("Provenance.signature.data")))
-	return object(str("resourceType", "OperationOutcome"), str("id", id), field("meta", object(when("lastUpdated", at))),
-		list("extension", extend(extSupportingOrder, field("valueReference", object(field("identifier", identified(uuidSystem, order)))))),
-		list("issue", issue))
+	issue := fhir.Object("severity", "error", "code", "invalid",
+		"details", fhir.Object("coding", list(coding(spineSystem, "INVALID_VALUE", "Signature is invalid."))),
+		"diagnostics", "Signature is invalid.",
+		"expression", list(fhir.NewString("Provenance.signature.data")))
+	return fhir.Object("resourceType", "OperationOutcome", "id", nonEmpty(id), "meta", fhir.Object("lastUpdated", instant(at)),
+		"extension", list(extend(extSupportingOrder, "valueReference", fhir.Object("identifier", identified(uuidSystem, order)))),
+		"issue", list(issue))
 }
 
 // releasedOrder is the order as it was sent, with what has become of its items and, of
@@ -56,11 +56,11 @@ func signatureOutcome(id, order string, at time.Time) *fhir.Value {
 func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	order := stored(r.Body)
 	if order == nil {
-		order = object(str("resourceType", "Bundle"), str("type", "message"))
+		order = fhir.Object("resourceType", "Bundle", "type", "message")
 	}
 	order.Set("id", fhir.NewString(id))
-	if sent := when("timestamp", r.At); sent.Value != nil && order.Get("timestamp") == nil {
-		order.Set(sent.Name, sent.Value)
+	if sent := instant(r.At); sent != nil && order.Get("timestamp") == nil {
+		order.Set("timestamp", sent)
 	}
 	items := map[string]prescriptions.ItemStatus{}
 	for i, status := range r.Items {
@@ -68,24 +68,24 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	}
 	b := &Bundle{root: order}
 	for _, request := range b.resources("MedicationRequest") {
-		status := items[upper(identifier(request, itemNumberSystem))]
+		status := items[strings.ToUpper(identifier(request, itemNumberSystem))]
 		if status != prescriptions.NoItemStatus {
 			request.Set("status", fhir.NewString(status.RequestStatus()))
-			addExtension(request, extend(extDispensing, list("extension",
-				extend("dispenseStatus", field("valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display()))))))
+			addExtension(request, extend(extDispensing, "extension", list(
+				extend("dispenseStatus", "valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display())))))
 		}
 		if r.Prescription.Course != prescriptions.RepeatDispensing {
 			continue
 		}
 		request.Set("intent", fhir.NewString("reflex-order"))
-		request.Set("basedOn", fhir.NewArray(object(
-			list("extension", repeatInformation(r.Prescription.Total()-1, r.Issue-1)),
-			field("identifier", identified(itemNumberSystem, identifier(request, itemNumberSystem))))))
+		request.Set("basedOn", fhir.NewArray(fhir.Object(
+			"extension", list(repeatInformation(r.Prescription.Total()-1, r.Issue-1)),
+			"identifier", identified(itemNumberSystem, identifier(request, itemNumberSystem)))))
 	}
 	if header := b.resource("MessageHeader"); header != nil {
-		header.Set("destination", fhir.NewArray(object(
-			str("endpoint", "urn:nhs-uk:addressing:ods:"+r.Holder.Organisation),
-			field("receiver", identifiedBy(organisationCode, r.Holder.Organisation, r.Holder.OrganisationName)))))
+		header.Set("destination", fhir.NewArray(fhir.Object(
+			"endpoint", nonEmpty("urn:nhs-uk:addressing:ods:"+r.Holder.Organisation),
+			"receiver", identifiedBy(organisationCode, r.Holder.Organisation, r.Holder.OrganisationName))))
 	}
 	return order
 }
@@ -109,14 +109,14 @@ func Held(holder prescriptions.Holder, now time.Time) fhir.Answer {
 	issue := refusals[prescriptions.AnotherDispenser]
 	owner := stored(holder.Owner)
 	if owner == nil {
-		owner = object(str("resourceType", "Organization"), list("identifier", identified(organisationCode, holder.Organisation)), str("name", holder.OrganisationName))
+		owner = fhir.Object("resourceType", "Organization", "identifier", list(identified(organisationCode, holder.Organisation)), "name", nonEmpty(holder.OrganisationName))
 	}
-	id := nameUUID("holder", holder.Organisation)
+	id := NameUUID("holder", holder.Organisation)
 	owner.Set("id", fhir.NewString(id))
-	body := object(str("resourceType", "OperationOutcome"), field("meta", object(when("lastUpdated", now))),
-		list("contained", owner),
-		list("extension", extend(extSupportingInfo, field("valueReference", object(str("reference", "#"+id))))),
-		list("issue", object(str("severity", issue.Severity), str("code", issue.Type),
-			field("details", object(list("coding", coding(issue.Coding.System, issue.Coding.Code, issue.Coding.Display)))))))
+	body := fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)),
+		"contained", list(owner),
+		"extension", list(extend(extSupportingInfo, "valueReference", fhir.Object("reference", nonEmpty("#"+id)))),
+		"issue", list(fhir.Object("severity", nonEmpty(issue.Severity), "code", nonEmpty(issue.Type),
+			"details", fhir.Object("coding", list(coding(issue.Coding.System, issue.Coding.Code, issue.Coding.Display))))))
 	return fhir.Answer{Status: statusBadRequest, Body: body.JSON(), ContentType: ContentType}
 }

@@ -92,8 +92,10 @@ func Prepare(b *Bundle, now time.Time) ([]byte, error) {
 	}
 	a := algorithms[0]
 	digest := base64.StdEncoding.EncodeToString(a.sum(fragments(b)))
-	parameter := func(name, value string) *fhir.Value { return object(str("name", name), str("valueString", value)) }
-	return object(str("resourceType", "Parameters"), list("parameter",
+	parameter := func(name, value string) *fhir.Value {
+		return fhir.Object("name", nonEmpty(name), "valueString", nonEmpty(value))
+	}
+	return fhir.Object("resourceType", "Parameters", "parameter", list(
 		parameter("digest", base64.StdEncoding.EncodeToString([]byte(a.signedInfo(digest)))),
 		parameter("timestamp", string(fhir.AppendTimestamp(nil, now))),
 		parameter("algorithm", a.name))).JSON(), nil
@@ -111,8 +113,8 @@ func fragments(b *Bundle) []byte {
 	role := b.resolve(r.Get("requester"), r)
 	out := append(make([]byte, 0, len(b.compact)+1024), `<FragmentsToBeHashed><Fragment>`...)
 	out = leaf(out, "time", text(r, "authoredOn"))
-	out = leaf(out, "id", upper(text(extension(r.Get("groupIdentifier"), extLongID), "valueIdentifier", "value")))
-	out = leaf(out, "shortForm", upper(text(r, "groupIdentifier", "value")))
+	out = leaf(out, "id", strings.ToUpper(text(extension(r.Get("groupIdentifier"), extLongID), "valueIdentifier", "value")))
+	out = leaf(out, "shortForm", strings.ToUpper(text(r, "groupIdentifier", "value")))
 	out = append(out, `</Fragment>`...)
 	for _, signed := range []*fhir.Value{role, b.resolve(role.Get("practitioner"), role), b.resolve(role.Get("organization"), role), b.resolve(r.Get("subject"), r)} {
 		out = append(out, `<Fragment>`...)

@@ -79,8 +79,8 @@ func referringOrder(t *testing.T) *fhir.Value {
 	}
 	entries := root.Get("entry")
 	entries.Items = append(entries.Items,
-		entry(medicine, object(str("resourceType", "Medication"), field("code", concept("http://snomed.info/sct", "39732311000001104", "Amoxicillin 250mg capsules")))),
-		entry(pharmacy, object(str("resourceType", "Organization"), list("identifier", identified(organisationCode, "VNFKT")))))
+		entry(medicine, fhir.Object("resourceType", "Medication", "code", concept("http://snomed.info/sct", "39732311000001104", "Amoxicillin 250mg capsules"))),
+		entry(pharmacy, fhir.Object("resourceType", "Organization", "identifier", list(identified(organisationCode, "VNFKT")))))
 	return root
 }
 

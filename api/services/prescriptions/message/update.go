@@ -75,7 +75,7 @@ func parseUpdate(task *fhir.Value) (u prescriptions.Update, err error) {
 	if u.Person, err = personOf(identifier(task.Get("for"), nhsNumberSystem)); err != nil {
 		return u, badValue("NHS number is invalid.")
 	}
-	if u.Item = upper(identifier(task.Get("focus"), itemNumberSystem)); !fhir.IsUUID(u.Item) {
+	if u.Item = strings.ToUpper(identifier(task.Get("focus"), itemNumberSystem)); !fhir.IsUUID(u.Item) {
 		return u, badValue("Line item ID is invalid.")
 	}
 	if u.By.Organisation = odsCode(task.Get("owner")); u.By.Organisation == "" {
@@ -125,9 +125,9 @@ func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
 	}
 	answers := make([]*fhir.Value, len(entries))
 	for i, e := range entries {
-		line, outcome := "201 Created", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "No issues detected during validation."))
+		line, outcome := "201 Created", fhir.Object("severity", "information", "code", "informational", "diagnostics", "No issues detected during validation.")
 		if !e.Done {
-			line, outcome = "200 OK", object(str("severity", "information"), str("code", "informational"), str("diagnostics", "Data not committed due to issues in other entries."))
+			line, outcome = "200 OK", fhir.Object("severity", "information", "code", "informational", "diagnostics", "Data not committed due to issues in other entries.")
 		}
 		if e.Err != nil {
 			issue := updateIssue(e.Err)
@@ -137,13 +137,13 @@ func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
 			line = map[int]string{400: "400 Bad Request", 403: "403 Forbidden", 404: "404 Not Found", 409: "409 Conflict"}[issue.Status]
 			var details *fhir.Value
 			if c := issue.Coding; c.Code != "" {
-				details = object(list("coding", coding(c.System, c.Code, c.Display)))
+				details = fhir.Object("coding", list(coding(c.System, c.Code, c.Display)))
 			}
-			outcome = object(str("severity", "error"), str("code", issue.Type), field("details", details), str("diagnostics", issue.Diagnostics))
+			outcome = fhir.Object("severity", "error", "code", nonEmpty(issue.Type), "details", details, "diagnostics", nonEmpty(issue.Diagnostics))
 		}
-		answers[i] = object(str("fullUrl", e.FullURL), field("response", object(str("status", line),
-			field("outcome", object(str("resourceType", "OperationOutcome"), field("meta", object(when("lastUpdated", now))), list("issue", outcome))))))
+		answers[i] = fhir.Object("fullUrl", nonEmpty(e.FullURL), "response", fhir.Object("status", nonEmpty(line),
+			"outcome", fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)), "issue", list(outcome))))
 	}
-	body := object(str("resourceType", "Bundle"), str("type", "transaction-response"), list("entry", answers...))
+	body := fhir.Object("resourceType", "Bundle", "type", "transaction-response", "entry", list(answers...))
 	return fhir.Answer{Status: status, Body: body.JSON(), ContentType: ContentType}
 }

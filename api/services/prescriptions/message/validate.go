@@ -3,14 +3,11 @@ package message
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
 )
-
-func decimal(n int) string { return strconv.Itoa(n) }
 
 func sortedMembers(v *fhir.Value) []fhir.Property {
 	return slices.SortedFunc(slices.Values(v.Properties), func(a, b fhir.Property) int { return cmp.Compare(a.Name, b.Name) })

@@ -2,6 +2,7 @@ package message
 
 import (
 	"bytes"
+	"strconv"
 	"time"
 
 	"vertebra/api/fhir"
@@ -36,11 +37,11 @@ func (s Signatures) Verification(body []byte, originals Originals) ([]byte, erro
 		if err != nil {
 			return nil, err
 		}
-		results = append(results, object(str("name", decimal(i)), list("part",
-			object(str("name", "messageIdentifier"), field("valueIdentifier", order.Get("identifier"))),
-			object(str("name", "result"), field("resource", result)))))
+		results = append(results, fhir.Object("name", nonEmpty(strconv.Itoa(i)), "part", list(
+			fhir.Object("name", "messageIdentifier", "valueIdentifier", order.Get("identifier")),
+			fhir.Object("name", "result", "resource", result))))
 	}
-	return object(str("resourceType", "Parameters"), list("parameter", results...)).JSON(), nil
+	return fhir.Object("resourceType", "Parameters", "parameter", list(results...)).JSON(), nil
 }
 
 // verification is what is said of one order.
@@ -68,13 +69,13 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 			return nil, unsigned
 		}
 	}
-	issue := object(str("severity", "information"), str("code", "informational"))
+	issue := fhir.Object("severity", "information", "code", "informational")
 	if why != "" {
-		issue = object(str("severity", "error"), str("code", "invalid"),
-			field("details", object(list("coding", coding(spineSystem, "INVALID_VALUE", why)))),
-			list("expression", fhir.NewString("Provenance.signature.data")))
+		issue = fhir.Object("severity", "error", "code", "invalid",
+			"details", fhir.Object("coding", list(coding(spineSystem, "INVALID_VALUE", why))),
+			"expression", list(fhir.NewString("Provenance.signature.data")))
 	}
-	return object(str("resourceType", "OperationOutcome"), list("issue", issue)), nil
+	return fhir.Object("resourceType", "OperationOutcome", "issue", list(issue)), nil
 }
 
 // originalOf returns the stored order that a copy was made of, nil where there is none or the copy says something else.

@@ -22,7 +22,7 @@ func TestACopyIsJudgedByItsOriginal(t *testing.T) {
 	given := func(order []byte) string {
 		p := &prescriptions.Prescription{Course: prescriptions.Acute}
 		for _, r := range (&Bundle{root: tree(t, order)}).resources("MedicationRequest") {
-			p.Items = append(p.Items, prescriptions.Item{ID: upper(identifier(r, itemNumberSystem))})
+			p.Items = append(p.Items, prescriptions.Item{ID: strings.ToUpper(identifier(r, itemNumberSystem))})
 		}
 		items := make([]prescriptions.ItemStatus, len(p.Items))
 		for i := range items {

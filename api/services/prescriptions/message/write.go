@@ -3,6 +3,7 @@ package message
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,62 +13,35 @@ import (
 // ContentType is what the service answers in.
 const ContentType = "application/fhir+json; fhirVersion=4.0"
 
-// object makes a JSON object; members without a value are left out.
-func object(members ...fhir.Property) *fhir.Value {
-	v := &fhir.Value{Kind: fhir.KindObject, Properties: make([]fhir.Property, 0, len(members))}
-	for _, m := range members {
-		if m.Value != nil {
-			v.Properties = append(v.Properties, m)
-		}
+// The following functions return nil for an empty value, so that fhir.Object omits the field.
+
+func list(items ...*fhir.Value) *fhir.Value {
+	present := slices.DeleteFunc(append([]*fhir.Value(nil), items...), func(v *fhir.Value) bool { return v == nil })
+	if len(present) == 0 {
+		return nil
 	}
-	return v
+	return &fhir.Value{Kind: fhir.KindArray, Items: present}
 }
 
-// list is a member with what there is of items; left out when there is nothing.
-func list(name string, items ...*fhir.Value) fhir.Property {
-	there := fhir.NewArray()
-	for _, item := range items {
-		if item != nil {
-			there.Items = append(there.Items, item)
-		}
-	}
-	if len(there.Items) == 0 {
-		return fhir.Property{}
-	}
-	return field(name, there)
-}
-
-func field(name string, v *fhir.Value) fhir.Property { return fhir.Property{Name: name, Value: v} }
-
-// str is a member that is left out when s is empty.
-func str(name, s string) fhir.Property {
+func nonEmpty(s string) *fhir.Value {
 	if s == "" {
-		return fhir.Property{}
+		return nil
 	}
-	return field(name, fhir.NewString(s))
+	return fhir.NewString(s)
 }
 
-func count(name string, n int) fhir.Property {
-	return field(name, &fhir.Value{Kind: fhir.KindNumber, Text: strconv.Itoa(n)})
-}
-
-func truth(name string, is bool) fhir.Property {
-	return field(name, &fhir.Value{Kind: fhir.KindBool, Text: strconv.FormatBool(is)})
-}
-
-// when is an instant; left out when t is zero.
-func when(name string, t time.Time) fhir.Property {
+func instant(t time.Time) *fhir.Value {
 	if t.IsZero() {
-		return fhir.Property{}
+		return nil
 	}
-	return str(name, string(fhir.AppendTimestamp(nil, t)))
+	return fhir.NewString(string(fhir.AppendTimestamp(nil, t)))
 }
 
-func day(name string, t time.Time) fhir.Property {
+func date(t time.Time) *fhir.Value {
 	if t.IsZero() {
-		return fhir.Property{}
+		return nil
 	}
-	return str(name, t.UTC().Format(time.DateOnly))
+	return fhir.NewString(t.UTC().Format(time.DateOnly))
 }
 
 // identified is an Identifier; nil when value is empty.
@@ -75,7 +49,7 @@ func identified(system, value string) *fhir.Value {
 	if value == "" {
 		return nil
 	}
-	return object(str("system", system), str("value", value))
+	return fhir.Object("system", nonEmpty(system), "value", nonEmpty(value))
 }
 
 // identifiedBy is a reference by identifier; nil when value is empty.
@@ -83,32 +57,33 @@ func identifiedBy(system, value, display string) *fhir.Value {
 	if value == "" {
 		return nil
 	}
-	return object(field("identifier", identified(system, value)), str("display", display))
+	return fhir.Object("identifier", identified(system, value), "display", nonEmpty(display))
 }
 
 func coding(system, code, display string) *fhir.Value {
-	return object(str("system", system), str("code", code), str("display", display))
+	return fhir.Object("system", nonEmpty(system), "code", nonEmpty(code), "display", nonEmpty(display))
 }
 
 func concept(system, code, display string) *fhir.Value {
-	return object(list("coding", coding(system, code, display)))
+	return fhir.Object("coding", list(coding(system, code, display)))
 }
 
-func extend(url string, members ...fhir.Property) *fhir.Value {
-	return object(append([]fhir.Property{str("url", url)}, members...)...)
+// extend returns an extension with one field, whose name and value are as for fhir.Object.
+func extend(url string, name, value any) *fhir.Value {
+	return fhir.Object("url", nonEmpty(url), name, value)
 }
 
-func reference(uuid string) *fhir.Value { return object(str("reference", "urn:uuid:"+uuid)) }
+func reference(uuid string) *fhir.Value { return fhir.Object("reference", nonEmpty("urn:uuid:"+uuid)) }
 
 // repeatInformation is how many repeats there are and which this is.
 func repeatInformation(allowed, issued int) *fhir.Value {
-	return extend(extRepeat, list("extension",
-		extend("numberOfRepeatsAllowed", count("valueInteger", allowed)),
-		extend("numberOfRepeatsIssued", count("valueInteger", issued))))
+	return extend(extRepeat, "extension", list(
+		extend("numberOfRepeatsAllowed", "valueInteger", allowed),
+		extend("numberOfRepeatsIssued", "valueInteger", issued)))
 }
 
 // nameUUID makes a UUID out of what it is of: the same again for the same.
-func nameUUID(of ...string) string {
+func NameUUID(of ...string) string {
 	named := make([]byte, 0, 256)
 	for _, s := range of {
 		named = append(append(strconv.AppendInt(named, int64(len(s)), 10), ':'), s...)
@@ -120,30 +95,27 @@ func nameUUID(of ...string) string {
 	return x[:8] + "-" + x[8:12] + "-" + x[12:16] + "-" + x[16:20] + "-" + x[20:]
 }
 
-// NameUUID makes a UUID, in lower case, out of what it is of: the same again for the
-// same. It is how the id of an answer is the same when a request comes again.
-func NameUUID(of ...string) string { return nameUUID(of...) }
-
 func entry(uuid string, resource *fhir.Value) *fhir.Value {
-	return object(str("fullUrl", "urn:uuid:"+uuid), field("resource", resource))
+	return fhir.Object("fullUrl", nonEmpty("urn:uuid:"+uuid), "resource", resource)
 }
 
-// searchset is a Bundle of entries of which total count as found.
-func searchset(id string, now time.Time, total int, entries []*fhir.Value) *fhir.Value {
-	b := object(str("resourceType", "Bundle"), str("id", id),
-		field("meta", object(when("lastUpdated", now))),
-		field("identifier", identified(uuidSystem, id)),
-		str("type", "searchset"), count("total", total))
-	if len(entries) > 0 {
-		b.Set("entry", fhir.NewArray(entries...))
-	}
-	return b
+func matched(id string, resource *fhir.Value) fhir.Entry {
+	return fhir.Entry{FullURL: "urn:uuid:" + id, Mode: "match", Value: resource}
+}
+
+func included(id string, resource *fhir.Value) fhir.Entry {
+	return fhir.Entry{FullURL: "urn:uuid:" + id, Mode: "include", Value: resource}
+}
+
+func searchset(id string, now time.Time, total int, entries []fhir.Entry) []byte {
+	return fhir.Bundle{ID: id, Meta: fhir.Object("lastUpdated", instant(now)), Identifier: identified(uuidSystem, id),
+		Total: total, Entries: entries, SearchFirst: true}.JSON()
 }
 
 // Done is the OperationOutcome of what was done.
 func Done(now time.Time) []byte {
-	return object(str("resourceType", "OperationOutcome"), field("meta", object(when("lastUpdated", now))),
-		list("issue", object(str("severity", "information"), str("code", "informational")))).JSON()
+	return fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)),
+		"issue", list(fhir.Object("severity", "information", "code", "informational"))).JSON()
 }
 
 // stored reads JSON that the service itself has kept; nil when it is none.
