@@ -74,8 +74,7 @@ func number(i int) (string, bool) {
 	return string(n), ok
 }
 
-// TestTypes: each type's values, what counts as the same, and what is none; a pseudonym
-// opens to the value in its one spelling, and says nothing by its length.
+// TestTypes checks the normalisation, validation, round trip and pseudonym length of each type.
 func TestTypes(t *testing.T) {
 	d := newShelf().add(t, "dars-0001", 1, false)
 	for _, c := range []struct {
@@ -112,12 +111,11 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-// TestUnlinkable: the same value has other pseudonyms in another domain and as another
-// type, and none of them opens where it was not made.
+// A pseudonym differs between domains and types, and decrypts only in its own.
 func TestUnlinkable(t *testing.T) {
 	s := newShelf()
 	one, two := s.add(t, "dars-0001", 1, false), s.add(t, "dars-0002", 2, false)
-	// A domain of another name with the same key shares nothing either.
+	// That holds even for two domains with the same key.
 	twin := s.add(t, "dars-0003", 1, false)
 	for i := range 300 {
 		n, ok := number(i)
@@ -147,9 +145,7 @@ func TestUnlinkable(t *testing.T) {
 	}
 }
 
-// TestDistribution: pseudonyms of numbers that follow each other look drawn at random:
-// no two alike, each byte as often as each other, and half of all bits differ from one
-// to the next.
+// The pseudonyms of consecutive numbers are distinct, have uniform bytes, and differ in about half their bits.
 func TestDistribution(t *testing.T) {
 	d := newShelf().add(t, "dars-0001", 7, false)
 	seen := map[string]bool{}
@@ -184,7 +180,7 @@ func TestDistribution(t *testing.T) {
 	for _, n := range counts {
 		chi += (n - total/256) * (n - total/256) / (total / 256)
 	}
-	// 255 degrees of freedom: mean 255, standard deviation 22.6; five of those.
+	// With 255 degrees of freedom the mean is 255. Allow five standard deviations of 22.6.
 	if chi < 142 || chi > 368 {
 		t.Errorf("chi-squared %.1f over 255 degrees of freedom", chi)
 	}
@@ -193,8 +189,7 @@ func TestDistribution(t *testing.T) {
 	}
 }
 
-// TestRotation: a new key makes other pseudonyms, the old ones still open, and each can be
-// turned into the newest, or into another domain's, and not from a domain that it is not of.
+// After a rotation, old pseudonyms still decrypt, and can be converted to the new key or another domain.
 func TestRotation(t *testing.T) {
 	s := newShelf()
 	first := s.add(t, "dars-0001", 1, false)
@@ -224,8 +219,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestKeys: a domain is made once, whoever comes second; a key that is none, a domain that
-// is none, one that is not there.
+// Creating a domain is idempotent. Invalid keys, invalid names and unknown domains are rejected.
 func TestKeys(t *testing.T) {
 	s := newShelf()
 	d := s.add(t, "dars-0001", 1, false)
@@ -269,7 +263,6 @@ func refused(t *testing.T, what string, err error, status int) {
 	}
 }
 
-// TestRequests: what is no request.
 func TestRequests(t *testing.T) {
 	many := strings.TrimSuffix(strings.Repeat(`"x",`, 1001), ",")
 	for _, body := range []string{
@@ -286,8 +279,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// TestPseudonymise: answers in the order of the values; a value that is wrong is refused
-// with its place and never repeated; who opted out is taken out first.
+// The response keeps the order and omits opt-outs. An error gives a value's index without quoting it.
 func TestPseudonymise(t *testing.T) {
 	s := newShelf()
 	d, other := s.add(t, "d", 1, false), s.add(t, "e", 2, false)
@@ -334,7 +326,7 @@ func TestPseudonymise(t *testing.T) {
 	}
 }
 
-// TestAudit: who, what, why, and never what the pseudonyms stand for.
+// The record has the caller, purpose and pseudonyms, but not their values.
 func TestAudit(t *testing.T) {
 	q := deidentify.Request{Domain: "d", Type: deidentify.NHSNumber, Values: []string{"p1", "p2"}, Purpose: "safety recall"}
 	m, err := txn.Run(newShelf(), deidentify.AuditSubject("d"), func(tx *txn.Tx) error {
@@ -348,8 +340,7 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// TestAllow: each operation, each mode, each permission: only the one for the domain
-// and the operation counts.
+// Only the scope for both the operation and the domain grants access.
 func TestAllow(t *testing.T) {
 	for _, mode := range []access.Mode{"", access.Application, access.PrivilegedApplication, access.HealthcareWorker, access.Patient} {
 		for _, scope := range []string{"", "deid:pseudonymise:d", "deid:reidentify:d", "deid:pseudonymise:e", "deid:reidentify:e", "deid:reidentify:", "deid:*"} {
@@ -366,7 +357,7 @@ func TestAllow(t *testing.T) {
 	}
 }
 
-// FuzzReidentify: nothing that was not made opens, and nothing ends in a panic.
+// FuzzReidentify checks that a forged pseudonym neither decrypts nor causes a panic.
 func FuzzReidentify(f *testing.F) {
 	d := newShelf().add(f, "d", 1, false)
 	f.Add(pseudonym(f, d, deidentify.NHSNumber, "9990000018"))
@@ -380,7 +371,7 @@ func FuzzReidentify(f *testing.F) {
 	})
 }
 
-// FuzzRequest: any body is refused with an issue or can be answered.
+// FuzzRequest checks that any body gets a response or an issue.
 func FuzzRequest(f *testing.F) {
 	d := newShelf().add(f, "d", 1, false)
 	f.Add([]byte(`{"domain":"d","type":"postcode","values":["LS1 6AE"],"purpose":"x"}`))
@@ -421,7 +412,7 @@ func BenchmarkReidentify(b *testing.B) {
 	})
 }
 
-// BenchmarkRequest is one request of 10,000 numbers, from its body to its answer's.
+// BenchmarkRequest measures a request with 10,000 NHS numbers, including its JSON.
 func BenchmarkRequest(b *testing.B) {
 	d := newShelf().add(b, "d", 1, false)
 	body := []byte(`{"domain":"d","type":"nhs-number","values":[` + strings.TrimSuffix(strings.Repeat(`"9990000018",`, 10_000), ",") + `]}`)

@@ -1,14 +1,14 @@
-// Package deidentify turns what identifies a person into pseudonyms and, for whoever
-// may, back (contract services.md, section 5).
+// Package deidentify converts identifiers to pseudonyms and, for authorised callers, back.
+// docs/services/de-identification.md describes the API.
 //
-// A pseudonym is made by a deterministic, keyed transform (AES-SIV, RFC 5297) whose key
-// belongs to one domain, a release or agreement, and whose associated data are the
-// domain, the type and the version of the key. So equal values of one type are equal in
-// one domain, nothing joins two domains without both keys, and a pseudonym that was not
-// made here, or for another domain or type, does not open.
+// A pseudonym is the key version followed by the AES-SIV (RFC 5297) encryption of the normalised and padded value, in
+// base64url. The associated data are the domain, the type and the key version. Equal values therefore have equal
+// pseudonyms within a domain, two domains cannot be linked without both keys, and a forged pseudonym fails to decrypt.
+// Unlike an HMAC, this needs no lookup table.
 //
-// Contract: rules over values. Nothing here has a clock, a goroutine, a socket or state,
-// and everything is safe for concurrent use. Keys come from the caller, who keeps them in
-// the control group; they are in no error and no text. An error for the client is always
-// an *fhir.Issue; any other error is a fault of what is stored or of the Reader.
+// Keys are stored in the control group, survive a sandbox reset, and never appear in logs, errors or responses. A
+// rotation adds a key, and older pseudonyms still decrypt. Each re-identification is recorded before its response.
+//
+// A merged NHS number keeps its own pseudonym. Using the surviving number's would change earlier results, and decrypt
+// to a different value from the one that was sent.
 package deidentify

@@ -16,16 +16,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// KeyBytes is the length of a domain's key: two of AES-256.
+// KeyBytes is the length of a domain's key, which consists of two AES-256 keys.
 const KeyBytes = 64
 
-// Errors about a domain's keys. No text of them has a key.
+// The errors of key management.
 var (
-	// ErrBadDomain is returned for a domain that cannot be.
+	// ErrBadDomain is returned for an invalid domain name or key length.
 	ErrBadDomain = errors.New("deidentify: a domain is 1 to 64 letters, digits, hyphens and full stops")
-	// ErrUnknownDomain is returned for a domain that was not made.
+	// ErrUnknownDomain is returned for a domain that does not exist.
 	ErrUnknownDomain = errors.New("deidentify: unknown domain")
-	// ErrTooManyKeys is returned for a rotation beyond the version that a pseudonym can name.
+	// ErrTooManyKeys is returned when the next key version would not fit in a byte.
 	ErrTooManyKeys = errors.New("deidentify: the domain has had 255 keys")
 )
 
@@ -37,7 +37,7 @@ func IsDomain(s string) bool {
 	return s != "" && len(s) <= 64 && strings.IndexFunc(s, func(c rune) bool { return !ok(c) }) < 0
 }
 
-// KeysKey names the record of a domain's keys, in the control group.
+// KeysKey returns the record key of a domain's keys, which are in the control group.
 func KeysKey(domain string) record.Key {
 	return domainKeys.Key(record.Subject(record.ControlPrefix+"pseudonyms/"+domain), "")
 }
@@ -48,10 +48,8 @@ type storedKey struct {
 	Made int64  `json:"made"` // microseconds of cluster time
 }
 
-// AddKey decides that a domain has a key more, which new pseudonyms are made with; those
-// of older keys still open. Without rotate it does so only where the domain has none, so
-// that two nodes which make it at once make one. key is fresh from a source of
-// randomness and KeyBytes long.
+// AddKey creates a domain, or with rotate adds a key to an existing one. Creating an existing domain does nothing, so
+// concurrent attempts are safe. key must be KeyBytes random bytes.
 func AddKey(tx *txn.Tx, domain string, key []byte, now time.Time, rotate bool) error {
 	if !IsDomain(domain) || len(key) != KeyBytes {
 		return ErrBadDomain
@@ -81,12 +79,12 @@ var domainKeys = txn.Table[[]storedKey]{ID: record.PseudonymKeys, Decode: func(r
 	return keys, err
 }}
 
-// Domain makes and opens the pseudonyms of one domain. It is safe for concurrent use.
+// Domain creates and decrypts the pseudonyms of one domain. It is safe for concurrent use.
 type Domain struct {
 	name string
-	// versions are the ciphers of each type by version of the key, the first at 0.
+	// versions holds the ciphers of each key, oldest first.
 	versions []map[Type]*siv
-	// ids is the key of resources' ids. It comes from the first key, so that they stay the same after a rotation.
+	// ids is the HMAC key for resource IDs. It derives from the first key, so a rotation does not change them.
 	ids [sha256.Size]byte
 }
 
@@ -109,11 +107,11 @@ func NewDomain(name string, body []byte) (*Domain, error) {
 	return d, nil
 }
 
-// encoding is of pseudonyms: it needs no escape in JSON, URLs and file names.
+// encoding needs no escaping in JSON, URLs or file names.
 var encoding = base64.RawURLEncoding
 
-// AppendPseudonym appends the pseudonym of a value, which the newest key makes; false
-// when the value is none of the type.
+// AppendPseudonym appends a value's pseudonym under the newest key. It reports false if the value is invalid for its
+// type.
 func (d *Domain) AppendPseudonym(dst []byte, t Type, value string) ([]byte, bool) {
 	value, ok := t.canonical(value)
 	if !ok {
@@ -125,16 +123,16 @@ func (d *Domain) AppendPseudonym(dst []byte, t Type, value string) ([]byte, bool
 	return encoding.AppendEncode(dst, text), true
 }
 
-// Name is the domain's.
+// Name returns the domain's name.
 func (d *Domain) Name() string { return d.name }
 
-// OfNumber is the pseudonym of an NHS number.
+// OfNumber returns the pseudonym of an NHS number.
 func (d *Domain) OfNumber(n fhir.Number) string {
 	pseudonym, _ := d.AppendPseudonym(nil, NHSNumber, string(n))
 	return string(pseudonym)
 }
 
-// ID is what stands for a resource's id in a release: 32 hexadecimal digits, which cannot be turned back.
+// ID returns an irreversible replacement for a resource ID, as 32 hexadecimal digits.
 func (d *Domain) ID(resourceType, id string) string {
 	mac := hmac.New(sha256.New, d.ids[:])
 	mac.Write([]byte(resourceType + "/" + id))
@@ -144,14 +142,13 @@ func (d *Domain) ID(resourceType, id string) string {
 // maxPseudonymBytes is the length of the longest pseudonym.
 const maxPseudonymBytes = 140
 
-// Reidentify returns the value that a pseudonym stands for; false for what was not made
-// of that type in this domain.
+// Reidentify decrypts a pseudonym. It reports false unless the pseudonym belongs to this domain and type.
 func (d *Domain) Reidentify(t Type, pseudonym string) (string, bool) {
 	if len(pseudonym) > maxPseudonymBytes {
 		return "", false
 	}
 	sealed, err := encoding.Strict().DecodeString(pseudonym)
-	// Line ends are skipped even by a strict decoder: a pseudonym would have many spellings.
+	// Even a strict decoder skips line breaks, which would give a pseudonym many valid forms.
 	if err != nil || len(sealed) == 0 || strings.ContainsAny(pseudonym, "\r\n") {
 		return "", false
 	}
@@ -163,11 +160,10 @@ func (d *Domain) Reidentify(t Type, pseudonym string) (string, bool) {
 	if !ok {
 		return "", false
 	}
-	return t.canonical(strings.TrimSuffix(strings.TrimRight(string(plain), "\x00"), "\x80")) // without what padded added
+	return t.canonical(strings.TrimSuffix(strings.TrimRight(string(plain), "\x00"), "\x80")) // remove the padding
 }
 
-// People are those whom the pseudonyms of a request stand for; none where they are not of NHS
-// numbers.
+// People returns the NHS numbers behind a request's pseudonyms, or nil for other types.
 func (d *Domain) People(q Request) (people []fhir.Number) {
 	if q.Type != NHSNumber {
 		return nil
@@ -180,9 +176,8 @@ func (d *Domain) People(q Request) (people []fhir.Number) {
 	return people
 }
 
-// Rekey turns a pseudonym of one domain into that of another, or of an old key into one of
-// the newest, without the value leaving this function; false as Reidentify's. No route
-// leads here: linking domains is for the service alone.
+// Rekey converts a pseudonym to the newest key of the same or another domain, without exposing the value. It
+// deliberately has no route, because clients must not link domains.
 func Rekey(from, to *Domain, t Type, pseudonym string) (string, bool) {
 	value, ok := from.Reidentify(t, pseudonym)
 	if !ok {

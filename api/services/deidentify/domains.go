@@ -14,18 +14,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// keysAge is how long after a rotation a node may go by the older key, which opens pseudonyms still. Every node follows the
-// control group.
+// keysAge is how long after a rotation a node may still encrypt with the previous key.
 const keysAge = time.Second
 
-// domains holds the domains whose keys were read, since a cipher's key schedule costs more than a pseudonym. It is safe for
-// concurrent use.
+// domains caches ciphers, because a key schedule costs more than a pseudonym. It is safe for concurrent use.
 type domains struct {
 	env *service.Env
-	// named are made at first use; all others by an operator.
+	// named lists the domains that are created on first use.
 	named []string
 	mu    sync.Mutex
-	read  map[string]versioned // as many as there are domains, which an operator makes
+	read  map[string]versioned // bounded, because only operators define domains
 }
 
 type versioned struct {
@@ -33,7 +31,7 @@ type versioned struct {
 	domain  *Domain
 }
 
-// domain returns a domain with the keys that it has now.
+// domain returns a domain with its current keys.
 func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 	domain, err := d.readWithin(ctx, name, keysAge)
 	if err == nil && domain == nil && slices.Contains(d.named, name) {
@@ -47,8 +45,8 @@ func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 	return domain, err
 }
 
-// DomainAt returns a domain with the keys that it has in some views, or now where they are nil. One of the named domains is made
-// at its first use.
+// DomainAt returns a domain with the keys that it has in a snapshot. If at is nil, it uses the current keys, and
+// creates the domain if it is one of named.
 func DomainAt(ctx context.Context, env *service.Env, named []string, name string, at people.ViewFunc) (domain *Domain, err error) {
 	if at == nil {
 		return (&domains{env: env, named: named}).domain(ctx, name)
@@ -63,7 +61,7 @@ func DomainAt(ctx context.Context, env *service.Env, named []string, name string
 	return domain, err
 }
 
-// readWithin returns the domain as it was at most so long ago; nil if there was none.
+// readWithin returns a domain from data up to age old, or nil if it does not exist.
 func (d *domains) readWithin(ctx context.Context, name string, age time.Duration) (domain *Domain, err error) {
 	key := KeysKey(name)
 	err = d.env.Store.Within(age)(ctx, key.Subject, func(r record.Reader) error {
@@ -89,8 +87,7 @@ func (d *domains) readWithin(ctx context.Context, name string, age time.Duration
 	return domain, err
 }
 
-// makeKey gives a domain of pseudonyms a key: its first, or with rotate one more, which new pseudonyms are made with. The
-// key is drawn here and goes to the control group and nowhere else. Errors: those of this package and of the cluster.
+// makeKey generates and stores a domain's first key, or with rotate its next one.
 func makeKey(ctx context.Context, env *service.Env, name string, rotate bool) error {
 	var key [KeyBytes]byte
 	if _, err := io.ReadFull(env.Random, key[:]); err != nil {

@@ -13,13 +13,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// contentType is what the service's bodies are in.
+// contentType is the type of request and response bodies.
 const contentType = "application/json"
 
 // Operation is one of the service's operations.
 type Operation uint8
 
-// The operations (contract section 5).
+// The operations.
 const (
 	// OpPseudonymise: POST /pseudonymise.
 	OpPseudonymise Operation = iota + 1
@@ -27,17 +27,17 @@ const (
 	OpReidentify
 )
 
-// Bounds of a request. A re-identification is written down with its pseudonyms.
+// The limits of a request. Re-identification has a lower one, because its pseudonyms are stored.
 const (
 	maxPseudonymised = 10_000
 	maxReidentified  = 1_000
 	maxPurposeBytes  = 500
 )
 
-// words are those of the R4 services.
+// words holds the error codes of the R4 services.
 var words = fhir.SpineWords
 
-// scope is the permission that an operation needs in a domain.
+// scope returns the scope that the operation requires in a domain.
 func (op Operation) scope(domain string) string {
 	if op == OpReidentify {
 		return "deid:reidentify:" + domain
@@ -45,9 +45,7 @@ func (op Operation) scope(domain string) string {
 	return "deid:pseudonymise:" + domain
 }
 
-// Allow reports, as an error, that the caller may not use the operation in the domain:
-// whoever has the permission for both may, but a patient, whose token is for one's own
-// record.
+// Allow returns an error if the caller is a patient, or lacks the scope for the operation and the domain.
 func Allow(op Operation, domain string, caller access.Caller) error {
 	known := op == OpPseudonymise || op == OpReidentify
 	if known && caller.Mode != "" && caller.Mode != access.Patient && slices.Contains(caller.Scopes, op.scope(domain)) {
@@ -64,7 +62,7 @@ type Request struct {
 	Purpose string
 }
 
-// ParseRequest reads a body. Whether there is such a domain is asked with UnknownDomain.
+// ParseRequest parses a body. It does not check that the domain exists.
 func ParseRequest(op Operation, body []byte) (Request, error) {
 	sent, err := fhir.ParseJSON(body)
 	if err != nil {
@@ -102,18 +100,16 @@ func ParseRequest(op Operation, body []byte) (Request, error) {
 	return q, nil
 }
 
-// UnknownDomain: 400, there is no such domain.
+// UnknownDomain returns the 400 error for a domain that does not exist.
 func UnknownDomain() *fhir.Issue { return words.BadValue("The domain is unknown") }
 
-// IsRelease reports whether the request is a release for research or planning, from which
-// those who opted out are taken first.
+// IsRelease reports whether the purpose is research or planning, to which opt-outs apply.
 func (q Request) IsRelease() bool {
 	purpose := strings.ToLower(q.Purpose)
 	return strings.Contains(purpose, "research") || strings.Contains(purpose, "planning")
 }
 
-// Numbers are the values as NHS numbers, none for other types; an issue for a value
-// that is none.
+// Numbers parses the values as NHS numbers. It returns nil for other types.
 func (q Request) Numbers() ([]fhir.Number, error) {
 	if q.Type != NHSNumber {
 		return nil, nil
@@ -129,7 +125,7 @@ func (q Request) Numbers() ([]fhir.Number, error) {
 	return numbers, nil
 }
 
-// Without returns the request without the values of those who opted out.
+// Without returns the request without the patients who have opted out.
 func (q Request) Without(optedOut []bool) Request {
 	kept := make([]string, 0, len(q.Values))
 	for i, value := range q.Values {
@@ -141,7 +137,7 @@ func (q Request) Without(optedOut []bool) Request {
 	return q
 }
 
-// invalid is 400 for the value at index i, which is not repeated: it identifies.
+// invalid returns the 400 error for the value at index i. It does not quote the value, which is personal data.
 func (q Request) invalid(i int) *fhir.Issue {
 	if q.Type == NHSNumber {
 		issue := words.InvalidNumber()
@@ -151,7 +147,7 @@ func (q Request) invalid(i int) *fhir.Issue {
 	return words.BadValue(fmt.Sprintf("Value %d is no %s", i, q.Type))
 }
 
-// Pseudonymise answers POST /pseudonymise: the pseudonyms in the order of the values.
+// Pseudonymise returns the response to POST /pseudonymise, in the order of the values.
 func Pseudonymise(d *Domain, q Request) (fhir.Answer, error) {
 	body := append(make([]byte, 0, 16+64*len(q.Values)), `{"values":[`...)
 	for i, value := range q.Values {
@@ -167,8 +163,7 @@ func Pseudonymise(d *Domain, q Request) (fhir.Answer, error) {
 	return fhir.Answer{Status: 200, ContentType: contentType, Body: append(body, ']', '}')}, nil
 }
 
-// Reidentify answers POST /reidentify: the values in the order of the pseudonyms. It may
-// be sent only once Audit's mutation is made.
+// Reidentify returns the response to POST /reidentify. It must not be sent until [Audit] has been committed.
 func Reidentify(d *Domain, q Request) (fhir.Answer, error) {
 	values := make([]string, len(q.Values))
 	for i, pseudonym := range q.Values {
@@ -182,11 +177,10 @@ func Reidentify(d *Domain, q Request) (fhir.Answer, error) {
 	return fhir.Answer{Status: 200, ContentType: contentType, Body: body}, err
 }
 
-// AuditSubject is where the re-identifications of a domain are written down.
+// AuditSubject returns the subject that stores a domain's re-identifications.
 func AuditSubject(domain string) record.Subject { return record.Subject("pseudonyms/" + domain) }
 
-// audited is what is written down: who turned what back, and why. It has the pseudonyms
-// and never what they stand for.
+// audited is the stored record of a re-identification. It has the pseudonyms, but never their values.
 type audited struct {
 	Time         time.Time `json:"time"`
 	Application  string    `json:"application"`
@@ -197,7 +191,7 @@ type audited struct {
 	Pseudonyms   []string  `json:"pseudonyms"`
 }
 
-// Audit is the record of a re-identification. request is what a retry is known by.
+// Audit records a re-identification.
 func Audit(tx *txn.Tx, q Request, caller access.Caller, request record.RequestID, now time.Time) error {
 	body, err := json.Marshal(audited{now.UTC(), caller.Application, caller.User, caller.Organisation, q.Type, q.Purpose, q.Values})
 	subject := AuditSubject(q.Domain)

@@ -40,7 +40,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// OptedOut says of each number whether its person had opted out of research and planning before a time.
+// OptedOut reports for each NHS number whether the patient had opted out by the given time.
 type OptedOut func(ctx context.Context, env *service.Env, before time.Time, numbers []fhir.Number) ([]bool, error)
 
 type server struct {
@@ -50,8 +50,8 @@ type server struct {
 	optedOut OptedOut
 }
 
-// parse reads a request and finds its domain. That there is such a domain is asked before what the caller may do in it, as
-// the contract has the one 400 and the other 403.
+// parse parses a request, finds its domain and authorises the caller. An unknown domain (400) is reported before a
+// missing scope (403).
 func (s *server) parse(ctx context.Context, op Operation, body []byte, c service.Call) (Request, *Domain, error) {
 	q, err := ParseRequest(op, body)
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		for _, number := range numbers { // a call for a person's pseudonym is one about the person
+		for _, number := range numbers {
 			c.Audit().AddPatient(record.Subject(number))
 		}
 		if q.IsRelease() && numbers != nil {
@@ -90,7 +90,7 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 	})
 }
 
-// Reidentify implements vertebrav1.DeidentifyServer. The caller is written down before anything is answered.
+// Reidentify implements vertebrav1.DeidentifyServer. It records the request before it responds.
 func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest) (*httpbody.HttpBody, error) {
 	reidentify := service.Operation{Name: "Reidentify", Writes: true, Body: service.Body(r.GetBody())}
 	return s.env.Server.Serve(ctx, reidentify, func(ctx context.Context, c service.Call) (fhir.Answer, error) {

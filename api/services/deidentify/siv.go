@@ -13,27 +13,24 @@ const blockBytes = aes.BlockSize
 // block is one block of the cipher.
 type block [blockBytes]byte
 
-// siv is AES-SIV (RFC 5297) for fixed associated data: deterministic authenticated
-// encryption. It is safe for concurrent use.
+// siv implements AES-SIV (RFC 5297), a deterministic authenticated encryption, for fixed associated data. It is safe
+// for concurrent use.
 //
-// It is our own because neither the standard library nor a module that the house has
-// knows it, and because S2V over the associated data is the same for millions of values:
-// done once, what is left of a value of one block is two block operations.
+// The standard library has no SIV. This one computes S2V over the associated data once, so a value of one block costs
+// only two block operations.
 type siv struct {
 	mac, ctr cipher.Block
 	// whole and padded are CMAC's subkeys (RFC 4493, 2.3).
 	whole, padded block
 	// before is S2V over everything but the plaintext.
 	before block
-	// scratch holds *sivScratch: what passes through the cipher's interface escapes, and
-	// would be allocated for each value.
+	// scratch pools *sivScratch, because buffers passed to cipher.Block escape to the heap.
 	scratch *sync.Pool
 }
 
 type sivScratch struct{ state, count, stream block }
 
-// newSIV returns a SIV. The key's first half is for S2V, the other for CTR; each is a key
-// of AES.
+// newSIV returns a cipher that uses the first half of key for S2V, and the second for CTR.
 func newSIV(key []byte, associated ...[]byte) (*siv, error) {
 	half := len(key) / 2
 	mac, err := aes.NewCipher(key[:half])
@@ -88,8 +85,7 @@ func (s *siv) cmac(scratch *sivScratch, message []byte) block {
 	return *state
 }
 
-// vector is S2V with the plaintext as its last string. longest is scratch for a copy of
-// it, returned for the next call.
+// vector completes S2V with the plaintext. copied is a scratch buffer, which it returns for reuse.
 func (s *siv) vector(scratch *sivScratch, plain, copied []byte) (v block, _ []byte) {
 	if len(plain) < blockBytes {
 		t := s.before
@@ -104,7 +100,7 @@ func (s *siv) vector(scratch *sivScratch, plain, copied []byte) (v block, _ []by
 	return s.cmac(scratch, copied), copied
 }
 
-// xor encrypts or decrypts in place with CTR, begun at a vector.
+// xor encrypts or decrypts text in place, in CTR mode with v as the IV.
 func (s *siv) xor(scratch *sivScratch, v block, text []byte) {
 	scratch.count = v
 	scratch.count[8] &= 0x7f // RFC 5297, 2.6: so that 32 bit counters never overflow
@@ -128,8 +124,7 @@ func (s *siv) seal(dst, plain []byte) []byte {
 	return dst
 }
 
-// open returns the plaintext of what seal made, or false for anything else. It changes
-// sealed.
+// open decrypts the output of seal in place, and reports whether it is authentic.
 func (s *siv) open(sealed []byte) ([]byte, bool) {
 	if len(sealed) < blockBytes {
 		return nil, false

@@ -19,7 +19,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// TestVectors: the examples of RFC 5297, appendix A.
+// TestVectors checks the examples in appendix A of RFC 5297.
 func TestVectors(t *testing.T) {
 	for _, c := range []struct {
 		key        string
@@ -61,8 +61,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-// TestSealOpens: whatever is sealed opens to itself, and not with one bit changed, nor
-// with other associated data.
+// A round trip succeeds, but fails after a bit flip or with other associated data.
 func TestSealOpens(t *testing.T) {
 	key := make([]byte, KeyBytes)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(key)

@@ -9,10 +9,10 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Type is what a value is.
+// Type is the kind of identifier that is pseudonymised.
 type Type string
 
-// The types of the contract.
+// The supported types.
 const (
 	NHSNumber      Type = "nhs-number"
 	PersonID       Type = "person-id"
@@ -26,14 +26,13 @@ func types() []Type {
 	return []Type{NHSNumber, PersonID, LocalPatientID, Postcode, DateOfBirth, DateOfDeath}
 }
 
-// maxValueBytes bounds an id that is not ours to know the form of.
+// maxValueBytes limits the length of a free-form ID.
 const maxValueBytes = 64
 
-// postcodePattern is a postcode without its blank.
+// postcodePattern matches a postcode without its space.
 var postcodePattern = regexp.MustCompile(`^[A-Z]{1,2}[0-9][A-Z0-9]?[0-9][A-Z]{2}$`)
 
-// canonical is the one spelling of a value, so that equal values give equal
-// pseudonyms; false for what is no value of the type.
+// canonical normalises a value, so that equal values have equal pseudonyms. It reports false for an invalid value.
 func (t Type) canonical(value string) (string, bool) {
 	switch t {
 	case NHSNumber:
@@ -49,13 +48,12 @@ func (t Type) canonical(value string) (string, bool) {
 		}
 		return code[:len(code)-3] + " " + code[len(code)-3:], true
 	}
-	value = strings.TrimSpace(value) // which is no part of an id, and a column of a file often has it
+	value = strings.TrimSpace(value) // columns in files are often padded
 	ok := value != "" && len(value) <= maxValueBytes && utf8.ValidString(value) && strings.IndexFunc(value, unicode.IsControl) < 0
 	return value, ok
 }
 
-// padded is the value as it is encrypted: in whole blocks, so that a short postcode's
-// pseudonym is as long as a long one's.
+// padded appends the value padded to whole blocks, so that a pseudonym does not reveal its exact length.
 func padded(dst []byte, value string) []byte {
 	dst = append(append(dst, value...), 0x80)
 	for len(dst)%blockBytes != 0 {

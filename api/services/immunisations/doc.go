@@ -1,9 +1,5 @@
-// Package immunisations keeps vaccination records: one FHIR R4 Immunization for each dose, with the
-// person who had it (contract immunisations.md).
+// Package immunisations stores vaccinations, as one FHIR R4 Immunization per dose in the patient's shard.
 //
-// Contract: [Service] declares the service and [Serve] returns its operations. Records arrive in
-// three ways: over the service's own interface, from `vertebra load`, and in published messages
-// of the event vaccinations-1. All three pass the same validation. Rules are pure functions of a
-// record.Reader and the request. An error for the client is an *fhir.Issue; any other error is a
-// fault of the cluster or of what is stored. Everything is safe for concurrent use.
+// Records arrive through the API, from `vertebra load`, and in published vaccinations-1 messages. All three pass the
+// same validation. DESIGN.md explains how a supplier's identifier stays unique across shards.
 package immunisations

@@ -10,28 +10,28 @@ import (
 	"vertebra/api/fhir"
 )
 
-// maxFaults bounds what one refusal reports.
+// maxFaults limits the faults in one error.
 const maxFaults = 50
 
-// element is a part of a resource under validation, with the path that error texts name it by.
-// value is nil where the resource has no such part: all checks but require pass then.
+// element is a part of a resource under validation, with its path for error messages. If it is absent, value is nil and
+// all checks except require pass.
 type element struct {
 	value  *fhir.Value
 	path   string
 	faults *[]string
 }
 
-// report notes a fault, once.
+// report records a fault, unless it is a duplicate.
 func (e element) report(text string) {
 	if len(*e.faults) < maxFaults && !slices.Contains(*e.faults, text) {
 		*e.faults = append(*e.faults, text)
 	}
 }
 
-// fault is report with the path in front.
+// fault records a fault that starts with the element's path.
 func (e element) fault(format string, a ...any) { e.report(e.path + " " + fmt.Sprintf(format, a...)) }
 
-// is reports whether the element is there and of a kind. Another kind is a fault.
+// is reports whether the element is present and has the given kind. It records a fault for any other kind.
 func (e element) is(kind fhir.Kind, name string) bool {
 	if e.value != nil && e.value.Kind != kind {
 		e.fault("must be %s", name)
@@ -52,7 +52,7 @@ func (e element) at(i int) element {
 	return element{e.value.At(i), fmt.Sprintf("%s[%d]", e.path, i), e.faults}
 }
 
-// where is the first item of an array that has a text at a dotted path.
+// where returns the first item of an array that has the given text at a dotted path.
 func (e element) where(path, text string) element {
 	found := element{nil, fmt.Sprintf("%s[?(@.%s=='%s')]", e.path, path, text), e.faults}
 	for _, item := range e.value.List() {
@@ -68,7 +68,7 @@ func (e element) where(path, text string) element {
 	return found
 }
 
-// items checks an array that is not empty, and returns its items.
+// items checks that the element is a non-empty array, and returns its items.
 func (e element) items() []element {
 	if e.is(fhir.KindArray, "an array") && len(e.value.Items) == 0 {
 		e.fault("must be a non-empty array")
@@ -80,7 +80,7 @@ func (e element) items() []element {
 	return all
 }
 
-// only checks an array of one item, and returns the first.
+// only checks that the element is an array of one item, and returns that item.
 func (e element) only() element {
 	if e.is(fhir.KindArray, "an array") && len(e.value.Items) != 1 {
 		e.fault("must be an array of length 1")
@@ -88,7 +88,7 @@ func (e element) only() element {
 	return e.at(0)
 }
 
-// text checks a string that is not blank, and reports whether it is one.
+// text checks and reports whether the element is a non-blank string.
 func (e element) text() bool {
 	if !e.is(fhir.KindString, "a string") {
 		return false
@@ -100,7 +100,7 @@ func (e element) text() bool {
 	return !blank
 }
 
-// texts is text for each of several members.
+// texts checks that the named fields are non-blank strings.
 func (e element) texts(names ...string) {
 	for _, name := range names {
 		e.get(name).text()
@@ -119,7 +119,7 @@ func (e element) oneOf(choices ...string) {
 	}
 }
 
-// day checks a full date, and returns it; the zero Date for anything else.
+// day checks that the element is a full date, and returns it or the zero Date.
 func (e element) day() fhir.Date {
 	if !e.is(fhir.KindString, "a string") {
 		return fhir.Date{}
@@ -172,7 +172,7 @@ func (e element) snomed() {
 	}
 }
 
-// closed reports the members of a resource that the service does not take.
+// closed records a fault for each field that is not in the space-separated list.
 func (e element) closed(kind, allowed string) {
 	if e.value == nil {
 		return
@@ -185,7 +185,7 @@ func (e element) closed(kind, allowed string) {
 	}
 }
 
-// require reports the members that are absent.
+// require records a fault for each named field that is absent.
 func (e element) require(names ...string) {
 	for _, name := range names {
 		if member := e.get(name); member.value == nil {

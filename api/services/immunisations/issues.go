@@ -8,10 +8,10 @@ import (
 	"vertebra/api/fhir"
 )
 
-// errorSystem is the code system of the service's refusals (contract 2).
+// errorSystem is the code system of the service's errors.
 const errorSystem = "https://fhir.nhs.uk/Codesystem/http-error-codes"
 
-// refuse is an issue whose coding is its code in capitals.
+// refuse returns an issue whose code is its type in upper case.
 func refuse(status int, code, diagnostics string) *fhir.Issue {
 	return &fhir.Issue{Status: status, Severity: "error", Type: code, Diagnostics: diagnostics,
 		Coding: fhir.Coding{System: errorSystem, Code: strings.ToUpper(code)}}
@@ -32,7 +32,7 @@ func notFound(id string) error {
 	return refuse(404, "not-found", "Immunization resource does not exist. ID: "+id)
 }
 
-// outcome is an issue as the service answers it: in an OperationOutcome with an id and a profile.
+// outcome renders an issue as an OperationOutcome with an ID and a profile.
 type outcome struct {
 	*fhir.Issue
 	id string

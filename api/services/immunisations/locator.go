@@ -12,10 +12,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxHeldBytes bounds the locator's answer. It is larger than a search's, since it cannot be narrowed.
+// maxHeldBytes limits the locator's response. It exceeds the limit of a search, because the client cannot narrow it.
 const maxHeldBytes = 16 << 20
 
-// Held implements service.Holder. The locator answers as a search for every type that the caller may search for does.
+// recordKind lets the locator load vaccinations, and read all the types that the caller may search.
 func (s *server) recordKind() service.Held {
 	read := func(ctx context.Context, c service.Call) (service.Reading, error) {
 		may := permissionsOf(c.Caller(), false)

@@ -14,11 +14,11 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// errNotKept ends the keeping of a message that must not change the stored record.
+// errNotKept means that a message must not change the stored record.
 var errNotKept = errors.New("immunisations: the message is only forwarded")
 
-// Keep implements service.PublishHook: a message of vaccinations-1 that holds all that a record needs creates,
-// replaces or deletes the record of its identifier. Any other is only forwarded (contract 9).
+// onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A message that is
+// incomplete, outdated or from another supplier is only forwarded.
 func (s *server) onPublish(ctx context.Context, c service.Call, message service.Published) error {
 	if message.Event != "vaccinations-1" || !s.env.Cluster.Enabled() {
 		return nil
@@ -57,8 +57,8 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	return err
 }
 
-// fromMessage says in R4 what a message says in STU3, by the profile CareConnect-Immunization-1. What the
-// message lacks is left out, for validation to find.
+// fromMessage converts an STU3 message with a CareConnect-Immunization-1 to an R4 Immunization. It leaves missing
+// fields for validation to report.
 func fromMessage(bundle *fhir.Value, person fhir.Number) *fhir.Value {
 	header := bundle.Get("entry").At(0).Get("resource")
 	resolve := func(reference *fhir.Value) *fhir.Value {
@@ -69,7 +69,7 @@ func fromMessage(bundle *fhir.Value, person fhir.Number) *fhir.Value {
 		}
 		return nil
 	}
-	// coded is the identifier of an organisation or a place.
+	// coded returns the identifier of an organisation or a location.
 	coded := func(reference *fhir.Value) *fhir.Value {
 		id := cmp.Or(resolve(reference).Get("identifier").At(0), reference.Get("identifier"))
 		return fhir.Object("system", id.Get("system"), "value", id.Get("value"))

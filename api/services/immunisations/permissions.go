@@ -6,8 +6,8 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// table lets every caller come to the operations' own checks: the contract refuses a malformed id
-// or search before a caller without permission.
+// table returns the access policy. It is enforced late, because a malformed ID or search is reported before a missing
+// permission.
 func table() access.Table {
 	var lines access.Table
 	apis := []string{"immunisation-fhir-api"}
@@ -20,11 +20,11 @@ func table() access.Table {
 	return lines
 }
 
-// permissions are the letters of CRUDS that a caller has, by vaccine type; "*" is every type (contract 3).
+// permissions maps a vaccine type, or "*" for all types, to the caller's letters of CRUDS.
 type permissions map[string]string
 
-// permissionsOf reads an application's scopes imms:TYPE.LETTERS. Users read every type and write
-// none, so for an operation that writes they have no permission at all.
+// permissionsOf parses an application's scopes, which have the form imms:TYPE.LETTERS. Users may read every type, and
+// have no permissions if writes is set.
 func permissionsOf(caller access.Caller, writes bool) permissions {
 	p := permissions{}
 	switch caller.Mode {

@@ -11,10 +11,10 @@ import (
 	"vertebra/api/framework/people"
 )
 
-// maxSearchBytes bounds the answer of a search (contract 8).
+// maxSearchBytes limits the size of a search response.
 const maxSearchBytes = 1 << 20
 
-// query is a search: by person, or by identifier.
+// query is a search by patient or by identifier.
 type query struct {
 	person fhir.Number
 	// wants reports whether a vaccine type is asked for and permitted.
@@ -23,10 +23,10 @@ type query struct {
 	from, to string
 
 	identifier identifier
-	// brief: only the id and the version are asked for.
+	// brief requests only the ID and the version.
 	brief bool
 
-	// self is the query of the answer's link, and warnings say what was left out.
+	// self is the query string of the self link. warnings describes the ignored parts of the search.
 	self     string
 	warnings []*fhir.Issue
 	maxBytes int
@@ -38,7 +38,7 @@ func (q *query) warn(code, diagnostics string) {
 	q.warnings = append(q.warnings, issue)
 }
 
-// parameters are those of a search, each split at its commas.
+// parameters holds the comma-separated values of each search parameter.
 type parameters map[string][]string
 
 // parseQuery parses the parameters of a search. It checks them in the same order as the public API.

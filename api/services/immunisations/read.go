@@ -21,14 +21,14 @@ func (s stored) show(to people.Patient) (*fhir.Value, error) {
 	return resource, err
 }
 
-// isPractitioner reports whether a performer is the contained Practitioner: validation lets it refer to nothing else within the resource.
+// isPractitioner reports whether a performer is the contained Practitioner. Validation allows no other local reference.
 func isPractitioner(performer *fhir.Value) bool {
 	reference := performer.Get("actor").Get("reference").Str()
 	return reference != "" && reference[0] == '#' && performer.Get("actor").Get("type").Str() != "Organization"
 }
 
-// readOne reads the record that an alias leads to, for a caller who needs a letter for its type. It
-// returns the zero record where there is no current one to be found.
+// readOne returns the record that an alias leads to, if the caller has the permission letter for its type. It returns
+// the zero record if there is none, or if it is deleted or hidden.
 func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, letter string, read func(record.Reader, record.Subject) (stored, error)) (stored, people.Patient, error) {
 	n, err := s.locate(ctx, c, name)
 	if err != nil || n == "" {

@@ -11,18 +11,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// attributesFormat is the first byte of a record's attributes; on disk.
+// attributesFormat is the first byte of the stored attributes.
 const attributesFormat = 1
 
-// stored is a vaccination as it is kept. All but the record itself is in its attributes, so that a
-// search decodes only what it answers with.
+// stored is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
+// that it returns.
 type stored struct {
-	// record is the zero one for a vaccination that is not stored yet.
+	// record has version 0 until the vaccination is stored.
 	record record.Record
-	// version is the one that clients see.
+	// version is meta.versionId. Unlike the record's version, it does not change on deletion.
 	version uint64
 	deleted bool
-	// attempt is the one that the identifier's alias names while the record is current.
+	// attempt matches the identifier's alias while the record is current.
 	attempt alias.Attempt
 	// identifier is the ID of that alias.
 	identifier string
@@ -35,21 +35,21 @@ type stored struct {
 	move
 }
 
-// identifierKey names the record that says which of a person's vaccinations has an identifier.
+// identifierKey returns the key of the record that maps an identifier to a patient's vaccination.
 func identifierKey(person record.Subject, identifier alias.Name) record.Key {
 	return record.Key{Subject: person, Table: record.ImmunisationIdentifiers, Rest: identifier.ID}
 }
 
-// idName is a record's id as aliases know it.
+// idName returns the alias name of a record's ID.
 func idName(id string) alias.Name { return alias.Name{Kind: "immunization", ID: id} }
 
 func (s stored) id() string { return s.record.Key.Rest }
 
 func (s stored) current() bool { return s.record.Version != 0 && !s.deleted }
 
-// occurred is the time of the vaccination; of a date, its beginning in UTC.
+// occurred returns the time of the vaccination. A date without a time means midnight UTC.
 func (s stored) occurred() time.Time {
-	d, _ := fhir.ParseDateTime(s.occurrence) // decode has looked at it
+	d, _ := fhir.ParseDateTime(s.occurrence) // validated by decode
 	return d.Time
 }
 
@@ -102,13 +102,13 @@ func decode(rec record.Record) (stored, error) {
 	return s, nil
 }
 
-// load reads a record, deleted or not, and makes a mutation conditional on it.
+// load returns a vaccination, even a deleted one, or the zero value if it is absent.
 func load(r record.Reader, key record.Key) (stored, error) {
 	s, _, err := vaccinations.Get(r, key)
 	return s, err
 }
 
-// loadByIdentifier is load of the person's record that has an identifier.
+// loadByIdentifier is like load, but finds the vaccination by its supplier's identifier.
 func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name) (stored, error) {
 	key := identifierKey(person, identifier)
 	rec, found, err := r.Get(key)

@@ -52,7 +52,7 @@ func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.Se
 
 func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (fhir.Answer, error) {
 	if n, ok := fhir.ReadNumber(strings.TrimPrefix(sent.Get("patient.identifier"), people.NumberSystem+"|")); ok {
-		c.Audit().AddPatient(record.Subject(n)) // a refused search is in the person's log too
+		c.Audit().AddPatient(record.Subject(n)) // a rejected search is audited too
 	}
 	types, err := s.types(ctx, typesAge)
 	if err != nil {
@@ -82,11 +82,11 @@ func tooMany() error {
 	return invalid("Search returned too many results. Please narrow down the search")
 }
 
-// searchPerson answers with the records under all of a person's numbers.
+// searchPerson searches the records under all of a patient's NHS numbers.
 func (s *server) searchPerson(ctx context.Context, c service.Call, in people.ViewFunc, q query) (fhir.Answer, error) {
 	var found []stored
 	size := 0
-	// An entry lacks the contained resources, so somewhat more is read than can be answered with.
+	// Entries omit the contained resources, so the stored size may exceed the response limit.
 	full := func() bool { return size > 2*q.maxBytes }
 	to, err := people.Resolve(ctx, in, c.Caller(), q.person, func(r record.Reader, holder people.Holder) error {
 		for rec, err := range r.Scan(record.Subject(holder.Number), record.Immunisations) {
@@ -123,7 +123,7 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 
 // searchset returns the Bundle of a search: the records, then their Patient, then the warnings.
 func (s *server) searchset(q query, to people.Patient, found []stored) (fhir.Answer, error) {
-	// The UUIDs of a Bundle follow from its first record, so that the same search has the same answer.
+	// Derive the UUIDs from the first record, so that the same search gets the same response.
 	var origin []byte
 	if len(found) > 0 {
 		origin = []byte(found[0].id())

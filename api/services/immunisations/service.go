@@ -55,7 +55,8 @@ type server struct {
 	acceptsUnidentified func() bool
 }
 
-// available is the refusal, until every node knows the service, of what reaches it by another way than its own calls.
+// available returns an error until every node supports the service. The server checks that only for the service's own
+// routes.
 func (s *server) available() error {
 	if s.env.Cluster.Enabled() {
 		return nil
@@ -76,7 +77,7 @@ func checkID(id string) error {
 	return invalid("Validation errors: the provided event ID is either missing or not in the expected format.")
 }
 
-// locate returns the number that an id or an identifier leads to; "" for none.
+// locate returns the subject that an alias leads to, or "".
 func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n fhir.Number, err error) {
 	err = c.View(ctx, name.Subject(), func(r record.Reader) error {
 		found, _, err := alias.Locate(r, name)
@@ -101,7 +102,7 @@ func (s *server) changeRecord(ctx context.Context, c service.Call, id string, bo
 	return answer, err
 }
 
-// beginOn prepares a change to the record of an id.
+// beginOn prepares a change to the record with the given ID.
 func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []byte) (*change, error) {
 	n, err := s.locate(ctx, c, idName(id))
 	switch {
@@ -121,7 +122,7 @@ func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []
 	return ch, err
 }
 
-// validated is validate with the cluster's types and time.
+// validated validates a resource against the cluster's vaccine types and time.
 func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, error) {
 	types, err := s.types(ctx, typesAge)
 	if err != nil {

@@ -16,10 +16,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// vaccineTypes are the SNOMED codes of the diseases that each type of vaccine is against, sorted.
+// vaccineTypes maps each vaccine type to the sorted SNOMED CT codes of its target diseases.
 type vaccineTypes map[string][]string
 
-// builtInTypes is the table of contract 5.
+// builtInTypes holds the types of the national service.
 var builtInTypes = vaccineTypes{
 	"COVID": {"840539006"}, "FLU": {"6142004"}, "HPV": {"240532009"}, "RSV": {"55735004"},
 	"SHINGLES": {"4740000"}, "PNEUMOCOCCAL": {"16814004"}, "PERTUSSIS": {"27836007"}, "ROTAVIRUS": {"186150001"},
@@ -33,9 +33,9 @@ var builtInTypes = vaccineTypes{
 }
 
 const (
-	// typesAge is how long after an operator has added a type a node may not know it yet.
+	// typesAge is how stale a node's list of types may be.
 	typesAge = time.Second
-	// Bounds of what operators add.
+	// The limits for added types.
 	maxTypes    = 500
 	maxDiseases = 20
 )
@@ -45,7 +45,7 @@ var (
 	typeName = regexp.MustCompile(`^[A-Z0-9][A-Z0-9_-]{0,31}$`)
 )
 
-// against returns the type that is against exactly these diseases, in any order; "" for none.
+// against returns the type that targets exactly these diseases, in any order, or "".
 func (t vaccineTypes) against(diseases []string) string {
 	diseases = slices.Compact(slices.Sorted(slices.Values(diseases)))
 	for name, codes := range t {
@@ -70,7 +70,7 @@ func readTypes(r record.Reader) (vaccineTypes, error) {
 	return all, nil
 }
 
-// types returns all types as they were at most so long ago.
+// types returns all vaccine types, from data up to age old.
 func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes, err error) {
 	if err := s.available(); err != nil {
 		return nil, err
@@ -82,10 +82,7 @@ func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes
 	return all, err
 }
 
-// Operate implements service.Operated:
-//
-//	GET  /admin/v1/vaccine-types                        all types, each with its diseases
-//	POST /admin/v1/vaccine-types {"type", "diseases"}   adds one, and answers with all
+// adminCalls returns the calls that list the vaccine types and add one. Both respond with the full list.
 func (s *server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "GET /admin/v1/vaccine-types", Answer: func(ctx context.Context, _ url.Values, _ io.Reader) (any, error) { return s.types(ctx, 0) }},

@@ -37,13 +37,13 @@ func identifierOf(resource *fhir.Value) identifier {
 	return identifier{first.Get("system").Str(), first.Get("value").Str()}
 }
 
-// name is the identifier as aliases know it: by its hash, since it may be of any length.
+// name returns the identifier's alias name. It uses a hash, because an identifier can have any length.
 func (i identifier) name() alias.Name {
 	sum := sha256.Sum256(append(record.AppendBytes(nil, i.system), i.value...))
 	return alias.Name{Kind: identifierKind, ID: hex.EncodeToString(sum[:])}
 }
 
-// draft is an Immunization that has passed validation. It is not changed.
+// draft is a validated Immunization. It must not be modified.
 type draft struct {
 	resource *fhir.Value
 	// person is empty if the record has no NHS number.
@@ -66,8 +66,7 @@ func parse(body []byte) (*fhir.Value, error) {
 	return resource, nil
 }
 
-// validation is one resource on its way through the four stages of contract 6. A stage reports all
-// of its faults, and the next is not reached.
+// validation checks a resource in stages. The first stage that fails reports all its faults.
 type validation struct {
 	element
 	patient, practitioner element
@@ -130,7 +129,7 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	return draft{resource, fhir.Number(number.value.Get("value").Str()), vaccine}, nil
 }
 
-// checkContained is the first stage: all later ones rely on the one Patient.
+// checkContained is the first stage, because the others rely on there being exactly one Patient.
 func (v validation) checkContained() {
 	v.require("contained")
 	count := map[string]int{}
@@ -161,7 +160,7 @@ func (v validation) checkContained() {
 	}
 }
 
-// checkReferences looks at which members the resources have, and how they refer to each other.
+// checkReferences checks for unsupported fields, and checks the references to contained resources.
 func (v validation) checkReferences() {
 	if v.value.Get("resourceType").Str() != "Immunization" {
 		v.report("This service only accepts FHIR Immunization Resources (i.e. resourceType must equal 'Immunization')")
@@ -287,7 +286,7 @@ func (v validation) checkProtocol() (diseases []string) {
 	return diseases
 }
 
-// checkVaccine looks at what was given, how, why and where.
+// checkVaccine checks the product, dose, site, route, reason, location and procedure.
 func (v validation) checkVaccine() {
 	v.get("manufacturer").texts("display")
 	v.texts("lotNumber")

@@ -19,7 +19,7 @@ import (
 
 var testNow = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// edited is a file of testdata with edits: path=JSON sets, a bare path deletes.
+// edited returns a testdata file after edits. "path=JSON" sets a field, and a bare path deletes it.
 func edited(t testing.TB, file string, edits ...string) []byte {
 	t.Helper()
 	body, err := os.ReadFile("testdata/" + file)
@@ -53,7 +53,7 @@ func TestValidation(t *testing.T) {
 		datetime = " must be a valid datetime in one of the following formats:*"
 		dose     = "protocolApplied.0.doseNumberPositiveInt"
 	)
-	for _, c := range []struct{ edits, want string }{ // a want that ends in * is the beginning
+	for _, c := range []struct{ edits, want string }{ // a trailing * in want matches any suffix
 		{"", ""},
 		{nurse + " ; " + byNurse, ""},
 		{`occurrenceDateTime="2026-11-20" ; recorded="2026-11-20T06:59:59.25-05:00" ; expirationDate="2031-01-01"`, ""},
@@ -145,7 +145,7 @@ func TestCheckedName(t *testing.T) {
 	}
 }
 
-// TestBuiltInTypes: each is found in any order, and its codes are right. A check digit notices every wrong digit.
+// Each type is found by its diseases in any order, and the check digit detects any single wrong digit.
 func TestBuiltInTypes(t *testing.T) {
 	for name, codes := range builtInTypes {
 		reversed := slices.Clone(codes)
@@ -171,7 +171,7 @@ func TestSearchParameters(t *testing.T) {
 	const person = "patient.identifier=https://fhir.nhs.uk/Id/nhs-number|9991679847&"
 	const flu = person + "-immunization.target=FLU&"
 	may := permissionsOf(access.Caller{Mode: access.Application, Scopes: []string{"imms:FLU.S", "imms:MMR.CS", "imms:MMRV.S", "imms:HPV.CRUD"}}, false)
-	for _, c := range []struct{ query, want string }{ // the beginning of the refusal, or the types and warnings
+	for _, c := range []struct{ query, want string }{ // want is an error prefix, or the types and warnings
 		{flu + "-immunization.target=HPV", "Parameters may not be duplicated."},
 		{"", "No parameter provided."},
 		{flu + "target-disease=x", "Search parameter target-disease cannot be used"},
@@ -219,7 +219,7 @@ func TestSearchParameters(t *testing.T) {
 	}
 }
 
-// storable fails unless a valid resource can be stored, read and found again, and is as valid then.
+// storable checks that a valid resource is still valid after a round trip through storage.
 func storable(t *testing.T, resource *fhir.Value) {
 	d, err := validate(resource, builtInTypes, testNow)
 	if diagnostics(t, err) != "" {

@@ -21,19 +21,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxRecords bounds the records of one number, deleted ones too (contract 9).
+// maxRecords limits the records under one NHS number, including deleted ones.
 const maxRecords = 2000
 
-// errNotCurrent ends a decision that has found its record deleted or absent: to make it current takes a placement.
+// errNotCurrent means that the record is deleted, so that restoring it needs an alias placement.
 var errNotCurrent = errors.New("immunisations: the record is not current")
 
-// change is one request to write a person's vaccination. It holds all that rules need from outside of the shard.
+// change is one write of a vaccination, with the data that its transactions need from other shards.
 type change struct {
 	*server
 	call    service.Call
 	request record.RequestID
 	person  record.Subject
-	// holder is the person under the number that counts, and practice is the ODS code of their practice.
+	// holder describes the surviving NHS number, and practice is the ODS code of the patient's practice.
 	holder   people.Holder
 	practice string
 	// signalID is empty for a change that sends no signal.
@@ -78,7 +78,7 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 	})
 }
 
-// write adds to a mutation the version of a record that follows old. If d is nil, it deletes the record.
+// write stores the version that follows old. If d is nil, it marks the record as deleted.
 func (ch *change) write(tx *txn.Tx, old stored, d *draft, status int) error {
 	next, action := old, "DELETE"
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
@@ -94,7 +94,7 @@ func (ch *change) write(tx *txn.Tx, old stored, d *draft, status int) error {
 	return ch.store(tx, next, action, status)
 }
 
-// store adds to a mutation a version of a record, its signal, and the outcome of the request.
+// store writes a record with its signal and the outcome of the request.
 func (ch *change) store(tx *txn.Tx, next stored, action string, status int) error {
 	tx.SetOutcome(ch.request,
 		record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())})
@@ -131,7 +131,7 @@ func (ch *change) store(tx *txn.Tx, next stored, action string, status int) erro
 
 func yearOf(date string) int {
 	year, _, _ := strings.Cut(date, "-")
-	n, _ := strconv.Atoi(year) // validation has looked at the date
+	n, _ := strconv.Atoi(year) // already validated
 	return n
 }
 
@@ -147,7 +147,7 @@ func (d draft) stamped(id string, version uint64) *fhir.Value {
 	return resource
 }
 
-// answer is that of a change, the first time and for a retry.
+// answer builds the response to a change, or to its retry, from the outcome.
 func (s *server) answer(o record.Outcome) fhir.Answer {
 	a := fhir.Answer{Status: int(o.Status)}
 	if a.Status != 204 {
@@ -159,7 +159,7 @@ func (s *server) answer(o record.Outcome) fhir.Answer {
 	return a
 }
 
-// decide has one decision taken about the person. The rule adds to the mutation.
+// decide runs a transaction on the patient, and returns its response.
 func (ch *change) decide(ctx context.Context, fn txn.Func) (fhir.Answer, error) {
 	return ch.call.Write(ctx, ch.person, ch.request, func(tx *txn.Tx) (fhir.Answer, error) {
 		if err := fn(tx); err != nil || tx.Pending().IsZero() {
@@ -169,10 +169,10 @@ func (ch *change) decide(ctx context.Context, fn txn.Func) (fhir.Answer, error) 
 	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return ch.answer(o), nil })
 }
 
-// duplicate is the refusal of a draft whose identifier a current record has.
+// duplicate is the error for an identifier that a current record already has.
 type duplicate struct {
 	*fhir.Issue
-	// person is whom that record is about.
+	// person is the subject of that record.
 	person record.Subject
 }
 
@@ -256,7 +256,7 @@ func (ch *change) link(tx *txn.Tx, identifier alias.Name, id string) {
 	tx.Put(record.Write{Key: identifierKey(ch.person, identifier), Body: []byte(id)})
 }
 
-// register counts a new record in a mutation, and makes its id and its identifier lead to it.
+// register counts a new record, and maps its ID and its identifier to it.
 func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
 	if ch.count(tx) > maxRecords {
 		return tooManyRecords()
@@ -264,14 +264,14 @@ func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
 	ch.link(tx, identifier, id.ID)
 	tx.Require(vaccinations.Key(ch.person, id.ID), 0)
 	err := alias.Add(tx, id, ch.person)
-	if errors.Is(err, alias.ErrContended) { // only a load brings an id that is in use
+	if errors.Is(err, alias.ErrContended) { // only a load can supply an ID that is in use
 		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
 	}
 	return err
 }
 
-// put stores a draft, whether or not its identifier is known. replaces says whether it takes the place of
-// a stored record, and what is stored just so already is not written again.
+// put creates or replaces the record with the draft's identifier, and skips the write if nothing changes. If set,
+// replaces can reject the replacement.
 func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) error) (fhir.Answer, error) {
 	answer, err := ch.place(ctx, d, 201, replaces)
 	if taken := (duplicate{}); !errors.As(err, &taken) || taken.person != ch.person {
@@ -280,7 +280,7 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) er
 	return ch.decide(ctx, func(tx *txn.Tx) error {
 		old, err := loadByIdentifier(tx, ch.person, identifierOf(d.resource).name())
 		if err == nil && (!old.current() || old.owner != "") {
-			err = alias.ErrContended // deleted or moved between the two decisions
+			err = alias.ErrContended // deleted or moved between the two transactions
 		}
 		if err == nil && replaces != nil {
 			err = replaces(old)

@@ -6,8 +6,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// table is who may do what: a user in the role may all, nobody else any. A patient sets a
-// preference through an application with such a user, and says so as OptOutSource.
+// table is the access policy. Patients have no direct access: a user with RoleCode records their preference.
 var table = access.Table{
 	{Operation: "FindConsent", Worker: access.Open, APIs: apis},
 	{Operation: "ReadConsent", Worker: access.Open, APIs: apis},
@@ -17,14 +16,13 @@ var table = access.Table{
 	{Operation: "UpdateConsent", Worker: access.Open, APIs: apis},
 }
 
-// apis are the names under which scopes are for the service.
+// apis lists the API names whose scopes cover the service.
 var apis = []string{"national-data-opt-out"}
 
-// RoleCode is the role that a user needs: what a person prefers is recorded by those
-// whose work that is, and is nothing that care needs to know.
+// RoleCode is the role that a user needs. Clinicians have no access, because an opt-out does not affect care.
 const RoleCode = "R8010"
 
-// Allow reports, as an error, that the caller may not use the operation.
+// Allow returns an error if the caller may not use the operation.
 func Allow(operation string, caller access.Caller) error {
 	if table.Line(operation).Admits(caller) && slices.Contains(caller.Roles, RoleCode) {
 		return nil

@@ -12,13 +12,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// ID is the id of a person's preference: a UUID, as any case.
+// ID is the ID of a Consent, a lower-case UUID.
 type ID string
 
-// idPrefix begins the subject of an id's alias.
+// idPrefix starts the subject of the record that maps an ID to its patient.
 const idPrefix = "consent/"
 
-// ParseID reads an id; what is none is no preference's.
+// ParseID parses an ID in either case. It returns the 404 error for a malformed one.
 func ParseID(s string) (ID, error) {
 	if !fhir.IsUUID(s) {
 		return "", Unknown()
@@ -26,25 +26,22 @@ func ParseID(s string) (ID, error) {
 	return ID(strings.ToLower(s)), nil
 }
 
-// Subject is in whose shard the preference of the id is.
+// Subject returns a subject in the same slot as the ID's patient.
 func (id ID) Subject() record.Subject { return record.Subject(idPrefix + string(id)) }
 
-// NewID draws an id whose slot is the person's, so that it routes by itself, and
-// gives away nothing (DESIGN, Records found by another id): 4,096 draws on average.
+// NewID returns a random ID that hashes to the patient's slot, so that a request by ID reaches the right shard.
 func NewID(random io.Reader, person record.Subject) (ID, error) {
 	name, err := alias.DrawAtHome(random, strings.TrimSuffix(idPrefix, "/"), "", person)
 	return ID(name.ID), err
 }
 
-// The record of a person's preference, and what leads from its id to it: both in the
-// slot of the person.
 func consentKey(person record.Subject) record.Key {
 	return record.Key{Subject: person, Table: record.Preferences}
 }
 
 func (id ID) key() record.Key { return record.Key{Subject: id.Subject(), Table: record.PreferenceIDs} }
 
-// The attributes of a stored preference: the status in one byte, then the id.
+// attributes encodes the stored attributes: the first letter of the status, then the ID.
 func attributes(optedOut bool, id ID) []byte {
 	status := statusSharing
 	if optedOut {
@@ -60,8 +57,7 @@ func attributesOf(rec record.Record) (optedOut bool, id ID, err error) {
 	return rec.Attributes[0] == statusOptedOut[0], ID(rec.Attributes[1:]), nil
 }
 
-// OptedOut reports whether the person does not want data shared. Nothing recorded means
-// that it may be.
+// OptedOut reports whether there is an opt-out under an NHS number. It does not follow merges.
 func OptedOut(r record.Reader, person fhir.Number) (bool, error) {
 	rec, found, err := r.Get(consentKey(record.Subject(person)))
 	if err != nil || !found {
@@ -71,7 +67,7 @@ func OptedOut(r record.Reader, person fhir.Number) (bool, error) {
 	return optedOut, err
 }
 
-// locate returns the person's preference of an id. r is a view of ID.Subject.
+// locate returns the Consent with the given ID. r must be a view of the shard of ID.Subject.
 func locate(r record.Reader, id ID) (record.Record, error) {
 	owner, found, err := r.Get(id.key())
 	if err != nil {
@@ -87,10 +83,9 @@ func locate(r record.Reader, id ID) (record.Record, error) {
 	return rec, err
 }
 
-// stored is the resource as it is kept and answered: what was sent, with the id and the
-// version of the server in front.
+// stored returns the resource as it is stored and served, with the server's id and meta first.
 func (f form) stored(id ID, version uint64, now time.Time) []byte {
-	resource := f.resource.Clone() // a rule may be run again
+	resource := f.resource.Clone() // the transaction may run again
 	resource.Delete("id")
 	meta := resource.Get("meta")
 	if meta == nil || meta.Kind != fhir.KindObject {

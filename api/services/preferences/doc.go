@@ -1,14 +1,13 @@
-// Package preferences is the rules of the national data opt-out: whether a person's
-// confidential data may be used for more than the person's own care. Behaviour is that
-// of the public STU3 interface (contract services.md, sections 0 and 4.1).
+// Package preferences implements the national data opt-out, which records whether a patient's confidential data may be
+// used beyond their own care. docs/services/opt-out.md describes the FHIR STU3 API and the bulk check.
 //
-// Contract: rules over values. A rule is given a Reader, a consistent view of one shard,
-// and the request, with whatever is random as an argument; it returns an answer, a
-// mutation and an answer, or an error. Nothing here has a clock, a goroutine, a socket
-// or state, and everything is safe for concurrent use. An error for the client is always
-// an *fhir.Issue; any other error is a fault of what is stored, of the Reader, or of the
-// source of randomness. The leader stamps Mutation.Time.
+// A patient has at most one Consent for each NHS number, and need not be known to demographics. It is never deleted,
+// and every version is kept. Only the status "active" is an opt-out. The ID is chosen to hash to the patient's slot, so
+// one transaction creates both the Consent and the record that maps its ID to the patient.
 //
-// Uphold is the bulk check: it streams, and reads whether a person opted out through a
-// function that it is given.
+// After a merge, an opt-out under any of the patient's numbers applies. It stays under its own number, and so survives
+// if the merge is undone. A PUT that allows sharing ends the older opt-outs under all the numbers.
+//
+// The bulk check reports the opt-outs as of the file's arrival, so local replicas can serve it. Asking each patient's
+// leader across data centres would take too long for a large file.
 package preferences

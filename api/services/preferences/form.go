@@ -10,10 +10,10 @@ import (
 	"vertebra/api/fhir/validate"
 )
 
-// maxFormBytes bounds a Consent: it is codes and references.
+// maxFormBytes limits the size of a Consent.
 const maxFormBytes = 32 << 10
 
-// What the contract names (4.1).
+// The URLs and codes that a Consent must use.
 const (
 	patientBase   = "https://demographics.spineservices.nhs.uk/STU3/Patient/"
 	sourceURL     = "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-NDOP-OptOutSource-1"
@@ -22,19 +22,19 @@ const (
 	purposeSystem = "snomed.info/sct"
 )
 
-// form is a Consent that is right by itself.
+// form is a validated Consent.
 type form struct {
 	person fhir.Number
-	// id is the one that the body brought; empty for none.
+	// id is the ID in the body, if any.
 	id       string
 	optedOut bool
 	resource *fhir.Value
 }
 
-// Shares reports whether the person lets data be shared.
+// Shares reports whether the patient allows sharing.
 func (f form) Shares() bool { return !f.optedOut }
 
-// about is the form for another number of the person.
+// about returns a copy for another of the patient's NHS numbers.
 func (f form) about(n fhir.Number) form {
 	f.resource = f.resource.Clone()
 	for _, refers := range append(f.resource.Get("consentingParty").List(), f.resource.Get("patient")) {
@@ -97,14 +97,13 @@ func malformed(err error) error {
 		"Failed to parse JSON encoded FHIR content: "+fhir.Shortened(syntax.Error()))
 }
 
-// The statuses: who has opted out and who, having done so or not, lets data be shared.
+// The values of Consent.status.
 const (
 	statusOptedOut = "active"
 	statusSharing  = "inactive"
 )
 
-// checkDecision: what was decided, when, and about which use of data: one purpose, and that one. Its system is given with
-// http and https.
+// checkDecision checks the status, time and purpose. The purpose's system may use http or https.
 func (f form) checkDecision() error {
 	if status := f.resource.Get("status").Str(); status != statusOptedOut && status != statusSharing {
 		return Invalid("The status must be active or inactive", "Consent.status")
@@ -144,8 +143,8 @@ func (f form) checkSource() error {
 	return nil
 }
 
-// checkParty: it is the patient who consents, or somebody in a proxy's role, and not
-// both. The role stands on the consentingParty; on the Consent itself it means the same.
+// checkParty requires exactly one consenting party, either the patient or a proxy. The proxy's role may be on the
+// consentingParty or on the Consent.
 func (f form) checkParty() error {
 	const at = "Consent.consentingParty"
 	roles, patients := extensionCodes(f.resource, proxyRoleURL), 0
@@ -174,8 +173,7 @@ func (f form) checkParty() error {
 	return nil
 }
 
-// extensionCodes returns the code of each extension of that url; "" for one without
-// exactly one.
+// extensionCodes returns the code of each extension with the given URL, or "" unless it has exactly one coding.
 func extensionCodes(of *fhir.Value, url string) (codes []string) {
 	for _, extension := range of.Get("extension").List() {
 		if extension.Get("url").Str() != url {

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// askedAtOnce bounds the people that one bulk check asks for at a time.
+	// askedAtOnce limits the concurrent reads of one bulk check.
 	askedAtOnce = 32
-	// clockSlack is how far apart the clocks of two nodes may be, and localAge the age at which any node that is not cut off
-	// answers by itself.
+	// clockSlack is the allowed clock skew between nodes. localAge is a staleness at which any connected node can read
+	// locally.
 	clockSlack = time.Second
 	localAge   = 5 * time.Second
 )
 
-// AllOptedOut says of each number whether its person had opted out before a time: what a bulk check and a research release
-// ask. Each is a read of its own.
+// AllOptedOut reports for each NHS number whether the patient has opted out. It reflects at least the changes that were
+// acknowledged before the given time.
 func AllOptedOut(ctx context.Context, env *service.Env, before time.Time, numbers []fhir.Number) ([]bool, error) {
 	since := env.Now().Sub(before) - clockSlack
-	views := env.Store.Within(min(max(since, 0), localAge)) // they show all that was acknowledged before the time
+	views := env.Store.Within(min(max(since, 0), localAge))
 	gone := make([]bool, len(numbers))
 	err := service.Parallel(ctx, len(numbers), askedAtOnce, func(ctx context.Context, i int) (err error) {
 		gone[i], err = hasOptedOut(ctx, views, numbers[i])
@@ -33,7 +33,7 @@ func AllOptedOut(ctx context.Context, env *service.Env, before time.Time, number
 	return gone, err
 }
 
-// hasOptedOut asks under every number that the person has or had: a list may be older than a merge, and so may an opt-out.
+// hasOptedOut checks all the patient's NHS numbers, because both n and the opt-out may predate a merge.
 func hasOptedOut(ctx context.Context, views people.ViewFunc, n fhir.Number) (gone bool, err error) {
 	err = views.Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
 		if !gone {
@@ -42,7 +42,7 @@ func hasOptedOut(ctx context.Context, views people.ViewFunc, n fhir.Number) (gon
 		return err
 	})
 	if errors.Is(err, people.ErrCircle) {
-		return true, nil // whose data it is cannot be known, so it is nobody's to have
+		return true, nil // the patient cannot be identified, so do not share
 	}
 	return gone, err
 }

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/preferences"
 )
 
-// askedCluster notes how old the views were allowed to be.
+// askedCluster records the staleness that the caller allows.
 type askedCluster struct {
 	service.Store
 	age time.Duration
@@ -20,7 +20,7 @@ func (c *askedCluster) Within(age time.Duration) people.ViewFunc {
 	return nil
 }
 
-// TestAllOptedOutIsFresh: a node may answer by itself as soon as what it knows must be newer than the time in question.
+// The allowed staleness must never reach back before the given time.
 func TestAllOptedOutIsFresh(t *testing.T) {
 	const slack, most = time.Second, 5 * time.Second
 	for ago, want := range map[time.Duration]time.Duration{

@@ -34,12 +34,12 @@ const (
 
 var at = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// shelf is a shard that preferences are made in.
+// shelf is a fake shard.
 type shelf struct{ *recordtest.Shelf }
 
 func newShelf() shelf { return shelf{recordtest.New()} }
 
-// consent is a Consent that is right, with what sjson sets in it.
+// consent returns a valid Consent, after setting the given pairs of path and JSON value.
 func consent(t testing.TB, number string, set ...string) []byte {
 	t.Helper()
 	reference := "https://demographics.spineservices.nhs.uk/STU3/Patient/" + number
@@ -75,7 +75,7 @@ func newID(t *testing.T, number string) preferences.ID {
 	return id
 }
 
-// create records a preference, or returns why not.
+// create parses and stores a Consent.
 func (s shelf) create(t *testing.T, body []byte) (fhir.Answer, error) {
 	t.Helper()
 	c, err := preferences.ParseCreate(body)
@@ -106,7 +106,7 @@ func (s shelf) update(t *testing.T, id, match string, body []byte) (fhir.Answer,
 	return response, err
 }
 
-// refused checks that an error is the issue.
+// refused checks the status, type and code of an error.
 func refused(t *testing.T, what string, err error, status int, kind, code string) {
 	t.Helper()
 	var issue *fhir.Issue
@@ -115,8 +115,7 @@ func refused(t *testing.T, what string, err error, status int, kind, code string
 	}
 }
 
-// TestRefusedConsents: each thing that the contract requires of a Consent, missing or
-// wrong.
+// TestRefusedConsents violates each requirement in turn.
 func TestRefusedConsents(t *testing.T) {
 	const reference = `"https://demographics.spineservices.nhs.uk/STU3/Patient/`
 	for _, c := range []struct{ path, value string }{
@@ -156,7 +155,7 @@ func TestRefusedConsents(t *testing.T) {
 	refused(t, "large", err, 413, "too-long", "INVALID_RESOURCE")
 }
 
-// TestIDByClient: an id is refused before anything else, in the words of the contract.
+// A client's ID is reported before any other error.
 func TestIDByClient(t *testing.T) {
 	_, err := preferences.ParseCreate(consent(t, ann, "id", `"abc"`, "status", ""))
 	refused(t, "id", err, 405, "forbidden", "MSG_RESOURCE_ID_FAIL")
@@ -165,7 +164,7 @@ func TestIDByClient(t *testing.T) {
 	}
 }
 
-// TestLifeOfAPreference: made once, found, changed, cleared, and every version readable.
+// TestLifeOfAPreference creates, finds, changes and clears an opt-out, and reads every version.
 func TestLifeOfAPreference(t *testing.T) {
 	s := newShelf()
 	made, err := s.create(t, consent(t, ann))
@@ -222,7 +221,6 @@ func TestLifeOfAPreference(t *testing.T) {
 	}
 }
 
-// TestUpdateRefused: what an update may not do; above all it makes nothing.
 func TestUpdateRefused(t *testing.T) {
 	s := newShelf()
 	if _, err := s.create(t, consent(t, ann)); err != nil {
@@ -253,7 +251,6 @@ func TestUpdateRefused(t *testing.T) {
 	}
 }
 
-// TestSearch: none is a searchset of none; what is no search is refused.
 func TestSearch(t *testing.T) {
 	s := newShelf()
 	const base = "https://demographics.spineservices.nhs.uk/STU3/Patient/"
@@ -294,7 +291,7 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// TestIDsRouteByThemselves: an id's slot is the person's.
+// An ID hashes to its patient's slot.
 func TestIDsRouteByThemselves(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{2})
 	for i := range 50 {
@@ -315,7 +312,7 @@ func TestIDsRouteByThemselves(t *testing.T) {
 	}
 }
 
-// TestAllow: every operation in every mode; only the role may, and it may all.
+// The role is necessary and sufficient for every operation.
 func TestAllow(t *testing.T) {
 	for _, op := range []string{"FindConsent", "CreateConsent", "ReadConsent", "UpdateConsent"} {
 		for _, c := range []struct {
@@ -340,8 +337,7 @@ func TestAllow(t *testing.T) {
 	}
 }
 
-// TestUphold: the same rows in the same order without those who opted out, whatever the
-// file's length and however it comes; anything else is refused as a whole.
+// The reply keeps the order of the rows and omits the opt-outs. One invalid row fails the whole file.
 func TestUphold(t *testing.T) {
 	var all []fhir.Number
 	for i := 0; len(all) < 1700; i++ {
@@ -408,8 +404,7 @@ func TestUphold(t *testing.T) {
 	}
 }
 
-// FuzzConsent: any body is refused with an issue, or is stored and found as JSON with
-// what was sent.
+// FuzzConsent checks that any body is either rejected with an issue, or can be stored and found.
 func FuzzConsent(f *testing.F) {
 	f.Add(consent(f, ann))
 	f.Add(consent(f, ann, "consentingParty.0", proxy("POA"), "meta", "[]"))

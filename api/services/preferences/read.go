@@ -9,22 +9,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Search is a GET /Consent that was read without error.
+// Search is a validated GET /Consent.
 type Search struct {
-	// person, id or both are looked for.
+	// At least one of person and id is set.
 	person fhir.Number
 	id     ID
-	// under is another number of the person, where that is looked under; else empty.
+	// If set, under is another of the patient's NHS numbers, which is read instead.
 	under fhir.Number
 }
 
-// Under is the search among what was recorded under another number of the person.
+// Under returns the same search for another of the patient's NHS numbers.
 func (s Search) Under(n fhir.Number) Search {
 	s.under = n
 	return s
 }
 
-// Subject is in whose shard the preference is.
+// Subject returns the subject whose shard the search reads.
 func (s Search) Subject() record.Subject {
 	if s.person != "" {
 		return record.Subject(s.person)
@@ -32,8 +32,7 @@ func (s Search) Subject() record.Subject {
 	return s.id.Subject()
 }
 
-// ParseSearch reads the parameters of GET /Consent: patient, or _id, or both. A value
-// of several is none.
+// ParseSearch parses the parameters patient and _id. It requires at least one, and rejects repeated values.
 func ParseSearch(parameters map[string][]string) (Search, error) {
 	patient, byPatient := parameters["patient"]
 	ids, byID := parameters["_id"]
@@ -62,8 +61,7 @@ func ParseSearch(parameters map[string][]string) (Search, error) {
 	return s, nil
 }
 
-// Find answers a search: a searchset of none or one, never more. bundleID is the id of
-// the answer.
+// Find returns a searchset with at most one Consent.
 func Find(r record.Reader, s Search, bundleID string) (fhir.Answer, error) {
 	rec, found, err := s.get(r)
 	if err != nil {
@@ -100,13 +98,13 @@ func (s Search) get(r record.Reader) (rec record.Record, found bool, err error) 
 	return rec, id == s.id, err
 }
 
-// Read answers GET /Consent/{id}.
+// Read returns the response to GET /Consent/{id}.
 func Read(r record.Reader, id ID) (fhir.Answer, error) {
 	rec, err := locate(r, id)
 	return fhir.Answer{Status: 200, Version: rec.Version, Body: rec.Body}, err
 }
 
-// ReadVersion answers GET /Consent/{id}/_history/{version}.
+// ReadVersion returns the response to GET /Consent/{id}/_history/{version}.
 func ReadVersion(r record.Reader, id ID, version string) (fhir.Answer, error) {
 	rec, err := locate(r, id)
 	if err != nil {
@@ -129,11 +127,10 @@ func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, 
 	return record.Record{}, Unknown()
 }
 
-// maxVersions bounds the versions of a history that are answered: the newest. Nobody
-// changes mind so often; a client in a loop may.
+// maxVersions limits a history to the newest versions, in case a faulty client has written in a loop.
 const maxVersions = 500
 
-// History answers GET /Consent/{id}/_history: every version, newest first.
+// History returns the response to GET /Consent/{id}/_history, newest version first.
 func History(r record.Reader, id ID, bundleID string) (fhir.Answer, error) {
 	newest, err := locate(r, id)
 	if err != nil {
@@ -152,8 +149,7 @@ func History(r record.Reader, id ID, bundleID string) (fhir.Answer, error) {
 	return fhir.Answer{Status: 200, Body: body}, err
 }
 
-// bundle writes a Bundle of preferences. One without any has no entry, since FHIR knows
-// no empty arrays.
+// bundle returns a Bundle of stored Consents.
 func bundle(kind, id, self string, records []record.Record) ([]byte, error) {
 	b := fhir.Bundle{ID: id, Type: kind, Total: len(records), Links: []fhir.Link{{Relation: "self", URL: self}}}
 	for _, rec := range records {

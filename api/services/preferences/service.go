@@ -39,8 +39,8 @@ type server struct {
 	env *service.Env
 }
 
-// FindConsent implements vertebrav1.PreferencesServer. It answers with the preference that counts: what is recorded under the
-// number that was asked for, unless the person has opted out under another only.
+// FindConsent implements vertebrav1.PreferencesServer. It returns the Consent under the requested NHS number, unless
+// the patient has opted out only under another one.
 func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Answer, err error) {
 		search, err := ParseSearch(service.Parameters(r))
@@ -90,7 +90,7 @@ func (s *server) ReadConsentVersion(ctx context.Context, r *vertebrav1.ReadConse
 	return s.readID(ctx, "ReadConsentVersion", r.GetId(), func(v record.Reader, id ID) (fhir.Answer, error) { return ReadVersion(v, id, r.GetVersion()) })
 }
 
-// readID answers what is asked for by id.
+// readID handles a read by ID.
 func (s *server) readID(ctx context.Context, name, path string, rule func(record.Reader, ID) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		id, err := ParseID(path)
@@ -111,7 +111,7 @@ func read(ctx context.Context, c service.Call, subject record.Subject, rule func
 	})
 }
 
-// conceal notes what an answer must not tell about the person of a preference. Its text may be anything.
+// conceal applies the patient's redaction to the response, because a Consent can contain free text.
 func conceal(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
 	person := fhir.Number(subject)
 	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
@@ -166,8 +166,8 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 			return Change(tx, update, request, s.env.Now())
 		})
 		if err == nil && update.Shares() {
-			// Opt-outs under the person's other numbers would count whatever the person says now, so they are ended. If this is cut
-			// off they still count, and a retry goes on.
+			// End the opt-outs under the patient's other numbers. If this is interrupted, they stay in force until a
+			// retry.
 			var others []fhir.Number
 			var made int64
 			err = s.env.Store.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
@@ -188,7 +188,7 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 	})
 }
 
-// change decides about a person's preference, and answers with it.
+// change runs a transaction on a Consent, and redacts its response.
 func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
 	person := record.Subject(f.person)
 	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })

@@ -8,13 +8,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// prefix is where the service answers.
+// prefix is the service's URL prefix.
 const prefix = "/national-data-opt-out/STU3"
 
-// Creation is a POST /Consent that is right by itself.
+// Creation is a validated POST /Consent.
 type Creation struct{ form }
 
-// Subject is whose preference it is.
+// Subject returns the patient.
 func (c Creation) Subject() record.Subject { return record.Subject(c.person) }
 
 // ParseCreate reads the body of POST /Consent.
@@ -23,10 +23,10 @@ func ParseCreate(body []byte) (Creation, error) {
 	return Creation{f}, err
 }
 
-// Create decides a POST /Consent: a person has one preference and never two, whatever
-// it says. id is NewID's; request is what a retry is known by, zero for one that is not
-// remembered. elsewhere: the person has opted out under another number. Then to let data be
-// shared is to change that; another opt-out does no harm, and stays if the merge is taken back.
+// Create stores a patient's first Consent. id must come from NewID.
+//
+// elsewhere reports an opt-out under another of the patient's NHS numbers. To allow sharing, the client must then
+// update that one. A second opt-out is accepted, because it is harmless and survives if the merge is undone.
 func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.RequestID, now time.Time) (fhir.Answer, error) {
 	if tx.Version(consentKey(c.Subject())) != 0 || elsewhere && c.Shares() {
 		return fhir.Answer{}, Duplicate()
@@ -38,18 +38,18 @@ func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.Reques
 	return answer(201, id, version, body), nil
 }
 
-// Update is a PUT /Consent/{id} that is right by itself.
+// Update is a validated PUT /Consent/{id}.
 type Update struct {
 	form
 	id ID
-	// match is the version that the client changes; 0 when it does not say.
+	// match is the version from If-Match, or 0.
 	match uint64
 }
 
-// Subject is in whose shard the preference is.
+// Subject returns the subject of the update's transaction.
 func (u Update) Subject() record.Subject { return u.id.Subject() }
 
-// ParseUpdate reads a PUT. The body need not repeat the id, but may not have another.
+// ParseUpdate parses a PUT. An ID in the body is optional, but must match the path.
 func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 	id, err := ParseID(path)
 	if err != nil {
@@ -63,7 +63,7 @@ func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 		return Update{}, Invalid("The id in the body is not the one in the URL", "Consent.id")
 	}
 	u := Update{form: f, id: id}
-	if ifMatch != "" && ifMatch != "*" { // any version: there is one, or the answer is 404
+	if ifMatch != "" && ifMatch != "*" {
 		version, ok := fhir.ParseETag(ifMatch)
 		if !ok {
 			return Update{}, words.InvalidValue(ifMatch, "If-Match")
@@ -73,8 +73,7 @@ func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 	return u, nil
 }
 
-// Change decides a PUT: a new version of what is there; it never creates. To clear an
-// opt-out is to change it to inactive: that there was one stays in the history.
+// Change stores a new version of an existing Consent. It never creates one.
 func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir.Answer, error) {
 	old, err := locate(tx, u.id)
 	switch {
@@ -97,14 +96,14 @@ func (f form) put(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte
 	return tx.Put(record.Write{Key: key, KeepHistory: true, Attributes: attributes(f.optedOut, id), Body: body}), body
 }
 
-// Made returns when a Change was made, in microseconds since 1970, by the version that it answered with.
+// Made returns when the given version of the Consent was written, in Unix microseconds.
 func (u Update) Made(r record.Reader, version uint64) (int64, error) {
 	rec, err := versionOf(r, consentKey(record.Subject(u.person)), version)
 	return rec.Time, err
 }
 
-// Lift decides what a Change that lets data be shared means for another number of the person: the
-// opt-out under it ends, with the same words. One that is newer than the change stays.
+// Lift ends the opt-out under the transaction's subject, another of the patient's NHS numbers, with a copy of the
+// update. It keeps an opt-out that is newer than made, so that a retry cannot undo a later decision.
 func Lift(tx *txn.Tx, u Update, made int64, now time.Time) error {
 	old, found, err := tx.Get(consentKey(tx.Subject()))
 	if err != nil || !found || old.Time > made {
@@ -118,7 +117,7 @@ func Lift(tx *txn.Tx, u Update, made int64, now time.Time) error {
 	return nil
 }
 
-// optOutAgain is the service.Protection of a preference: a later opt-out comes back as it was, under its id and version.
+// optOutAgain reapplies an opt-out that is newer than a restored backup, with its original ID and version.
 func optOutAgain(tx *txn.Tx, later record.Record) error {
 	optedOut, id, err := attributesOf(later)
 	if err != nil || !optedOut {
@@ -134,7 +133,7 @@ func optOutAgain(tx *txn.Tx, later record.Record) error {
 	return nil
 }
 
-// Replay answers a repeated request as the first was: with the version that it made.
+// Replay returns the response to a retry, with the version that the original request wrote.
 func Replay(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 	rec, err := versionOf(r, consentKey(o.Subject), o.Version)
 	if err != nil {

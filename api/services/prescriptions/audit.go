@@ -6,22 +6,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// Violation is where a prescription's log does not obey the table.
+// Violation is a disagreement between a prescription's log and the transition table.
 type Violation struct {
-	// Sequence is the line of the log; 0 is the record itself.
+	// Sequence is the number of the log entry, or 0 for the record's current state.
 	Sequence int
-	// What is wrong, without anybody's name or number.
+	// What describes the violation, without personal data.
 	What string
 }
 
-// String is the violation as one line.
+// String formats the violation as one line.
 func (v Violation) String() string { return fmt.Sprintf("change %d: %s", v.Sequence, v.What) }
 
-// Audit goes through the log of a prescription and tells where it does not obey the
-// table: every step is a row, begins where the one before has ended, and leaves no
-// item that the status does not allow; a withdrawal leads back to what was before; no
-// message has had an effect twice; and the record is what the log leads to. A history
-// that has been audited was made by the rules of contract 2.3, whoever made it.
+// Audit replays a prescription's log and returns all violations of these invariants:
+//   - Every step is in the transition table, and starts in the status where the previous one ended.
+//   - Every item has a status that its issue's status allows.
+//   - A withdrawal restores the state before the notification.
+//   - No message takes effect twice.
+//   - The log leads to the stored state.
 func Audit(p *Prescription) []Violation {
 	a := auditor{p: p, issues: make([]audited, len(p.Issues)), said: map[said]bool{}}
 	for i := range p.Changes {
@@ -43,7 +44,7 @@ func Audit(p *Prescription) []Violation {
 			a.step(&c.Steps[k])
 		}
 	}
-	// The record has to be where the log has led.
+	// Compare the stored state with the result of the replay.
 	a.at = 0
 	for i := range a.p.Issues {
 		issue := &a.p.Issues[i]
@@ -67,7 +68,7 @@ func Audit(p *Prescription) []Violation {
 	return a.violations
 }
 
-// AuditRecord is Audit of a stored record, a line for each violation.
+// AuditRecord decodes and audits a record, and returns one line for each violation.
 func AuditRecord(rec record.Record) (lines []string) {
 	p, err := parse(rec)
 	if err != nil {
@@ -79,7 +80,7 @@ func AuditRecord(rec record.Record) (lines []string) {
 	return lines
 }
 
-// auditor knows the table and the log, and none of the rules that made it.
+// auditor uses only the table and the log, so that it is independent of the rules that it checks.
 type auditor struct {
 	p          *Prescription
 	issues     []audited
@@ -88,15 +89,15 @@ type auditor struct {
 	violations []Violation
 }
 
-// audited is what the log says of one issue so far.
+// audited is the state of one issue during the replay.
 type audited struct {
 	status Status
 	items  []ItemStatus
-	// before is how the issue was before each notification that stands.
+	// before holds the state before each notification that is still in effect.
 	before []audited
 }
 
-// said is a message's effect: one message of a kind has one.
+// said identifies the effect of a message, which must occur at most once.
 type said struct {
 	message MessageID
 	event   Event
@@ -148,7 +149,7 @@ func (a *auditor) items(issue *audited, t *transition, s *Step) {
 	}
 }
 
-// stack keeps what was before each notification, and holds a withdrawal against it.
+// stack pushes the state before a notification, and checks that a withdrawal restores it.
 func (a *auditor) stack(next, issue *audited, s *Step) {
 	was := audited{status: issue.status, items: issue.items}
 	switch s.Event {

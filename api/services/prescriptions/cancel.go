@@ -8,23 +8,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// ReasonDeath is the reason of a cancellation whose answer nobody waits for.
+// ReasonDeath is the cancellation reason for a patient's death. Such a cancellation gets no second response.
 const ReasonDeath = "0007"
 
-// cancelAnswers is what a cancellation is answered by the item's status (contract
-// 2.9).
+// cancelAnswers maps an item's status to the response to its cancellation.
 var cancelAnswers = [endOfItemStatuses]Answer{
 	ItemToBeDispensed: AnswerCancelled, ItemWithDispenser: AnswerMarked,
 	ItemPartial: AnswerActive, ItemOwing: AnswerActive, ItemDispensed: AnswerDispensed,
 	ItemExpired: AnswerExpired, ItemCancelled: AnswerAlready, ItemNotDispensed: AnswerNotDispense,
 }
 
-// cancel is the rule that cancels one item, in the current issue, every later one, and
-// earlier ones of which something may still be dispensed. The answer is that of the current one.
+// cancel cancels one item in every issue in which it can still be dispensed, or marks it if a pharmacy has the issue.
+// The response describes the current issue.
 func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, error) {
 	place := p.itemPlace(c.Item)
 	if said := p.said(c.Message, EventCancel); said != nil {
-		if said.Item != place { // the answer to the other would say that this one is cancelled
+		if said.Item != place { // replaying the response would wrongly report this item as cancelled
 			return Result{}, InvalidCancellation
 		}
 		return p.replay(tx, said)
@@ -45,7 +44,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 	d.change.Item, d.change.Answer, d.change.Reason = place, answer, c.Reason
 	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, Answer: answer}
 	asked := c.asked(now)
-	// The item is marked in each issue in which a dispenser has it, unless another prescriber has asked for that.
+	// Mark the item in each issue that a dispenser has, unless another prescriber has already marked it.
 	var marked bool
 	for i := range p.Issues {
 		item := &p.Issues[i].Items[place]
@@ -60,7 +59,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 			return Result{}, err
 		}
 	}
-	// Where it was the last active item, the issue is cancelled.
+	// Cancelling the last active item also cancels the issue.
 	for i := range d.Issues {
 		d.cancelIn(i, place, asked)
 	}
@@ -84,8 +83,8 @@ func (d *draft) cancelIn(i, place int, asked Cancellation) {
 	d.cancelAllIn(i, all)
 }
 
-// cancelAllIn cancels in one issue each item that it is asked for: in one step, as a change
-// of a long repeat has room for no more.
+// cancelAllIn applies the cancellations, which are indexed by item, to one issue. It uses a single step, because a step
+// for each item of 100 issues would exceed the limit of a log entry.
 func (d *draft) cancelAllIn(i int, asked []Cancellation) {
 	issue := &d.Issues[i]
 	statuses, to := make([]ItemStatus, len(issue.Items)), Cancelled
@@ -106,7 +105,7 @@ func (d *draft) cancelAllIn(i int, asked []Cancellation) {
 	}
 }
 
-// early returns a prescription of which nothing is known but that it is cancelled.
+// early creates a placeholder for a cancellation that arrives before its order.
 func (c *Cancel) early(tx *txn.Tx, version uint64, now time.Time) (Result, error) {
 	p := &Prescription{
 		ID: c.ID, Person: c.Person, Course: Acute, Written: now,
@@ -122,13 +121,13 @@ func (c *Cancel) early(tx *txn.Tx, version uint64, now time.Time) (Result, error
 	return Result{At: now, Item: -1, Answer: AnswerUnknown}, d.finish(tx)
 }
 
-// cancelEarly notes one more item of an order that has not come.
+// cancelEarly adds another cancelled item to a placeholder.
 func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result, error) {
 	result := Result{Item: -1, Answer: AnswerUnknown}
 	if p.itemPlace(c.Item) >= 0 || !starts(EventCancel, p.Issues[0].Status) {
 		return result, nil
 	}
-	if len(p.Items) == maxPlaceholders { // who is told that it is unknown counts on its being noted
+	if len(p.Items) == maxPlaceholders { // R-0008 would imply that the cancellation was stored
 		return Result{}, InvalidCancellation
 	}
 	d := p.begin(EventCancel, c.Message, c.By, 0, now)
@@ -162,9 +161,8 @@ func stopAll(tx *txn.Tx, now time.Time) error {
 	return nil
 }
 
-// StopAtDeath adds to a mutation that records the death of a person that the person's prescriptions are stopped: both are one
-// mutation, so that nothing is given out for a person known to be dead, and nothing is stopped for a death that was not
-// recorded. That holds for loads too, of which nobody is told.
+// StopAtDeath is the OnMutation hook that stops a patient's prescriptions when their death is recorded or loaded. Both
+// are one transaction, so nothing is released after the death is known, and nothing is stopped if the write fails.
 func StopAtDeath(tx *txn.Tx, now time.Time) error {
 	for _, w := range tx.Pending().Writes {
 		if w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead {
@@ -174,15 +172,15 @@ func StopAtDeath(tx *txn.Tx, now time.Time) error {
 	return nil
 }
 
-// stop cancels whatever of a prescription is not yet dispensed. No message did it, so
-// no later one is taken for it.
+// stop cancels the items that have not been released, and marks the others. Its log entry has no message ID, so no
+// later message is mistaken for a retry.
 func (p *Prescription) stop(tx *txn.Tx, now time.Time) error {
 	d := p.begin(EventDeath, "", Actor{}, p.Current, now)
 	d.change.Reason = ReasonDeath
 	asked, marked := Cancellation{Reason: ReasonDeath, ReasonDisplay: "Notification of Death", At: now}, false
 	for i := range p.Issues {
 		issue := &p.Issues[i]
-		// What was handed over may be withdrawn yet, and then be returned.
+		// A dispensed issue can still be withdrawn and then returned.
 		out := starts(EventReturn, issue.Status) || starts(EventWithdraw, issue.Status)
 		for k := range issue.Items {
 			if item := &issue.Items[k]; out && !item.Cancellation.Asked() {

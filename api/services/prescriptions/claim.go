@@ -7,10 +7,10 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// amendDay is the day of the month after a claim until which it may be amended.
+// amendDay is the last day of the following month on which a claim can be amended.
 const amendDay = 5
 
-// claim is the rule that takes a claim, or one that replaces the last.
+// claim applies a claim, or an amendment of the latest one.
 func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error) {
 	if said := p.said(c.Message, EventClaim, EventAmendClaim); said != nil {
 		same, err := p.sent(tx, documentClaim+string(c.Message), c.Same)
@@ -43,8 +43,7 @@ func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error)
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
-// claimedAs is what fits a claim that replaces another: the issue that the other was made for, or
-// any claimed one where there is none.
+// claimedAs returns a predicate for the issue that has the replaced claim. If none has, it matches any claimed issue.
 func (p *Prescription) claimedAs(replaced MessageID) func(*Issue) bool {
 	made := func(i *Issue) bool {
 		return slices.ContainsFunc(i.Claims, func(m ClaimMade) bool { return is(string(m.Message), string(replaced)) })
@@ -57,8 +56,7 @@ func (p *Prescription) claimedAs(replaced MessageID) func(*Issue) bool {
 	return func(i *Issue) bool { return i.Status == Claimed }
 }
 
-// claimable: what was dispensed, once; or until the 5th of the month after, what was
-// claimed last.
+// claimable checks that a new claim is for a dispensed issue, and that an amendment replaces the latest claim in time.
 func (i *Issue) claimable(c *Claim, now time.Time) error {
 	if c.Replaces == "" {
 		if !starts(EventClaim, i.Status) {

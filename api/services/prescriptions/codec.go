@@ -10,18 +10,17 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// codecFormat is the first byte of a record; on disk.
+// codecFormat is the first byte of a stored record.
 const codecFormat = 1
 
-// MaxText bounds one text of a prescription in bytes: who reads messages refuses longer ones.
+// MaxText is the maximum length in bytes of a stored string. The message parsers reject longer ones.
 const MaxText = 4096
 
-// coder writes a record or reads it: one description of what it holds serves both,
-// so that the two cannot differ. The first error stays.
+// coder encodes or decodes a record. One description of the fields serves both directions, so they cannot diverge.
+// Errors are sticky.
 //
-// Texts are kept once, in a list behind the rest, and named by their place in it:
-// the same few people and organisations stand in every line of a log. A UUID takes
-// its sixteen bytes.
+// Strings are stored once, in a table at the start of the record, because the log repeats the same few users and
+// organisations. A UUID is packed into 16 bytes.
 type coder struct {
 	writing bool
 	data    []byte
@@ -30,7 +29,7 @@ type coder struct {
 	err     error
 }
 
-// encode returns the record that describe describes.
+// encode encodes the fields that describe visits.
 func encode(describe func(*coder)) ([]byte, error) {
 	c := &coder{writing: true, data: make([]byte, 0, 256), texts: make([]string, 0, 32), places: make(map[string]int, 32)}
 	describe(c)
@@ -52,7 +51,7 @@ func encode(describe func(*coder)) ([]byte, error) {
 	return append(head, c.data...), nil
 }
 
-// decode reads such a record.
+// decode reverses encode.
 func decode(data []byte, describe func(*coder)) error {
 	if len(data) == 0 || data[0] != codecFormat {
 		return txn.ErrCorrupt
@@ -75,7 +74,7 @@ func (c *coder) fail() {
 	c.data = nil
 }
 
-// uvarint reads a number of at most most.
+// uvarint decodes a number, and fails if it exceeds most.
 func (c *coder) uvarint(most uint64) uint64 {
 	n, size := binary.Uvarint(c.data)
 	if size <= 0 || n > most {
@@ -86,7 +85,7 @@ func (c *coder) uvarint(most uint64) uint64 {
 	return n
 }
 
-// The forms of a text: plain, a UUID in lower case, a UUID in upper case.
+// The encodings of a string: plain, a lower-case UUID and an upper-case UUID.
 const (
 	formPlain = iota
 	formLower
@@ -134,7 +133,7 @@ func formatUUID(raw []byte) string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// count codes a number from 0 to most.
+// count encodes or decodes a number from 0 to most.
 func (c *coder) count(n *int, most int) {
 	if !c.writing {
 		*n = int(c.uvarint(uint64(most)))
@@ -147,7 +146,7 @@ func (c *coder) count(n *int, most int) {
 	c.data = binary.AppendUvarint(c.data, uint64(*n))
 }
 
-// small codes a number of one byte.
+// small encodes or decodes a one-byte number.
 func small[T ~uint8](c *coder, n *T) {
 	wide := int(*n)
 	c.count(&wide, math.MaxUint8)
@@ -163,7 +162,7 @@ func (c *coder) flag(b *bool) {
 	*b = n == 1
 }
 
-// moment codes a time to the microsecond; the zero time stays zero.
+// moment encodes or decodes a time in microseconds. It preserves the zero time.
 func (c *coder) moment(t *time.Time) {
 	if c.writing {
 		micros := int64(0)
@@ -184,7 +183,7 @@ func (c *coder) moment(t *time.Time) {
 	}
 }
 
-// text codes a text, or anything that is one.
+// text encodes or decodes a string as a reference to the string table.
 func text[T ~string](c *coder, s *T) {
 	if !c.writing {
 		if place := c.uvarint(uint64(len(c.texts))); place > 0 {
@@ -199,7 +198,7 @@ func text[T ~string](c *coder, s *T) {
 	c.data = binary.AppendUvarint(c.data, uint64(place))
 }
 
-// place is where a text stands among those of the record, counted from one.
+// place returns the 1-based index of s in the string table, and adds it if necessary.
 func (c *coder) place(s string) int {
 	if len(s) > MaxText {
 		c.fail()
@@ -213,12 +212,12 @@ func (c *coder) place(s string) int {
 	return place
 }
 
-// list codes a list of at most most.
+// list encodes or decodes a slice, and fails if its length exceeds most.
 func list[T any](c *coder, l *[]T, most int, each func(*T)) {
 	n := len(*l)
 	c.count(&n, most)
 	if !c.writing && n > 0 {
-		if n > len(c.data) { // each takes a byte at least
+		if n > len(c.data) { // each element takes at least one byte
 			c.fail()
 			return
 		}

@@ -2,11 +2,10 @@ package prescriptions
 
 import "math"
 
-// maxLog bounds the lines of a log: MaxChanges of messages, and what the clock adds,
-// a few for each issue.
+// maxLog limits the log to MaxChanges entries from messages, plus a few from timers for each issue.
 const maxLog = MaxChanges + 8*MaxIssues
 
-// maxCount bounds numbers that are no length of anything here.
+// maxCount limits numbers that are not lengths.
 const maxCount = math.MaxInt32
 
 // code describes the stored form of a prescription.
@@ -29,7 +28,7 @@ func (p *Prescription) code(c *coder) {
 		c.moment(&n.Until)
 	})
 	list(c, &p.Issues, MaxIssues, c.issue)
-	one := 1 // what the first issue is numbered; builds before this one read it
+	one := 1 // the number of the first issue, which earlier releases read
 	c.count(&one, maxCount)
 	c.count(&p.Current, MaxIssues)
 	list(c, &p.Changes, maxLog, c.change)
@@ -51,8 +50,7 @@ func (c *coder) item(i *Item) {
 	c.count(&i.Issues, MaxIssues)
 }
 
-// issue describes an issue. Most of a repeat's have not been touched: those are their
-// statuses alone.
+// issue describes the stored form of an issue. For an unused issue, which is common, only the statuses are stored.
 func (c *coder) issue(i *Issue) {
 	small(c, &i.Status)
 	touched := i.Release != "" || !i.Completed.IsZero() || len(i.Notifications)+len(i.Claims) > 0

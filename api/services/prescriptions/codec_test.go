@@ -8,7 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// FuzzRecord: no bytes make a reader panic, and what can be read is written as it was.
+// FuzzRecord checks that decoding never panics, and that a decoded record survives a round trip.
 func FuzzRecord(f *testing.F) {
 	s := newShelf(f)
 	for _, o := range []*Order{acute(1, s.now), repeats(2, 12, s.now)} {

@@ -6,20 +6,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// MessageID is what a message is recognised by when it comes again: a UUID in upper
-// case. Empty: it cannot be.
+// MessageID is an upper-case UUID by which a resent message is recognised. An empty ID matches nothing.
 type MessageID string
 
-// Actor is who did something, and where, as the message says. It is what the log
-// keeps and what trackers show.
+// Actor is the sender that a message names. It is stored in the log and shown by the trackers.
 type Actor struct {
-	// Organisation is the ODS code, OrganisationName what it is called.
+	// Organisation is the ODS code.
 	Organisation, OrganisationName string
-	// Role is the SDS role profile id, User the SDS user id, Name what people say.
+	// Role is the SDS role profile ID, User is the SDS user ID, and Name is the display name.
 	Role, User, Name string
 }
 
-// same reports whether two actors are the same person, as far as they say.
+// same reports whether two actors are the same user. Without user IDs it compares role and organisation.
 func (a Actor) same(b Actor) bool {
 	if a.User != "" && b.User != "" {
 		return a.User == b.User
@@ -30,14 +28,14 @@ func (a Actor) same(b Actor) bool {
 // Course is the course of therapy.
 type Course uint8
 
-// The courses, with the treatment type that the Spine calls them by.
+// The courses of therapy, with their national treatment type codes.
 const (
 	Acute            Course = 1 // 0001
-	Repeat           Course = 2 // 0002, repeat prescribing: one issue a message
+	Repeat           Course = 2 // 0002, repeat prescribing: one issue per order
 	RepeatDispensing Course = 3 // 0003
 )
 
-// Order is a checked prescription-order message.
+// Order is a validated prescription-order message.
 type Order struct {
 	Message MessageID
 	ID      ID
@@ -48,9 +46,9 @@ type Order struct {
 	// Type is the prescription type, such as 0101.
 	Type  string
 	Items []OrderItem
-	// Issues is how many there will be in all: 1 but for repeat dispensing.
+	// Issues is the total number of issues. It is 1 except for repeat dispensing.
 	Issues int
-	// Written is authoredOn; Start and End are the validity period, zero when it does not say.
+	// Written is authoredOn. Start and End are the validity period, and are zero if absent.
 	Written, Start, End time.Time
 	// SupplyDays is how long an issue lasts.
 	SupplyDays int
@@ -60,11 +58,11 @@ type Order struct {
 	SiteType string
 	// By is the prescriber. Its organisation is the prescribing site.
 	By Actor
-	// SignatureFails: the signature is there and does not verify.
+	// SignatureFails reports that the signature is present but invalid.
 	SignatureFails bool
 	// Body is the message as it was sent.
 	Body []byte
-	// Same reports whether the body of another order says that the same be given; nil: all do.
+	// If set, Same reports whether a stored order has the same content as this one.
 	Same func(body []byte) bool
 }
 
@@ -78,7 +76,7 @@ type OrderItem struct {
 	Code, Medication string
 }
 
-// Cancel is a checked prescription-order-update: it cancels one item.
+// Cancel is a validated prescription-order-update, which cancels one item.
 type Cancel struct {
 	Message MessageID
 	ID      ID
@@ -90,56 +88,55 @@ type Cancel struct {
 	Body                  []byte
 }
 
-// Release asks for prescriptions.
+// Release is a pharmacy's request to download prescriptions.
 type Release struct {
 	Message MessageID
-	// ID is the prescription; empty for all that are nominated to By.Organisation and ready.
+	// ID names the prescription. If it is empty, the request is for those nominated to By.Organisation.
 	ID ID
 	By Actor
-	// Owner and Agent are the pharmacy's Organization and PractitionerRole as sent, kept to
-	// tell others with whom the prescription is.
+	// Owner and Agent are the pharmacy's Organization and PractitionerRole resources. They are stored so that other
+	// callers can learn which pharmacy has the prescription.
 	Owner, Agent []byte
-	// Response is the id of the answer. A repeated request has the same.
+	// Response is the ID of the response, which is the same for a retry.
 	Response string
-	// Altered reports whether a stored order is not what was signed, where the pharmacy could not tell; nil: none is.
+	// If set, Altered reports that a stored order fails a signature check that the pharmacy cannot make itself.
 	Altered func(p *Prescription, order []byte) bool
 }
 
-// Notification is a checked dispense notification.
+// Notification is a validated dispense notification.
 type Notification struct {
 	Message MessageID
 	ID      ID
 	Person  record.Subject
-	// Release is the id of the release response that it follows; empty when it does not say.
+	// Release is the ID of the release response, if the message gives one.
 	Release string
 	// Replaces is the notification that this one amends.
 	Replaces MessageID
-	// Status is what the prescription becomes.
+	// Status is the new status of the issue.
 	Status Status
-	// Issue and Issues are the number of the issue and how many there are, counted from one;
-	// 0 when the message does not say.
+	// Issue is the 1-based issue number, and Issues is the total. Each is 0 if absent.
 	Issue, Issues int
 	Items         []NotifiedItem
 	HandedOver    time.Time
 	By            Actor
 	Body          []byte
-	// Same reports whether the body of another notification says the same; nil: all do.
+	// If set, Same reports whether a stored notification has the same content as this one.
 	Same func(body []byte) bool
 }
 
-// NotifiedItem is what a notification says of an item.
+// NotifiedItem is one item of a dispense notification.
 type NotifiedItem struct {
 	ID     string
 	Status ItemStatus
 	// Reason is why it was not dispensed.
 	Reason string
-	// Packs are the products that its lines name, each once.
+	// Packs lists the distinct products of the item's lines.
 	Packs []Pack
 	// Zero is true if one of its lines has a quantity of zero.
 	Zero bool
 }
 
-// Return gives a released prescription back.
+// Return is a pharmacy's request to return a released prescription.
 type Return struct {
 	Message MessageID
 	ID      ID
@@ -150,7 +147,7 @@ type Return struct {
 	By      Actor
 }
 
-// Withdraw takes the last dispense notification back.
+// Withdraw is a request to undo the latest dispense notification.
 type Withdraw struct {
 	Message      MessageID
 	ID           ID
@@ -161,7 +158,7 @@ type Withdraw struct {
 	By           Actor
 }
 
-// Claim asks to be paid.
+// Claim is a pharmacy's request for reimbursement.
 type Claim struct {
 	Message MessageID
 	ID      ID
@@ -171,12 +168,12 @@ type Claim struct {
 	Issue    int
 	By       Actor
 	Body     []byte
-	// Same reports whether the body of another claim asks for the same; nil: all do.
+	// If set, Same reports whether a stored claim has the same content as this one.
 	Same func(body []byte) bool
 }
 
-// Update is what a pharmacy's app tells patients about one item: With Pharmacy,
-// Ready to Collect. It is no event of the state machine.
+// Update is a pharmacy's progress report for one item, such as "Ready to Collect". It does not change the item's
+// status.
 type Update struct {
 	// Task is the id of the entry.
 	Task     string

@@ -9,14 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// The fields of a prescription's search document. The numbers are on disk: never
-// reused, never renumbered.
+// The fields of a prescription's search document. The numbers are stored, so never change or reuse one.
 const (
-	// fieldOf is what a hit stands for: NHS number, id and date, as Candidate reads it.
+	// fieldOf holds the NHS number, ID and date that form a [Candidate].
 	fieldOf index.Field = 1
 	// fieldNominated is the nominated pharmacy.
 	fieldNominated index.Field = 2
-	// fieldStatus is that of the current issue, in four digits.
+	// fieldStatus is the four-digit status code of the current issue.
 	fieldStatus index.Field = 3
 	// fieldWritten is the prescription's date to the second, as dateForm.
 	fieldWritten index.Field = 4
@@ -25,12 +24,10 @@ const (
 	fieldDispenser  index.Field = 6
 )
 
-// dateForm makes dates whose text order is their time order.
+// dateForm is a time layout whose strings sort chronologically.
 const dateForm = "20060102150405"
 
-// profile declares what prescriptions are found by: the list of contract 2.12, less
-// those that begin with the person, whose prescriptions are one scan, and the next
-// activity, which is the timers'. Everything is answered from postings.
+// profile declares the indexes of prescriptions. A search by patient needs none, because it is a single scan.
 func profile() *index.Profile {
 	return &index.Profile{Number: 30, Name: "prescriptions", Composites: []index.Composite{
 		{Number: 3000, Parts: []index.Part{{Field: fieldNominated}, {Field: fieldStatus}, {Field: fieldWritten}}},
@@ -42,11 +39,10 @@ func profile() *index.Profile {
 	}}
 }
 
-// separator stands between the parts of fieldOf: none of them holds it.
+// separator joins the parts of fieldOf, none of which can contain it.
 const separator = "|"
 
-// Candidate is a prescription that a search has found. Whether it still is what was
-// searched for is decided where its person is.
+// Candidate is a search result. It may be out of date, so the release transaction checks it again.
 type Candidate struct {
 	Person record.Subject
 	ID     ID
@@ -54,12 +50,11 @@ type Candidate struct {
 	written string
 }
 
-// QueryReady is the name of the query for what a pharmacy may release; MakeReady
-// makes it on another node.
+// QueryReady names the query for a pharmacy's releasable prescriptions. Other nodes rebuild it with MakeReady.
 const QueryReady = "prescriptions/ready"
 
-// readyLimit is how many candidates one search may find: enough that some time has between
-// MaxNominated and so many of them, and no more, since all that is found is read.
+// readyLimit limits the results of one search. It is small because every result is read, but leaves enough room above
+// MaxNominated to find a suitable cut-off time quickly.
 const readyLimit = 3 * MaxNominated
 
 func makeReady(pharmacy, until string) *index.Query {
@@ -85,6 +80,6 @@ func MakeReady(args []byte) (*index.Query, error) {
 	return makeReady(pharmacy, until), nil
 }
 
-// documentOfHolder is the name of the document that says to whom a release has given an
-// issue. It is kept when the issue is given to another: who had it may be asked again.
+// documentOfHolder names the document that describes the pharmacy of a release. It outlives the release, because the
+// response to a retried cancellation includes it.
 func documentOfHolder(release string) string { return documentHolder + strings.ToLower(release) }

@@ -10,31 +10,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// draft is a prescription while one message changes it. Whatever a rule does to an
-// issue goes through take, which holds it against the table; so no rule can do what
-// the table does not say.
+// draft is a prescription with a change in progress. Rules change an issue's status only through [draft.take], which
+// enforces the transition table.
 type draft struct {
 	*Prescription
 	now    time.Time
 	change Change
-	// sent are the documents that go with it.
+	// sent holds the documents to store with the change.
 	sent []record.Write
-	// invalid is the first step that the table does not know.
+	// invalid is the error of the first step that was rejected.
 	invalid error
 }
 
-// begin begins a change. The log names messages by their id, and the issue by its
-// number.
+// begin starts a change to the issue at the given index.
 func (p *Prescription) begin(e Event, m MessageID, by Actor, place int, now time.Time) *draft {
 	return &draft{Prescription: p, now: now, change: Change{
 		Sequence: len(p.Changes) + 1, At: now, Event: e, Message: m, By: by, Issue: number(place), Item: -1,
 	}}
 }
 
-// take has an issue take a step: the event's row that leads to the status, with what
-// become of the items. items is nil where the row says what each becomes. It reports
-// whether the table has such a step; where it has not, nothing is changed and finish
-// refuses.
+// take moves an issue and its items to new statuses. If items is nil, the table determines their statuses. If the table
+// does not allow the step, it changes nothing and reports false, and finish fails.
 func (d *draft) take(place int, e Event, to Status, items []ItemStatus) bool {
 	issue := &d.Issues[place]
 	t, ok := rowFor(e, issue.Status, to)
@@ -75,19 +71,18 @@ func (d *draft) refuse(r Refusal) {
 	}
 }
 
-// attach keeps a document with the prescription.
+// attach stores a document with the change.
 func (d *draft) attach(name string, body []byte) {
 	if len(body) > 0 {
 		d.sent = append(d.sent, record.Write{Key: d.documentKey(name), Version: d.version + 1, Body: body})
 	}
 }
 
-// touched reports whether the change does anything.
+// touched reports whether the change has any steps.
 func (d *draft) touched() bool { return len(d.change.Steps) > 0 }
 
-// finish returns the mutation of the change: one write, conditional on the version
-// that was read. Messages may not change a prescription more than MaxChanges times;
-// the clock and a death may.
+// finish appends the change to the log, and stores the prescription and its documents. MaxChanges applies only to
+// messages, so that timers and a death always take effect.
 func (d *draft) finish(tx *txn.Tx) error {
 	if d.invalid != nil {
 		return d.invalid
@@ -142,5 +137,5 @@ func (p *Prescription) encode(w *record.Write) (err error) {
 	return nil
 }
 
-// is reports whether two ids of messages or answers are one: they are UUIDs.
+// is reports whether two UUIDs are equal, ignoring case.
 func is(a, b string) bool { return strings.EqualFold(a, b) }

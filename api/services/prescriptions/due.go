@@ -7,10 +7,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// The times of contract 2.11.
+// The expiry and retention periods.
 const (
-	firstExpiry = 6  // months, of the first issue
-	laterExpiry = 12 // months, of later ones
+	firstExpiry = 6  // months, for the first issue
+	laterExpiry = 12 // months, for later issues
 
 	day            = 24 * time.Hour
 	activeExpiry   = 180 * day // after the last notification
@@ -20,13 +20,12 @@ const (
 	documentMonths = 18
 )
 
-// deletedAfter is how long a completed issue stays to be seen.
+// deletedAfter is how long a completed issue remains visible.
 var deletedAfter = [endOfStatuses]time.Duration{
 	Expired: 90 * day, Cancelled: 180 * day, NotDispensed: 30 * day, Claimed: 36 * day, NoClaimed: 36 * day,
 }
 
-// monthsAfter is t so many months later; the last day of the month where that month
-// has no such day.
+// monthsAfter adds months to t, and clamps the result to the last day of the month.
 func monthsAfter(t time.Time, months int) time.Time {
 	later := t.AddDate(0, months, 0)
 	if later.Day() != t.Day() {
@@ -35,7 +34,7 @@ func monthsAfter(t time.Time, months int) time.Time {
 	return later
 }
 
-// expiry is when the issue at a place expires; zero when it does not.
+// expiry returns when the issue at an index expires, or zero if it cannot.
 func (p *Prescription) expiry(place int) time.Time {
 	issue := &p.Issues[place]
 	switch {
@@ -53,16 +52,15 @@ func (p *Prescription) expiry(place int) time.Time {
 	return monthsAfter(p.prescribed(), laterExpiry)
 }
 
-// turn is what the clock does to an issue, or with place -1 to the prescription.
+// turn is a scheduled event for an issue, or for the whole prescription if the index is -1.
 type turn struct {
 	at    time.Time
 	event Event
 	place int
 }
 
-// next is when something becomes due without anybody's message, and all that does then. The
-// time is zero when nothing ever does. Of a prescription that is not shown any more nothing is left a year later, and not
-// before its documents may go.
+// next returns the earliest due time, or zero if there is none, and all events that are due then. For a deleted
+// prescription it returns the time of the purge: a year later, but not before its documents' retention ends.
 func (p *Prescription) next() (at time.Time, due []turn) {
 	if !p.Deleted.IsZero() {
 		at = p.Deleted.Add(purgeAfter)
@@ -98,7 +96,7 @@ func (p *Prescription) next() (at time.Time, due []turn) {
 	return at, due
 }
 
-// deletion is when a prescription, all of which is complete, is not shown any more.
+// deletion returns when a completed prescription stops being visible.
 func (p *Prescription) deletion() (at time.Time) {
 	for i := range p.Issues {
 		issue := &p.Issues[i]
@@ -113,12 +111,10 @@ func (p *Prescription) deletion() (at time.Time) {
 	return at
 }
 
-// Due says what happens to a prescription, to the plan of a nominated release, or to an
-// update that was remembered, whose time has come. One time a call: what is due behind it,
-// after a move of the clock, has a due of its own.
+// Due is the timer for prescriptions, release plans and stored status updates. Each call handles one due time and
+// schedules the next.
 //
-// Where the clock was moved far, things happen as of the time when they were due: a
-// prescription that expired half a year ago has been expired for that long.
+// An overdue event takes effect as of its due time, so a delayed timer does not extend the periods that follow.
 func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	if key.Table == record.PrescriptionReleases || key.Table == record.PrescriptionUpdates {
 		tx.BlindDelete(key)
@@ -148,7 +144,7 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	d := p.begin(due[0].event, "", Actor{}, max(due[0].place, 0), at)
 	d.change.At = now
 	for _, t := range due {
-		// Another turn of the same time may have left nothing of it.
+		// An earlier event with the same due time may have made this one obsolete.
 		switch {
 		case t.event == EventDelete:
 			d.Deleted = t.at
@@ -164,8 +160,7 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	return d.finish(tx)
 }
 
-// expire takes the step of the expiry timer. When the current issue expires, so do all
-// later ones, and the last is the current one.
+// expire expires an issue. If that is the current issue, all later ones expire too, and the last becomes current.
 func (d *draft) expire(place int) {
 	to := Expired
 	if d.Issues[place].Status == Active {

@@ -5,33 +5,30 @@ import (
 	"strings"
 )
 
-// ID is the short form of a prescription's id, in upper case:
-// XXXXXX-YYYYYY-ZZZZZC, of which C is a check character (contract 2.2).
+// ID is a short-form prescription ID in upper case: XXXXXX-YYYYYY-ZZZZZC, where C is a check character.
 type ID string
 
-// Errors of ParseID. Neither repeats the id.
+// The errors of ParseID, which do not quote the ID.
 var (
-	// ErrIDFormat: the text is no short-form id.
+	// ErrIDFormat means that the text is not a short-form ID.
 	ErrIDFormat = errors.New("prescriptions: not a prescription id")
-	// ErrIDCheck: its check character is another.
+	// ErrIDCheck means that the check character is wrong.
 	ErrIDCheck = errors.New("prescriptions: wrong check character")
 )
 
-// idLength and keyLength are the lengths of a short form with its check character and
-// without; the hyphens stand behind six and thirteen characters.
+// The lengths of an ID with and without its check character.
 const (
 	idLength  = 20
 	keyLength = 19
 )
 
-// checkAlphabet gives the check values 0 to 36 their characters. The last is no digit of
-// base 36, which is why an id in a URL may need escaping.
+// checkAlphabet maps the check values 0 to 36 to characters. The plus sign must be escaped in a URL.
 const checkAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ+"
 
 // ParseID reads a short-form id, in either case. The error is ErrIDFormat or ErrIDCheck.
 func ParseID(text string) (ID, error) {
 	id := strings.ToUpper(text)
-	if len(text) != idLength || len(id) != idLength { // the capital of a letter like ı is shorter
+	if len(text) != idLength || len(id) != idLength { // ToUpper shortens letters such as ı
 		return "", ErrIDFormat
 	}
 	for i := range id {
@@ -45,8 +42,8 @@ func ParseID(text string) (ID, error) {
 	return ID(id), nil
 }
 
-// idCharacter reports whether c may stand at place i: six digits of base 16, six of an
-// organisation's code, five of base 16, the check character.
+// idCharacter reports whether c is valid at index i. An ID has six hexadecimal digits, a six-character organisation
+// code, five hexadecimal digits and the check character.
 func idCharacter(i int, c byte) bool {
 	digit := c >= '0' && c <= '9'
 	switch {
@@ -60,7 +57,7 @@ func idCharacter(i int, c byte) bool {
 	return digit || c >= 'A' && c <= 'F'
 }
 
-// CheckCharacter returns the check character of an id without it. Hyphens do not count.
+// CheckCharacter computes the check character for the rest of an ID. It ignores hyphens.
 func CheckCharacter(key string) byte {
 	t := 0
 	for i := range key {
@@ -71,8 +68,8 @@ func CheckCharacter(key string) byte {
 	return checkAlphabet[(len(checkAlphabet)+1-t)%len(checkAlphabet)]
 }
 
-// Key is the id without its check character: what a prescription is kept under.
+// Key returns the ID without its check character, which is the storage key.
 func (id ID) Key() string { return string(id[:min(keyLength, len(id))]) }
 
-// String returns the id as it is written.
+// String returns the full ID.
 func (id ID) String() string { return string(id) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The vectors of the contract (2.2), and one whose check character is a plus.
+// idVectors are valid IDs, including one whose check character is a plus sign.
 var idVectors = []string{"24F5DA-A83008-7EFE6Z", "CDF34E-A99968-4FF3BQ", "A0548B-A99968-451485", "FB6EC1-A83008-DC0346", "992410-A83008-0136B+"}
 
 func TestIDsOfTheContractAreRight(t *testing.T) {

@@ -9,20 +9,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// EventCancelledLater is the type of the event that an item was cancelled which had only
-// been marked for it when that was asked: who asked is to be sent a second answer.
+// EventCancelledLater is the type of the event for a pending cancellation that has taken effect. It triggers a second
+// response to the prescriber.
 const EventCancelledLater = "prescription-cancelled-later"
 
-// cancelledLater is the event's body: places in the prescription, and when it was.
+// cancelledLater is the body of that event. Issue and Item are indexes.
 type cancelledLater struct {
 	ID    ID    `json:"prescription"`
 	Issue int   `json:"issue"`
 	Item  int   `json:"item"`
-	At    int64 `json:"at"` // in microseconds since 1970
+	At    int64 `json:"at"` // Unix microseconds
 }
 
-// later are the items that a return has cancelled, of which those who asked are told:
-// nobody waits to hear it of the dead.
+// later returns the pending cancellations that a return has applied, except those caused by a death.
 func (p *Prescription) later(c *Change) (all []cancelledLater) {
 	for _, step := range c.Steps {
 		for k, item := range step.Items {
@@ -34,7 +33,7 @@ func (p *Prescription) later(c *Change) (all []cancelledLater) {
 	return all
 }
 
-// toBeTold are the places of those items.
+// toBeTold returns the item indexes of those cancellations.
 func (p *Prescription) toBeTold(c *Change) (places []int) {
 	for _, l := range p.later(c) {
 		places = append(places, l.Item)
@@ -42,7 +41,7 @@ func (p *Prescription) toBeTold(c *Change) (places []int) {
 	return places
 }
 
-// tellLater adds to a change's mutation that those who asked are to be told.
+// tellLater emits an event for each of those cancellations.
 func (p *Prescription) tellLater(tx *txn.Tx, c *Change) error {
 	for _, l := range p.later(c) {
 		body, err := json.Marshal(l)
@@ -54,8 +53,8 @@ func (p *Prescription) tellLater(tx *txn.Tx, c *Change) error {
 	return nil
 }
 
-// Later reads from the event what was asked, and what came of it. It is false for an event
-// of another type, and where nothing is left to tell of.
+// Later returns the original request and the result of an EventCancelledLater. It reports false for any other event,
+// and if the prescription no longer exists.
 func Later(r record.Reader, e record.Event) (c Cancel, result Result, ok bool, err error) {
 	if e.Type != EventCancelledLater {
 		return c, result, false, nil

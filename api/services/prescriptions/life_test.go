@@ -176,8 +176,7 @@ func TestClaims(t *testing.T) {
 	refused(t, err, AmendTooLate)
 }
 
-// Of a repeat the claim that another replaces says which issue is meant, also when a later one was
-// claimed since.
+// An amended claim applies to the issue of the claim that it replaces, even if a later issue has been claimed.
 func TestAmendedClaimOfAnEarlierIssue(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 3, s.now)
@@ -228,7 +227,7 @@ func TestCancelMarkedAndReturned(t *testing.T) {
 	s.want(o.ID, "*0001(0005 0007)")
 }
 
-// Each node dates a change by its own clock. The log is in order all the same, or `vertebra check` would report it for ever.
+// The log must stay in time order when the clocks of nodes differ, or `vertebra check` would report it permanently.
 func TestALogIsInOrderWhenClocksDiffer(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -240,8 +239,7 @@ func TestALogIsInOrderWhenClocksDiffer(t *testing.T) {
 	}
 }
 
-// An item of which a part was handed over is marked as well (R-0003 says so): when that is
-// withdrawn and the prescription returned, it is cancelled.
+// A partly dispensed item is marked too (R-0003), and is cancelled after a withdrawal and a return.
 func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -266,8 +264,7 @@ func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
 	s.want(o.ID, "*0001(0005 0007)")
 }
 
-// A number that was merged stands for the one that was retained, in orders and in what
-// follows; what was ordered before the merge stays where it is.
+// Messages may name either number after a merge. Earlier orders stay under the merged number.
 func TestMergedNumber(t *testing.T) {
 	const old, another = record.Subject("9999999476"), record.Subject("9999999484")
 	s := newShelf(t)
@@ -313,8 +310,7 @@ func TestMergedNumber(t *testing.T) {
 	s.want(newID(3), "*0001(0005 0007)")
 }
 
-// A death is recorded with the retained number, and what was ordered under the merged one is
-// kept elsewhere: it is stopped before anybody is given it.
+// A death under the surviving number must stop the release of prescriptions under a merged number.
 func TestDeathAfterAMerge(t *testing.T) {
 	const retained = record.Subject("9999999476")
 	s := newShelf(t)
@@ -336,7 +332,7 @@ func TestDeathAfterAMerge(t *testing.T) {
 	}
 }
 
-// Who asked is told when the item is cancelled at last: in the mutation of the return.
+// The return that applies a pending cancellation emits the event for the prescriber.
 func TestCancelledLaterIsTold(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -345,7 +341,7 @@ func TestCancelledLaterIsTold(t *testing.T) {
 	c.Body = []byte(`{"asked":1}`)
 	must2(t)(s.service().Cancel(background, c, none))
 	returned := &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: r, Reason: "0003"}
-	for range 2 { // a message that comes again tells nobody again
+	for range 2 { // the retry must not emit another event
 		must2(t)(s.service().Return(background, returned, none))
 	}
 	if len(s.told) != 1 {
@@ -391,8 +387,7 @@ func TestCancelUnknownItemAndOtherPerson(t *testing.T) {
 	s.want(o.ID, "*0001(0007 0007)")
 }
 
-// Who cancels a second item under the first one's message id is not told that it is cancelled,
-// whether the order has come or not.
+// A cancellation that reuses another item's message ID is rejected, both before and after the order.
 func TestCancellationOfAnotherItemUnderOneID(t *testing.T) {
 	for _, early := range []bool{false, true} {
 		s := newShelf(t)
@@ -414,7 +409,7 @@ func TestCancellationOfAnotherItemUnderOneID(t *testing.T) {
 	}
 }
 
-// What is not noted is not answered as if it were.
+// An early cancellation that cannot be stored is rejected.
 func TestMoreEarlyCancellationsThanItems(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -504,7 +499,7 @@ func TestUpdates(t *testing.T) {
 	s.want(o.ID, "*0002(0008 0008)")
 }
 
-// TestUpdatesComeInAnyOrder: what an app says last of an item is shown, whatever comes last.
+// The update with the latest time wins, whatever the order of arrival.
 func TestUpdatesComeInAnyOrder(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -514,7 +509,7 @@ func TestUpdatesComeInAnyOrder(t *testing.T) {
 		after  time.Duration
 		shown  string
 	}{
-		{"With Pharmacy", 2 * day, "With Pharmacy"}, // by a clock that is wrong
+		{"With Pharmacy", 2 * day, "With Pharmacy"}, // from a wrong clock
 		{"Ready to Collect", -time.Hour, "Ready to Collect"}, {"Collected", 0, "Collected"}, {"With Pharmacy", -2 * time.Hour, "Collected"},
 	} {
 		u := &Update{Task: string(uuid(i + 1)), ID: o.ID, Person: patient, Item: itemID(2), Status: c.status, At: s.now.Add(c.after), By: pharmacy}
@@ -525,8 +520,7 @@ func TestUpdatesComeInAnyOrder(t *testing.T) {
 	}
 }
 
-// TestALateUpdateIsOfItsIssue: what was said of an issue is not shown of the next, which was given out since. What
-// was said before there was any, by a clock that is wrong, is of the last.
+// A late update applies to the issue that was out at its time. One dated before any release applies to the latest.
 func TestALateUpdateIsOfItsIssue(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 3, s.now)
@@ -571,7 +565,7 @@ func TestChangesAreBounded(t *testing.T) {
 	}
 	body, _ := encode(p.code)
 	t.Logf("a prescription of %d changes takes %d bytes", len(p.Changes), len(body))
-	s.pass(200 * day) // the clock is not held up
+	s.pass(200 * day) // timers are exempt from the limit
 	s.want(o.ID, "*0004(0006 0006)")
 }
 

@@ -2,11 +2,10 @@ package prescriptions
 
 import "strings"
 
-// Event is what makes an issue change. The numbers are on disk.
+// Event is the cause of a change. Its values are stored.
 type Event uint8
 
-// The events. Those up to EventRevert are rows of the table; the others change no
-// status.
+// The events. Only those up to EventRevert appear in the transition table.
 const (
 	EventOrder Event = iota + 1
 	EventStart
@@ -20,15 +19,15 @@ const (
 	EventCancel
 	EventExpire
 	EventNoClaim
-	// EventCurrent: the issue before is completed (contract 2.10).
+	// EventCurrent occurs when the previous issue is completed.
 	EventCurrent
-	// EventRevert: the issue before is not completed after all.
+	// EventRevert occurs when the previous issue is reopened.
 	EventRevert
-	// EventDeath: the patient has died; its steps are cancellations.
+	// EventDeath records the patient's death. Its steps are cancellations.
 	EventDeath
-	// EventDelete: the prescription is not shown any more.
+	// EventDelete hides the prescription.
 	EventDelete
-	// EventUpdate: the pharmacy's app has told how far an item is. Only old logs hold it.
+	// EventUpdate is a pharmacy's progress report. Only earlier releases logged it.
 	EventUpdate
 	endOfEvents
 )
@@ -40,7 +39,7 @@ var events = [endOfEvents]string{
 	EventCurrent: "becomes current", EventRevert: "is not current yet", EventDeath: "death", EventDelete: "deletion", EventUpdate: "pharmacy's update",
 }
 
-// String names the event as the contract does.
+// String returns the name of the event.
 func (e Event) String() string {
 	if e <= 0 || e >= endOfEvents {
 		return "-"
@@ -52,20 +51,18 @@ func (e Event) String() string {
 type transition struct {
 	event    Event
 	from, to statusSet
-	// moves are what items become. An item without a move stays what it is.
+	// moves lists the changes of item status. Other items keep theirs.
 	moves []itemMove
-	// sent: the items are as the message says, but that what is cancelled or expired stays
-	// so. before: they are as they were before the last notification.
+	// If sent is set, the message supplies the item statuses. If before is set, they revert to those before the latest
+	// notification.
 	sent, before bool
 }
 
 type itemMove struct{ from, to itemSet }
 
-// table is that of contract 2.3, and behind it what 2.6 to 2.10 add to it. An event
-// that finds no row here is PRESCRIPTION_INVALID_STATE_TRANSITION.
+// table lists all valid transitions. Any other is rejected with PRESCRIPTION_INVALID_STATE_TRANSITION.
 //
-// It is written in codes, as the contract is, so that it can be held against it line
-// by line. "-" is what is not there yet.
+// It uses the national status codes, so that a pharmacist can review it. "-" means that the issue or item is new.
 var table = []transition{
 	//  event            from                             to                items
 	row(EventOrder, "-", "0001 9001 9000", "- > 0007 0006"),
@@ -83,21 +80,20 @@ var table = []transition{
 	row(EventExpire, "0003", "0006", "0007 0008 > 0006, 0003 > 0001, 0004 > 0002"),
 	row(EventNoClaim, "0006", "0009", ""),
 
-	// 2.6: an amendment takes the place of the last notification.
+	// An amendment replaces the latest notification.
 	row(EventAmend, "0003 0006 0007", "0003 0006 0007", "as sent"),
-	// 2.8: a claim may be amended until the 5th of the month after.
+	// A claim can be amended until the 5th of the following month.
 	row(EventAmendClaim, "0008", "0008", ""),
-	// 2.9: a cancellation that comes before the order, and the order behind it.
+	// A cancellation can arrive before its order.
 	row(EventCancel, "- 9005", "9005", "- > 0005"),
 	row(EventOrder, "9005", "0001 9001 9000", "- 0005 > 0007 0006"),
-	// 2.10: an issue becomes current when the one before is completed, and is not when that
-	// one's last notification is withdrawn before anybody has released this one.
+	// An issue becomes current when the previous one is completed. A withdrawal undoes that unless it has been
+	// released.
 	row(EventCurrent, "9000", "0000 0001", ""),
 	row(EventRevert, "0000 0001", "9000", ""),
 }
 
-// allowedItems is the sentence of contract 2.3 on which items there may be under
-// which status. Of 9005 nothing is known but what was cancelled.
+// allowedItems lists the item statuses that are valid for each issue status.
 var allowedItems = [endOfStatuses]itemSet{
 	AwaitingRelease: itemCodes("0005 0006 0007"),
 	ToBeDispensed:   itemCodes("0005 0006 0007"),
@@ -114,14 +110,13 @@ var allowedItems = [endOfStatuses]itemSet{
 	Placeholder:     itemCodes("0005"),
 }
 
-// activeItems are those of which something may still be dispensed.
+// activeItems holds the statuses of items that can still be dispensed.
 const activeItems = itemSet(1<<ItemToBeDispensed | 1<<ItemWithDispenser | 1<<ItemPartial | 1<<ItemOwing)
 
-// atDispenser are those of the active items that a dispenser has.
+// atDispenser holds the statuses of active items that a dispenser has.
 const atDispenser = activeItems &^ (1 << ItemToBeDispensed)
 
-// row makes a transition of its text. Items are moves "from > to" with commas
-// between, "as sent" or "as before".
+// row parses a transition. items is "as sent", "as before", or a comma-separated list of "from > to".
 func row(e Event, from, to, items string) transition {
 	t := transition{event: e, from: statusCodes(from), to: statusCodes(to)}
 	switch items {
@@ -141,7 +136,7 @@ func row(e Event, from, to, items string) transition {
 
 func statusCodes(codes string) (set statusSet) {
 	for code := range strings.FieldsSeq(codes) {
-		set |= 1 << ParseStatus(code) // "-" is no code, and so is NoStatus
+		set |= 1 << ParseStatus(code) // "-" parses as NoStatus
 	}
 	return set
 }
@@ -163,8 +158,7 @@ func rowFor(e Event, from, to Status) (transition, bool) {
 	return transition{}, false
 }
 
-// starts reports whether there is a row for the event from a status, wherever it
-// leads to.
+// starts reports whether the event is valid in the given status.
 func starts(e Event, from Status) bool {
 	for _, t := range table {
 		if t.event == e && t.from.has(from) {
@@ -174,9 +168,8 @@ func starts(e Event, from Status) bool {
 	return false
 }
 
-// admits reports whether the row lets an item go from one status to another. Where
-// the items are as sent or as before, that is the caller's to know; what is cancelled
-// or expired stays so in any message, unless an amendment takes back that it is.
+// admits reports whether the transition allows an item's change of status. Only an amendment or a withdrawal can revive
+// a cancelled or expired item. For "as before", the caller must check the earlier status.
 func (t *transition) admits(from, to ItemStatus) bool {
 	if t.before || from == to && from != NoItemStatus {
 		return true
@@ -192,8 +185,7 @@ func (t *transition) admits(from, to ItemStatus) bool {
 	return false
 }
 
-// move is what an item becomes by the row where there is one answer: the first of the
-// moves that fits.
+// move returns an item's new status, according to the first matching move.
 func (t *transition) move(from ItemStatus) ItemStatus {
 	for _, m := range t.moves {
 		if m.from.has(from) {

@@ -14,8 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// spoken is contract 2.3 once more, as it is spoken: the table that the rules use is
-// held against it, and so are the rules.
+// spoken is an independent statement of the transitions, against which the table and the rules are checked.
 var spoken = map[Event][]struct{ from, to string }{
 	EventStart:   {{"9001", "0001"}, {"0000", "0001"}},
 	EventRelease: {{"0001", "0002"}},
@@ -57,8 +56,7 @@ func TestTableIsTheContracts(t *testing.T) {
 	}
 }
 
-// inState is a shelf with a prescription that is in a state, with what a prescription
-// that has come there has: a release, a notification, a claim.
+// inState stores a prescription in the given state, with the release, notification and claim that the state implies.
 func inState(t rapid.TB, s *shelf, status Status, items []ItemStatus) *Prescription {
 	p := acute(1, s.now).prescription()
 	p.Items = p.Items[:len(items)]
@@ -100,7 +98,7 @@ func inState(t rapid.TB, s *shelf, status Status, items []ItemStatus) *Prescript
 	return p
 }
 
-// pairs yields every pair of item statuses that a set of codes holds.
+// pairs returns all pairs of the given item statuses.
 func pairs(codes string) (all [][]ItemStatus) {
 	for _, a := range strings.Fields(codes) {
 		for _, b := range strings.Fields(codes) {
@@ -110,20 +108,20 @@ func pairs(codes string) (all [][]ItemStatus) {
 	return all
 }
 
-// outcomes of a trial of a message.
+// trial is the result of running a rule once.
 type trial struct {
 	after   string
 	refusal error
 }
 
-// try has a rule tried on a prescription in a state; a refusal must change nothing.
+// try runs a rule on a new prescription in the given state.
 func try(t *testing.T, status Status, items []ItemStatus, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
 	t.Helper()
 	s := newShelf(t)
 	return s.try(inState(t, s, status, items).ID, rule)
 }
 
-// try is try on one that is on the shelf. It stays as it is there, for the next trial.
+// try runs a rule on a stored prescription, without applying the result.
 func (s *shelf) try(id ID, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
 	s.t.Helper()
 	p := s.held(id)
@@ -149,7 +147,7 @@ func stateOf(status Status, items ...ItemStatus) string {
 	return "*" + status.Code() + "(" + strings.Join(codes, " ") + ")"
 }
 
-// each yields every status with every pair of items that may be under it.
+// each visits every status with every pair of item statuses that it allows.
 func each(visit func(status Status, items []ItemStatus)) {
 	for status := NoStatus + 1; status < endOfStatuses; status++ {
 		for _, items := range pairs(spokenItems[status.Code()]) {
@@ -326,7 +324,7 @@ func TestClockOfEveryState(t *testing.T) {
 		p := inState(t, s, status, items)
 		p.version = 1
 		s.Due[p.ID.key(patient)], _ = p.next()
-		s.pass(170 * day) // before anything but a start
+		s.pass(170 * day) // only start timers are due by then
 		want := stateOf(status, items...)
 		if status == PostDated || status == AwaitingRelease {
 			want = stateOf(ToBeDispensed, items...)

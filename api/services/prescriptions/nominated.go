@@ -12,10 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// plan is what one nominated release is going to give, made before anything is given.
-// A request that comes again, after an answer was lost half-way, finds it and gives
-// just these: what it has given before, and what is left of it. Without a plan the
-// retry would search again, and not find what it had been given.
+// plan lists the prescriptions of a nominated release, and is stored before any of them is released. A retry uses the
+// same plan, because a new search would miss those that the first attempt has released.
 type plan struct {
 	pharmacy   string
 	made       time.Time
@@ -24,11 +22,10 @@ type plan struct {
 	version uint64
 }
 
-// maxPlanned bounds a plan: planRounds times what one release gives.
+// maxPlanned is the maximum number of candidates in a plan.
 const maxPlanned = planRounds * MaxNominated
 
-// planRounds bounds how often a release looks again because others at the same
-// pharmacy have been given all that it had planned.
+// planRounds limits how often a release searches again because concurrent requests took all its candidates.
 const planRounds = 4
 
 func (p *plan) code(c *coder) {
@@ -40,8 +37,7 @@ func (p *plan) code(c *coder) {
 	})
 }
 
-// planKey names the plan of a release response. It is in a shard of its own: the
-// prescriptions are in those of their people.
+// planKey returns the key of a release's plan. The plan has its own subject, because it covers several patients.
 func planKey(response string) record.Key {
 	return plans.Key(record.Subject("prescription-release/"+strings.ToLower(response)), "")
 }
@@ -71,11 +67,11 @@ func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time
 	return p, nil
 }
 
-// ReleaseNominated gives a pharmacy what is nominated to it and ready: the oldest
-// MaxNominated. It returns NoMore where there is nothing.
+// ReleaseNominated releases the oldest MaxNominated prescriptions that are ready for a pharmacy. It returns NoMore if
+// there are none.
 //
-// Each prescription is decided where its person is, so that two tills never get the
-// same one. When the call fails half-way, the same request gives the same ones.
+// Each is released by a transaction in its patient's shard, so two requests never get the same one. After a partial
+// failure, a retry returns the same prescriptions.
 func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, error) {
 	p := plan{pharmacy: c.By.Organisation}
 	key := planKey(c.Response)
@@ -112,10 +108,9 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 	}
 }
 
-// give releases what is planned, as far as nobody else has it. Where some cannot be decided
-// now, as in an overload, the others are given: who is told that nothing was done asks anew,
-// and never hears of what they have. The rest is ready for that. But what is left of a request that
-// comes again may have been given before: then the whole fails, and comes once more.
+// give releases the candidates that are still available. If some fail with a retryable error, it returns the others:
+// after an error the pharmacy might send a new request, and never learn of those already released to it. On a retry
+// (again), a failed candidate may have been released earlier, so the whole request fails.
 func (s Service) give(ctx context.Context, c *Release, planned []Candidate, again bool) (results []Result, err error) {
 	given, people := make([]*Result, len(planned)), places(planned)
 	left := make([]error, len(people))
@@ -140,9 +135,8 @@ func (s Service) give(ctx context.Context, c *Release, planned []Candidate, agai
 	return results, nil
 }
 
-// giveOne releases what is planned of one person, one after another: it would be decided so
-// anyway, and a few tills that ask for 25 at once fill the line of decisions that wait for one
-// person.
+// giveOne releases one patient's candidates in sequence. The shard serialises them anyway, and a few requests with 25
+// concurrent transactions each would fill the patient's queue.
 func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, places []int, given []*Result) error {
 	person := planned[places[0]].Person
 	if err := s.stopAfterDeath(ctx, person); err != nil {
@@ -154,7 +148,7 @@ func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, p
 		})
 		var refused Refusal
 		switch {
-		case err == nil, errors.Is(err, ReleaseEnded): // the plan is of the request that comes again
+		case err == nil, errors.Is(err, ReleaseEnded): // an earlier attempt of this request released it
 			given[place] = &result
 		case !errors.As(err, &refused):
 			return err
@@ -163,7 +157,7 @@ func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, p
 	return nil
 }
 
-// places are those of the candidates, by person.
+// places groups the indexes of the candidates by patient.
 func places(planned []Candidate) (people [][]int) {
 	found := map[record.Subject]int{}
 	for place, c := range planned {
@@ -177,7 +171,7 @@ func places(planned []Candidate) (people [][]int) {
 	return people
 }
 
-// candidates finds the oldest that are ready, less those that were planned before.
+// candidates returns the oldest releasable prescriptions that are not yet in the plan.
 func (s Service) candidates(ctx context.Context, pharmacy string, before []Candidate) ([]Candidate, error) {
 	found, err := s.oldest(ctx, pharmacy)
 	if err != nil {
@@ -192,9 +186,8 @@ func (s Service) candidates(ctx context.Context, pharmacy string, before []Candi
 	return found[:min(len(found), MaxNominated)], nil
 }
 
-// oldest finds at least MaxNominated of the oldest that are ready, or all. A search
-// gives what it finds in no order and no more than its limit, so where there are more
-// it is asked for those written up to an earlier time.
+// oldest returns at least the MaxNominated oldest releasable prescriptions, or all if there are fewer. Search results
+// are unordered and limited, so it looks for a cut-off time at which they fit the limit.
 func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, error) {
 	now := s.Shards.Now()
 	low, high := now.AddDate(-1, -1, 0), now.AddDate(1, 0, 0)
@@ -213,16 +206,14 @@ func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, erro
 			return some, nil
 		}
 	}
-	return found, err // so many of one second that some of them have to do
+	return found, err // all of them, or a sample if too many share one second
 }
 
-// guesses is how often the time is guessed from what was found. Halves alone, of two years,
-// were two thirds of what a nominated release costs: each half that is too long is read.
+// guesses is how often the cut-off is estimated before falling back to bisection, which needs many more searches.
 const guesses = 4
 
-// earlier is a time between two of which not too many may be found: what was found has some
-// of all, or all of some shards, so that of its oldest few there are several times as many.
-// After some tries it is the middle, which always comes to an end.
+// earlier chooses the next cut-off between low and high. found is only a sample, so it picks the time of one of its
+// oldest few. After several tries it bisects, which guarantees termination.
 func earlier(found []Candidate, low, high time.Time, try int) time.Time {
 	var between []time.Time
 	for _, c := range found {

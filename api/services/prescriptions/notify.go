@@ -6,8 +6,7 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// notify is the rule that takes a dispense notification, or one that replaces the
-// last.
+// notify applies a dispense notification, or an amendment of the latest one.
 func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result, error) {
 	if said := p.said(n.Message, EventNotify, EventAmend); said != nil {
 		same, err := p.sent(tx, documentNotification+string(n.Message), n.Same)
@@ -16,7 +15,7 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 		}
 		return p.replayIf(tx, said, same && p.sameIssue(said, n.Issue) && !p.releasedSince(said, n.Release))
 	}
-	// The notification holds every item of the prescription and no other; they are put in the prescription's order.
+	// The notification must list each item exactly once. Put them in the prescription's order.
 	sent := make([]NotifiedItem, len(p.Items))
 	for _, item := range n.Items {
 		place := p.itemPlace(item.ID)
@@ -42,8 +41,7 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 	if _, ok := rowFor(event, issue.Status, n.Status); !ok {
 		return Result{}, InvalidTransition
 	}
-	// Pharmacies name releases by ids of their own, so only a notification that does not say whose
-	// it is has to name the right one.
+	// Pharmacies send release IDs of their own, so the ID is checked only if the message names no organisation.
 	if n.By.Organisation == "" && n.Release != "" && !is(issue.Release, n.Release) {
 		return Result{}, InvalidTransition
 	}
@@ -57,9 +55,8 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
-// notified is the place of the issue that a notification is about: the one that it
-// names, or whose last notification it replaces, or that its release has given out, or
-// that its pharmacy has, or the current one.
+// notified returns the index of a notification's issue. It tries the issue number, the replaced notification, the
+// release ID and the pharmacy, and defaults to the current issue.
 func (p *Prescription) notified(n *Notification) (int, error) {
 	if p.Course != RepeatDispensing {
 		return 0, nil
@@ -72,7 +69,7 @@ func (p *Prescription) notified(n *Notification) (int, error) {
 	})
 }
 
-// notifiedLast fits the issue whose last notification has an id.
+// notifiedLast returns a predicate for the issue whose latest notification has the given ID.
 func notifiedLast(message MessageID) func(*Issue) bool {
 	return func(i *Issue) bool {
 		last := i.last()
@@ -80,14 +77,13 @@ func notifiedLast(message MessageID) func(*Issue) bool {
 	}
 }
 
-// releasedBy fits the issue that a release has given out and that has not been returned.
+// releasedBy returns a predicate for the issue that was released under the given ID and has not been returned.
 func releasedBy(release string) func(*Issue) bool {
 	return func(i *Issue) bool { return release != "" && is(i.Release, release) }
 }
 
-// issueOf is the place of the issue of a number. Where no number is given, it is that of an
-// issue that fits: the first of fits that any issue meets decides, and the current issue goes
-// before the others. Where none fits it is the current one.
+// issueOf returns the index of the issue with the given number. If number is 0, it uses the first predicate that
+// matches any issue, preferring the current issue and then the latest. It defaults to the current issue.
 func (p *Prescription) issueOf(number int, fits ...func(*Issue) bool) (int, error) {
 	switch {
 	case p.Course != RepeatDispensing:
@@ -152,8 +148,7 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 	d.settle(place)
 }
 
-// settle sees to it that the right issue is the current one, after one has become
-// complete or has ceased to be.
+// settle updates the current issue after an issue has been completed or reopened.
 func (d *draft) settle(place int) {
 	if !d.Issues[place].Status.Completed() {
 		d.revert(place)
@@ -161,8 +156,7 @@ func (d *draft) settle(place int) {
 	d.advance()
 }
 
-// withdraw is the rule that takes the last notification back: the issue is as it was
-// before it.
+// withdraw restores an issue to its state before the latest notification.
 func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, error) {
 	if said := p.said(w.Message, EventWithdraw); said != nil {
 		return p.replayIf(tx, said, is(said.Reference, string(w.Notification)))
@@ -194,9 +188,8 @@ func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, 
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
-// withdrawn is the place of the issue whose last notification is withdrawn. The id decides. A
-// number has to be that issue's or the next one: some pharmacies count the issue itself among
-// those issued, and others only those before it.
+// withdrawn returns the index of the issue that has the withdrawn notification. The message's issue number may be one
+// too high, because some pharmacies include the issue itself in numberOfRepeatsIssued.
 func (p *Prescription) withdrawn(w *Withdraw) (int, error) {
 	place, err := p.issueOf(0, notifiedLast(w.Notification))
 	if err != nil || w.Issue == 0 || w.Issue == number(place) || w.Issue == number(place+1) {

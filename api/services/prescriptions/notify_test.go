@@ -4,8 +4,7 @@ import (
 	"testing"
 )
 
-// The id of the release is the pharmacy's to choose. Only one that does not say which pharmacy it
-// is of has to name the right release.
+// The release ID must match only if the notification names no pharmacy.
 func TestWhichReleaseANotificationFollows(t *testing.T) {
 	for name, c := range map[string]struct {
 		by      Actor
@@ -44,8 +43,7 @@ func TestWhichReleaseANotificationFollows(t *testing.T) {
 	}
 }
 
-// What is owed is handed over by a second notification; a third corrects that one. Each names
-// the release by another id, as systems do that draw one for each message.
+// Each of the three notifications has a different release ID, as some systems generate one per message.
 func TestOwedThenHandedOverThenCorrected(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -74,8 +72,7 @@ func TestOwedThenHandedOverThenCorrected(t *testing.T) {
 	}
 }
 
-// Of repeats a message that does not say the number of its issue is about what its pharmacy has,
-// or about the notification that it names.
+// Without an issue number, a message applies to its pharmacy's issue, or to that of the notification it names.
 func TestIssueWithoutItsNumber(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 3, s.now)

@@ -9,15 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// postDatedAfter is how far ahead a start makes a prescription post-dated.
+// postDatedAfter is how far in the future a prescription must start to be post-dated.
 const postDatedAfter = 24 * time.Hour
 
-// maxPlaceholders bounds the items of a placeholder: whoever cancels what was never
-// ordered does not say how many items there are.
+// maxPlaceholders limits the items of a placeholder, whose real number is unknown until the order arrives.
 const maxPlaceholders = 16
 
-// order is the rule that takes an order. version is that of the record's first
-// version where there is nothing yet.
+// order creates a prescription, or replaces its placeholder. version is the first version of a new record.
 func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) {
 	key := o.ID.key(o.Person)
 	held, found, err := load(tx, key)
@@ -28,7 +26,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 		if said := held.said(o.Message, EventOrder); said != nil {
 			return held.reordered(tx, o, said)
 		}
-		if !held.placeholder() || held.Issues[0].Status != Placeholder { // one that has expired stays the last word
+		if !held.placeholder() || held.Issues[0].Status != Placeholder { // an expired placeholder is final
 			return Result{}, Duplicate
 		}
 	}
@@ -43,7 +41,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	d := p.begin(EventOrder, o.Message, o.By, 0, now)
 	if found {
 		p.version, p.Changes = held.version, held.Changes
-		// Cancellations that came before the order name items by their places in what was known then.
+		// The early cancellations refer to items by their indexes in the placeholder.
 		for i := range p.Changes {
 			if c := &p.Changes[i]; c.Item >= 0 && c.Item < len(held.Items) {
 				c.Item = p.itemPlace(held.Items[c.Item].ID)
@@ -62,8 +60,8 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	return Result{At: now, Prescription: p, Issue: 1, Item: -1}, d.finish(tx)
 }
 
-// reordered is the answer to an order whose message id is known. One that was corrected since is
-// no retry: who is told that it was taken believes that the correction is dispensed.
+// reordered handles an order with a known message ID. Different content is rejected as a duplicate, because the
+// prescriber would otherwise believe that the correction will be dispensed.
 func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Result, error) {
 	same, err := p.sent(r, documentOrder, o.Same)
 	switch {
@@ -75,8 +73,7 @@ func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Resul
 	return p.replay(r, said)
 }
 
-// sent reports whether the document of a name says the same as a message that has the id of the one
-// that it was. What is not kept any more is taken to.
+// sent reports whether a stored document matches a new message with the same ID. A missing document matches.
 func (p *Prescription) sent(r record.Reader, name string, same func(body []byte) bool) (bool, error) {
 	if same == nil {
 		return true, nil
@@ -85,7 +82,7 @@ func (p *Prescription) sent(r record.Reader, name string, same func(body []byte)
 	return err == nil && (body == nil || same(body)), err
 }
 
-// prescription is what an order says, with issues that have no status yet.
+// prescription converts an order to a prescription whose issues have no status yet.
 func (o *Order) prescription() *Prescription {
 	p := &Prescription{
 		ID: o.ID, LongID: o.LongID, Person: o.Person, Course: o.Course, Type: o.Type,
@@ -110,8 +107,8 @@ func (o *Order) prescription() *Prescription {
 	return p
 }
 
-// order takes the order's own steps: the first issue is ready, unless it is for later;
-// the others wait for it. An item that is not part of an issue has expired there.
+// order sets the initial statuses. The first issue is ready unless it is post-dated, and the others wait. An item
+// counts as expired in the issues that do not include it.
 func (d *draft) order(o *Order) {
 	first := ToBeDispensed
 	if o.Start.Sub(d.now) > postDatedAfter || o.Written.Sub(d.now) > postDatedAfter {
@@ -148,16 +145,15 @@ func (d *draft) applyEarly(early *Prescription) {
 	d.advance()
 }
 
-// deceased looks whether the person has died. Nobody need be known here to be
-// prescribed for.
+// deceased reports whether the patient has died. A patient who is unknown to demographics counts as alive.
 func deceased(r record.Reader, person record.Subject) (bool, error) {
 	rec, found, err := r.Get(people.Key(fhir.Number(person)))
 	return found && people.DeathOf(rec.Body).Dead, err
 }
 
-// replay is the answer to a message that is known already: what it was answered then.
+// replay rebuilds the original result of a message from its log entry.
 func (p *Prescription) replay(r record.Reader, c *Change) (Result, error) {
-	if c.Answer == AnswerUnknown { // it was not known then
+	if c.Answer == AnswerUnknown { // the order had not arrived then
 		return Result{At: c.At, Item: -1, Answer: AnswerUnknown, Replayed: true}, nil
 	}
 	result := Result{
@@ -179,8 +175,7 @@ func (p *Prescription) replay(r record.Reader, c *Change) (Result, error) {
 	return result, err
 }
 
-// replayIf is replay of the same message. Another that goes by its id is refused: its sender
-// would be told that it had been done.
+// replayIf replays a retry, and rejects a different message with the same ID, which must not appear to succeed.
 func (p *Prescription) replayIf(r record.Reader, c *Change, same bool) (Result, error) {
 	if !same {
 		return Result{}, InvalidTransition
@@ -188,8 +183,7 @@ func (p *Prescription) replayIf(r record.Reader, c *Change, same bool) (Result, 
 	return p.replay(r, c)
 }
 
-// sameIssue reports whether a change was about the issue of a number, or may have been where
-// there is none.
+// sameIssue reports whether a change concerned the issue with the given number. 0 matches any issue.
 func (p *Prescription) sameIssue(c *Change, number int) bool {
 	return p.Course != RepeatDispensing || number == 0 || number == c.Issue
 }

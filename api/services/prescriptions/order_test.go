@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The people and places of the tests. Numbers from 999 on are nobody's.
+// The actors of the tests. NHS numbers that start with 999 are reserved for testing.
 var (
 	doctor      = Actor{Organisation: "A83008", OrganisationName: "HALLGARTH SURGERY", Role: "200102238987", User: "555086689106", Name: "BOIN"}
 	otherDoctor = Actor{Organisation: "A83008", Role: "200102238000", User: "555086680000"}
@@ -22,7 +22,7 @@ var (
 
 const patient = record.Subject("9999999468")
 
-// uuid is a message id of a test: upper case.
+// uuid returns the nth message ID.
 func uuid(n int) MessageID { return MessageID(fmt.Sprintf("0000%04X-0000-4000-8000-00000000ABCD", n)) }
 
 func itemID(n int) string { return fmt.Sprintf("0000000%d-AAAA-4AAA-8AAA-00000000ABCD", n) }
@@ -41,7 +41,7 @@ func acute(n int, now time.Time) *Order {
 	}
 }
 
-// repeats is an order of n issues.
+// repeats returns a repeat dispensing order.
 func repeats(n, issues int, now time.Time) *Order {
 	o := acute(n, now)
 	o.Course, o.Issues = RepeatDispensing, issues
@@ -50,7 +50,7 @@ func repeats(n, issues int, now time.Time) *Order {
 
 func (s *shelf) service() Service { return Service{Shards: s} }
 
-// held is a prescription as it is stored, shown or not.
+// held returns a stored prescription, even a deleted one.
 func (s *shelf) held(id ID) *Prescription {
 	s.t.Helper()
 	p, found, err := load(s, id.key(patient))
@@ -60,8 +60,7 @@ func (s *shelf) held(id ID) *Prescription {
 	return p
 }
 
-// state is a prescription as a reader of a failing test wants it: issues with their
-// items, the current one marked.
+// state formats the statuses of all issues and items, with an asterisk before the current issue.
 func (p *Prescription) state() string {
 	text := ""
 	for i := range p.Issues {
@@ -109,7 +108,7 @@ func refused(t rapid.TB, err error, want Refusal) {
 	}
 }
 
-// give has an order placed and released; the answer is the id of the release.
+// give orders and releases a prescription, and returns the release ID.
 func (s *shelf) give(o *Order) string {
 	s.t.Helper()
 	must2(s.t)(s.service().Order(context.Background(), o, record.RequestID{}))
@@ -184,7 +183,7 @@ func TestOrderOfTheDead(t *testing.T) {
 	o := acute(1, s.now)
 	_, err := s.service().Order(background, o, none)
 	refused(t, err, Deceased)
-	if len(s.Records) != 2 { // that of the death and, for a day, of the refused attempt
+	if len(s.Records) != 2 { // the Patient, and the marker of the abandoned attempt
 		t.Errorf("%d records are left", len(s.Records))
 	}
 }
@@ -261,7 +260,7 @@ func TestEarlyCancellationStays(t *testing.T) {
 	s.want(o.ID, "*0001(0005 0007)")
 }
 
-// Of a prescription that is not shown any more nobody is told anything but that there is none.
+// A deleted prescription is reported as unknown.
 func TestCancellationAfterTheEnd(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -288,8 +287,7 @@ func TestEarlyCancellationExpires(t *testing.T) {
 	}
 }
 
-// TestEarlyCancellationsOfALongRepeat: an order as long as there may be is taken and cancelled
-// whole, in each issue in one step.
+// Cancelling every item of the longest possible order must fit in one log entry.
 func TestEarlyCancellationsOfALongRepeat(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, MaxIssues, s.now)

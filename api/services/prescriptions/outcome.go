@@ -2,11 +2,10 @@ package prescriptions
 
 import "time"
 
-// Answer is an answer to a cancellation: R-0001 to R-0010 (contract 2.9). The
-// numbers are on disk.
+// Answer is the response code of a cancellation, from R-0001 to R-0010. Its values are stored.
 type Answer uint8
 
-// The answers that have a Bundle, and AnswerUnknown, which has none.
+// The response codes. All except AnswerUnknown are returned in a Bundle.
 const (
 	NoAnswer          Answer = 0
 	AnswerCancelled   Answer = 1  // R-0001
@@ -20,7 +19,7 @@ const (
 	AnswerNotDispense Answer = 10 // R-0010: not dispensed
 )
 
-// Code is R-nnnn.
+// Code returns the code in the form R-nnnn.
 func (a Answer) Code() string {
 	const digits = "0123456789"
 	if a == NoAnswer {
@@ -36,41 +35,38 @@ type Holder struct {
 	Owner, Agent []byte
 }
 
-// Result is what a message led to, enough to answer it. A message that comes again
-// has the same Result, but for Prescription, which is as it is now.
+// Result holds the data for the response to a message. A retry gets the same Result, except that Prescription is
+// current.
 type Result struct {
-	// At is when the message had its effect; zero where it had none.
+	// At is when the message took effect, or zero if it had no effect.
 	At time.Time
-	// Prescription is as it is after the change; nil where there is none.
+	// Prescription is the state after the change. It is nil for an unknown prescription.
 	Prescription *Prescription
 	// Issue is the number of the issue that the message was about.
 	Issue int
-	// Item is the place of the item in Prescription.Items that a cancellation was about; -1
-	// for none.
+	// Item is the index of a cancellation's item in Prescription.Items, or -1.
 	Item int
-	// Answer is that to a cancellation.
+	// Answer is the response code of a cancellation.
 	Answer Answer
-	// Holder is with whom a prescription is that was only marked for cancellation.
+	// Holder is the pharmacy of a release, or the one that has an item that was marked for cancellation.
 	Holder Holder
 	// Response is the id of a release response.
 	Response string
-	// Body is the order as it was sent, of a release, and Items is what its items were then,
-	// in the order of Prescription.Items.
+	// For a release, Body is the original order, and Items holds the item statuses at that time.
 	Body  []byte
 	Items []ItemStatus
-	// Failed: the signature does not verify; the prescription was returned at once.
+	// Failed reports that the signature is invalid, and that the prescription was returned immediately.
 	Failed bool
-	// Replayed: the message was known, nothing was changed.
+	// Replayed reports that the message was a retry, and changed nothing.
 	Replayed bool
-	// Subsequent are the items, by place, that a return has cancelled: those who asked are
-	// to be told, but for a death.
+	// Subsequent holds the indexes of the items that a return cancelled, and whose prescribers are notified.
 	Subsequent []int
 }
 
-// Refusal is why a message changes nothing. Its texts and statuses are the edge's.
+// Refusal is the reason why a message is rejected. Package message converts it to a response.
 type Refusal uint8
 
-// The refusals.
+// The reasons for rejection, with their error codes.
 const (
 	// NotFound: there is no such prescription. RESOURCE_NOT_FOUND.
 	NotFound Refusal = iota + 1
@@ -90,9 +86,9 @@ const (
 	IsCancelled
 	IsExpired
 	IsDispensed
-	// NoMore: NO_MORE_PRESCRIPTIONS, which is no failure.
+	// NoMore: NO_MORE_PRESCRIPTIONS, which has status 200.
 	NoMore
-	// Duplicate: DUPLICATE_PRESCRIPTION_ID; for an Update the same one again (409).
+	// Duplicate: DUPLICATE_PRESCRIPTION_ID, or status 409 for a repeated Update.
 	Duplicate
 	// Deceased: PATIENT_DECEASED.
 	Deceased
@@ -102,18 +98,17 @@ const (
 	NotTheLast
 	// AmendTooLate: CLAIM_AMEND_PERIOD_ISSUE.
 	AmendTooLate
-	// InvalidCancellation: its message id is that of another item's, or it is for more items than
-	// an order has. R-5888.
+	// InvalidCancellation: R-5888. The message ID was used for another item, or the placeholder is full.
 	InvalidCancellation
-	// ReleaseEnded: the release has come before, and the pharmacy does not have any more what it
-	// gave out. PRESCRIPTION_INVALID_STATE_TRANSITION.
+	// ReleaseEnded: PRESCRIPTION_INVALID_STATE_TRANSITION. The release is repeated, but its issue has since been
+	// returned or completed.
 	ReleaseEnded
 	// NothingHandedOver means that a notification newly reports an item as dispensed, with a quantity of zero.
 	NothingHandedOver
 	endOfRefusals
 )
 
-// refusals names them for logs and tests.
+// refusals holds the names used in logs and tests.
 var refusals = [endOfRefusals]string{
 	NotFound: "not found", OtherPerson: "of another person", InvalidTransition: "invalid transition",
 	InvalidItemTransition: "invalid transition of an item", ItemsDiffer: "other items", RepeatsDiffer: "other number of issues",
@@ -122,7 +117,7 @@ var refusals = [endOfRefusals]string{
 	InvalidCancellation: "invalid cancellation", ReleaseEnded: "release ended", NothingHandedOver: "nothing handed over",
 }
 
-// Error implements error. It names nobody.
+// Error implements error.
 func (r Refusal) Error() string {
 	if r == 0 || r >= endOfRefusals {
 		return "prescriptions: refused"
@@ -130,11 +125,11 @@ func (r Refusal) Error() string {
 	return "prescriptions: " + refusals[r]
 }
 
-// HeldError is the Refusal AnotherDispenser with who that is.
+// HeldError is AnotherDispenser with the details of that dispenser.
 type HeldError struct{ Holder Holder }
 
-// Error implements error. It names nobody.
+// Error implements error. It omits the details.
 func (*HeldError) Error() string { return AnotherDispenser.Error() }
 
-// Unwrap makes the error an AnotherDispenser.
+// Unwrap returns AnotherDispenser.
 func (*HeldError) Unwrap() error { return AnotherDispenser }

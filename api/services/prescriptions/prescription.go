@@ -12,14 +12,13 @@ const (
 	MaxItems = 4
 	// MaxIssues is how many issues a prescription may have: 99 repeats and the first.
 	MaxIssues = 100
-	// MaxChanges is how often messages may change a prescription (contract 2.3).
+	// MaxChanges is how often messages may change a prescription.
 	MaxChanges = 512
-	// MaxNominated is how many prescriptions one nominated release gives (contract 2.5).
+	// MaxNominated is the maximum number of prescriptions in one nominated release.
 	MaxNominated = 25
 )
 
-// Prescription is all that is known of one prescription but what was sent: the
-// documents are records of their own.
+// Prescription is the state and log of a prescription. The original messages are stored as separate records.
 type Prescription struct {
 	ID     ID
 	LongID string
@@ -33,16 +32,16 @@ type Prescription struct {
 	Prescriber          Actor
 	SignatureFails      bool
 	Items               []Item
-	// Nominated is the pharmacy that may release it unasked; empty for none.
+	// Nominated is the ODS code of the nominated pharmacy, if any.
 	Nominated string
-	// Nominations are former ones.
+	// Nominations lists the former nominations.
 	Nominations []Nomination
 	Issues      []Issue
-	// Current is the place in Issues of the current one.
+	// Current is the index of the current issue.
 	Current int
 	// Changes is the log, oldest first.
 	Changes []Change
-	// Deleted is since when it is not shown; zero: it is.
+	// Deleted is when the prescription was hidden, or zero while it is visible.
 	Deleted time.Time
 
 	version uint64
@@ -67,13 +66,13 @@ type Issue struct {
 	Status Status
 	// Items are in the order of Prescription.Items.
 	Items []ItemState
-	// Release is the id of the release response by which it was given out, Released when.
+	// Release is the ID of the release response, and Released is its time.
 	Release   string
 	Released  time.Time
 	Dispenser Actor
-	// Completed is since when nothing is to be dispensed, or nobody has claimed in time.
+	// Completed is when the issue was completed, or when its claim period ran out.
 	Completed time.Time
-	// Notifications that stand: withdrawn and amended ones are in the log only.
+	// Notifications lists those in effect. Withdrawn and amended ones appear only in the log.
 	Notifications []Notified
 	Claims        []ClaimMade
 }
@@ -85,10 +84,10 @@ type ItemState struct {
 	Dispensed time.Time
 	// Reason is why it was not dispensed.
 	Reason string
-	// Cancellation is that which was asked for: done when the item is cancelled, pending
-	// while it is with a dispenser, and again when what was handed over is withdrawn.
+	// Cancellation is the requested cancellation, if any. It is pending while a dispenser has the item, and becomes
+	// pending again if the dispensing is withdrawn.
 	Cancellation Cancellation
-	// Update is what the pharmacy's app has said last.
+	// Update is the pharmacy's latest progress report.
 	Update ItemUpdate
 }
 
@@ -97,7 +96,7 @@ func (s *ItemState) Pending() bool {
 	return s.Cancellation.Asked() && atDispenser.has(s.Status)
 }
 
-// Cancellation is who wants an item cancelled, and why.
+// Cancellation is a request to cancel an item.
 type Cancellation struct {
 	Message               MessageID
 	Reason, ReasonDisplay string
@@ -105,35 +104,35 @@ type Cancellation struct {
 	At                    time.Time
 }
 
-// Asked reports whether there is one.
+// Asked reports whether a cancellation was requested.
 func (c *Cancellation) Asked() bool { return !c.At.IsZero() }
 
-// ItemUpdate is how far an item is, in the words of the pharmacy's app.
+// ItemUpdate is a pharmacy's progress report for an item.
 type ItemUpdate struct {
 	Status   string
 	Terminal bool
 	At       time.Time
 }
 
-// Notified is a dispense notification that stands.
+// Notified is a dispense notification that is in effect.
 type Notified struct {
 	Message    MessageID
 	At         time.Time
 	HandedOver time.Time
 	Status     Status
-	// before is the issue as it was.
+	// before is the state that a withdrawal restores.
 	before snapshot
-	// packs are those of each item; nil where an earlier build took the notification.
+	// packs is indexed by item. It is nil if an earlier release stored the notification.
 	packs [][]Pack
 }
 
-// ClaimMade is a claim that was made.
+// ClaimMade is an accepted claim.
 type ClaimMade struct {
 	Message MessageID
 	At      time.Time
 }
 
-// snapshot is what a notification changes of an issue.
+// snapshot holds the parts of an issue that a notification changes.
 type snapshot struct {
 	status    Status
 	completed time.Time
@@ -146,7 +145,7 @@ type itemSnapshot struct {
 	reason    string
 }
 
-// Change is one line of the log: what one message, or the clock, has done.
+// Change is a log entry, which records the effect of one message or timer.
 type Change struct {
 	// Sequence counts from one.
 	Sequence int
@@ -154,31 +153,30 @@ type Change struct {
 	Event    Event
 	Message  MessageID
 	By       Actor
-	// Issue is the number of the issue that it was about.
+	// Issue is the 1-based number of the issue.
 	Issue int
-	// Item is the place of the item that it was about; -1 for none.
+	// Item is the index of the item, or -1.
 	Item   int
 	Answer Answer
-	// Reason is the code that was given.
+	// Reason is the reason code from the message.
 	Reason string
-	// Reference is the release response of a release, what an amendment replaces, what a
-	// withdrawal takes back.
+	// Reference is the ID of the release response, or of the message that is amended or withdrawn.
 	Reference string
-	// Steps are what it did to issues, in order.
+	// Steps lists the transitions in order.
 	Steps []Step
 }
 
-// Step is a row of the table, taken by one issue.
+// Step is one transition of one issue.
 type Step struct {
-	// Issue is its place in Prescription.Issues.
+	// Issue is an index into Prescription.Issues.
 	Issue    int
 	Event    Event
 	From, To Status
-	// Items are what became of them, in the order of Prescription.Items.
+	// Items is in the order of Prescription.Items.
 	Items []ItemStep
 }
 
-// leaves is what the items of the issue that was changed last became.
+// leaves returns the item statuses after the last step.
 func (c *Change) leaves() (items []ItemStatus) {
 	if len(c.Steps) == 0 {
 		return nil
@@ -189,22 +187,22 @@ func (c *Change) leaves() (items []ItemStatus) {
 	return items
 }
 
-// ItemStep is what became of an item.
+// ItemStep is the transition of one item.
 type ItemStep struct{ From, To ItemStatus }
 
-// Issues are numbered from one, their places counted from zero.
+// number converts the index of an issue to its 1-based number.
 func number(place int) int { return place + 1 }
 
-// IssueNumber is the number of the current issue, as trackers show it.
+// IssueNumber returns the 1-based number of the current issue.
 func (p *Prescription) IssueNumber() int { return number(p.Current) }
 
-// Total is the number of issues that there are, or will be.
+// Total returns the number of issues, including future ones.
 func (p *Prescription) Total() int { return number(len(p.Issues) - 1) }
 
-// CurrentIssue is the current issue.
+// CurrentIssue returns the current issue.
 func (p *Prescription) CurrentIssue() *Issue { return &p.Issues[p.Current] }
 
-// IssueAt returns the issue of a number, nil when there is none.
+// IssueAt returns the issue with the given 1-based number, or nil.
 func (p *Prescription) IssueAt(number int) *Issue {
 	place := number - 1
 	if place < 0 || place >= len(p.Issues) {
@@ -213,7 +211,7 @@ func (p *Prescription) IssueAt(number int) *Issue {
 	return &p.Issues[place]
 }
 
-// itemPlace is the place of an item, -1 when there is none.
+// itemPlace returns the index of an item, or -1.
 func (p *Prescription) itemPlace(id string) int {
 	for i := range p.Items {
 		if p.Items[i].ID == id {
@@ -223,7 +221,7 @@ func (p *Prescription) itemPlace(id string) int {
 	return -1
 }
 
-// last is the last notification that stands, nil when there is none.
+// last returns the latest notification in effect, or nil.
 func (i *Issue) last() *Notified {
 	if len(i.Notifications) == 0 {
 		return nil
@@ -239,9 +237,8 @@ func (i *Issue) snapshot() snapshot {
 	return s
 }
 
-// said returns the change that a message made, nil when it is not known. A message
-// counts as the same only for the same kind of event: ids of one sender's orders and
-// claims are not told apart by anybody else.
+// said returns the log entry of a message, or nil. It matches only the given events, because senders may reuse an ID
+// for another kind of message.
 func (p *Prescription) said(message MessageID, kinds ...Event) *Change {
 	if message == "" {
 		return nil

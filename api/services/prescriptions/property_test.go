@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// errLost is what a caller gets whose answer is lost.
+// errLost simulates a lost response.
 var errLost = errors.New("the answer is lost")
 
 // sent is a message that was accepted, to be sent again.
@@ -24,7 +24,7 @@ type sent struct {
 	result Result
 }
 
-// world is a random life of a few prescriptions.
+// world sends random messages about a few prescriptions.
 type world struct {
 	*shelf
 	t       *rapid.T
@@ -54,7 +54,7 @@ func newWorld(t *rapid.T) *world {
 
 func (w *world) order() *Order { return rapid.SampledFrom(w.orders).Draw(w.t, "order") }
 
-// one draws one of those that there have been, or one that there has not.
+// one draws a known or an unknown ID.
 func one[T ~string](t *rapid.T, of []T) T {
 	return rapid.SampledFrom(append([]T{"none"}, of...)).Draw(t, "which")
 }
@@ -161,7 +161,7 @@ func (w *world) notifies() {
 	}
 }
 
-// forget forgets what was sent when a prescription is purged: its id is free again.
+// forget drops the recorded messages once a prescription is purged, because its ID can be reused.
 func (w *world) forget() {
 	for _, o := range w.orders {
 		if _, kept := w.Records[o.ID.key(patient)]; !kept {
@@ -170,8 +170,7 @@ func (w *world) forget() {
 	}
 }
 
-// again sends one of the messages that were accepted once more: nothing changes, and
-// the answer is what it was.
+// again resends an accepted message, and checks that it changes nothing and gets the same result.
 func (w *world) again() {
 	if len(w.sent) == 0 {
 		return
@@ -199,7 +198,7 @@ func (w *world) again() {
 	}
 }
 
-// obeys: whatever has happened, each log obeys the table and each state is allowed.
+// obeys audits every stored prescription.
 func (w *world) obeys() {
 	for key, rec := range w.Records {
 		if key.Table != record.Prescriptions {
@@ -212,8 +211,7 @@ func (w *world) obeys() {
 	}
 }
 
-// oneDispenser: an issue that is out is released to no other pharmacy, and the one that hands something of it
-// over has it.
+// oneDispenser checks that an issue has one pharmacy at a time, and that only that pharmacy dispenses it.
 func (w *world) oneDispenser(rec record.Record) {
 	p, err := parse(rec)
 	if err != nil {
@@ -224,7 +222,7 @@ func (w *world) oneDispenser(rec record.Record) {
 		switch {
 		case c.Event == EventRelease && with[c.Issue] != "":
 			w.t.Fatalf("change %d releases issue %d, which %s has", c.Sequence, c.Issue, with[c.Issue])
-		case c.Event == EventRelease && len(c.Steps) == 1: // one that fails is returned in the same change
+		case c.Event == EventRelease && len(c.Steps) == 1: // a failed release has a second step
 			with[c.Issue] = c.By.Organisation
 		case c.Event == EventReturn:
 			delete(with, c.Issue)
@@ -242,8 +240,7 @@ func TestAnySequenceObeysTheTable(t *testing.T) {
 	})
 }
 
-// A cancellation that changed nothing is not remembered, and may be answered otherwise
-// when it comes again later. Everything that has changed something is.
+// A cancellation without effect is not logged, so a retry may get a different response.
 func TestUnchangingAnswersAreNotKept(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -255,7 +252,7 @@ func TestUnchangingAnswersAreNotKept(t *testing.T) {
 	}
 }
 
-// Withdrawing is the inverse of notifying, however many of them.
+// Withdrawals undo any number of notifications.
 func TestWithdrawalsUndoNotifications(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newShelf(t)
@@ -286,8 +283,7 @@ func TestWithdrawalsUndoNotifications(t *testing.T) {
 	})
 }
 
-// Two tills of one pharmacy and lost answers: each prescription is given to one till,
-// and every till gets to know what it was given.
+// Despite lost responses, each prescription goes to exactly one of a pharmacy's clients, and that client receives it.
 func TestNominatedReleaseGivesEachToOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newShelf(t)
@@ -318,7 +314,7 @@ func TestNominatedReleaseGivesEachToOne(t *testing.T) {
 	})
 }
 
-// releaseUntilAnswered repeats a release until its answer arrives.
+// releaseUntilAnswered retries a release until a response arrives.
 func releaseUntilAnswered(t *rapid.T, s *shelf, c *Release) []Result {
 	for {
 		lose := func(record.Subject) error {
@@ -344,8 +340,7 @@ func releaseUntilAnswered(t *rapid.T, s *shelf, c *Release) []Result {
 	}
 }
 
-// A line of 64 waits for one person's decisions: a till takes one place in it, however many
-// prescriptions the person has.
+// A patient's queue holds 64 transactions, so a release must have only one in it at a time.
 func TestNominatedReleaseTakesOnePlaceInAPersonsLine(t *testing.T) {
 	s := newShelf(t)
 	for i := range MaxNominated {
@@ -357,8 +352,7 @@ func TestNominatedReleaseTakesOnePlaceInAPersonsLine(t *testing.T) {
 	}
 }
 
-// Where one person's cannot be decided now, the pharmacy gets the others', and that one's next
-// time, be it by the same request or another.
+// If one patient's shard is busy, the pharmacy gets the other prescriptions now, and that patient's next time.
 func TestNominatedReleaseGivesWhatItCan(t *testing.T) {
 	s := newShelf(t)
 	const busy = record.Subject("9999999387")
@@ -391,7 +385,7 @@ func TestNominatedReleaseGivesWhatItCan(t *testing.T) {
 	release(0x102, 1)
 	release(0x101, 2)
 
-	// What was given before the answer was lost is not left out of the next one.
+	// The response to a retry must include everything that the first attempt released.
 	must2(t)(s.service().Order(background, acute(4, s.now), none))
 	o := acute(5, s.now)
 	o.Person = busy
@@ -431,7 +425,7 @@ func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
 	}
 }
 
-// An order whose answers are lost is made once, and one request finds it.
+// An order is applied once, however many responses are lost.
 func TestOrderSurvivesLostAnswers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newShelf(t)

@@ -9,16 +9,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// unreleasable says why an issue that is not ready is not given out. What is not in
-// it is InvalidTransition.
+// unreleasable maps a status to the error for a release. The default is InvalidTransition.
 var unreleasable = [endOfStatuses]Refusal{
 	WithDispenser: AnotherDispenser, Active: AnotherDispenser,
 	Expired: IsExpired, Cancelled: IsCancelled, Placeholder: IsCancelled,
 	Dispensed: IsDispensed, NotDispensed: IsDispensed, Claimed: IsDispensed, NoClaimed: IsDispensed,
 }
 
-// release is the rule that gives one prescription to a pharmacy, whoever it is
-// nominated to. nominated: only if it still is nominated to this one.
+// release releases one prescription to a pharmacy. If nominated is set, it must still be nominated to that pharmacy.
 func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Time) (Result, error) {
 	p, found, err := Load(tx, key.Person, key.ID)
 	switch {
@@ -37,7 +35,7 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	if nominated && p.Nominated != c.By.Organisation {
 		return Result{}, NotFound
 	}
-	// The earliest issue that is ready is not the current one where an issue is returned after the next was given out.
+	// The earliest ready issue precedes the current one if it was returned after the next issue was released.
 	place := slices.IndexFunc(p.Issues, func(i Issue) bool { return starts(EventRelease, i.Status) })
 	if place < 0 {
 		place = p.Current
@@ -71,14 +69,13 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	return result, d.finish(tx)
 }
 
-// with reports whether a pharmacy has the issue by a release.
+// with reports whether the issue is still out under the given release.
 func (i *Issue) with(release string) bool { return is(i.Release, release) && !i.Status.Completed() }
 
-// ReasonSignature is why the Spine returns what does not verify (contract 2.5).
+// ReasonSignature is the reason code for the automatic return of a prescription with an invalid signature.
 const ReasonSignature = "0005"
 
-// released returns the change by which a release response has given the prescription
-// out; nil for an id that is no release's.
+// released returns the log entry of the release with the given response ID, or nil.
 func (p *Prescription) released(response string) *Change {
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.Event == EventRelease && response != "" && is(c.Reference, response) {
@@ -103,9 +100,8 @@ func (p *Prescription) unreleasable(r record.Reader) error {
 	}
 }
 
-// heldBy reports, as an error, that an issue is with another pharmacy than a message is
-// of. The token's organisation may be another (contract 2.1); the message's own may not. A
-// message that names none is taken by its ids.
+// heldBy returns a *HeldError if a message names an organisation other than the issue's dispenser. The token's
+// organisation is not checked, because systems send messages on behalf of pharmacies.
 func (p *Prescription) heldBy(r record.Reader, place int, by Actor) error {
 	if by.Organisation == "" || p.Issues[place].Dispenser.Organisation == "" || p.Issues[place].dispensedBy(by) {
 		return nil
@@ -117,12 +113,12 @@ func (p *Prescription) heldBy(r record.Reader, place int, by Actor) error {
 	return &HeldError{held}
 }
 
-// dispensedBy reports whether an issue is or was with the organisation that a message is of.
+// dispensedBy reports whether the sender's organisation is the issue's dispenser.
 func (i *Issue) dispensedBy(by Actor) bool {
 	return i.Dispenser.Organisation != "" && strings.EqualFold(by.Organisation, i.Dispenser.Organisation)
 }
 
-// giveBack returns an issue: it is nobody's again, and its nomination is history.
+// giveBack makes an issue available to any pharmacy again, and ends the nomination.
 func (d *draft) giveBack(place int) bool {
 	if !d.take(place, EventReturn, ToBeDispensed, nil) {
 		return false

@@ -5,18 +5,16 @@ import (
 	"time"
 )
 
-// lead is how long before the last issue is used up the next may be downloaded.
+// lead is how long before the previous supply runs out an issue can be released.
 const lead = 7 * 24 * time.Hour
 
-// download is when the issue at a place may be released: its date less the lead, from
-// the beginning of that day (contract 2.10).
+// download returns the start of the first day on which the issue at an index can be released.
 func (p *Prescription) download(place int) time.Time {
 	y, m, day := p.prescribed().UTC().Date()
 	return time.Date(y, m, day+p.SupplyDays*place, 0, 0, 0, 0, time.UTC).Add(-lead)
 }
 
-// advance makes the next issue the current one for as long as the current one is
-// complete. What was cancelled or has expired in the meantime is passed over.
+// advance moves the current issue past those that are completed, including cancelled and expired ones.
 func (d *draft) advance() {
 	for d.Current < len(d.Issues)-1 && d.CurrentIssue().Status.Completed() {
 		d.Current++
@@ -35,8 +33,7 @@ func (d *draft) advance() {
 	}
 }
 
-// revert makes an issue that is not complete any more the current one again, unless a
-// later one has been given out meanwhile: then both go their ways.
+// revert makes a reopened issue current again. If a later issue has been released, both proceed independently.
 func (d *draft) revert(place int) {
 	for i := place + 1; i <= d.Current; i++ {
 		if d.Issues[i].Release != "" || len(d.Issues[i].Notifications) > 0 {

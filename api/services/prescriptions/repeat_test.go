@@ -20,7 +20,7 @@ func TestRepeats(t *testing.T) {
 	s.pass(day)
 	s.want(o.ID, "0006(0001 0001) *0001(0007 0007) 9000(0007 0007)")
 
-	// The first is withdrawn while nobody has the second: all is as it was.
+	// Withdrawing the first issue before the second is released restores the earlier state.
 	w := &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message, Issue: 1}
 	must2(t)(s.service().Withdraw(background, w, none))
 	s.want(o.ID, "*0002(0008 0008) 9000(0007 0007) 9000(0007 0007)")
@@ -64,7 +64,7 @@ func TestRepeatsGoTheirWays(t *testing.T) {
 	s.want(o.ID, "0005(0005 0005) *0002(0008 0008) 0005(0005 0005)")
 }
 
-// What is said of an issue that there is not is taken for no other.
+// A message for an issue number that does not exist must not apply to another issue.
 func TestNoSuchIssue(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 3, s.now)
@@ -106,7 +106,7 @@ func TestRepeatsExpireTogether(t *testing.T) {
 	s.want(o.ID, "0004(0006 0006) 0004(0006 0006) *0004(0006 0006)")
 }
 
-// Of several issues that are out, all that are not the first expire at the same moment.
+// All released issues except the first expire at the same time.
 func TestIssuesThatAreOutExpireTogether(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 5, s.now)
@@ -131,8 +131,7 @@ func TestItemOfFewerIssues(t *testing.T) {
 	s.want(o.ID, "0006(0001 0001) 0004(0006 0006) *0004(0006 0006)")
 }
 
-// Whatever the pharmacy's app says of each item, a year of weekly issues is within the bound of
-// changes.
+// Status updates do not count towards MaxChanges.
 func TestAYearOfWeeklyIssues(t *testing.T) {
 	const weeks = 52
 	s := newShelf(t)

@@ -9,9 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// A request for a release that comes again is answered as it was, whatever has become of the
-// prescription since. Another request with the message's id is not told that the pharmacy has
-// what it gave back: it would dispense that, and so would the next pharmacy.
+// A retry of a release gets the original result. A new request with the same message ID must not get a prescription
+// that has been returned, because two pharmacies could then dispense it.
 func TestReplayedReleaseIsOfThen(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -32,8 +31,8 @@ func TestReplayedReleaseIsOfThen(t *testing.T) {
 	}
 }
 
-// Some systems make a message's id of the prescription's. A second return, or the notification
-// of the next issue, is not answered as if it had been done: nobody else could release either.
+// Some systems derive message IDs from the prescription ID. A second return, or the next issue's notification, must not
+// be mistaken for a retry.
 func TestAnotherMessageUnderOneID(t *testing.T) {
 	s := newShelf(t)
 	o := repeats(1, 3, s.now)
@@ -56,7 +55,7 @@ func TestAnotherMessageUnderOneID(t *testing.T) {
 	s.want(o.ID, "0006(0001 0001) *0002(0008 0008) 9000(0007 0007)")
 }
 
-// A cancellation that marked an item says with whom it was, also when another has it.
+// A replayed cancellation names the pharmacy that had the item at the time.
 func TestReplayedCancellationNamesWhoHadIt(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -79,8 +78,7 @@ func TestReplayedCancellationNamesWhoHadIt(t *testing.T) {
 	}
 }
 
-// Only the pharmacy that has a prescription dispenses, withdraws or returns it, though
-// another knows the ids.
+// Knowing the IDs does not let another pharmacy act for the holder.
 func TestOnlyTheHolderDispenses(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)
@@ -99,15 +97,15 @@ func TestOnlyTheHolderDispenses(t *testing.T) {
 		anothers("notification", err)
 	}
 	n := s.notice(o, "", Dispensed, ItemDispensed, ItemDispensed)
-	n.By.Organisation = "vne51" // codes are one in either case
+	n.By.Organisation = "vne51" // ODS codes ignore case
 	must2(t)(s.service().Notify(background, n, none))
 	_, err := s.service().Claim(background, &Claim{Message: uuid(2), ID: o.ID, Person: patient, By: corner}, none)
 	anothers("claim", err)
 	s.want(o.ID, "*0006(0001 0001)")
 }
 
-// The request of an update that comes again was done; another request with it is a
-// duplicate. It is so for a prescription that is not known, too.
+// A retry of an update succeeds, but a new request with the same update is a duplicate, even for an unknown
+// prescription.
 func TestUpdateRepeated(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)

@@ -8,8 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// giveReturn is the rule that takes a prescription back from a pharmacy that has
-// handed over nothing. What was to be cancelled is cancelled then.
+// giveReturn returns an issue from which nothing was dispensed, and applies its pending cancellations.
 func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, error) {
 	if said := p.said(t.Message, EventReturn); said != nil {
 		return p.replayIf(tx, said, p.sameIssue(said, t.Issue) && !p.releasedSince(said, t.Release))
@@ -29,7 +28,6 @@ func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, 
 	d := p.begin(EventReturn, t.Message, t.By, place, now)
 	d.change.Reason, d.change.Reference = t.Reason, t.Release
 	if d.giveBack(place) {
-		// What was marked for cancellation while it was with the dispenser is cancelled now.
 		for k := range d.Issues[place].Items {
 			if asked := d.Issues[place].Items[k].Cancellation; asked.Asked() {
 				d.cancelIn(place, k, asked)
@@ -45,11 +43,11 @@ func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, 
 	}, p.tellLater(tx, &d.change)
 }
 
-// returnedBefore refuses a return that comes late: of an earlier release, or of a pharmacy
-// that had the prescription before the one that has it now and would take it from that one.
+// returnedBefore rejects a late return: one that names an earlier release, or comes from a previous holder. It would
+// take the prescription from the pharmacy that has it now.
 //
-// Nothing else is asked of the sender. Pharmacies name releases by ids of their own, and
-// the prescriber as the organisation.
+// The sender is not checked further, because pharmacies send their own release IDs, and name the prescriber as the
+// organisation.
 func (p *Prescription) returnedBefore(r record.Reader, place int, t *Return) error {
 	issue := &p.Issues[place]
 	if releasedBy(t.Release)(issue) {
@@ -69,8 +67,8 @@ func (p *Prescription) returnedBefore(r record.Reader, place int, t *Return) err
 	return nil
 }
 
-// releasedSince reports whether a message follows a release that came after a change. It is
-// not the message that made the change then, though it has its id.
+// releasedSince reports whether the given release came after a change. A message that names such a release cannot be a
+// retry of that change, even if it has the same ID.
 func (p *Prescription) releasedSince(c *Change, response string) bool {
 	release := p.released(response)
 	return release != nil && release.Sequence > c.Sequence

@@ -4,16 +4,15 @@ import (
 	"testing"
 )
 
-// ownID is what a pharmacy's system calls a release by itself.
+// ownID is a release ID that a pharmacy's system has generated.
 const ownID = "b8874458-9b24-4ef3-bd0a-43f8ef4c8966"
 
-// Pharmacies name the release as they like, and the prescriber as the organisation. What comes
-// late does not take the prescription from the pharmacy that has it now.
+// A return may name any release and organisation, but a late one must not affect the current holder.
 func TestWhoReturns(t *testing.T) {
 	stranger := Actor{Organisation: "FA565"}
 	for name, c := range map[string]struct {
 		by      Actor
-		release string // "first" and "second" are the releases that there have been
+		release string // "first" and "second" stand for the real release IDs
 		want    error
 	}{
 		"the holder by the release":            {pharmacy, "second", nil},
@@ -51,8 +50,7 @@ func TestWhoReturns(t *testing.T) {
 	}
 }
 
-// A dispensing practice that had the prescription itself is also named by pharmacies that
-// put the prescriber there.
+// A return may name the prescriber even if that practice once held the prescription as a dispenser.
 func TestReturnOfWhatThePrescriberHad(t *testing.T) {
 	s := newShelf(t)
 	o := acute(1, s.now)

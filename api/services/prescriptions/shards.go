@@ -35,13 +35,11 @@ type Shards interface {
 	Random() io.Reader
 }
 
-// Service is the rules, run over a cluster. Each method takes a checked message, and
-// the id that a retry of its request is recognised by, zero for none. Errors are a
-// Refusal, or those of Shards. It is safe for concurrent use.
+// Service runs the rules on a cluster, and is safe for concurrent use. Its methods take a validated message and a
+// request ID, which may be zero. They return a [Refusal] or an error from Shards.
 type Service struct {
 	Shards Shards
-	// Retained is whom a number stands for that was merged into another, and the person
-	// otherwise; nil where numbers are never merged.
+	// If set, Retained resolves an NHS number to the surviving one.
 	Retained func(ctx context.Context, person record.Subject) (record.Subject, error)
 }
 
@@ -52,7 +50,7 @@ func (s Service) retained(ctx context.Context, person record.Subject) (record.Su
 	return s.Retained(ctx, person)
 }
 
-// same reports whether two numbers are one person's.
+// same reports whether two NHS numbers belong to the same patient.
 func (s Service) same(ctx context.Context, a, b record.Subject) (bool, error) {
 	if a == b {
 		return true, nil
@@ -65,8 +63,8 @@ func (s Service) same(ctx context.Context, a, b record.Subject) (bool, error) {
 	return one == other, err
 }
 
-// stopAfterDeath stops what is kept under a number that was merged when the person of the
-// retained one has died: the record of a death stops only what is in its own shard.
+// stopAfterDeath stops the prescriptions under a merged number if the patient has died. StopAtDeath reaches only those
+// under the surviving number.
 func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
 	retained, err := s.retained(ctx, person)
 	if err != nil || retained == person {
@@ -86,13 +84,12 @@ func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) erro
 	return err
 }
 
-// Trial is the service as it would answer: it decides, and changes nothing.
+// Trial returns a Service that runs the transactions of status updates without applying them.
 func (s Service) Trial() Service {
 	s.Shards = trialShards{s.Shards}
 	return s
 }
 
-// trialShards are those of a Trial.
 type trialShards struct{ Shards }
 
 // UpdateOnce implements Shards. It discards the writes.
@@ -104,12 +101,11 @@ func (t trialShards) UpdateOnce(ctx context.Context, subject record.Subject, req
 	})
 }
 
-// tries bounds how often a call begins again because an order, or the cancellation
-// before it, came or went meanwhile.
+// tries limits the retries caused by a concurrent order or early cancellation for the same ID.
 const tries = 8
 
-// Order takes an order. One for a number that was merged is kept with the number that was
-// retained, unless something of its id was kept before.
+// Order stores an order under the patient's surviving NHS number, unless a record with its ID already exists under a
+// merged one.
 func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) (_ Result, err error) {
 	if o.Person, err = s.retained(ctx, o.Person); err != nil {
 		return Result{}, err
@@ -134,8 +130,7 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 		}
 		o.Person = taken.Person
 		result, err = s.decide(ctx, o.Person, request, func(tx *txn.Tx) (Result, error) {
-			// The id has its record already: the same message again, or a duplicate, or one that was cancelled before
-			// it came.
+			// The ID has a record, so this is a retry, a duplicate, or the order for a placeholder.
 			if _, found, err := load(tx, o.ID.key(o.Person)); err != nil || !found {
 				return Result{}, cmp.Or(err, error(NotFound))
 			}
@@ -148,8 +143,7 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 	return Result{}, alias.ErrContended
 }
 
-// yield makes room for an order where another patient's number was cancelled before
-// it: that cancellation was about something else.
+// yield deletes another patient's placeholder, so that an order can use its ID.
 func (s Service) yield(ctx context.Context, id ID, person record.Subject) error {
 	_, err := s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
 		p, found, err := load(tx, id.key(person))
@@ -165,7 +159,7 @@ func (s Service) yield(ctx context.Context, id ID, person record.Subject) error 
 	return err
 }
 
-// Cancel cancels an item, or notes that it will be when the order comes.
+// Cancel cancels an item, or stores the cancellation until the order arrives.
 func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID) (_ Result, err error) {
 	if c.Person, err = s.retained(ctx, c.Person); err != nil {
 		return Result{}, err
@@ -184,7 +178,7 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		if !errors.As(err, &taken) {
 			return result, err
 		}
-		// What is kept under the id, shown or not.
+		// Examine the record that has the ID, even if it is hidden.
 		var standing *Prescription
 		err = s.Shards.View(ctx, taken.Person, func(r record.Reader) error {
 			standing, _, err = load(r, c.ID.key(taken.Person))
@@ -193,7 +187,7 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		switch {
 		case err != nil:
 			return Result{}, err
-		case standing == nil: // it has gone meanwhile
+		case standing == nil: // removed meanwhile; try again
 		case !standing.Deleted.IsZero():
 			return Result{Item: -1, Answer: AnswerUnknown}, nil
 		case standing.placeholder() && taken.Person != c.Person:
@@ -203,7 +197,7 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 	return Result{}, alias.ErrContended
 }
 
-// Release gives one prescription to a pharmacy.
+// Release releases one prescription to a pharmacy.
 func (s Service) Release(ctx context.Context, c *Release, request record.RequestID) (Result, error) {
 	person, err := s.person(ctx, c.ID)
 	if err != nil {
@@ -217,37 +211,36 @@ func (s Service) Release(ctx context.Context, c *Release, request record.Request
 	})
 }
 
-// Notify takes a dispense notification.
+// Notify applies a dispense notification.
 func (s Service) Notify(ctx context.Context, n *Notification, request record.RequestID) (Result, error) {
 	return s.at(ctx, n.ID, n.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return notify(tx, p, n, s.Shards.Now())
 	})
 }
 
-// Return takes a prescription back.
+// Return makes a released prescription available again.
 func (s Service) Return(ctx context.Context, t *Return, request record.RequestID) (Result, error) {
 	return s.at(ctx, t.ID, t.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return giveReturn(tx, p, t, s.Shards.Now())
 	})
 }
 
-// Withdraw takes the last notification back.
+// Withdraw undoes the latest dispense notification.
 func (s Service) Withdraw(ctx context.Context, w *Withdraw, request record.RequestID) (Result, error) {
 	return s.at(ctx, w.ID, w.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return withdraw(tx, p, w, s.Shards.Now())
 	})
 }
 
-// Claim takes a claim.
+// Claim applies a reimbursement claim.
 func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) (Result, error) {
 	return s.at(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return claim(tx, p, c, s.Shards.Now())
 	})
 }
 
-// Look runs look on the prescription of an id, in a view that holds it. It returns
-// NotFound where there is none, or it is not that of whom it is said to be; empty: it may
-// be anybody's.
+// Look calls look with a prescription and a view of its shard. It returns NotFound if the ID is unknown, or if an NHS
+// number is given and belongs to another patient.
 func (s Service) Look(ctx context.Context, id ID, said record.Subject, look func(record.Reader, *Prescription) error) error {
 	person, err := s.person(ctx, id)
 	if err != nil {
@@ -270,7 +263,7 @@ func (s Service) Look(ctx context.Context, id ID, said record.Subject, look func
 	})
 }
 
-// Of runs do over the prescriptions that are kept under a number.
+// Of calls do for each visible prescription under an NHS number.
 func (s Service) Of(ctx context.Context, person record.Subject, do func(record.Reader, *Prescription) error) error {
 	return s.Shards.View(ctx, person, func(r record.Reader) error {
 		for one, err := range All(r, person) {
@@ -285,7 +278,7 @@ func (s Service) Of(ctx context.Context, person record.Subject, do func(record.R
 	})
 }
 
-// person is whose prescription an id is: the first half of every call but an order.
+// person returns the NHS number under which a prescription is stored.
 func (s Service) person(ctx context.Context, id ID) (person record.Subject, err error) {
 	err = s.Shards.View(ctx, id.AliasSubject(), func(r record.Reader) error {
 		found := false
@@ -297,7 +290,7 @@ func (s Service) person(ctx context.Context, id ID) (person record.Subject, err 
 	return person, err
 }
 
-// at decides about the prescription of an id, of which a message says whose it is.
+// at runs a rule on a prescription, after checking that it belongs to the patient whom the message names.
 func (s Service) at(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
 	person, err := s.person(ctx, id)
 	if err != nil {
@@ -314,7 +307,7 @@ func (s Service) at(ctx context.Context, id ID, said record.Subject, request rec
 			return Result{}, err
 		case !found:
 			return Result{}, NotFound
-		case !same && p.placeholder(): // another's cancellation of what was never ordered
+		case !same && p.placeholder(): // another patient's early cancellation
 			return Result{}, NotFound
 		case !same:
 			return Result{}, OtherPerson
@@ -323,8 +316,7 @@ func (s Service) at(ctx context.Context, id ID, said record.Subject, request rec
 	})
 }
 
-// decide has a rule's decision made. A repeated request finds its change in the log:
-// the rule is run once more, over what it has changed.
+// decide runs a rule in a transaction and stores the request's outcome. For a retry it rebuilds the result.
 func (s Service) decide(ctx context.Context, person record.Subject, request record.RequestID, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
 	replay, err := s.Shards.UpdateOnce(ctx, person, request, func(tx *txn.Tx) (err error) {
 		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: person})
@@ -337,9 +329,8 @@ func (s Service) decide(ctx context.Context, person record.Subject, request reco
 	return s.again(ctx, person, rule)
 }
 
-// again is the answer to a repeated request. It was made, so that what it says of itself
-// is no duplicate: that it finds its own message there is how it should be. Nor does it count
-// what has become of it since.
+// again rebuilds the result of a retry, by running the rule without applying it: the rule finds its own message in the
+// log. The request is known to have succeeded, so Duplicate and ReleaseEnded are not errors here.
 func (s Service) again(ctx context.Context, person record.Subject, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
 	err = s.Shards.View(ctx, person, func(r record.Reader) (err error) {
 		tx := txn.Begin(r, person)

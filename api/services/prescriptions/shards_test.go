@@ -19,23 +19,20 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// shelf is a cluster of one shard: it holds what is decided to more than storage does, rings
-// timers as the leader does, and finds by the documents that were written.
+// shelf implements Shards with one fake shard. It also checks preconditions, fires timers and searches documents.
 type shelf struct {
 	*recordtest.Shelf
 	t      rapid.TB
 	now    time.Time
 	random *rand.Rand
 	writes int
-	serial int // of the ids that tests make
-	// before, where it is set, is asked before each decision: an error is what the caller
-	// gets instead; after, after it was made: the answer is lost.
+	serial int // for generated IDs
+	// If set, before can fail a transaction before it runs, and after can lose its response.
 	before, after func(subject record.Subject) error
-	// searches counts them.
-	searches int
-	// together is the most that was to be done at once.
+	searches      int
+	// together is the largest n passed to Each.
 	together int
-	// told are the events that were written.
+	// told holds the emitted events.
 	told []record.Event
 }
 
@@ -69,7 +66,7 @@ func (s *shelf) UpdateOnce(_ context.Context, subject record.Subject, request re
 
 func (s *shelf) SameShard(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
 
-// apply makes a mutation about a subject.
+// apply checks and applies a mutation.
 func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
 	s.writes++
 	for _, w := range m.Writes {
@@ -141,7 +138,7 @@ func (r randomReader) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// pass moves the clock and rings what is due by then, in order.
+// pass advances the clock, and fires the due timers in order.
 func (s *shelf) pass(d time.Duration) {
 	s.now = s.now.Add(d)
 	for range 10_000 {

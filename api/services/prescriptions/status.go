@@ -1,8 +1,6 @@
 package prescriptions
 
-// Status is that of a prescription, or of one issue of it: Task.status and the
-// business status beside it (contract 2.3). The zero Status is that of nothing.
-// The numbers are on disk.
+// Status is the business status of an issue. Its values are stored.
 type Status uint8
 
 // The statuses of an issue.
@@ -14,19 +12,19 @@ const (
 	ToBeDispensed
 	// WithDispenser (0002): released to a pharmacy.
 	WithDispenser
-	// Active (0003): with a pharmacy that has handed over a part.
+	// Active (0003): partly dispensed.
 	Active
 	// Expired (0004).
 	Expired
 	// Cancelled (0005).
 	Cancelled
-	// Dispensed (0006): to be claimed for.
+	// Dispensed (0006): awaiting a claim.
 	Dispensed
 	// NotDispensed (0007).
 	NotDispensed
 	// Claimed (0008).
 	Claimed
-	// NoClaimed (0009): nobody claimed in time.
+	// NoClaimed (0009): the claim period has run out.
 	NoClaimed
 	// FutureIssue (9000): a later issue of a repeat.
 	FutureIssue
@@ -37,7 +35,7 @@ const (
 	endOfStatuses
 )
 
-// statuses is the first sentence of contract 2.3: code, name, Task.status.
+// statuses holds the code, display name and Task.status of each status.
 var statuses = [endOfStatuses]struct{ code, display, task string }{
 	AwaitingRelease: {"0000", "Awaiting Release Ready", "requested"},
 	ToBeDispensed:   {"0001", "To be Dispensed", "requested"},
@@ -56,7 +54,7 @@ var statuses = [endOfStatuses]struct{ code, display, task string }{
 
 func (s Status) known() bool { return s > NoStatus && s < endOfStatuses }
 
-// Code is the four digits of EPS-task-business-status; "-" for NoStatus.
+// Code returns the four-digit EPS-task-business-status, or "-" for NoStatus.
 func (s Status) Code() string {
 	if !s.known() {
 		return "-"
@@ -64,10 +62,10 @@ func (s Status) Code() string {
 	return statuses[s].code
 }
 
-// String is Code.
+// String returns the code.
 func (s Status) String() string { return s.Code() }
 
-// Display is the status in words.
+// Display returns the display name.
 func (s Status) Display() string {
 	if !s.known() {
 		return ""
@@ -75,7 +73,7 @@ func (s Status) Display() string {
 	return statuses[s].display
 }
 
-// TaskStatus is the FHIR Task.status that goes with it.
+// TaskStatus returns the corresponding FHIR Task.status.
 func (s Status) TaskStatus() string {
 	if !s.known() {
 		return ""
@@ -83,7 +81,7 @@ func (s Status) TaskStatus() string {
 	return statuses[s].task
 }
 
-// ParseStatus returns the status of a code, NoStatus for one that is none.
+// ParseStatus returns the status with the given code, or NoStatus.
 func ParseStatus(code string) Status {
 	for s := NoStatus + 1; s < endOfStatuses; s++ {
 		if statuses[s].code == code {
@@ -98,23 +96,22 @@ type statusSet uint32
 
 func (set statusSet) has(s Status) bool { return set&(1<<s) != 0 }
 
-// completed is one of the sets of contract 2.3; the others are what the table allows.
 const completed = statusSet(1<<Expired | 1<<Cancelled | 1<<Dispensed | 1<<NotDispensed | 1<<Claimed | 1<<NoClaimed)
 
-// Completed reports whether nothing is to be dispensed any more: 0004 to 0009.
+// Completed reports whether dispensing is over, as it is for the codes 0004 to 0009.
 func (s Status) Completed() bool { return completed.has(s) }
 
-// ItemStatus is that of a line item. The numbers are on disk.
+// ItemStatus is the status of a line item. Its values are stored.
 type ItemStatus uint8
 
 // The statuses of a line item.
 const (
 	NoItemStatus ItemStatus = iota
-	// ItemDispensed (0001): fully.
+	// ItemDispensed (0001): fully dispensed.
 	ItemDispensed
 	// ItemNotDispensed (0002).
 	ItemNotDispensed
-	// ItemPartial (0003): a part was handed over.
+	// ItemPartial (0003): partly dispensed.
 	ItemPartial
 	// ItemOwing (0004): owed by the pharmacy.
 	ItemOwing
@@ -129,8 +126,7 @@ const (
 	endOfItemStatuses
 )
 
-// itemStatuses is the second sentence of contract 2.3: code, name, and what an item
-// of this status is called in a request: completed, stopped, active or cancelled.
+// itemStatuses holds the code, display name and MedicationRequest.status of each status.
 var itemStatuses = [endOfItemStatuses]struct{ code, display, request string }{
 	ItemDispensed:     {"0001", "Item fully dispensed", "completed"},
 	ItemNotDispensed:  {"0002", "Item not dispensed", "stopped"},
@@ -144,7 +140,7 @@ var itemStatuses = [endOfItemStatuses]struct{ code, display, request string }{
 
 func (s ItemStatus) known() bool { return s > NoItemStatus && s < endOfItemStatuses }
 
-// Code is the four digits of medicationdispense-type; "-" for NoItemStatus.
+// Code returns the four-digit medicationdispense-type, or "-" for NoItemStatus.
 func (s ItemStatus) Code() string {
 	if !s.known() {
 		return "-"
@@ -152,10 +148,10 @@ func (s ItemStatus) Code() string {
 	return itemStatuses[s].code
 }
 
-// String is Code.
+// String returns the code.
 func (s ItemStatus) String() string { return s.Code() }
 
-// Display is the status in words.
+// Display returns the display name.
 func (s ItemStatus) Display() string {
 	if !s.known() {
 		return ""
@@ -163,7 +159,7 @@ func (s ItemStatus) Display() string {
 	return itemStatuses[s].display
 }
 
-// RequestStatus is the FHIR MedicationRequest.status that goes with it.
+// RequestStatus returns the corresponding FHIR MedicationRequest.status.
 func (s ItemStatus) RequestStatus() string {
 	if !s.known() {
 		return ""
@@ -171,7 +167,7 @@ func (s ItemStatus) RequestStatus() string {
 	return itemStatuses[s].request
 }
 
-// ParseItemStatus returns the status of a code, NoItemStatus for one that is none.
+// ParseItemStatus returns the status with the given code, or NoItemStatus.
 func ParseItemStatus(code string) ItemStatus {
 	for s := NoItemStatus + 1; s < endOfItemStatuses; s++ {
 		if itemStatuses[s].code == code {

@@ -12,19 +12,17 @@ import (
 
 var prescriptionTable = txn.Table[*Prescription]{ID: record.Prescriptions, Encode: (*Prescription).encode, Decode: parse}
 
-// name is what the alias of an id is kept under.
+// name returns the name of the ID's alias.
 func (id ID) name() alias.Name { return alias.Name{Kind: "prescription", ID: id.Key()} }
 
-// AliasSubject is in whose shard it is found out whose prescription an id is.
+// AliasSubject returns the subject of the alias that maps the ID to its patient.
 func (id ID) AliasSubject() record.Subject { return id.name().Subject() }
 
-// key names the record of a prescription.
 func (id ID) key(person record.Subject) record.Key {
 	return prescriptionTable.Key(person, id.Key())
 }
 
-// Load returns a prescription of a person, false when there is none or it is not
-// shown any more.
+// Load returns a patient's prescription. It reports false for an absent or deleted one.
 func Load(r record.Reader, person record.Subject, id ID) (*Prescription, bool, error) {
 	p, found, err := load(r, id.key(person))
 	if err != nil || !found || !p.Deleted.IsZero() {
@@ -33,7 +31,7 @@ func Load(r record.Reader, person record.Subject, id ID) (*Prescription, bool, e
 	return p, true, nil
 }
 
-// load is Load with what is not shown.
+// load returns a prescription even if it is deleted.
 func load(r record.Reader, key record.Key) (*Prescription, bool, error) {
 	p, _, err := prescriptionTable.Get(r, key)
 	return p, p != nil, err
@@ -55,14 +53,13 @@ func parse(rec record.Record) (*Prescription, error) {
 	return p, nil
 }
 
-// Stored returns the prescription of a record, shown or not; false for one that was cancelled before it was ordered.
+// Stored decodes a prescription, even a deleted one. It reports false for a placeholder.
 func Stored(rec record.Record) (*Prescription, bool, error) {
 	p, err := parse(rec)
 	return p, err == nil && !p.placeholder(), err
 }
 
-// All yields a person's prescriptions that are shown, in the order of their ids. What
-// was cancelled before it was ordered is not among them.
+// All yields a patient's prescriptions in ID order, except deleted ones and placeholders.
 func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {
 	return func(yield func(*Prescription, error) bool) {
 		for rec, err := range r.Scan(person, record.Prescriptions) {
@@ -81,8 +78,7 @@ func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error]
 	}
 }
 
-// Person returns whose prescription an id is, false when nobody's. r is a view of the
-// shard of AliasSubject.
+// Person returns the NHS number that an ID's alias leads to. r must be a view of the shard of AliasSubject.
 func Person(r record.Reader, id ID) (record.Subject, bool, error) {
 	a, found, err := alias.Locate(r, id.name())
 	return a.Person, found, err
@@ -101,7 +97,7 @@ func (p *Prescription) documentKey(name string) record.Key {
 	return record.Key{Subject: p.Person, Table: record.PrescriptionDocuments, Rest: p.ID.Key() + "/" + name}
 }
 
-// document reads what was sent; nil where it is not kept any more.
+// document returns a copy of a stored message, or nil if it is absent.
 func (p *Prescription) document(r record.Reader, name string) ([]byte, error) {
 	rec, found, err := r.Get(p.documentKey(name))
 	if err != nil || !found {
@@ -110,21 +106,20 @@ func (p *Prescription) document(r record.Reader, name string) ([]byte, error) {
 	return slices.Clone(rec.Body), nil // it outlives the view
 }
 
-// OrderBody is the order as it was sent.
+// OrderBody returns the original order.
 func (p *Prescription) OrderBody(r record.Reader) ([]byte, error) {
 	return p.document(r, documentOrder)
 }
 
-// NotificationBody is a dispense notification as it was sent.
+// NotificationBody returns an original dispense notification.
 func (p *Prescription) NotificationBody(r record.Reader, m MessageID) ([]byte, error) {
 	return p.document(r, documentNotification+string(m))
 }
 
-// shownNotifications is how many notifications of an issue are read at once. Few issues have three.
+// shownNotifications limits the notifications that are read for one issue. Most issues have one or two.
 const shownNotifications = 20
 
-// NotificationBodies are the last notifications of an issue that stand, as they were sent. Number 0
-// is the current issue.
+// NotificationBodies returns the latest notifications in effect for an issue. Number 0 means the current issue.
 func (p *Prescription) NotificationBodies(r record.Reader, number int) (map[MessageID][]byte, error) {
 	if number == 0 {
 		number = p.IssueNumber()
@@ -144,12 +139,12 @@ func (p *Prescription) NotificationBodies(r record.Reader, number int) (map[Mess
 	return bodies, nil
 }
 
-// CancellationBody is a cancellation as it was sent.
+// CancellationBody returns an original cancellation.
 func (p *Prescription) CancellationBody(r record.Reader, m MessageID) ([]byte, error) {
 	return p.document(r, documentCancellation+string(m))
 }
 
-// HolderOf is the pharmacy that has released an issue last.
+// HolderOf returns the pharmacy to which an issue is released, if any.
 func (p *Prescription) HolderOf(r record.Reader, number int) (Holder, error) {
 	issue := p.IssueAt(number)
 	if issue == nil || issue.Release == "" {
@@ -158,7 +153,7 @@ func (p *Prescription) HolderOf(r record.Reader, number int) (Holder, error) {
 	return p.holder(r, issue.Release, issue.Dispenser)
 }
 
-// holderBefore is the pharmacy that had an issue when a change of it was made.
+// holderBefore returns the pharmacy that had the issue at the time of a change.
 func (p *Prescription) holderBefore(r record.Reader, c *Change) (Holder, error) {
 	for i := c.Sequence - 2; i >= 0; i-- {
 		if release := &p.Changes[i]; release.Event == EventRelease && release.Issue == c.Issue {
@@ -168,7 +163,7 @@ func (p *Prescription) holderBefore(r record.Reader, c *Change) (Holder, error) 
 	return Holder{}, nil
 }
 
-// holder is the pharmacy that a release has given an issue to.
+// holder returns the pharmacy of a release.
 func (p *Prescription) holder(r record.Reader, release string, by Actor) (Holder, error) {
 	h := Holder{Actor: by}
 	body, err := p.document(r, documentOfHolder(release))
@@ -178,13 +173,13 @@ func (p *Prescription) holder(r record.Reader, release string, by Actor) (Holder
 	return h, decode(body, h.code)
 }
 
-// code describes what is kept of a holder beside the issue.
+// code describes the stored form of a holder. The Actor is stored in the prescription.
 func (h *Holder) code(c *coder) {
 	c.raw(&h.Owner)
 	c.raw(&h.Agent)
 }
 
-// raw codes bytes that are no text.
+// raw encodes or decodes bytes inline, without the string table.
 func (c *coder) raw(b *[]byte) {
 	n := len(*b)
 	c.count(&n, record.MaxMutationBytes)
@@ -199,14 +194,13 @@ func (c *coder) raw(b *[]byte) {
 	*b, c.data = c.data[:n:n], c.data[n:]
 }
 
-// placeholder reports whether there is only a cancellation yet.
+// placeholder reports whether the record holds only cancellations, because the order has not arrived.
 func (p *Prescription) placeholder() bool {
 	return p.Prescriber == (Actor{}) && len(p.Changes) > 0 && p.Changes[0].Event == EventCancel &&
 		!slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Event == EventOrder })
 }
 
-// prescribed is the date that the law counts from: that of the order, or the later
-// one from which it is valid.
+// prescribed returns the date from which expiry is counted: the later of the order date and the start of validity.
 func (p *Prescription) prescribed() time.Time {
 	if p.Start.After(p.Written) {
 		return p.Start

@@ -15,9 +15,9 @@ type Pack struct{ Code, Lot string }
 // MaxPacks is how many lines a notification may have.
 const MaxPacks = 100
 
-// Supply is the handing over of an item.
+// Supply is one dispensing of an item.
 type Supply struct {
-	// Pack is the zero one where the notification names none.
+	// Pack is zero if the notification names no product.
 	Pack
 	// Ordered is the code of the item.
 	Ordered  string
@@ -25,8 +25,8 @@ type Supply struct {
 	Pharmacy string
 }
 
-// codePacks describes a record's attributes: the packs of each notification that stands. They are not in the body, which earlier
-// builds have to read. Those builds write no attributes, so attributes that are there are always the body's own.
+// codePacks describes a record's attributes, which hold the packs of each notification. They are outside the body so
+// that earlier releases can read it. Those releases drop the attributes when they write, so attributes are never stale.
 func (p *Prescription) codePacks(c *coder) {
 	for n := range p.notifications() {
 		list(c, &n.packs, maxPlaceholders, func(packs *[]Pack) {
@@ -50,7 +50,7 @@ func (p *Prescription) notifications() iter.Seq[*Notified] {
 	}
 }
 
-// attributes are nil for a prescription that has no packs.
+// attributes encodes the packs, or returns nil if there are none.
 func (p *Prescription) attributes() ([]byte, error) {
 	for n := range p.notifications() {
 		if n.packs != nil {
@@ -71,8 +71,8 @@ func (p *Prescription) packsOf(items []NotifiedItem) [][]Pack {
 	return packs
 }
 
-// Supplies returns what a stored prescription says was handed over, also after it is no longer shown. What a withdrawn or
-// amended notification said does not count.
+// Supplies returns everything that was dispensed for a prescription, even a deleted one. It ignores notifications that
+// were withdrawn or replaced.
 func Supplies(rec record.Record) (all []Supply) {
 	p, err := parse(rec)
 	if err != nil {
@@ -86,7 +86,8 @@ func Supplies(rec record.Record) (all []Supply) {
 			}
 			for place := range min(len(p.Items), len(after), len(n.before.items)) {
 				was, is := n.before.items[place], after[place]
-				// Later notifications repeat an item that is complete. One that has expired since keeps the time of its handing over.
+				// Skip an item that the notification only repeats. One that has expired since keeps its dispensing
+				// time.
 				if is.dispensed.Equal(was.dispensed) && is.status != ItemPartial && (is.status != ItemDispensed || was.status == ItemDispensed) {
 					continue
 				}

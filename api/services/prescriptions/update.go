@@ -9,16 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// updateKept is for how long an update is remembered: as long as the documents of a
-// prescription.
+// updateKept is the retention period of a status update, which matches that of the documents.
 const updateKept = documentMonths * 31 * 24 * time.Hour
 
-// Update notes what a pharmacy's app says of an item. Apps also tell of prescriptions
-// that are on paper or of another service: what is not known here is remembered, so that
-// the same is not taken twice, and changes nothing.
+// Update stores a pharmacy's progress report for an item. Pharmacies also report on paper prescriptions, so for an
+// unknown ID it stores the update only to detect duplicates.
 //
-// An update is no event of the state machine: it may be said of anything that has been given out. Nor is it in the log: an
-// app says more in a year than a prescription may have changes.
+// Updates are valid in any status. They are not logged, because a year of them could exceed MaxChanges.
 func (s Service) Update(ctx context.Context, u *Update, request record.RequestID) (Result, error) {
 	result, err := s.at(ctx, u.ID, u.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		now := s.Shards.Now()
@@ -33,8 +30,7 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 			return Result{}, ItemsDiffer
 		}
 		place := p.updated(u.At)
-		// Apps send later what they could not at once: what was said of a later time stands, unless that
-		// is yet to come and so is nobody's.
+		// Updates can arrive out of order. Keep the one with the later time, unless that time is in the future.
 		if held := &p.Issues[place].Items[k].Update; !held.At.After(u.At) || held.At.After(now) {
 			*held = ItemUpdate{Status: u.Status, Terminal: u.Terminal, At: u.At}
 		}
@@ -50,8 +46,8 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 	})
 }
 
-// updated is the place of the issue that something was said of: the last that had been given out by then, or
-// else the last that has been. Clocks differ, and some say only the day, so a day before is by then.
+// updated returns the index of the latest issue that was released by the given time, or else of the latest released
+// one. It allows a day of slack, because clocks differ and some systems send only a date.
 func (p *Prescription) updated(said time.Time) int {
 	place := p.Current
 	for i := p.Current; i >= 0; i-- {
@@ -67,7 +63,7 @@ func (p *Prescription) updated(said time.Time) int {
 	return place
 }
 
-// remember is the rule that takes an update once.
+// remember stores an update's ID, or returns Duplicate if it is known.
 func remember(tx *txn.Tx, u *Update, now time.Time) error {
 	key := record.Key{Subject: tx.Subject(), Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
 	if tx.Version(key) != 0 {

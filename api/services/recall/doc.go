@@ -1,7 +1,7 @@
-// Package recall finds everybody who was given a lot or a medicine: by a vaccination, a dispensed prescription or a submitted
-// activity.
+// Package recall finds all patients who received a lot or a medicine, through a vaccination, a dispensed prescription
+// or a submitted activity.
 //
-// The service stores nothing. Each node makes a document of each such record for its search index (document.go). A search
-// yields one match for each person, which says whether the person may be listed, and reads no record unless dates or a second
-// criterion have to be checked. Only the people of one page are then read, at the position of the search (page.go).
+// The service stores nothing. Each node derives search documents from those records (document.go). A search yields one
+// match per patient, which says whether the patient may be listed. It reads records only to check dates or a second
+// criterion. The patients of the requested page are then read at the position of the search (page.go).
 package recall

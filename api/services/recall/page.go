@@ -12,19 +12,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// readAtOnce bounds the people that are read at a time.
+// readAtOnce limits the patients that are read concurrently.
 const readAtOnce = 16
 
-// hit is a number under which something was given.
+// hit is an NHS number that has a matching record.
 type hit struct {
-	// number is the one that counts, and under is the record's.
+	// number is the surviving NHS number, and under is the record's subject.
 	number, under fhir.Number
-	// security is the strictest on the way from one to the other; 0 where that was not read.
+	// security is the strictest label along the chain of merges, or 0 if the number is not merged.
 	security people.Security
 	withheld bool
 }
 
-// recipients returns the hits of each person, in the order of the numbers that count.
+// recipients groups the hits by patient, in the order of the surviving NHS numbers.
 func (s *server) recipients(ctx context.Context, found service.SearchResult) (all [][]hit, err error) {
 	hits := make([]hit, len(found.Matches))
 	var merged []*hit
@@ -64,7 +64,7 @@ func isWithheld(person []hit) bool {
 	return slices.ContainsFunc(person, func(h hit) bool { return h.withheld })
 }
 
-// recipient is a person in an answer.
+// recipient is a patient in the response.
 type recipient struct {
 	Number       fhir.Number `json:"nhsNumber"`
 	When         string      `json:"when,omitempty"`
@@ -72,11 +72,11 @@ type recipient struct {
 	Lot          string      `json:"lot,omitempty"`
 	Organisation string      `json:"organisation,omitempty"`
 	Practice     string      `json:"practice,omitempty"`
-	// Withheld: other callers than the back office are not told of the person.
+	// Withheld marks a patient whom only the back office may see.
 	Withheld bool `json:"withheld,omitempty"`
 }
 
-// describe reads the last of what a person was given and fits the question.
+// describe returns a patient's entry, with their latest matching dose.
 func (s *server) describe(ctx context.Context, look people.ViewFunc, q question, person []hit) (recipient, error) {
 	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
 	var security people.Security
@@ -87,7 +87,7 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q question,
 			return err
 		}
 		if known {
-			// The search went by a posting. Whether somebody is named does not hang on that alone.
+			// Check the Patient itself, so that disclosure does not depend on the index alone.
 			standing, err := people.StandingOf(patient)
 			one.Withheld = one.Withheld || err != nil || standing.IsUnusual()
 			security, one.Practice = standing.Security, people.ParticularsOf(patient.Body).Practice
@@ -111,7 +111,7 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q question,
 	return one, err
 }
 
-// lastGiven replaces last with anything later that fits among the records under a number.
+// lastGiven updates last with the latest matching dose under an NHS number.
 func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last *service.Given) error {
 	for _, source := range s.sources {
 		for rec, err := range r.Scan(record.Subject(under), source.Table) {
@@ -133,7 +133,7 @@ func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last 
 func timeOf(g service.Given) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
 
 func isBefore(a, b string) bool {
-	first, _ := fhir.ParseDateTime(a) // what is no date is before all
+	first, _ := fhir.ParseDateTime(a) // an invalid date sorts first
 	second, _ := fhir.ParseDateTime(b)
 	return first.Time.Before(second.Time)
 }

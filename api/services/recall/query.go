@@ -24,16 +24,17 @@ const (
 	queryName = "recall/given/2"
 	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
 	legacyQueryName = "recall/given"
-	// mostPeople keeps the matches within the 2 MiB of an answer between nodes, at 21 bytes each.
+	// mostPeople keeps the matches, at 21 bytes each, within the 2 MiB limit of a response between nodes.
 	mostPeople = 90_000
-	// mostDays is the longest period that the index narrows by. The days of a longer or an open one are checked on the records.
+	// mostDays is the longest period that uses the index of days. Longer and open periods are checked against the
+	// records.
 	mostDays = 366
 )
 
-// question is what is recalled. An empty member fits everything.
+// question holds the criteria of a recall. An empty field matches everything.
 type question struct{ lot, code, from, to string }
 
-// request is a question and one page of its answer.
+// request holds the criteria and selects a page.
 type request struct {
 	question
 	after fhir.Number
@@ -76,7 +77,7 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	return r, r.check()
 }
 
-// cursor is where a page ends. It goes into URLs, so it is not written as an NHS number.
+// cursor encodes the end of a page. It appears in URLs, so it avoids the plain NHS number.
 func cursor(last fhir.Number) string {
 	n, _ := strconv.ParseUint(string(last), 10, 64)
 	return "p" + strconv.FormatUint(n, 36)
@@ -158,7 +159,7 @@ func (q question) fits(d index.Document) bool {
 	return false
 }
 
-// A match is one of these letters and the number that the record is under.
+// A match consists of one of these letters and the record's NHS number.
 const (
 	matchListed   = "L"
 	matchWithheld = "W"

@@ -8,7 +8,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// What is asked can be asked of another node, and finds what has exactly that lot, code and day.
+// FuzzRecallQuery checks that another node can rebuild any query, and that it finds a dose with its lot, code and day.
 func FuzzRecallQuery(f *testing.F) {
 	f.Add("lot=ab-1+2&medicine=http://snomed.info/sct|123456&from=2024-01-01&to=2024-12-31&limit=5&after=p4lb2r1s")
 	f.Add("lot=%00%ff" + strings.Repeat("x", 300) + "&to=0000-01-01")

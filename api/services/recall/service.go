@@ -20,16 +20,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrNotPrepared: a backfill is still running, without which a recall would miss people.
+// ErrNotPrepared means that a recall would miss patients, because a backfill is still running.
 var ErrNotPrepared = errors.New("recall: older records are being prepared")
 
-// Source is a table whose records say what people were given. The table has to be one of record.Table.IsRecalled.
+// Source is a table that records doses. It must satisfy record.Table.IsRecalled.
 type Source struct {
 	Table  record.Table
 	Giving service.Giving
 	// Type is the resource type whose visibility rule covers the records.
 	Type string
-	// Backfill, unless it is empty, names the backfill without which older records do not say all.
+	// If set, Backfill names the backfill that completes the table's older records.
 	Backfill string
 }
 
@@ -62,7 +62,7 @@ func (c Config) visibleSources() []Source {
 	return all
 }
 
-// table: a user's token holds no scope of an application's own, so the scopes of the API stand for recall:read.
+// table is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
 var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Application: access.Open, Privileged: access.Open,
 	Needs: append(access.APIScopes("recall"), "recall:read")}}
 
@@ -103,7 +103,7 @@ type server struct {
 	vertebrav1.UnsafeRecallServer
 	env     *service.Env
 	sources []Source
-	// backfilled is set once all records are known to say all.
+	// backfilled caches that all backfills have finished.
 	backfilled atomic.Bool
 }
 
@@ -165,7 +165,7 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 	})
 }
 
-// checkBackfills refuses a recall that would miss people whose records an earlier build wrote.
+// checkBackfills returns ErrNotPrepared until the backfills of all sources have finished.
 func (s *server) checkBackfills(ctx context.Context) error {
 	for _, source := range s.sources {
 		if source.Backfill == "" || s.backfilled.Load() {

@@ -22,7 +22,7 @@ import (
 // The limits of a search.
 const (
 	mostWords = 10
-	// mostBytes is how much of a person's records is read.
+	// mostBytes limits the total size of the records that are read.
 	mostBytes = 32 << 20
 	// mostHits are listed, each with at most mostPassages of longestPassage bytes.
 	mostHits, mostPassages, longestPassage = 200, 3, 1000
@@ -30,7 +30,7 @@ const (
 
 var (
 	words = fhir.SpineWords
-	// table: a user's token holds no scope of an application's own, so the scopes of the API stand for record:search.
+	// table is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
 	table = access.Table{{Operation: "SearchRecord", Worker: access.Open, Needs: append(access.APIScopes("record-search"), "record:search")}}
 
 	errTooLarge = errors.New("recordsearch: too much to read")
@@ -65,13 +65,13 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// Section is a service's section with the line of its operation.
+// Section is a service's section, with the access rule of the operation that reads it.
 type Section struct {
 	service.Section
 	Line access.Line
 }
 
-// Sections are those of other services. Submitted activities are added to them.
+// Sections lists the sections of the other services. The search adds one for submitted activities.
 type Sections []Section
 
 // readActivities reads the submitted activity under all of the patient's NHS numbers.
@@ -201,7 +201,7 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 			return found, err
 		}
 	}
-	// Dates and times order as text, but for times of one day in different zones.
+	// Sorting as text is chronological, except for nearby times in different zones.
 	slices.SortStableFunc(found.Hits, func(a, b hit) int { return cmp.Compare(b.Date, a.Date) })
 	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), mostHits)]
 	return found, nil

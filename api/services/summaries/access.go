@@ -13,11 +13,10 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// apis are the names under which scopes are for the service.
+// apis lists the API names whose scopes cover the service.
 var apis = []string{"summary-care-record"}
 
-// table is who may do what (contract section 1). A patient is neither the user nor the
-// application that the contract names.
+// table is the access policy. Patients have no access.
 var table = access.Table{
 	{Operation: "FindSummary", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "GetSummary", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
@@ -26,7 +25,7 @@ var table = access.Table{
 	{Operation: "RaiseAlert", Worker: access.Open, APIs: apis},
 }
 
-// Allow reports, as an error, that the caller may not use the operation.
+// Allow returns an error if the caller may not use the operation.
 func Allow(operation string, caller access.Caller) error {
 	if table.Line(operation).Admits(caller) {
 		return nil
@@ -34,15 +33,15 @@ func Allow(operation string, caller access.Caller) error {
 	return refusedMode(caller.Mode)
 }
 
-// contentType is what bodies are sent in.
+// contentType is the required type of request bodies.
 const contentType = "application/fhir+json"
 
-// Admit is the admission to an operation: it checks ids, token, kind of token, role and content type, in this order. An
-// *access.Refusal becomes the service's 401. body is nil for an operation without one; over gRPC it says its own type.
+// Admit returns an operation's admission check, which covers the request IDs, token, access mode, role and content
+// type, in that order. body is nil for an operation without one.
 func Admit(operation string, body *httpbody.HttpBody) service.Admission {
 	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		for _, name := range [...]string{"X-Request-ID", "X-Correlation-ID"} {
-			if id := header.Get(name); id != "" && !fhir.IsUUID(id) { // a request need not have ids
+			if id := header.Get(name); id != "" && !fhir.IsUUID(id) { // both are optional
 				return access.Caller{}, badValue("Invalid " + name + `. Should be a UUIDv4 matching "^[0-9a-fA-F]{8}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{12}+$"`)
 			}
 		}
@@ -63,7 +62,7 @@ func Admit(operation string, body *httpbody.HttpBody) service.Admission {
 	}
 }
 
-// identified calls identify and puts a refusal into the service's words.
+// identified calls identify, and converts a rejection to the service's 401 error.
 func identified(identify func() (access.Caller, error)) (access.Caller, error) {
 	caller, err := identify()
 	var refusal *access.Refusal
@@ -73,8 +72,8 @@ func identified(identify func() (access.Caller, error)) (access.Caller, error) {
 	return caller, err
 }
 
-// checkSessionRole: a user's role is digits. Only $setPermission cannot do without;
-// whether the user has that role is asked once the body is known to be right.
+// checkSessionRole checks that a user's role ID is numeric. Only $setPermission requires one, and CheckRole verifies it
+// after the body has been validated.
 func checkSessionRole(operation string, caller access.Caller, role string) error {
 	switch {
 	case caller.Mode != access.HealthcareWorker:
@@ -87,8 +86,7 @@ func checkSessionRole(operation string, caller access.Caller, role string) error
 	return nil
 }
 
-// CheckRole reports, as an error, that the user does not have the role that the request
-// is made in. Permission is set by somebody with a job to do it in.
+// CheckRole returns an error unless the user has the role.
 func CheckRole(caller access.Caller, role string) error {
 	if !slices.Contains(caller.RoleIDs, role) {
 		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + fhir.Shortened(role))
@@ -96,9 +94,8 @@ func CheckRole(caller access.Caller, role string) error {
 	return nil
 }
 
-// Unrouted answers a request that no operation fits: 404 for a path that is not the service's; else the caller decides. An
-// application may only read and upload: where a user is needed its GET and POST are 401, and its other verbs are 403 anywhere.
-// For everybody else the method is not allowed.
+// Unrouted returns the error for a request without a route: 404 for an unknown path, and otherwise 405. An application
+// instead gets 403 for methods other than GET and POST, and 401 on the paths that require a user.
 func Unrouted(method string, allowed []string, identify func() (access.Caller, error)) error {
 	if len(allowed) == 0 {
 		return UnknownPath()
@@ -119,7 +116,7 @@ func Unrouted(method string, allowed []string, identify func() (access.Caller, e
 	return MethodNotAllowed()
 }
 
-// systemAndNumber reads an NHS number as search parameters have it, system|number.
+// systemAndNumber parses an NHS number in the form system|number.
 func systemAndNumber(s string) (fhir.Number, bool) {
 	number, ok := strings.CutPrefix(s, numberSystem+"|")
 	if !ok {
@@ -128,8 +125,8 @@ func systemAndNumber(s string) (fhir.Number, bool) {
 	return fhir.ParseNumber(number)
 }
 
-// parameter returns a parameter's value and whether it was sent. One that came several
-// times is no value that any rule takes.
+// parameter returns a parameter's value and whether it is present. It joins repeated values, so that they fail
+// validation and the error quotes them all.
 func parameter(parameters map[string][]string, name string) (value string, sent bool) {
 	values := parameters[name]
 	return strings.Join(values, ","), len(values) > 0

@@ -12,12 +12,11 @@ import (
 	"vertebra/api/services/summaries"
 )
 
-// TestAllow: the table of contract section 1.
 func TestAllow(t *testing.T) {
 	all := []string{"FindSummary", "GetSummary", "UploadSummary", "SetPermission", "RaiseAlert"}
 	for _, c := range []struct {
 		caller access.Caller
-		may    int // how many of them, from the first
+		may    int // the number of leading operations that are allowed
 	}{{user, 5}, {app, 3}, {trusted, 3}, {themselves, 0}, {access.Caller{}, 0}} {
 		for i, op := range all {
 			err := summaries.Allow(op, c.caller)
@@ -28,7 +27,7 @@ func TestAllow(t *testing.T) {
 	}
 }
 
-// headers are those that the service has rules about.
+// headers holds the headers that the service checks.
 type headers struct{ RequestID, CorrelationID, SessionRole, ContentType string }
 
 func (h headers) lookup(name string) (string, bool) {
@@ -36,7 +35,7 @@ func (h headers) lookup(name string) (string, bool) {
 	return value, value != ""
 }
 
-// TestAdmit: the headers, and what is looked at first.
+// TestAdmit checks each header, and the order of the checks.
 func TestAdmit(t *testing.T) {
 	const id = "B53A6AE5-4CFB-4F0B-8A2C-0F9D5F5F3A11"
 	good := headers{RequestID: id, CorrelationID: strings.ToLower(id), SessionRole: "555254240100", ContentType: "application/fhir+json"}
@@ -79,7 +78,7 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
-// identify knows the caller, unless it is nobody.
+// identify authenticates any caller except the zero one.
 func identify(caller access.Caller) func() (access.Caller, error) {
 	return func() (access.Caller, error) {
 		if caller.Mode == "" {
@@ -89,7 +88,6 @@ func identify(caller access.Caller) func() (access.Caller, error) {
 	}
 }
 
-// TestCheckRole: the role is one of the user's.
 func TestCheckRole(t *testing.T) {
 	if err := summaries.CheckRole(user, "2"); err != nil {
 		t.Error(textOf(err))
@@ -100,7 +98,6 @@ func TestCheckRole(t *testing.T) {
 	}
 }
 
-// TestUnrouted: what no operation answers.
 func TestUnrouted(t *testing.T) {
 	allowed := map[string][]string{"/DocumentReference": {"GET"}, "/Bundle": {"GET", "POST"}, "/$setPermission": {"POST"}, "/AuditEvent": {"POST"}}
 	for _, c := range []struct {
@@ -125,8 +122,7 @@ func TestUnrouted(t *testing.T) {
 	}
 }
 
-// TestIssuesQuoteLittle: an answer repeats no more of a request than says which value
-// it means.
+// An error truncates the value that it quotes.
 func TestIssuesQuoteLittle(t *testing.T) {
 	long := strings.Repeat("é", 5000)
 	if got := summaries.InvalidValue(long, "f").Text; len(got) > 400 || !strings.HasSuffix(got, "... in field 'f'") {
@@ -140,7 +136,6 @@ func TestIssuesQuoteLittle(t *testing.T) {
 	}
 }
 
-// TestInOwnWords: what the edge says of itself, in this service's words.
 func TestInOwnWords(t *testing.T) {
 	edge := func(status int) *fhir.Issue {
 		return &fhir.Issue{Status: status, Severity: "error", Type: "timeout", Coding: fhir.Coding{Code: "SERVICE_UNAVAILABLE"}, Diagnostics: "d"}

@@ -7,7 +7,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The systems of an alert (contract section 1).
+// The extension and systems that an alert uses.
 const (
 	messageExtension   = "https://fhir.nhs.uk/StructureDefinition/Extension-SCR-NotificationMessage"
 	alertTypeSystem    = "https://fhir.nhs.uk/CodeSystem/SCR-AlertType"
@@ -43,7 +43,7 @@ func checkAlert(event *fhir.Value) (fhir.Number, error) {
 	); err != nil {
 		return "", err
 	}
-	// There is one agent of each kind, and none of them asked for the alert: a program did.
+	// There must be one agent of each kind, and none may be the requestor.
 	agents := event.Get("agent")
 	patient, err := agent(agents, numberSystem)
 	if err != nil {
@@ -67,7 +67,7 @@ func checkAlert(event *fhir.Value) (fhir.Number, error) {
 	return n, nil
 }
 
-// checkMessage: exactly one extension with the text that is sent to the privacy officer.
+// checkMessage requires exactly one extension with the message for the privacy officer.
 func checkMessage(extensions *fhir.Value) error {
 	const named = "'extension' with 'url' '" + messageExtension + "'"
 	var found []*fhir.Value
@@ -85,7 +85,7 @@ func checkMessage(extensions *fhir.Value) error {
 	return badValue("Expecting exactly one " + named)
 }
 
-// checkReason: why the record was opened, in two codes that have to suit each other.
+// checkReason checks the alert's type and subtype, and their combination.
 func checkReason(event *fhir.Value) error {
 	kind, reasons := event.Get("type"), event.Get("subtype").List()
 	if len(reasons) != 1 {
@@ -108,7 +108,7 @@ func checkReason(event *fhir.Value) error {
 	return nil
 }
 
-// checkEntity: exactly one thing that was looked at.
+// checkEntity requires exactly one entity, with an identifier.
 func checkEntity(entities *fhir.Value) error {
 	if len(entities.List()) != 1 {
 		return badValue("Expecting exactly one 'entity'")
@@ -120,7 +120,7 @@ func agentNamed(system string) string {
 	return " 'agent' entry with 'who.identifier.system' '" + system + "'"
 }
 
-// agent returns the one agent of a kind.
+// agent returns the only agent with an identifier in the given system.
 func agent(agents *fhir.Value, system string) (*fhir.Value, error) {
 	var found []*fhir.Value
 	for _, a := range agents.List() {
@@ -141,7 +141,7 @@ func agent(agents *fhir.Value, system string) (*fhir.Value, error) {
 	return found[0], nil
 }
 
-// hasRole reports whether an agent's role is said, in words or as a code.
+// hasRole reports whether an agent has a role, as text or as a code.
 func hasRole(agent *fhir.Value) bool {
 	for _, role := range agent.Get("role").List() {
 		if anyText(role.Get("text").Str()) || strings.TrimSpace(role.Get("coding").At(0).Get("code").Str()) != "" {
@@ -162,7 +162,7 @@ func nameSource(event *fhir.Value, asid string) {
 	identifier.Set("value", fhir.NewString(asid))
 }
 
-// object returns the member of v that is an object, making it one where it is none.
+// object returns a field of v, after setting it to an empty object if it is not an object.
 func object(v *fhir.Value, name string) *fhir.Value {
 	member := v.Get(name)
 	if member == nil || member.Kind != fhir.KindObject {

@@ -22,7 +22,7 @@ func alert(number string) string {
 		`"entity":[{"what":{"identifier":{"value":"1C03CF4F-D404-4D76-B192-4F81727059F6"}}}]}`
 }
 
-// TestParseAlert: every demand on an alert, one taken away at a time.
+// TestParseAlert violates each requirement in turn.
 func TestParseAlert(t *testing.T) {
 	type m = map[string]any
 	const ods, sds = "https://fhir.nhs.uk/Id/ods-organization-code", "https://fhir.nhs.uk/Id/sds-user-id"
@@ -75,7 +75,7 @@ func TestParseAlert(t *testing.T) {
 	}
 }
 
-// TestAlertReasons: the twelve pairs, of which three do not go together.
+// Three of the twelve combinations of type and subtype are invalid.
 func TestAlertReasons(t *testing.T) {
 	for _, kind := range []string{"1", "2"} {
 		for _, reason := range []string{"1", "2", "3", "4", "5", "6"} {
@@ -97,7 +97,7 @@ func TestAlertReasons(t *testing.T) {
 	}
 }
 
-// TestAlertForms: what is right, though it is not what the fixture has.
+// TestAlertForms checks valid variations of the fixture.
 func TestAlertForms(t *testing.T) {
 	type m = map[string]any
 	for path, value := range map[string]any{
@@ -111,8 +111,7 @@ func TestAlertForms(t *testing.T) {
 	}
 }
 
-// TestAlertSource: a source that is missing is the calling system; one that is named
-// stays, and so does what else is said of it.
+// A missing source defaults to the calling system, and an existing one is preserved.
 func TestAlertSource(t *testing.T) {
 	const value, system = "source.observer.identifier.value", "source.observer.identifier.system"
 	for _, c := range []struct{ body, asid, value, system, site string }{
@@ -133,7 +132,7 @@ func TestAlertSource(t *testing.T) {
 	}
 }
 
-// TestAlertsAreKept: each of them, and none opens a summary that is refused.
+// Every alert is stored, and none overrides the permission.
 func TestAlertsAreKept(t *testing.T) {
 	c := newCabinet(ann)
 	c.must(t, c.upload(summary(ann, firstID)))

@@ -7,7 +7,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The code systems and codes of a summary (contract section 1).
+// The code systems and codes of a summary.
 const (
 	numberSystem     = "https://fhir.nhs.uk/Id/nhs-number"
 	permissionSystem = "https://fhir.nhs.uk/CodeSystem/SCR-ACSPermission"
@@ -20,11 +20,11 @@ const (
 	categoryDisplay  = "Care Professional Documentation"
 )
 
-// basePath is what the paths of this service begin with.
+// basePath is the service's URL prefix.
 const basePath = "/summary-care-record/FHIR/R4"
 
-// ParseFind reads the parameters of GET /DocumentReference: whose summary is looked
-// for. The optional ones have one value each; others are not looked at.
+// ParseFind returns the NHS number of a GET /DocumentReference. Each optional parameter has only one valid value, and
+// unknown parameters are ignored.
 func ParseFind(parameters map[string][]string) (fhir.Number, error) {
 	patient, _ := parameter(parameters, "patient")
 	n, ok := systemAndNumber(patient)
@@ -41,16 +41,16 @@ func ParseFind(parameters map[string][]string) (fhir.Number, error) {
 	return n, nil
 }
 
-// Find answers GET /DocumentReference: whether the person has a summary, and where. n is the
-// number that was asked for, answerID the id of the Bundle that is answered, links what links to this cluster begin with.
+// Find returns the response to GET /DocumentReference. n is the requested NHS number, answerID is the ID of the Bundle,
+// and links is the cluster's base URL.
 func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	if f.Current == "" {
 		return nothing(answerID)
 	}
-	// The entry of the current summary. Its address has its : / and | as they are, since clients compare it.
+	// The attachment URL is not escaped, because clients compare it literally.
 	s := f.state
 	base := links + basePath
-	id := strings.ToLower(s.Current) // of another resource than the summary, and as lasting
+	id := strings.ToLower(s.Current) // stable, but distinct from the summary's identifier
 	b := fhir.AppendString(append(make([]byte, 0, 2048), `{"resourceType":"DocumentReference","id":`...), id)
 	b = fhir.AppendString(append(b, `,"masterIdentifier":{"system":"`+masterSystem+`","value":`...), s.Current)
 	b = append(b, `},"status":"current","type":`+documentType+`,"subject":{"reference":`...)
@@ -71,10 +71,10 @@ func Find(f Found, n fhir.Number, answerID, links string) fhir.Answer {
 	}}.JSON()}
 }
 
-// nothing is the answer to a search that finds nothing: no entry, not an empty one.
+// nothing returns an empty searchset.
 func nothing(answerID string) fhir.Answer {
 	return fhir.Answer{Status: 200, Body: fhir.Bundle{ID: answerID}.JSON()}
 }
 
-// documentType is the type as the public service answers it, with the blank in front.
+// documentType has a leading space in its display, as in the national service's responses.
 const documentType = `{"coding":[{"system":"` + snomed + `","code":"` + summaryCode + `","display":" ` + summaryDisplay + `"}]}`

@@ -9,7 +9,6 @@ import (
 	"vertebra/api/services/summaries"
 )
 
-// TestParseFind: the parameters, and each value that none of them takes.
 func TestParseFind(t *testing.T) {
 	const good = numberSystem + "|" + ann
 	for _, c := range []struct {
@@ -36,7 +35,7 @@ func TestParseFind(t *testing.T) {
 	}
 }
 
-// TestFind: nothing, then a summary, whose two entries count as one.
+// The total counts the DocumentReference but not the Patient.
 func TestFind(t *testing.T) {
 	c := newCabinet(ann)
 	const none = `{"resourceType":"Bundle","id":"` + answerID + `","type":"searchset","total":0}`
@@ -81,7 +80,6 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestParseGet: both parameters are needed, once.
 func TestParseGet(t *testing.T) {
 	const id, subject = "composition.identifier", "composition.subject:Patient.identifier"
 	for _, c := range []struct {
@@ -102,7 +100,7 @@ func TestParseGet(t *testing.T) {
 	}
 }
 
-// TestGet: only the latest identifier, of the person who has it, in whatever case.
+// Only the patient's current identifier matches, ignoring case.
 func TestGet(t *testing.T) {
 	c := newCabinet(ann, bob)
 	c.must(t, c.upload(summary(ann, firstID)))
@@ -141,7 +139,7 @@ func TestGet(t *testing.T) {
 	}
 }
 
-// TestHeld: what a read of everything shows is what get shows, and a refusal is an answer that says so.
+// The locator returns the same summary as GET, and a denial as an OperationOutcome.
 func TestHeld(t *testing.T) {
 	c := newCabinet(ann)
 	held := func() string {

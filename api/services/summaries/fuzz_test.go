@@ -12,8 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// FuzzUpload: any body is refused with an issue, or is a summary that can be stored,
-// found and got, whose Patient comes last and which says what was sent.
+// FuzzUpload checks that any body is either rejected with an issue, or can be stored, found and retrieved.
 func FuzzUpload(f *testing.F) {
 	f.Add([]byte(summary(ann, firstID)))
 	f.Add([]byte(`{"resourceType":"Bundle","type":"document","identifier":{"value":[]},"entry":[null,{"resource":7}]}`))
@@ -37,7 +36,7 @@ func FuzzUpload(f *testing.F) {
 	})
 }
 
-// FuzzAlert: any body is refused with an issue, or is an alert about somebody.
+// FuzzAlert checks that any body is either rejected with an issue, or has a valid NHS number.
 func FuzzAlert(f *testing.F) {
 	f.Add([]byte(alert(ann)), "200000000115")
 	f.Add([]byte(`{"resourceType":"AuditEvent","source":[],"agent":[7]}`), "")
@@ -52,7 +51,7 @@ func FuzzAlert(f *testing.F) {
 	})
 }
 
-// FuzzPermission: any body is refused with an issue, or sets what find then shows.
+// FuzzPermission checks that any body is either rejected with an issue, or sets a valid permission.
 func FuzzPermission(f *testing.F) {
 	f.Add([]byte(permission(ann, "No")))
 	f.Add([]byte(`{"resourceType":"Parameters","parameter":[{"name":"setPermissions","part":[{}]}]}`))
@@ -77,7 +76,7 @@ func FuzzPermission(f *testing.F) {
 	})
 }
 
-// refused reports whether a body was refused, and by an issue.
+// refused reports whether a body was rejected, and fails the test unless that was a client error.
 func refused(t *testing.T, err error) bool {
 	var i *fhir.Issue
 	if err != nil && (!errors.As(err, &i) || i.Status < 400 || i.Status >= 500) {

@@ -10,15 +10,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// Selection is a GET /Bundle: which summary of whom.
+// Selection is a validated GET /Bundle.
 type Selection struct {
 	Number fhir.Number
 	// ID is the identifier of the Bundle, in upper case as it is stored.
 	ID string
 }
 
-// ParseGet reads the parameters of GET /Bundle. Both are needed, once. An identifier that is
-// no UUID is one that nobody has.
+// ParseGet parses the two parameters of GET /Bundle, each of which must occur once. A malformed identifier is accepted,
+// and matches nothing.
 func ParseGet(parameters map[string][]string) (Selection, error) {
 	const id, subject = "composition.identifier", "composition.subject:Patient.identifier"
 	for _, name := range [...]string{id, subject} {
@@ -37,8 +37,8 @@ func ParseGet(parameters map[string][]string) (Selection, error) {
 	return Selection{Number: n, ID: strings.ToUpper(value)}, nil
 }
 
-// Get answers GET /Bundle: the stored bytes of the current summary, which was found in r. An
-// identifier that is not the current one's, be it replaced, another's or nobody's, finds nothing.
+// Get returns the response to GET /Bundle: the current summary if the identifier matches, and otherwise an empty
+// searchset. f must come from r.
 func Get(r record.Reader, f Found, s Selection, answerID string) (fhir.Answer, error) {
 	if f.Current == "" || f.Current != s.ID {
 		return nothing(answerID), nil
@@ -46,8 +46,7 @@ func Get(r record.Reader, f Found, s Selection, answerID string) (fhir.Answer, e
 	return f.summary(r, s.Number)
 }
 
-// Held answers what is held of a person for a read of everything: the current summary, which
-// was found in r, or a Bundle without entries where there is none. n is the person's number.
+// Held returns the current summary for the locator, or an empty searchset. f must come from r.
 func Held(r record.Reader, f Found, n fhir.Number) (fhir.Answer, error) {
 	if f.Current == "" {
 		return nothing(""), nil
@@ -55,14 +54,13 @@ func Held(r record.Reader, f Found, n fhir.Number) (fhir.Answer, error) {
 	return f.summary(r, n)
 }
 
-// Withheld is the answer in a read of everything where the summary is refused, by the person or
-// to the caller: an OperationOutcome and no error, since it must not hide the rest.
+// Withheld converts a denial to an OperationOutcome, so that the locator can still return the patient's other records.
 func Withheld(refusal *fhir.Issue) fhir.Answer {
 	return fhir.Answer{Status: refusal.Status, Body: fhir.OutcomeJSON(refusal)}
 }
 
-// summary is the summary that the state says there is. It names its patient by the number
-// that the answer is about: whoever asks for one and gets another has to take it for somebody else's.
+// summary returns the stored summary. After a merge it substitutes the requested NHS number n, because a client would
+// take a summary with another number for another patient's.
 func (f Found) summary(r record.Reader, n fhir.Number) (fhir.Answer, error) {
 	rec, found, err := r.Get(summaryKey(f.number))
 	if err == nil && !found {
@@ -75,5 +73,5 @@ func (f Found) summary(r record.Reader, n fhir.Number) (fhir.Answer, error) {
 	return fhir.Answer{Status: 200, Body: body}, err
 }
 
-// identifying is how an identifier names a number in JSON of package fhir.
+// identifying returns an NHS number as it appears in a stored Identifier.
 func identifying(n fhir.Number) []byte { return []byte(`"value":"` + string(n) + `"`) }

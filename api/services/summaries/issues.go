@@ -5,67 +5,64 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// The service says what is wrong in details.text. Refusals of access carry the
-// national code beside it (contract section 6).
+// issue returns an error with its message in details.text, as the national service does.
 
 func issue(status int, kind, text string) *fhir.Issue {
 	return &fhir.Issue{Status: status, Severity: "error", Type: kind, Text: text}
 }
 
-// badValue is the refusal of nearly everything: 400 value.
+// badValue returns a 400 error.
 func badValue(text string) *fhir.Issue { return issue(400, "value", text) }
 
-// InvalidValue says which value cannot be. It quotes the value as it was sent.
+// InvalidValue returns the error for an invalid value, which it quotes.
 func InvalidValue(value, field string) *fhir.Issue {
 	return badValue("Invalid value - " + fhir.Shortened(value) + " in field '" + field + "'")
 }
 
-// MissingValue says which value is missing.
+// MissingValue returns the error for a missing field.
 func MissingValue(field string) *fhir.Issue {
 	return badValue("Missing value - '" + field + "'")
 }
 
-// Malformed refuses a body that is not JSON.
+// Malformed returns the error for a body that is not JSON.
 func Malformed(err *fhir.SyntaxError) *fhir.Issue {
 	return badValue("Failed to parse JSON encoded FHIR content: " + fhir.Shortened(err.Error()))
 }
 
-// TooLarge refuses a summary that could not be kept.
+// TooLarge returns the error for an oversized body.
 func TooLarge() *fhir.Issue { return issue(413, "too-long", "The Bundle is too large") }
 
-// ConsentRefused: the person does not want the summary to be seen, added to, or known
-// of. Two blanks stand behind "control", as in the public answer.
+// ConsentRefused returns the error for a patient who has withheld permission. The two spaces after "control" match the
+// national service.
 func ConsentRefused() *fhir.Issue {
 	return issue(403, "forbidden", "Code: 420, Display: Business condition related to access control  which prevents the action "+
 		"being performed by PSIS;Code: 30418, Display: [PSIS-30418] - ACF does not permit access to resource")
 }
 
-// DuplicateEvent: this person has, or had, a summary of that identifier.
+// DuplicateEvent returns the error for an identifier that one of the patient's summaries already has.
 func DuplicateEvent(id string, n fhir.Number) *fhir.Issue {
 	return badValue("[PSIS-30134] - Duplicate event with eventId " + id + " and nhsNumber " + string(n) + ".")
 }
 
-// missingNumber is the back end's name for a number that is none or nobody's.
+// missingNumber is the national service's text for an invalid or unknown NHS number.
 const missingNumber = "[PSIS-35160] - Invalid input message. Mandatory field NHS Number is missing or incorrect"
 
-// UploadNumberUnknown: the Patient of an upload has a number that is none or nobody's.
+// UploadNumberUnknown returns the error for an upload with an invalid or unknown NHS number.
 func UploadNumberUnknown() *fhir.Issue {
 	return badValue("Spine processing finished with errors:\n- 400: Invalid Request\n- 35160: " + missingNumber)
 }
 
-// PermissionNumberUnknown is the same for $setPermission, whose words are others.
+// PermissionNumberUnknown is like UploadNumberUnknown, for $setPermission.
 func PermissionNumberUnknown() *fhir.Issue {
 	return badValue("Code: 400, Display: Invalid Request;Code: 35160, Display: " + missingNumber)
 }
 
-// TimedOut: nobody can say in time whether it was done. The same X-Request-ID and body
-// ask for it again.
+// TimedOut returns the error for an unknown outcome. The client should retry with the same X-Request-ID and body.
 func TimedOut() *fhir.Issue {
 	return issue(504, "transient", "Request processing timed out. Spine POST + polling GET has timed out")
 }
 
-// InOwnWords says an issue of the edge as this service says things; all of its own have a text. unknown: nobody can
-// tell in time whether what was asked for was done.
+// InOwnWords translates a server error to the service's format. unknown reports that the request may have been applied.
 func InOwnWords(i *fhir.Issue, unknown bool) *fhir.Issue {
 	switch {
 	case i.Text != "":
@@ -80,22 +77,22 @@ func InOwnWords(i *fhir.Issue, unknown bool) *fhir.Issue {
 	return issue(i.Status, i.Type, i.Diagnostics)
 }
 
-// UnknownPath: the service has no such path.
+// UnknownPath returns the 404 error for an unknown path.
 func UnknownPath() *fhir.Issue {
 	return issue(404, "not-found", "The requested resource is not available")
 }
 
-// MethodNotAllowed: the path is the service's, the method is not. The answer carries Allow.
+// MethodNotAllowed returns the 405 error.
 func MethodNotAllowed() *fhir.Issue {
 	return issue(405, "not-supported", "The request method is not supported by this resource")
 }
 
-// UnsupportedType refuses a body that is not FHIR JSON.
+// UnsupportedType returns the error for a body that is not FHIR JSON.
 func UnsupportedType() *fhir.Issue {
 	return issue(415, "not-supported", "The content type must be "+contentType)
 }
 
-// Unauthorised: 401, for a caller who is nobody, or not of the kind that may.
+// Unauthorised returns the 401 error for a caller who is unauthenticated or has the wrong access mode.
 func Unauthorised(reason string) *fhir.Issue {
 	i := coded(401, "ACCESS_DENIED", reason)
 	i.Coding.Display = "Access Denied - Unauthorised"
@@ -110,7 +107,7 @@ func coded(status int, code, text string) *fhir.Issue {
 	return i
 }
 
-// refusedMode is why a mode of access may not use an operation.
+// refusedMode returns the error for an access mode that may not use an operation.
 func refusedMode(mode access.Mode) *fhir.Issue {
 	return Unauthorised("Cannot use this operation with " + string(mode) + " access token")
 }

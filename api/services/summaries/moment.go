@@ -6,9 +6,8 @@ import (
 	"vertebra/api/fhir"
 )
 
-// isMoment reports whether s is a date as summaries have them: a year, a month or a
-// day, or a day with a time. It is wider than FHIR's dateTime, since the systems that
-// send summaries leave out seconds and offsets, and what they sent is kept as it is.
+// isMoment reports whether s is a year, month or day, or a day with a time. Unlike FHIR's dateTime, it allows a time
+// without seconds or an offset, which practice systems send.
 func isMoment(s string) bool {
 	day, clock, timed := strings.Cut(s, "T")
 	date, ok := fhir.ParseDate(day)
@@ -18,7 +17,7 @@ func isMoment(s string) bool {
 	return date.Precision == fhir.ToDay && isClock(clock)
 }
 
-// isClock: hh:mm, with seconds and their fraction, with Z or ±hh:mm.
+// isClock reports whether s has the form hh:mm[:ss[.fraction]][Z|±hh:mm].
 func isClock(s string) bool {
 	if at := strings.IndexAny(s, "+-Z"); at >= 0 {
 		if s[at:] != "Z" && !within(s[at+1:], 14, 59) {
@@ -37,7 +36,7 @@ func isClock(s string) bool {
 	return len(whole) == len("hh:mm:ss") && within(whole[:5], 23, 59) && whole[5] == ':' && upTo(whole[6:], 60)
 }
 
-// within reports whether s is two numbers of two digits with a colon between.
+// within reports whether s has the form hh:mm, within the given limits.
 func within(s string, hours, minutes int) bool {
 	return len(s) == 5 && s[2] == ':' && upTo(s[:2], hours) && upTo(s[3:], minutes)
 }

@@ -6,32 +6,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxFormBytes bounds the bodies that are no summaries.
+// maxFormBytes limits the size of an alert or a permission request.
 const maxFormBytes = 64 << 10
 
-// PermissionChange is a POST /$setPermission that is right by itself.
+// PermissionChange is a validated POST /$setPermission.
 type PermissionChange struct {
 	number fhir.Number
 	to     Permission
 }
 
-// Subject is whose summary it is about.
+// Subject returns the patient.
 func (c PermissionChange) Subject() record.Subject { return record.Subject(c.number) }
 
-// Number is the number under which it was sent.
+// Number returns the patient's NHS number.
 func (c PermissionChange) Number() fhir.Number { return c.number }
 
-// Refuses reports whether nobody may see the summary from then on.
+// Refuses reports whether the change withholds permission.
 func (c PermissionChange) Refuses() bool { return c.to == No }
 
-// Under is the same change under another number of the person.
+// Under returns the same change for another of the patient's NHS numbers.
 func (c PermissionChange) Under(n fhir.Number) PermissionChange {
 	c.number = n
 	return c
 }
 
-// ParsePermission reads the Parameters of $setPermission and reports the first thing
-// that is wrong with them.
+// ParsePermission parses the Parameters of $setPermission, and stops at the first error.
 func ParsePermission(body []byte) (PermissionChange, error) {
 	form, err := parseForm(body, "Parameters")
 	if err != nil {
@@ -41,7 +40,7 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 	if err != nil {
 		return PermissionChange{}, err
 	}
-	// Exactly one number: with two it cannot be told whose permission was meant.
+	// Two NHS numbers would be ambiguous.
 	var number string
 	const name = "Parameter.Part 'nhsNumber'"
 	named := 0
@@ -79,7 +78,7 @@ func parseForm(body []byte, kind string) (*fhir.Value, error) {
 	return form, is(form.Get("resourceType"), kind, "resourceType")
 }
 
-// permissionParts returns the parts of the one parameter that there is to be.
+// permissionParts returns the parts of the setPermissions parameter, which must occur once.
 func permissionParts(form *fhir.Value) ([]*fhir.Value, error) {
 	const name = "setPermissions"
 	var found []*fhir.Value
@@ -118,10 +117,8 @@ func permissionCode(parts []*fhir.Value) (Permission, error) {
 	return "", badValue("Exactly 1 " + named + " expected")
 }
 
-// SetPermission decides a POST /$setPermission that ParsePermission has found right.
-// Nothing is deleted by it: the summary of a person who refuses is only not shown, and is
-// shown again when the person changes mind. That it was set is written even where
-// nothing changes: that the person was asked is a fact of its own.
+// SetPermission stores a permission. Withholding it hides the summary but does not delete it. An unchanged permission
+// is stored too, as evidence that the patient was asked.
 func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fhir.Answer, error) {
 	if !isRegistered(tx, c.number) {
 		return fhir.Answer{}, PermissionNumberUnknown()

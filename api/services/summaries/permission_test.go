@@ -10,7 +10,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestParsePermission: every text of the contract.
 func TestParsePermission(t *testing.T) {
 	type m = map[string]any
 	const part = "parameter.0.part."
@@ -53,7 +52,7 @@ func TestParsePermission(t *testing.T) {
 const numberUnknown = "400 value Code: 400, Display: Invalid Request;Code: 35160, Display: [PSIS-35160] - Invalid input message. " +
 	"Mandatory field NHS Number is missing or incorrect"
 
-// TestPermission: what is set is what is shown, and Yes, of old, is no more than Ask.
+// A find shows the stored permission, and Yes behaves like Ask.
 func TestPermission(t *testing.T) {
 	c := newCabinet(ann)
 	c.must(t, c.permit(ann, "No"))
@@ -73,7 +72,7 @@ func TestPermission(t *testing.T) {
 	}
 }
 
-// TestCorruptState: what nobody here wrote is a fault, and its text says nothing of it.
+// The error for a corrupt record must not quote it.
 func TestCorruptState(t *testing.T) {
 	c := newCabinet(ann)
 	key := record.Key{Subject: ann, Table: record.SummaryStates}

@@ -8,9 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestServiceAgainstModel: uploads and changes of permission in any order. The
-// model is two words and a list: what the person says, and the summaries in the order in
-// which they came.
+// TestServiceAgainstModel compares random uploads and permission changes with a model.
 func TestServiceAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCabinet(ann)

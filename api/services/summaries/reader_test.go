@@ -20,7 +20,7 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// The people of these tests; nobody has stranger's number.
+// The NHS numbers of the tests. The last one is not registered.
 const (
 	ann      = "9990000018"
 	bob      = "9000000009"
@@ -41,7 +41,7 @@ var (
 	themselves = access.Caller{Mode: access.Patient, Patient: ann}
 )
 
-// cabinet is a shard that summaries are in. It counts what is read of them.
+// cabinet is a fake shard that counts the reads of summaries.
 type cabinet struct {
 	*recordtest.Shelf
 	opened int
@@ -64,13 +64,13 @@ func (c *cabinet) Get(k record.Key) (record.Record, bool, error) {
 	return c.Shelf.Get(k)
 }
 
-// apply makes a mutation, each a second behind the one before.
+// apply applies a mutation, one second after the previous one.
 func (c *cabinet) apply(m record.Mutation) error {
 	m.Time = time.Date(2026, 12, 23, 12, 0, int(c.Index)+1, 0, time.UTC).UnixMicro()
 	return c.Apply(m)
 }
 
-// versions are all that collection leaves of a record, oldest first.
+// versions returns the versions that survive garbage collection, oldest first.
 func (c *cabinet) versions(k record.Key) (all []record.Record) {
 	c.Collect()
 	for r := range c.History(k) {
@@ -80,7 +80,7 @@ func (c *cabinet) versions(k record.Key) (all []record.Record) {
 	return all
 }
 
-// upload parses, decides and applies, as the edge does.
+// upload parses and stores a summary.
 func (c *cabinet) upload(body string) error {
 	u, err := summaries.ParseUpload([]byte(body))
 	if err != nil {
@@ -135,7 +135,7 @@ func (c *cabinet) get(t testing.TB, number, id string) string {
 	return answered(t, answer, err)
 }
 
-// answered is an answer's body, or an issue's text.
+// answered returns the response body or the error text.
 func answered(t testing.TB, a fhir.Answer, err error) string {
 	t.Helper()
 	if err != nil {
@@ -147,7 +147,7 @@ func answered(t testing.TB, a fhir.Answer, err error) string {
 	return string(a.Body)
 }
 
-// textOf is an issue as these tests write it: status type text.
+// textOf formats an issue as "status type text".
 func textOf(err error) string {
 	var i *fhir.Issue
 	switch {
@@ -166,7 +166,7 @@ const (
 		"being performed by PSIS;Code: 30418, Display: [PSIS-30418] - ACF does not permit access to resource"
 )
 
-// summary is a Bundle as a practice sends it: its Patient stands in the middle.
+// summary returns a valid upload whose Patient is neither the first nor the last entry.
 func summary(number, id string) string {
 	return `{"resourceType":"Bundle","id":"B1","identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":"` + id + `"},` +
 		`"type":"document","timestamp":"2020-12-14T13:23:10+00:00","entry":[` +
@@ -192,7 +192,7 @@ func permission(number, code string) string {
 		`{"name":"permissionCode","valueCoding":{"system":"` + permissionSystem + `","code":"` + code + `"}}]}]}`
 }
 
-// with returns the JSON with a member changed; nil deletes it.
+// with sets a field of a JSON document, or deletes it for nil.
 func with(t testing.TB, body, path string, value any) string {
 	t.Helper()
 	var changed string
@@ -208,7 +208,7 @@ func with(t testing.TB, body, path string, value any) string {
 	return changed
 }
 
-// at is a member of an answer.
+// at returns the value at a path of a JSON document.
 func at(body, path string) string { return gjson.Get(body, path).String() }
 
 // written is the result of a transaction that has not been applied.

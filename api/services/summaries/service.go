@@ -49,7 +49,7 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		answerID, err := service.NewUUID(s.env.Random) // new each time
+		answerID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -77,8 +77,8 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 	})
 }
 
-// newest is what a rule answers about the newest summary of a person, whichever number it is under. A refusal under any of
-// them binds.
+// newest returns the response that rule builds for the newest summary under any of the patient's NHS numbers. It fails
+// if permission is withheld under any of them.
 func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Found) (fhir.Answer, error)) (fhir.Answer, error) {
 	var answer fhir.Answer
 	var newest Found
@@ -109,10 +109,10 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, UploadNumberUnknown()); err != nil {
 			return fhir.Answer{}, err
 		}
-		// The refusal of a person who lets nobody see the summary under another number, or why that cannot be told.
+		// Check the permission under the patient's other numbers. The transaction reports the error in the right order.
 		elsewhere := s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
 			if of.Number == upload.number {
-				return nil // asked with the summary itself
+				return nil // checked in the transaction
 			}
 			return Consent(r, of.Number)
 		})
@@ -123,10 +123,9 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 	})
 }
 
-// SetPermission implements vertebrav1.SummariesServer. A permission is set under the number that was sent. Unless it is a
-// refusal, which binds under all, it is then set under the person's others: a refusal under an old one would stand whatever
-// the person says now. Where it is cut off there that still stands, and a retry goes on: what was done is known by a request
-// id of its own.
+// SetPermission implements vertebrav1.SummariesServer. A No under any of the patient's NHS numbers applies to all, so
+// it is written once, whereas Ask and Yes are written under every number. If the request is interrupted, the summary
+// stays hidden. Each write has its own request ID, so a retry resumes the work.
 func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
 	return s.env.Server.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
@@ -153,7 +152,7 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 		}
 		for _, n := range numbers[1:] {
 			_, err := set(change.Under(n), service.RequestFor(request, record.Subject(n)))
-			var refusal *fhir.Issue // of a number that nobody has, and that shows no summary
+			var refusal *fhir.Issue // the number has no Patient record
 			if err != nil && !errors.As(err, &refusal) {
 				return fhir.Answer{}, err
 			}
@@ -166,7 +165,7 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
 	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		alert, err := ParseAlert(body.GetData(), c.Request().Header("NHSD-ASID")) // the system that calls, as an API gateway has found out
+		alert, err := ParseAlert(body.GetData(), c.Request().Header("NHSD-ASID")) // the calling system, set by the gateway
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -177,8 +176,7 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 	})
 }
 
-// Held implements service.Holder. Where the summary is refused, by the person or to the caller, the refusal is the record:
-// it must not hide the rest.
+// recordKind lets the locator read and load summaries.
 func recordKind() service.Held {
 	return service.Held{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,

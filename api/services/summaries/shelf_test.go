@@ -20,7 +20,7 @@ func example(t *testing.T, name string) string {
 		"{{PATIENT_NHS_NUMBER}}", ann, "{{PERMISSION_CODE}}", "No").Replace(string(text))
 }
 
-// TestExampleUploads: what the public service takes is taken, and got again whole.
+// The national examples are accepted and returned intact.
 func TestExampleUploads(t *testing.T) {
 	for name, number := range map[string]string{
 		"spec/UploadScrBundle.json":                      bob,
@@ -41,7 +41,7 @@ func TestExampleUploads(t *testing.T) {
 		if at(got, "total") != entries || at(got, "entry.#") != entries || at(got, "timestamp") != at(body, "timestamp") {
 			t.Errorf("%s: %s of %s entries", name, at(got, "total"), entries)
 		}
-		// Sections are the same to the byte, but for blanks.
+		// The sections must be identical apart from white space.
 		const section = `entry.#(resource.resourceType=="Composition").resource.section.@ugly`
 		if at(got, section) != at(body, section) {
 			t.Errorf("%s: the sections are others", name)
@@ -49,7 +49,7 @@ func TestExampleUploads(t *testing.T) {
 	}
 }
 
-// TestExampleRefusals: what the public service refuses is refused in its words.
+// The invalid national examples get the national service's error texts.
 func TestExampleRefusals(t *testing.T) {
 	upload := func(body string) error { _, err := summaries.ParseUpload([]byte(body)); return err }
 	permit := func(body string) error { _, err := summaries.ParsePermission([]byte(body)); return err }

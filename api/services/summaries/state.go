@@ -10,20 +10,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// Permission is a person's answer to whether the summary may be seen.
+// Permission is a patient's decision on whether their summary may be viewed.
 type Permission string
 
-// The permissions. Yes is of old and means what Ask does.
+// The permissions. Yes is a legacy value that behaves like Ask.
 const (
 	Ask Permission = "Ask"
 	Yes Permission = "Yes"
 	No  Permission = "No"
 )
 
-// state is what is known of a person's summary without reading it: a find, and every
-// refusal, reads a hundred bytes and not fifty thousand.
+// state is stored apart from the summary, so that a find or a denial reads about 100 bytes instead of 50 KB.
 type state struct {
-	// Permission is as it was set; empty when nobody has.
+	// Permission is empty if it has never been set.
 	Permission Permission `json:"permission,omitempty"`
 	// Current is the identifier of the current summary; empty when there is none.
 	Current string `json:"current,omitempty"`
@@ -31,8 +30,7 @@ type state struct {
 	Patient string `json:"patient,omitempty"`
 }
 
-// refused reports whether the person's summary may be neither seen nor added to. An
-// alert changes nothing about that.
+// refused reports whether the patient has forbidden both viewing and uploading.
 func (s state) refused() bool { return s.Permission == No }
 
 // states keeps its history, because a past permission may be questioned years later.
@@ -48,13 +46,13 @@ func eventKey(n fhir.Number, id string) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.SummaryEvents, Rest: id}
 }
 
-// Consent returns the refusal of a person who lets nobody see the summary.
+// Consent returns an error if the patient has withheld permission.
 func Consent(r record.Reader, n fhir.Number) error {
 	_, err := permitted(r, n)
 	return err
 }
 
-// permitted is readState, and the refusal of a person who lets nobody see the summary.
+// permitted returns the state, and an error if the patient has withheld permission.
 func permitted(r record.Reader, n fhir.Number) (state, error) {
 	h, _, err := states.Get(r, stateKey(n))
 	if err == nil && h.refused() {
@@ -63,16 +61,15 @@ func permitted(r record.Reader, n fhir.Number) (state, error) {
 	return h, err
 }
 
-// Found is what a person has of a summary under one number. Of those under several numbers the newest
-// is the person's.
+// Found describes the current summary under one NHS number.
 type Found struct {
 	state
 	number fhir.Number
-	// at is when the summary came, in microseconds since 1970, or was made, where it was loaded.
+	// at is the time of the upload, or the timestamp of a loaded summary, in Unix microseconds.
 	at int64
 }
 
-// Look finds what there is under a number. A refusal of the person is an error.
+// Look describes the current summary under an NHS number. It fails if the patient has withheld permission.
 func Look(r record.Reader, n fhir.Number) (Found, error) {
 	h, err := permitted(r, n)
 	f := Found{state: h, number: n}
@@ -87,7 +84,7 @@ func Look(r record.Reader, n fhir.Number) (Found, error) {
 	return f, err
 }
 
-// Newer reports whether f counts rather than what was found before; anything does rather than the zero Found.
+// Newer reports whether f takes precedence over another result. Any result does over the zero value.
 func (f Found) Newer(than Found) bool {
 	return than.number == "" || cmp.Or(cmp.Compare(f.at, than.at), cmp.Compare(f.Current, than.Current)) > 0
 }
@@ -101,7 +98,7 @@ func accepted(tx *txn.Tx, request record.RequestID, version uint64) fhir.Answer 
 	return fhir.Answer{Status: 201}
 }
 
-// Replay answers a repeated request whose first was written.
+// Replay returns the response to a retry.
 func Replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
 	return fhir.Answer{Status: int(o.Status)}, nil
 }

@@ -9,18 +9,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// Store decides a POST /Bundle that ParseUpload has found right: the summary becomes
-// the person's current one, and what it replaces stays as its history. request is what
-// a retry is known by; zero for a request that is not remembered. elsewhere is the refusal
-// of the person under another number, nil where there is none.
+// Store makes an uploaded summary the current one, whatever its relatesTo names, unless its replacement has already
+// arrived. elsewhere is the result of checking the permission under the patient's other NHS numbers.
 //
-// What was asked of the message by itself comes first, then whether there is such a
-// person, then consent, then whether the event is new: to whom the person refuses the
-// summary, it is not said what there is.
-//
-// A summary replaces whatever is current, whether it names it in relatesTo or not: the
-// public service has one summary of a person, the last that was sent. One that comes after what replaces
-// it, since the practice had to send it again, is kept and not shown: it has less.
+// It checks that the patient exists, then the permission, and only then for a duplicate, so that a denied caller learns
+// nothing about stored summaries.
 func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhir.Answer, error) {
 	if !isRegistered(tx, u.number) {
 		return fhir.Answer{}, UploadNumberUnknown()
@@ -36,12 +29,11 @@ func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhi
 	return accepted(tx, request, version), err
 }
 
-// Load decides the load of a summary by an operator: consent is between the person and
-// clinicians and does not bind it, since what is loaded is not shown by it. A summary
-// that was uploaded before is answered 200 and nothing is written: a load may be
-// started again. The others are 201. Whether there is such a person is not asked, since
-// people and their summaries are loaded side by side. Nor are the summaries of a person who had two
-// numbers loaded in the order in which they were made, so that is kept.
+// Load stores a summary for an operator, and responds with 201. For a known summary it responds with 200 and writes
+// nothing, so a load can be restarted.
+//
+// It ignores the permission, because it discloses nothing. The patient need not exist, because patients are loaded
+// concurrently. Loads arrive in any order, so the summary's timestamp determines which is newest after a merge.
 func Load(tx *txn.Tx, u Upload) (fhir.Answer, error) {
 	s, _, err := states.Get(tx, stateKey(u.number))
 	if err != nil || tx.Version(eventKey(u.number, u.id)) != 0 {

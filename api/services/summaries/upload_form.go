@@ -12,28 +12,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxBundleBytes bounds an uploaded Bundle. The public examples have 56 KB; what a
-// mutation can hold, with room for what is around it, is the most that can be kept.
+// MaxBundleBytes limits an upload so that it fits in one mutation. The national examples have about 56 KB.
 const MaxBundleBytes = record.MaxMutationBytes * 3 / 4
 
-// Upload is a POST /Bundle that is right by itself.
+// Upload is a validated POST /Bundle.
 type Upload struct {
 	number fhir.Number
-	// id is the identifier of the Bundle, in upper case: what the summary is searched by.
+	// id is the Bundle's identifier in upper case, by which clients retrieve the summary.
 	id string
-	// composition is that of its Composition, in upper case: many name a summary by it that they replace.
+	// composition is the Composition's identifier in upper case, which many systems use in relatesTo.
 	composition string
-	// replaces is the identifier of the summary that it replaces, in upper case; empty where it names none.
+	// replaces is the identifier from relatesTo in upper case, if any.
 	replaces string
 	// patient is the id of its Patient.
 	patient string
-	// made is the Bundle's time; zero where it does not say one to the second, with its zone.
+	// made is the Bundle's timestamp, or zero if that lacks seconds or a time zone.
 	made time.Time
-	// body is the Bundle as it is going to be answered.
+	// body is the Bundle as GET returns it.
 	body []byte
 }
 
-// Subject is whom the summary is about.
+// Subject returns the patient.
 func (u Upload) Subject() record.Subject { return record.Subject(u.number) }
 
 // ParseUpload parses and validates an uploaded Bundle. It removes nothing and keeps the precision of dates; arrange
@@ -100,12 +99,12 @@ func parse(body []byte) (*fhir.Value, error) {
 	return v, err
 }
 
-// is refuses a value that is not the one that it has to be.
+// is requires a field to have the given value.
 func is(v *fhir.Value, want, field string) error {
 	return fits(v, func(text string) bool { return text == want }, field)
 }
 
-// fits refuses a value that is not as it should be.
+// fits requires a field to be present and to satisfy rule.
 func fits(v *fhir.Value, rule func(string) bool, field string) error {
 	switch text := v.Str(); {
 	case text == "" && (v == nil || v.Kind == fhir.KindString || v.Kind == fhir.KindNull):
@@ -116,7 +115,7 @@ func fits(v *fhir.Value, rule func(string) bool, field string) error {
 	return nil
 }
 
-// quoted is a value as an answer repeats it; one that is absent is empty.
+// quoted formats a value for an error message.
 func quoted(v *fhir.Value) string {
 	if v == nil {
 		return ""
@@ -129,8 +128,7 @@ func quoted(v *fhir.Value) string {
 
 func anyText(s string) bool { return strings.TrimSpace(s) != "" }
 
-// isID reports whether s is an id as FHIR has them. The Patient's is kept and answered
-// apart from the summary.
+// isID reports whether s is a valid FHIR id.
 func isID(s string) bool {
 	for i := range len(s) {
 		c := s[i]
@@ -179,7 +177,7 @@ func checkComposition(c *fhir.Value) error {
 	if sections := c.Get("section").List(); len(sections) == 0 || slices.ContainsFunc(sections, notObject) {
 		return MissingValue("Composition.section")
 	}
-	// It may name one that was never sent here: practices had summaries before this service had them.
+	// The replaced summary need not be stored here, because it may predate the service.
 	relatesTo := c.Get("relatesTo")
 	if relatesTo == nil {
 		return nil
@@ -191,7 +189,7 @@ func checkComposition(c *fhir.Value) error {
 	)
 }
 
-// isCoded refuses a CodeableConcept whose first coding is not the one wanted.
+// isCoded requires the first coding of a CodeableConcept to be the given SNOMED CT concept.
 func isCoded(concept *fhir.Value, code, display, field string) error {
 	coding := concept.Get("coding").At(0)
 	return cmp.Or(
@@ -201,7 +199,7 @@ func isCoded(concept *fhir.Value, code, display, field string) error {
 	)
 }
 
-// checkPatient returns the number of the Patient whom the Composition is about.
+// checkPatient checks that the Patient is the Composition's subject, and returns the NHS number.
 func checkPatient(bundle *fhir.Value, composition, patient int) (fhir.Number, error) {
 	entries := bundle.Get("entry")
 	entry := entries.At(patient)
@@ -233,10 +231,9 @@ func checkPatient(bundle *fhir.Value, composition, patient int) (fhir.Number, er
 	return n, nil
 }
 
-// arrange makes the uploaded document what is answered, and returns its identifier. A
-// get answers with the stored bytes, so this is done once, here: a searchset instead of
-// a document, its total, the Composition first and the Patient last, identifiers in
-// upper case. Everything else stays as it was sent.
+// arrange converts an uploaded document to the response for GET, so that reads need no parsing, and returns its
+// identifier. It makes the Bundle a searchset with a total, puts the Composition first and the Patient last, and
+// converts the Bundle's and the Composition's identifiers to upper case.
 func arrange(bundle *fhir.Value, composition, patient int) (id string) {
 	entry := bundle.Get("entry")
 	items := make([]*fhir.Value, 0, len(entry.Items))

@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// TestParseUpload: every demand on an upload, one taken away at a time.
+// TestParseUpload violates each requirement in turn.
 func TestParseUpload(t *testing.T) {
 	type m = map[string]any
 	const unknown = "400 value Spine processing finished with errors:\n- 400: Invalid Request\n- 35160: [PSIS-35160] - Invalid input message. " +
@@ -88,7 +88,7 @@ func TestParseUpload(t *testing.T) {
 	}
 }
 
-// TestUploadForms: what is right, though it is not what the fixture has.
+// TestUploadForms checks valid variations of the fixture.
 func TestUploadForms(t *testing.T) {
 	type m = map[string]any
 	for path, value := range map[string]any{
@@ -126,8 +126,7 @@ func TestMoments(t *testing.T) {
 	}
 }
 
-// TestValidationComesBeforeConsent: what is wrong with a message is said to everybody,
-// and whether an event is new only where the person permits.
+// Validation errors are always reported, but a duplicate only if the patient has given permission.
 func TestValidationComesBeforeConsent(t *testing.T) {
 	c := newCabinet(ann)
 	c.must(t, c.upload(summary(ann, firstID)))
@@ -156,8 +155,7 @@ func TestValidationComesBeforeConsent(t *testing.T) {
 	}
 }
 
-// TestDuplicateEvent: an event comes once, whatever has come since and in whatever case
-// it is written; another person may have one of the same identifier.
+// An identifier can be used once per patient, ignoring case.
 func TestDuplicateEvent(t *testing.T) {
 	c := newCabinet(ann, bob)
 	c.must(t, c.upload(summary(ann, firstID)))
@@ -175,7 +173,7 @@ func TestDuplicateEvent(t *testing.T) {
 	c.must(t, c.upload(summary(bob, firstID)))
 }
 
-// TestReplacementChain: what was replaced stays, in the order in which it came.
+// Replaced summaries stay in the history, in order of arrival.
 func TestReplacementChain(t *testing.T) {
 	c := newCabinet(ann)
 	ids := []string{strings.ToUpper(firstID), secondID, "00000000-0000-0000-0000-00000000000A"}
@@ -195,8 +193,7 @@ func TestReplacementChain(t *testing.T) {
 	}
 }
 
-// TestDecisionsDoNotCross: of two decisions on the same state one is refused by its
-// conditions, whatever they are.
+// Of two transactions on the same snapshot, the second must fail its preconditions.
 func TestDecisionsDoNotCross(t *testing.T) {
 	decide := func(c *cabinet, what string) written {
 		if what == "No" {
@@ -227,7 +224,7 @@ func TestDecisionsDoNotCross(t *testing.T) {
 	}
 }
 
-// TestAnswersToWrites: 201, no body, and a retry is answered so too.
+// Every write and its retry get 201 without a body.
 func TestAnswersToWrites(t *testing.T) {
 	c := newCabinet(ann)
 	u, err := summaries.ParseUpload([]byte(summary(ann, firstID)))
@@ -260,8 +257,7 @@ func TestAnswersToWrites(t *testing.T) {
 	}
 }
 
-// TestLoad: a load may be started again, asks neither for consent nor for the person,
-// and leaves the permission as it is.
+// A load is idempotent, needs neither permission nor a patient, and preserves the permission.
 func TestLoad(t *testing.T) {
 	c := newCabinet()
 	u, err := summaries.ParseUpload([]byte(summary(ann, firstID)))
@@ -288,8 +284,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestASummaryThatComesLate: what the practice had to send again, hours later, does not take the place of
-// the summary that replaced it meanwhile, nor of any that replaced that.
+// A summary that is resent hours later must not displace its successors.
 func TestASummaryThatComesLate(t *testing.T) {
 	const newestID, constantID = "00000000-0000-4000-8000-00000000000A", "00000000-0000-4000-8000-0000000000cc"
 	type m = map[string]any
@@ -297,7 +292,7 @@ func TestASummaryThatComesLate(t *testing.T) {
 		s := with(t, with(t, summary(ann, id), "timestamp", "2026-12-23T"+hour+":00:00Z"), compositionPath+"identifier.value", composition)
 		return with(t, s, compositionPath+"relatesTo", []m{{"code": "replaces", "targetIdentifier": m{"value": old}}})
 	}
-	for name, of := range map[string][3]string{ // what each summary is called by the one that replaces it
+	for name, of := range map[string][3]string{ // the identifiers used in relatesTo
 		"by Bundle":               {firstID, secondID, newestID},
 		"by Composition":          {"00000000-0000-4000-8000-0000000000c1", "00000000-0000-4000-8000-0000000000c2", "00000000-0000-4000-8000-0000000000c3"},
 		"all Compositions as one": {constantID, constantID, constantID},
@@ -319,8 +314,7 @@ func TestASummaryThatComesLate(t *testing.T) {
 	}
 }
 
-// TestAWrongReferenceHidesNoSummary: one that was made after what says that it replaces it was not
-// replaced by that, also where the other's clock is fast.
+// A summary cannot be replaced by an older one, even if the older one's clock was fast.
 func TestAWrongReferenceHidesNoSummary(t *testing.T) {
 	type m = map[string]any
 	for _, clock := range []string{"2020-12-14T13:23:09Z", "2999-01-01T00:00:00Z"} {

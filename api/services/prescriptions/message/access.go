@@ -10,26 +10,26 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Use is what a call is for, as who may do it is concerned.
+// Use classifies a request for authorisation.
 type Use uint8
 
-// The uses.
+// The classes of request. All require a healthcare worker, except where noted.
 const (
-	// Prescribing: orders and cancellations. Users only.
+	// Prescribing covers orders and cancellations.
 	Prescribing Use = iota + 1
-	// Dispensing: what a pharmacy does with its hands on it. Users only.
+	// Dispensing covers notifications, returns, withdrawals, claims and attended releases.
 	Dispensing
-	// Collecting: a release that a pharmacy's system may ask for unattended.
+	// Collecting covers the releases that an application may request.
 	Collecting
-	// Tracking: looking at what there is. Users.
+	// Tracking covers GET /Task and $verify-signature.
 	Tracking
-	// Viewing: the clinical tracker. Users.
+	// Viewing covers the clinical tracker.
 	Viewing
-	// Preparing: what is to be signed of an order. Users only.
+	// Preparing covers $prepare.
 	Preparing
-	// Reporting: a pharmacy's app says where an item is. Its own system may.
+	// Reporting covers status updates, which an application may send.
 	Reporting
-	// Unreadable: a message that does not say what it is for. Users only.
+	// Unreadable covers messages without a known event.
 	Unreadable
 )
 
@@ -38,8 +38,7 @@ var useNames = map[Use]string{
 	Unreadable: "Prescribing",
 }
 
-// Permit reports, as an error, that the caller may not do that: the kind of token comes
-// before its scope (contract 2.1).
+// Permit authorises a caller. It checks the access mode, then the scope, then the role.
 func Permit(use Use, caller access.Caller) error {
 	user := caller.Mode == access.HealthcareWorker
 	unattended := use == Collecting || use == Reporting
@@ -48,8 +47,8 @@ func Permit(use Use, caller access.Caller) error {
 		return forbidden(useNames[use] + " functionality can only be accessed using the user-restricted access mode.")
 	}
 	functionality := strings.ToLower(useNames[use]) + " functionality."
-	// A token is for one side of the service by the sandbox's scope or by the public ones,
-	// urn:nhsd:apim:user-nhs-id:aal3:fhir-prescribing and those of formerAPI.
+	// Accept the sandbox's scope, and both the current and the former national scopes, such as
+	// urn:nhsd:apim:user-nhs-id:aal3:fhir-prescribing.
 	side := sides[use]
 	scoped := func(s string) bool {
 		return s == "eps:"+side || strings.HasPrefix(s, "urn:nhsd:apim:") &&
@@ -64,12 +63,10 @@ func Permit(use Use, caller access.Caller) error {
 	return nil
 }
 
-// sides are the scopes that uses need.
+// sides holds the scope that each class requires.
 var sides = map[Use]string{Prescribing: "prescribing", Preparing: "prescribing", Dispensing: "dispensing", Collecting: "dispensing", Reporting: "dispensing"}
 
-// activities are those of which a user's role has one (contract section 6): independent or
-// formulary prescribing, pharmacy work, and for looking any that has to do with either. A
-// use without a line needs none.
+// activities lists the RBAC activities for each class. The user's role needs one of them, if any are listed.
 var activities = map[Use][]string{
 	Prescribing: {"B0420", "B0058"},
 	Preparing:   {"B0420", "B0058", "B0278"},
@@ -78,16 +75,15 @@ var activities = map[Use][]string{
 	Viewing:  {"B0401", "B0570", "B0572", "B0420", "B0058", "B0278", "B0068"},
 }
 
-// apis are the names under which scopes are for looking at prescriptions.
+// apis lists the API names whose scopes allow reading prescriptions.
 var apis = []string{"fhir-prescribing", "fhir-dispensing", "clinical-prescription-tracker", "electronic-prescriptions",
 	formerAPI + "prescribing", formerAPI + "dispensing", formerAPI + "tracker"}
 
-// formerAPI begins the names that scopes have from the time when one API was for all sides.
+// formerAPI is the scope prefix of the national API that combined prescribing and dispensing.
 const formerAPI = "electronic-prescription-service-api:"
 
-// table is who may do what. What a message is for is known once it is read: Permit says
-// then who may, by its Use. What is said of a message alone, or of the service, is about
-// nobody who is known here.
+// table is the access policy. Most rules are enforced late, by Permit, because they depend on the message. Validation
+// and the CapabilityStatement disclose no stored data.
 var table = access.Table{
 	{Operation: "ProcessMessage", Worker: access.Asked, Late: true},
 	{Operation: "PrepareOrder", Worker: access.Asked, Late: true},
@@ -103,22 +99,22 @@ var table = access.Table{
 	{Operation: "DescribePrescriptions", Without: "it says what the service can do, and nothing of anybody"},
 }
 
-// Rules is the table of who may do what.
+// Rules returns the access policy.
 func Rules() access.Table { return table }
 
-// Headers are the request headers that the service has rules about.
+// Headers holds the request headers that the service checks.
 type Headers struct {
 	// RequestID is X-Request-ID, CorrelationID X-Correlation-ID.
 	RequestID, CorrelationID string
 	// SessionRole is NHSD-Session-URID: the id of the role that the user acts in.
 	SessionRole string
-	// ContentType is Content-Type; looked at where HasBody.
+	// ContentType is checked only if HasBody is set.
 	ContentType string
 	HasBody     bool
 }
 
-// Admit checks the headers of a request and who makes it: ids, token, role, content
-// type. What the caller may do is Permit's, which needs to know what the message is.
+// Admit checks the request IDs, the token, the role and the content type, in that order. Permit authorises the caller
+// once the message has been read.
 func Admit(h Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 	if h.RequestID != "" && !fhir.IsUUID(h.RequestID) {
 		return access.Caller{}, badValue("Invalid value in header 'X-Request-ID'")
@@ -136,24 +132,22 @@ func Admit(h Headers, identify func() (access.Caller, error)) (access.Caller, er
 	case strings.Trim(h.SessionRole, "0123456789") != "", caller.Roleless:
 		return access.Caller{}, badValue("Invalid value in header 'NHSD-Session-URID'")
 	case h.HasBody && h.ContentType != "" && !slices.Contains([]string{"application/fhir+json", "application/json"}, fhir.MediaType(h.ContentType)):
-		// A body that does not say what it is shows it when it is read.
+		// Only a wrong type is rejected. A body without one is parsed as JSON.
 		return access.Caller{}, &fhir.Issue{Status: 415, Severity: "error", Type: "not-supported", Diagnostics: "The content type must be application/fhir+json"}
 	}
 	return caller, nil
 }
 
-// The headers in which a client of the clinical tracker says where its user acts, and as what.
+// The headers that give the organisation and job role of a clinical tracker user.
 const (
 	headerViewerOrganisation = "nhsd-organization-uuid"
 	headerViewerJob          = "nhsd-session-jobrole"
 )
 
-// viewerHeaders are the headers without which the clinical tracker tells nothing. Who the user is
-// the token says.
+// viewerHeaders lists the headers that the clinical tracker requires.
 var viewerHeaders = [...]string{"x-request-id", headerViewerOrganisation, headerViewerJob}
 
-// Acting is a viewer in the role that the headers name by what it is and where. They choose among the roles
-// of the token; a user with one has that, whatever they say.
+// Acting selects the token's role that the headers name. It ignores the headers for a user with only one role.
 func Acting(caller access.Caller, header access.Headers) (access.Caller, error) {
 	caller = caller.InJob(header.Get(headerViewerJob), header.Get(headerViewerOrganisation))
 	switch {
@@ -165,7 +159,7 @@ func Acting(caller access.Caller, header access.Headers) (access.Caller, error) 
 	return access.Caller{}, cmp.Or(CheckViewer(header), error(badValue("Invalid value in header '"+headerViewerJob+"'")))
 }
 
-// CheckViewer looks at the headers that say who looks at the clinical tracker.
+// CheckViewer checks that the clinical tracker's required headers are present.
 func CheckViewer(header access.Headers) error {
 	for _, name := range viewerHeaders {
 		if header.Get(name) == "" {

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Event is what a message Bundle is about.
+// Event is the event code of a message Bundle.
 type Event string
 
 // The events.
@@ -19,8 +19,7 @@ const (
 	DispenseEvent Event = "dispense-notification"
 )
 
-// Use is what a message about the event is for, as who may send it is concerned. Of one
-// that cannot be read, or is about something else, only the kind of token is looked at.
+// Use returns the authorisation class of the event. For an unknown event only the access mode is checked.
 func (e Event) Use() Use {
 	switch e {
 	case OrderEvent, UpdateEvent:
@@ -31,19 +30,18 @@ func (e Event) Use() Use {
 	return Unreadable
 }
 
-// Bundle is a message that was read but not yet found right.
+// Bundle is a message that has been parsed but not validated.
 type Bundle struct {
 	root *fhir.Value
-	// compact is the body as it came, where that is the root's compact JSON; nil otherwise.
+	// compact is the request body if that is already compact JSON, and otherwise nil.
 	compact []byte
-	// Event is what MessageHeader says; any text.
+	// Event comes from the MessageHeader, and may be unknown.
 	Event Event
 	// byURL finds the resource of an entry by its fullUrl.
 	byURL map[string]*fhir.Value
 }
 
-// ReadBundle reads a body as far as is needed to say what it is about. What is wrong
-// with it is said by the parser of the event: who may call is looked at before.
+// ReadBundle parses a message far enough to find its event. Validation follows after the caller is authorised.
 func ReadBundle(body []byte) (*Bundle, error) {
 	root, compact, err := fhir.ParseCompactJSON(body)
 	if err != nil {
@@ -56,7 +54,7 @@ func ReadBundle(body []byte) (*Bundle, error) {
 	return b, err
 }
 
-// json is the message as it is stored.
+// json returns the message in its stored form.
 func (b *Bundle) json() []byte {
 	if b.compact != nil {
 		return b.compact
@@ -78,7 +76,7 @@ func bundleOf(root *fhir.Value) (*Bundle, error) {
 	b := &Bundle{root: root, byURL: make(map[string]*fhir.Value, len(entries.Items))}
 	for _, entry := range entries.Items {
 		url := entry.Get("fullUrl").Str()
-		if _, twice := b.byURL[url]; twice { // a reference would be to one resource here, and to the other for a pharmacy
+		if _, twice := b.byURL[url]; twice { // a pharmacy might resolve the reference differently
 			return &Bundle{}, badValue("Expected all entries of Bundle to have a different value for fullUrl.")
 		}
 		if url != "" {
@@ -115,8 +113,8 @@ func (b *Bundle) resource(resourceType string) *fhir.Value {
 	return nil
 }
 
-// resolve returns the resource that a reference names: in the Bundle, or contained in
-// within. What has no reference is returned itself, for the identifier in it.
+// resolve returns the target of a reference, from the Bundle or from the contained resources of within. It returns a
+// reference by identifier unchanged.
 func (b *Bundle) resolve(reference, within *fhir.Value) *fhir.Value {
 	name := reference.Get("reference").Str()
 	if name == "" {
@@ -128,7 +126,7 @@ func (b *Bundle) resolve(reference, within *fhir.Value) *fhir.Value {
 	return b.byURL[name]
 }
 
-// contained returns a resource's contained resource of an id; nil when there is none.
+// contained returns the contained resource with the given ID, or nil.
 func contained(within *fhir.Value, id string) *fhir.Value {
 	for _, r := range within.Get("contained").List() {
 		if r.Get("id").Str() == id {
@@ -138,7 +136,7 @@ func contained(within *fhir.Value, id string) *fhir.Value {
 	return nil
 }
 
-// messageID is the message's id; it must be a UUID.
+// messageID returns the Bundle's identifier, which must be a UUID.
 func (b *Bundle) messageID() (prescriptions.MessageID, error) {
 	id := text(b.root, "identifier", "value")
 	switch {
@@ -150,12 +148,12 @@ func (b *Bundle) messageID() (prescriptions.MessageID, error) {
 	return messageIDOf(id), nil
 }
 
-// messageIDOf is a UUID as message ids are compared.
+// messageIDOf normalises a UUID.
 func messageIDOf(uuid string) prescriptions.MessageID {
 	return prescriptions.MessageID(strings.ToUpper(uuid))
 }
 
-// agree refuses resources that do not all have the same value at a path.
+// agree checks that all resources have the same value at a path.
 func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Value) *fhir.Value) error {
 	if !slices.ContainsFunc(resources[min(1, len(resources)):], func(r *fhir.Value) bool { return !fhir.Equal(of(resources[0]), of(r)) }) {
 		return nil
@@ -178,12 +176,12 @@ func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Valu
 	return badValue("Expected all " + what + "s to have the same value for " + path + ". Received [" + joined(different) + "].")
 }
 
-// ownSystems gives FHIR's own code systems their names. Some systems write them with https.
+// ownSystems normalises the URLs of HL7's code systems, which some clients write with https.
 var ownSystems = strings.NewReplacer(
 	"https://terminology.hl7.org/", "http://terminology.hl7.org/",
 	"https://hl7.org/fhir/CodeSystem", "http://hl7.org/fhir/CodeSystem")
 
-// joined is the JSON of values, separated by commas. What is not there is null.
+// joined returns the values as comma-separated JSON, with null for nil.
 func joined(values []*fhir.Value) string {
 	var b []byte
 	for i, v := range values {
@@ -199,7 +197,7 @@ func joined(values []*fhir.Value) string {
 	return string(b)
 }
 
-// few refuses a Bundle with fewer or more resources of a type than there may be.
+// few checks that the number of resources is within a range.
 func few(found []*fhir.Value, resourceType string, least, most int) error {
 	switch {
 	case len(found) < least:
@@ -214,7 +212,7 @@ func tooMany(resourceType string, most int) error {
 	return badValue("Bundle contains too many resources of type " + resourceType + ". Expected at most " + strconv.Itoa(most) + ".")
 }
 
-// actor says who a PractitionerRole is, and for whom they act. Either may be nil.
+// actor returns the user and organisation of a PractitionerRole, which may be nil.
 func (b *Bundle) actor(role *fhir.Value) prescriptions.Actor {
 	if role == nil {
 		return prescriptions.Actor{}
@@ -233,12 +231,12 @@ func odsCode(organisation *fhir.Value) string {
 // maxODS is longer than any organisation's code, and short enough for a key.
 const maxODS = 16
 
-// isODS reports whether a code can be an organisation's: of capital letters and digits.
+// isODS reports whether code has the form of an ODS code.
 func isODS(code string) bool {
 	return code != "" && len(code) <= maxODS && strings.Trim(code, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }
 
-// checkActor refuses who cannot be kept in a prescription.
+// checkActor checks that an actor's fields can be stored.
 func checkActor(a prescriptions.Actor) error {
 	if a.Organisation != "" && !isODS(a.Organisation) {
 		return invalidValue("Organization.identifier")
@@ -248,7 +246,7 @@ func checkActor(a prescriptions.Actor) error {
 		keptText{"Practitioner.identifier", a.User}, keptText{"Practitioner.name", a.Name})
 }
 
-// keptText is a text of a message that is kept in the prescription, and the field that says it.
+// keptText is a string that will be stored, with its field name for errors.
 type keptText struct{ field, text string }
 
 func checkLengths(kept ...keptText) error {
@@ -260,7 +258,7 @@ func checkLengths(kept ...keptText) error {
 	return nil
 }
 
-// personName is a practitioner's name in one line.
+// personName formats a practitioner's name.
 func personName(v *fhir.Value) string {
 	name := at(v, "name")
 	if s := name.Get("text").Str(); s != "" {

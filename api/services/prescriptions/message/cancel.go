@@ -8,7 +8,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// cancelReasons are the reasons for a cancellation (contract 2.9).
+// cancelReasons maps the cancellation reason codes to their display names.
 var cancelReasons = map[string]string{
 	"0001": "Prescribing Error", "0002": "Clinical contra-indication", "0003": "Change to medication treatment regime",
 	"0004": "Clinical grounds", "0005": "At the Patient's request", "0006": "At the Pharmacist's request",

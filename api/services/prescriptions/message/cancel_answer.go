@@ -7,8 +7,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// cancelWords are the answers to a cancellation that have a Bundle, and what the item is
-// called in it.
+// cancelWords holds the display text and the MedicationRequest.status for each response code.
 var cancelWords = map[prescriptions.Answer]struct{ display, status string }{
 	prescriptions.AnswerCancelled:   {"Prescription/item was cancelled", "cancelled"},
 	prescriptions.AnswerMarked:      {"Prescription/item was not cancelled. With dispenser. Marked for cancellation", "active"},
@@ -20,13 +19,12 @@ var cancelWords = map[prescriptions.Answer]struct{ display, status string }{
 	prescriptions.AnswerNotDispense: {"Prescription/item was not cancelled. Prescription has been not dispensed", "stopped"},
 }
 
-// Cancelled is the answer to a cancellation: its code says how it ended, and all but one
-// are refusals by their status.
+// Cancelled returns the response to a cancellation. Its status is 400 unless the item was cancelled.
 func Cancelled(c prescriptions.Cancel, r prescriptions.Result, now time.Time) (fhir.Answer, error) {
 	if r.Answer == prescriptions.AnswerUnknown {
 		return fhir.Answer{}, NothingToCancel()
 	}
-	if !r.At.IsZero() { // it may come again, and is answered as it was
+	if !r.At.IsZero() { // a retry gets the original time
 		now = r.At
 	}
 	status := statusBadRequest
@@ -36,17 +34,14 @@ func Cancelled(c prescriptions.Cancel, r prescriptions.Result, now time.Time) (f
 	return fhir.Answer{Status: status, Body: cancelBundle(c, r, now).JSON(), ContentType: ContentType}, nil
 }
 
-// LaterWorkflow is the workflow of the messages that say what became of an item that was
-// only marked for cancellation. The mailboxes of the organisation that asked which receive
-// it are sent them.
+// LaterWorkflow is the mailbox workflow that reports that a pending cancellation has taken effect.
 const LaterWorkflow = "EPS_CANCEL_RESPONSE"
 
-// maxLater is the most that the message may have: what carries it takes 64 KiB.
+// maxLater keeps that message within the 64 KiB limit of a notification.
 const maxLater = 48 << 10
 
-// CancelledLater is the message to who asked: the answer that would have been given, had
-// the item not been with a dispenser. Where so much was sent about the patient and others
-// that a message cannot hold it, it is about the item alone.
+// CancelledLater returns the R-0001 response for a pending cancellation that has taken effect. If that would exceed
+// maxLater, it omits the resources of the original request.
 func CancelledLater(c prescriptions.Cancel, r prescriptions.Result) []byte {
 	body := cancelBundle(c, r, r.At).JSON()
 	if len(body) > maxLater {
@@ -56,8 +51,7 @@ func CancelledLater(c prescriptions.Cancel, r prescriptions.Result) []byte {
 	return body
 }
 
-// cancelBundle is the request turned round: who asked, about whom, and of the item how
-// it ended.
+// cancelBundle builds the response message, which repeats the request's resources.
 func cancelBundle(c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
 	request := stored(c.Body)
 	if request == nil {
@@ -92,7 +86,7 @@ func cancelBundle(c prescriptions.Cancel, r prescriptions.Result, now time.Time)
 		"type", "message", "timestamp", instant(now), "entry", list(entries...))
 }
 
-// cancelledItem is the MedicationRequest of the request with how it ended.
+// cancelledItem returns the request's MedicationRequest with the outcome added.
 func cancelledItem(asked *Bundle, c prescriptions.Cancel, r prescriptions.Result, now time.Time) *fhir.Value {
 	request := asked.resource("MedicationRequest")
 	if request == nil {
@@ -104,7 +98,7 @@ func cancelledItem(asked *Bundle, c prescriptions.Cancel, r prescriptions.Result
 		extend("status", "valueCoding", coding(statusCodes, r.Answer.Code(), words.display)),
 		extend("statusDate", "valueDateTime", instant(now))))
 	addExtension(request, history)
-	if all := request.Get("extension").Items; len(all) > 1 { // clients look for it in the first place
+	if all := request.Get("extension").Items; len(all) > 1 { // clients expect it first
 		request.Set("extension", fhir.NewArray(append([]*fhir.Value{history}, all[:len(all)-1]...)...))
 	}
 	if r.Answer == prescriptions.AnswerMarked {
@@ -124,7 +118,7 @@ func holderRole(h prescriptions.Holder) string {
 	return NameUUID("agent", h.Organisation, h.Role, h.User)
 }
 
-// holderEntries are the PractitionerRole and Organization of who has it.
+// holderEntries returns the PractitionerRole and Organization of the dispenser.
 func holderEntries(h prescriptions.Holder) []*fhir.Value {
 	organisation := stored(h.Owner)
 	if organisation == nil {

@@ -61,10 +61,10 @@ func readClaim(claim *fhir.Value) (c prescriptions.Claim, err error) {
 	return c, nil
 }
 
-// claimNames are how the parts of a claim are called and counted, which whoever puts it together anew may do anew.
+// claimNames matches the IDs and sequence numbers that a client may regenerate when it resends a claim.
 var claimNames = regexp.MustCompile(names.String() + `|<sequence>[^<]*</sequence>|<system>https://fhir\.nhs\.uk/Id/claim-sequence-identifier</system><value>[^<]*</value>`)
 
-// claimed is what a claim says of what is to be paid, and by whom: the claim's own, and each detail.
+// claimed returns a canonical form of a claim's payer, items and details, for recognising a retry.
 func claimed(claim *fhir.Value) []string {
 	out := element(nil, "replaces", extension(claim, extReplacementOf))
 	out = element(out, "insurance", claim.Get("insurance"))
@@ -114,7 +114,7 @@ func checkClaim(claim *fhir.Value) error {
 		return missingField("Claim", "item")
 	}
 	for _, item := range items {
-		// Every detail is endorsed.
+		// Every detail must have an endorsement code.
 		details := item.Get("detail").List()
 		if len(details) == 0 {
 			return missingField("Claim.item", "detail")

@@ -10,8 +10,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Shown is a prescription with the order that it came with, and what was dispensed of the issue
-// that is shown.
+// Shown is a prescription with the stored messages that the clinical tracker needs.
 type Shown struct {
 	*prescriptions.Prescription
 	Order         []byte
@@ -23,13 +22,13 @@ const participantReference = "http://hl7.org/fhir/5.0/StructureDefinition/extens
 // clinicalYears is how far back the clinical tracker looks.
 const clinicalYears = 2
 
-// Recent reports whether the clinical tracker shows a prescription among a patient's.
+// Recent reports whether a prescription is new enough for a search by patient.
 func Recent(p *prescriptions.Prescription, now time.Time) bool {
 	return !p.Written.Before(now.AddDate(-clinicalYears, 0, 0))
 }
 
-// RequestGroups is the answer to GET /RequestGroup: a RequestGroup for each issue of each
-// prescription, behind the patient. What was ordered before a merge is of another number.
+// RequestGroups returns the response to GET /RequestGroup. For each NHS number it has a Patient, followed by a
+// RequestGroup for each issue.
 func RequestGroups(found []Shown) []byte {
 	var entries []fhir.Entry
 	total := 0
@@ -49,7 +48,7 @@ func RequestGroups(found []Shown) []byte {
 	return fhir.Bundle{Total: total, Entries: entries, SearchFirst: true, KeepEmptyEntry: true}.JSON()
 }
 
-// patientOf is the Patient of the order; of a list the name only.
+// patientOf returns the order's Patient. Unless whole is set, it has only the NHS number and name.
 func patientOf(p Shown, whole bool) *fhir.Value {
 	patient := fhir.Object("resourceType", "Patient", "identifier", list(identified(nhsNumberSystem, string(p.Person))))
 	sent := (&Bundle{root: stored(p.Order)}).resource("Patient")
@@ -65,7 +64,7 @@ func patientOf(p Shown, whole bool) *fhir.Value {
 	return patient
 }
 
-// groupIntents are what the clinical tracker calls the courses.
+// groupIntents maps a course of therapy to the clinical tracker's intent.
 var groupIntents = map[prescriptions.Course]string{
 	prescriptions.Acute: "order", prescriptions.Repeat: "instance-order", prescriptions.RepeatDispensing: "reflex-order",
 }
@@ -77,12 +76,12 @@ func requestGroup(p Shown, number int, patient string) *fhir.Value {
 		"authoredOn", instant(p.Written))
 }
 
-// groupExtensions are the status of an issue, which one it is, and whether it is to be
-// cancelled: of a list also whether an item is, and else why it ended as it did.
+// groupExtensions returns an issue's status, number and pending cancellation. A list also shows pending item
+// cancellations, and a single view shows the prescription type and the reasons.
 func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
 	issue := p.IssueAt(number)
 	status := statusHistory(extend("status", "valueCoding", coding(businessStatusSystem, issue.Status.Code(), issue.Status.Display())))
-	extensions := status[:1:1] // clients look for it in the first place
+	extensions := status[:1:1] // clients expect it first
 	if !listed && p.Type != "" {
 		extensions = append(extensions, extend(extPrescriptionType, "valueCoding", coding(codeSystems+"prescription-type", p.Type, "")))
 	}
@@ -103,14 +102,13 @@ func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
 	return extensions
 }
 
-// statusHistory says something of how an issue came to be, under today's name of the extension and under that of
-// earlier versions of the tracker.
+// statusHistory returns the status history extension under both its current and its former URL.
 func statusHistory(what *fhir.Value) []*fhir.Value {
 	return []*fhir.Value{extend(extStatusHistory, "extension", list(what)), extend(extHistory, "extension", list(what))}
 }
 
-// groupReasons are why a whole issue was cancelled, or is going to be, or was not
-// dispensed: items have reasons of their own, of which the first is given.
+// groupReasons returns why an issue was cancelled, is marked or was not dispensed. It uses the first item with a
+// reason.
 func groupReasons(issue *prescriptions.Issue, pending bool) []*fhir.Value {
 	for i := range issue.Items {
 		item := &issue.Items[i]
@@ -124,8 +122,7 @@ func groupReasons(issue *prescriptions.Issue, pending bool) []*fhir.Value {
 	return nil
 }
 
-// pending reports whether some item of an issue is marked for cancellation, and whether
-// all are of which anything may still be dispensed.
+// pending reports whether some, and whether all, of an issue's remaining items are marked for cancellation.
 func pending(issue *prescriptions.Issue) (some, all bool) {
 	all = true
 	for i := range issue.Items {
@@ -137,9 +134,8 @@ func pending(issue *prescriptions.Issue) (some, all bool) {
 	return some, some && all
 }
 
-// ClinicalView is the answer to GET /RequestGroup/{id}: one issue with its items, what
-// was dispensed of them, and its history. number 0 is the current issue; false when
-// there is no such issue.
+// ClinicalView returns the response to GET /RequestGroup/{id}: one issue with its items, dispenses and history. Number
+// 0 means the current issue. It reports false if the issue does not exist.
 func ClinicalView(p Shown, number int) ([]byte, bool) {
 	if number == 0 {
 		number = p.IssueNumber()
@@ -164,7 +160,6 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	}
 	dispenses, dispensed := v.dispensed()
 	entries = append(entries, dispenses...)
-	// The issue itself: what it is, its items, its history.
 	group := requestGroup(v.Shown, v.number, v.patient)
 	group.Set("id", fhir.NewString(v.groupID()))
 	if author := identifiedBy(organisationCode, v.Prescriber.Organisation, ""); author != nil {
@@ -181,7 +176,7 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	return fhir.Bundle{Total: 1, Entries: entries, SearchFirst: true}.JSON(), true
 }
 
-// clinicalView is one issue on its way to a Bundle.
+// clinicalView builds the Bundle for one issue.
 type clinicalView struct {
 	Shown
 	issue               *prescriptions.Issue
@@ -198,7 +193,7 @@ func (v *clinicalView) itemID(place int) string {
 	return NameUUID("item", string(v.ID), strconv.Itoa(v.number), v.Items[place].ID)
 }
 
-// sent is the MedicationRequest of an item as it was ordered.
+// sent returns the original MedicationRequest of an item.
 func (v *clinicalView) sent(place int) *fhir.Value {
 	for _, r := range v.order.resources("MedicationRequest") {
 		if strings.ToUpper(identifier(r, itemNumberSystem)) == v.Items[place].ID {
@@ -235,7 +230,7 @@ func (v *clinicalView) item(place int) *fhir.Value {
 	return request
 }
 
-// medication is a medicine by its name. The tracker has SNOMED CT's root beside it, which says no more.
+// medication returns a medicine's name, with the SNOMED CT root concept as its code, as the national tracker does.
 func medication(name string) *fhir.Value {
 	return fhir.Object("coding", list(coding("http://snomed.info/sct", "138875005", "")), "text", nonEmpty(name))
 }
@@ -248,8 +243,8 @@ func itemStatus(s prescriptions.ItemStatus) *fhir.Value {
 	return coding(dispenseTypeSystem, s.Code(), s.Display())
 }
 
-// dispensed are what was said of each item by each notification that stands, behind
-// where that was, and by notification the references to them.
+// dispensed returns the dispenser and a MedicationDispense for each pack of each notification in effect. It also
+// returns the references to them, by notification.
 func (v *clinicalView) dispensed() (entries []fhir.Entry, by map[prescriptions.MessageID][]*fhir.Value) {
 	by = map[prescriptions.MessageID][]*fhir.Value{}
 	performer := NameUUID("performer", string(v.ID), strconv.Itoa(v.number))
@@ -300,8 +295,8 @@ func (v *clinicalView) groupID() string {
 	return NameUUID("group", string(v.ID), strconv.Itoa(v.number))
 }
 
-// action is an action with those that it is made of. FHIR wants a resource in one that is made of none (rqg-1): the
-// group itself, for want of any other.
+// action returns an action with the given children. FHIR requires a resource in an action without children (rqg-1), so
+// such an action refers to the group itself.
 func (v *clinicalView) action(of []*fhir.Value, members ...any) *fhir.Value {
 	action := fhir.Object(members...)
 	if len(of) > 0 {
@@ -312,7 +307,7 @@ func (v *clinicalView) action(of []*fhir.Value, members ...any) *fhir.Value {
 	return action
 }
 
-// titles say what a change was.
+// titles holds the title of each event in the history.
 var titles = map[prescriptions.Event]string{
 	prescriptions.EventOrder: "Prescription upload successful", prescriptions.EventRelease: "Release Request successful",
 	prescriptions.EventNotify: "Dispense notification successful", prescriptions.EventAmend: "Dispense amendment successful",
@@ -347,8 +342,8 @@ func (v *clinicalView) history(dispensed map[prescriptions.MessageID][]*fhir.Val
 	return actions
 }
 
-// became is the status in which a change left the issue shown; false for one that did
-// not concern it. A change without steps concerned the issue that it names.
+// became returns the issue's status after a change, and whether the change concerned the issue. A cancellation without
+// steps concerns the issue that it names.
 func (v *clinicalView) became(c prescriptions.Change) (s prescriptions.Status, concerned bool) {
 	for _, step := range c.Steps {
 		if step.Issue+1 == v.number {
@@ -361,7 +356,7 @@ func (v *clinicalView) became(c prescriptions.Change) (s prescriptions.Status, c
 	return s, concerned
 }
 
-// statusAt is the status of the issue shown after the change of a sequence number.
+// statusAt returns the issue's status after the change with the given sequence number.
 func (v *clinicalView) statusAt(sequence int) (s prescriptions.Status) {
 	for _, c := range v.Changes {
 		if c.Sequence > sequence {

@@ -7,20 +7,19 @@ import (
 	"vertebra/api/fhir"
 )
 
-// packs are what a notification says was handed over, by the id of the item. An item has several
-// where it was made up from several packs.
+// packs holds the lines of a notification by item ID. An item can be made up from several packs.
 type packs map[string][]pack
 
-// pack is one line of a notification. That of a notification that is not kept any more is empty.
+// pack is one line of a notification.
 type pack struct {
-	// name tells the packs of an item apart: the first has none.
+	// name distinguishes the packs of an item. It is nil for the first.
 	name                 []string
 	medication           string
 	quantity, directions *fhir.Value
 }
 
 func packsOf(notification []byte) packs {
-	b, _ := ReadBundle(notification) // one that cannot be read has no lines
+	b, _ := ReadBundle(notification) // a missing notification has no lines
 	all := packs{}
 	for _, line := range b.resources("MedicationDispense") {
 		item := strings.ToUpper(identifier(authorising(line), itemNumberSystem))
@@ -33,7 +32,7 @@ func packsOf(notification []byte) packs {
 	return all
 }
 
-// of are the packs of an item; one of which nothing is known where the notification has none.
+// of returns the packs of an item, or one empty pack if there are none.
 func (p packs) of(item string) []pack {
 	if known := p[item]; len(known) > 0 {
 		return known
@@ -41,7 +40,7 @@ func (p packs) of(item string) []pack {
 	return []pack{{}}
 }
 
-// on has a MedicationDispense say what was handed over, where it said what was ordered.
+// on replaces the ordered product, quantity and dosage in a MedicationDispense with the dispensed ones.
 func (p pack) on(dispense *fhir.Value) *fhir.Value {
 	if p.medication != "" {
 		dispense.Get("medicationCodeableConcept").Set("text", fhir.NewString(p.medication))

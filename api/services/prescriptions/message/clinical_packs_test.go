@@ -6,8 +6,8 @@ import (
 	"vertebra/api/fhir"
 )
 
-// TestPacksOfANotification: each line is one of its item. Where a notification is not kept any more
-// the item has one of which nothing is known, so that what was ordered is shown.
+// Each line is a pack of its item. Without the notification, an item has one empty pack, which shows the ordered
+// product.
 func TestPacksOfANotification(t *testing.T) {
 	const item = "11111111-1111-4111-8111-000000000003"
 	n, err := noticeOf(t, func(b *Bundle, lines []*fhir.Value) { morePacks(t, b, lines[0], 2) })

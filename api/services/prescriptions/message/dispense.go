@@ -10,7 +10,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// nonDispensingReasons are why an item is not dispensed (contract 2.6).
+// nonDispensingReasons maps the reason codes for not dispensing an item to their display names.
 var nonDispensingReasons = map[string]string{
 	"0001": "Not required as instructed by the patient", "0002": "Clinically unsuitable", "0003": "Owings note issued to patient",
 	"0004": "Prescription cancellation", "0005": "Prescription cancellation due to death", "0006": "Illegal NHS prescription",
@@ -28,7 +28,7 @@ const (
 // up from several packs.
 const mostPacks = prescriptions.MaxPacks
 
-// commonOfDispenses are what all lines of a notification agree on.
+// commonOfDispenses lists the fields that must be equal in all lines of a notification.
 var commonOfDispenses = [...]path{
 	member("whenHandedOver"), member("subject"),
 	extended("", extBusinessStatus, itself), extended("", extRepeat, itself),
@@ -64,7 +64,7 @@ func readNotification(b *Bundle) (prescriptions.Notification, error) {
 	if n.Replaces, err = replaces(header); err != nil {
 		return n, err
 	}
-	if n.By.Organisation == "" && n.Release == "" { // anybody could say what a pharmacy has handed over
+	if n.By.Organisation == "" && n.Release == "" { // nothing would tie the message to the dispenser
 		return n, missingField("Organization", "identifier")
 	}
 	if err := readDispense(b, &n, lines[0]); err != nil {
@@ -78,9 +78,8 @@ func readNotification(b *Bundle) (prescriptions.Notification, error) {
 	return n, err
 }
 
-// handedOver is what a notification says, in one form also for who put it together anew to send it
-// again: what it replaces, of each line all but what that is called, and who pays. What it follows
-// says nothing: some pharmacies name that anew each time.
+// handedOver returns a canonical form of a notification, for recognising a retry. It omits resource IDs and the release
+// ID, which some systems regenerate when they resend a message.
 func handedOver(b *Bundle) []string {
 	header := b.resource("MessageHeader")
 	parts := []string{strings.ToLower(text(extension(header, extReplacementOf), "valueIdentifier", "value"))}
@@ -89,7 +88,7 @@ func handedOver(b *Bundle) []string {
 		for _, p := range sortedMembers(line) {
 			switch p.Name {
 			case "identifier":
-			case "whenHandedOver": // some write when the message was put together; to correct the day is to say something else
+			case "whenHandedOver": // compare only the day, because some systems write the time of sending
 				day := p.Value.Str()
 				out = element(out, p.Name, fhir.NewString(day[:min(len(day), len(time.DateOnly))]))
 			default:
@@ -130,8 +129,8 @@ func checkDispenses(b *Bundle, lines []*fhir.Value) error {
 	return nil
 }
 
-// dispenser returns who dispensed and where. All lines have the one performer, and the
-// organisation says who pays it.
+// dispenser returns the performer, which all lines must share, and its organisation, which must name a reimbursement
+// authority.
 func (b *Bundle) dispenser(lines []*fhir.Value) (performer, organisation *fhir.Value, err error) {
 	performers := make([]*fhir.Value, len(lines))
 	for i, line := range lines {
@@ -170,7 +169,7 @@ func replaces(v *fhir.Value) (prescriptions.MessageID, error) {
 	return messageIDOf(id), nil
 }
 
-// readDispense reads what all lines say alike.
+// readDispense reads the fields that all lines share.
 func readDispense(b *Bundle, n *prescriptions.Notification, line *fhir.Value) (err error) {
 	if n.Person, err = b.person(line.Get("subject"), line); err != nil {
 		return err
@@ -183,22 +182,21 @@ func readDispense(b *Bundle, n *prescriptions.Notification, line *fhir.Value) (e
 	if n.HandedOver, ok = moment(line.Get("whenHandedOver")); !ok {
 		return missingField("MedicationDispense", "whenHandedOver")
 	}
-	// The line says how many issues there are and which one it is of, and so does basedOn, as the pharmacy was given it: that
-	// goes first for the issue, since some pharmacies count the one that they hand over among those issued.
+	// Both the line and basedOn have repeat information. The issue number in basedOn wins, because it comes from the
+	// release, whereas some pharmacies count the current issue as already issued.
 	allowed, counted := repeats(line)
 	released, issued := repeats(at(authorising(line), "basedOn"))
 	n.Issues, n.Issue = cmp.Or(spineCount(allowed), spineCount(released)), cmp.Or(spineCount(issued), spineCount(counted))
 	return nil
 }
 
-// authorising is the MedicationRequest that a line was dispensed for.
+// authorising returns the MedicationRequest that a line fulfils.
 func authorising(line *fhir.Value) *fhir.Value {
 	local, _ := strings.CutPrefix(text(line, "authorizingPrescription", "reference"), "#")
 	return contained(line, local)
 }
 
-// readDispensed reads each line's own. Lines of one item are its packs: they have one status,
-// and the item counts once.
+// readDispensed groups the lines into items. The lines of one item are its packs, and must have the same status.
 func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value) error {
 	places := map[string]int{}
 	for _, line := range lines {
@@ -256,10 +254,10 @@ func (b *Bundle) packOf(line *fhir.Value) prescriptions.Pack {
 	}
 }
 
-// DispensedItems returns the items of a notification that was taken before.
+// DispensedItems returns the items of a stored notification.
 func DispensedItems(b *Bundle) []prescriptions.NotifiedItem {
 	var n prescriptions.Notification
-	_ = readDispensed(b, &n, b.resources("MedicationDispense")) // what this build would refuse has the items before the fault
+	_ = readDispensed(b, &n, b.resources("MedicationDispense")) // on an error, keep the items read so far
 	return n.Items
 }
 

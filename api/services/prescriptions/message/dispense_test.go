@@ -10,7 +10,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// noticeOf reads dispense.json after a change of its lines.
+// noticeOf parses dispense.json after applying change.
 func noticeOf(t *testing.T, change func(b *Bundle, lines []*fhir.Value)) (prescriptions.Notification, error) {
 	t.Helper()
 	b, err := ReadBundle(fixture(t, "dispense.json"))
@@ -24,7 +24,7 @@ func noticeOf(t *testing.T, change func(b *Bundle, lines []*fhir.Value)) (prescr
 	return ParseDispense(b)
 }
 
-// morePacks adds lines like one that there is, each with a name of its own.
+// morePacks adds copies of a line, each with its own ID.
 func morePacks(t *testing.T, b *Bundle, line *fhir.Value, more int) (packs []*fhir.Value) {
 	t.Helper()
 	for i := range more {
@@ -45,8 +45,7 @@ func setType(line *fhir.Value, code string) {
 	at(line, "type", "coding").Set("code", fhir.NewString(code))
 }
 
-// TestAnItemOfSeveralPacks: it counts once, however many packs it was made up from, and they agree
-// on what has become of it.
+// The packs of an item count as one item, and must have the same status.
 func TestAnItemOfSeveralPacks(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -87,7 +86,7 @@ func TestAnItemOfSeveralPacks(t *testing.T) {
 	}
 }
 
-// TestWhyAnItemOfSeveralPacksIsNotDispensed: one of them says it.
+// It is enough for one pack to give the reason.
 func TestWhyAnItemOfSeveralPacksIsNotDispensed(t *testing.T) {
 	n, err := noticeOf(t, func(b *Bundle, lines []*fhir.Value) {
 		setType(lines[0], "0002")
@@ -98,11 +97,10 @@ func TestWhyAnItemOfSeveralPacksIsNotDispensed(t *testing.T) {
 	}
 }
 
-// TestTheIssueIsThatOfTheRelease: it goes before what the pharmacy counts itself. What the pharmacy
-// says of their number has to be right.
+// The issue number comes from the release if possible, and the total from the pharmacy.
 func TestTheIssueIsThatOfTheRelease(t *testing.T) {
 	for _, c := range []struct {
-		released, counted []int // repeats allowed and issued; nil: not said
+		released, counted []int // repeats allowed and issued, or nil if absent
 		issue, issues     int
 	}{{[]int{5, 0}, []int{5, 0}, 1, 6}, {[]int{5, 0}, []int{5, 1}, 1, 6}, {nil, []int{5, 1}, 2, 6}, {[]int{5, 2}, nil, 3, 6}, {[]int{5, 0}, []int{9, 0}, 1, 10}, {nil, nil, 0, 0}} {
 		n, err := noticeOf(t, func(_ *Bundle, lines []*fhir.Value) {
@@ -121,8 +119,7 @@ func TestTheIssueIsThatOfTheRelease(t *testing.T) {
 	}
 }
 
-// TestANotificationFollowsWhatItLikes: the id of the release may be the pharmacy's own, and another
-// each time the message is put together.
+// A pharmacy may generate its own release ID, even a new one for each retry.
 func TestANotificationFollowsWhatItLikes(t *testing.T) {
 	follow := func(id string) func(*Bundle, []*fhir.Value) {
 		return func(b *Bundle, _ []*fhir.Value) {
@@ -139,7 +136,7 @@ func TestANotificationFollowsWhatItLikes(t *testing.T) {
 	}
 }
 
-// TestTasksNameWhatTheyLike: a return need not name the release.
+// A return need not name the real release ID.
 func TestTasksNameWhatTheyLike(t *testing.T) {
 	long := strings.Repeat("x", prescriptions.MaxText+1)
 	for id, refused := range map[string]bool{"ee1b55f8-113c-4725-99a3-25fbad366dd6": false, "RETURN-0042": false, "": true, long: true} {
@@ -152,7 +149,7 @@ func TestTasksNameWhatTheyLike(t *testing.T) {
 	}
 }
 
-// TestWhenItWasHandedOver: in whatever zone the pharmacy's clock is.
+// The dispensing time may be in any time zone.
 func TestWhenItWasHandedOver(t *testing.T) {
 	for said, want := range map[string]string{
 		"2026-07-01T12:30:00+01:00": "2026-07-01T11:30:00Z", "2026-07-01T00:30:00.123456+01:00": "2026-06-30T23:30:00.123456Z",
@@ -169,7 +166,7 @@ func TestWhenItWasHandedOver(t *testing.T) {
 	}
 }
 
-// TestCodeSystemsWithHTTPS: FHIR's own may be named so, by some items and not by others.
+// Items may mix http and https in the URLs of HL7's code systems.
 func TestCodeSystemsWithHTTPS(t *testing.T) {
 	for _, name := range fixtureNames {
 		body := string(fixture(t, name))

@@ -1,7 +1,8 @@
-// Package message is how prescriptions are spoken of in FHIR R4 (services contract,
-// section 2): what arrives is read into the commands of package prescriptions once it
-// is right by itself, and what those decide is written as clients get it.
+// Package message converts between FHIR R4 and the commands and results of package prescriptions.
 //
-// It is pure: no clock, no randomness, no I/O. The errors of its parsers are *fhir.Issue.
-// Parsers are safe for concurrent use and do work bounded by the length of what they read.
+// Its functions are pure and safe for concurrent use, and their work is bounded by the size of the input. A parser
+// checks everything that does not depend on stored data, and returns its errors as *fhir.Issue. ReadBundle and
+// ReadRelease parse only enough to authorise the caller, because that check comes first.
+//
+// The IDs in a response come from NameUUID, so that a retry gets the same response.
 package message

@@ -11,7 +11,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// refusedExamples are those that are wrong by themselves, with what is said of them.
+// refusedExamples holds the expected errors of the invalid examples.
 var refusedExamples = map[string]string{
 	"errors/1-Process-Request-Send-400_INVALID_CHECKSUM.json":  "prescriptionID has invalid checksum",
 	"errors/3-Process-Request-Dispense-400_Invalid_Value.json": "Expected all MedicationDispenses to have the same value for MedicationDispense.extension:prescriptionNonDispensingReason",
@@ -19,7 +19,7 @@ var refusedExamples = map[string]string{
 	"spec/errors/example-b-spine-error-patient-deceased/SendRequest-FhirMessageSigned.json": "MedicationRequest.substitution is missing",
 }
 
-// TestTheExamplesAreRead: every request among the public examples is read as what it is.
+// Every request among the national examples must parse.
 func TestTheExamplesAreRead(t *testing.T) {
 	read := 0
 	for name, body := range exampleFiles(t) {
@@ -72,7 +72,7 @@ func diagnostics(err error) string {
 	return err.Error()
 }
 
-// readExample reads a request by what it is; false for what is no request.
+// readExample parses a request according to its type. It reports false for a response.
 func readExample(root *fhir.Value, body []byte) (known bool, err error) {
 	switch kind(root) {
 	case "Claim":
@@ -103,7 +103,7 @@ func readExample(root *fhir.Value, body []byte) (known bool, err error) {
 	switch b.Event {
 	case OrderEvent:
 		if b.resource("Provenance") == nil {
-			return false, nil // to be prepared
+			return false, nil // a request to $prepare
 		}
 		_, err = ParseOrder(b, Signatures{}, time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC))
 	case UpdateEvent:

@@ -67,7 +67,7 @@ func exportedOf(p *prescriptions.Prescription) (all []service.Resource) {
 	return all
 }
 
-// wasHandedOver reports whether an item of an issue ever was, so that one that is not now has been withdrawn.
+// wasHandedOver reports whether the log has a dispensing of the item, even a withdrawn one.
 func wasHandedOver(p *prescriptions.Prescription, issue, item int) bool {
 	return slices.ContainsFunc(p.Changes, func(c prescriptions.Change) bool {
 		return slices.ContainsFunc(c.Steps, func(s prescriptions.Step) bool {

@@ -9,14 +9,13 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// fixtureNames are the messages that fuzzing begins with.
+// fixtureNames lists the seed corpus.
 var fixtureNames = []string{
 	"order.json", "erd-order.json", "cancel.json", "dispense.json", "erd-dispense.json", "return.json", "withdraw.json",
 	"claim.json", "release.json", "release-nominated.json", "update.json",
 }
 
-// FuzzMessage: whatever arrives is read or refused with an issue that can be sent, and
-// what is read of a message is read again of what is kept of it.
+// FuzzMessage checks that any input is parsed or rejected with an issue, and that a stored order parses the same way.
 func FuzzMessage(f *testing.F) {
 	for _, name := range fixtureNames {
 		f.Add(fixture(f, name))
@@ -55,7 +54,7 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// kept holds an order against what is read of its stored form.
+// kept compares an order with the result of parsing its stored form.
 func kept(t *testing.T, o prescriptions.Order) {
 	b, err := ReadBundle(o.Body)
 	if err != nil {
@@ -83,7 +82,7 @@ func kept(t *testing.T, o prescriptions.Order) {
 	}
 }
 
-// sendable: an error is one that a client can be told.
+// sendable checks that an error can be returned to a client.
 func sendable(t *testing.T, err error) {
 	t.Helper()
 	if err == nil {
@@ -95,7 +94,7 @@ func sendable(t *testing.T, err error) {
 	}
 }
 
-// FuzzQuery: whatever is asked of the trackers is read or refused.
+// FuzzQuery checks that any tracker query is parsed or rejected.
 func FuzzQuery(f *testing.F) {
 	f.Add("identifier=E725A8-A83008-E4287S&business-status=0001&authored-on=ge2026-01-01")
 	f.Add("patient:identifier=https://fhir.nhs.uk/Id/nhs-number%7C9995000008&authored-on=le2026-01-01T00:00:00Z&authored-on=eq2026")

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// The code systems that refusals name.
+// The code systems of errors.
 const (
 	spineSystem = "https://fhir.nhs.uk/CodeSystem/Spine-ErrorOrWarningCode"
 	epsSystem   = "https://fhir.nhs.uk/CodeSystem/EPS-IssueCode"
@@ -17,7 +17,7 @@ const (
 	httpCodes   = "https://fhir.nhs.uk/CodeSystem/http-error-codes"
 )
 
-// The HTTP statuses of answers.
+// The HTTP statuses of responses.
 const (
 	statusOK                  = 200
 	statusCreated             = 201
@@ -30,14 +30,14 @@ const (
 	statusInternalServerError = 500
 )
 
-// badValue is a refusal in words: 400, its text in diagnostics.
+// badValue returns a 400 error that has diagnostics but no code.
 func badValue(text string) *fhir.Issue { return inWords("error", "value", text) }
 
 func inWords(severity, kind, text string) *fhir.Issue {
 	return &fhir.Issue{Status: statusBadRequest, Severity: severity, Type: kind, Diagnostics: text}
 }
 
-// coded is a refusal with a code: 400, its text in display.
+// coded returns a 400 error with a coding.
 func coded(kind, system string, code, display string) *fhir.Issue {
 	return &fhir.Issue{
 		Status: statusBadRequest, Severity: "error", Type: kind,
@@ -53,7 +53,7 @@ func invalidValue(field string) *fhir.Issue {
 	return coded("value", spineSystem, "INVALID_VALUE", "Invalid value of "+field)
 }
 
-// NumberInvalidated is the refusal of an order for a number that is nobody's any more.
+// NumberInvalidated returns the error for an order with an invalidated NHS number.
 func NumberInvalidated() error { return invalidValue("Patient.identifier") }
 
 func wrongType(want string) *fhir.Issue {
@@ -64,7 +64,7 @@ func requiredField(name string) *fhir.Issue {
 	return badValue("Required field " + name + " is missing.")
 }
 
-// parse reads JSON, and puts what is wrong with it into the service's words.
+// parse parses JSON, and returns errors in the service's format.
 func parse(body []byte) (*fhir.Value, error) {
 	root, err := fhir.ParseJSON(body)
 	return root, unparsed(err)
@@ -78,7 +78,7 @@ func unparsed(err error) error {
 	return err
 }
 
-// The codes that stand in more than one place.
+// Error codes.
 const (
 	codeUnprocessable = "FAILURE_TO_PROCESS_MESSAGE"
 	codeRepeatCount   = "INVALID_REPEAT_COUNT"
@@ -86,8 +86,7 @@ const (
 	codeDispenser     = "PRESCRIPTION_WITH_ANOTHER_DISPENSER"
 )
 
-// refusals says how each refusal of package prescriptions is answered. A refusal without
-// a line is a defect, which the test of this table finds.
+// refusals maps each rejection to its response. A test checks that none is missing.
 var refusals = map[prescriptions.Refusal]*fhir.Issue{
 	prescriptions.NotFound:              coded("not-found", spineSystem, "RESOURCE_NOT_FOUND", "Resource not found"),
 	prescriptions.OtherPerson:           coded("processing", spineSystem, "INVALID_RESOURCE_ID", "The prescription is not this patient's"),
@@ -111,8 +110,8 @@ var refusals = map[prescriptions.Refusal]*fhir.Issue{
 	}),
 }
 
-// Refused is the answer to a message that was refused; false for an error that is no
-// refusal. NO_MORE_PRESCRIPTIONS is information and 200.
+// Refused converts a rejection to an issue, and reports false for any other error. NO_MORE_PRESCRIPTIONS has status
+// 200.
 func Refused(err error) (*fhir.Issue, bool) {
 	var r prescriptions.Refusal
 	if !errors.As(err, &r) {
@@ -127,18 +126,18 @@ func Refused(err error) (*fhir.Issue, bool) {
 	return issue, ok
 }
 
-// NotOfPerson is the answer to a cancellation for another patient than the prescription's.
+// NotOfPerson returns the error for a cancellation that names the wrong patient.
 func NotOfPerson() *fhir.Issue {
 	return coded("processing", statusCodes, "R-5000",
 		"Unable to process message. Information missing or invalid - Mismatch between prescription and cancellation NHSNumber")
 }
 
-// NothingToCancel is the answer to a cancellation of what there is not.
+// NothingToCancel returns the error for a cancellation of an unknown prescription or item.
 func NothingToCancel() *fhir.Issue {
 	return coded("not-found", statusCodes, "R-0008", "Prescription/item not found")
 }
 
-// Unauthorised is the 401 of a request that does not say who calls.
+// Unauthorised returns the 401 error for an unauthenticated caller.
 func Unauthorised(r *access.Refusal) *fhir.Issue {
 	return &fhir.Issue{
 		Status: statusUnauthorized, Severity: "error", Type: "forbidden",
@@ -151,12 +150,12 @@ func forbidden(text string) *fhir.Issue {
 	return &fhir.Issue{Status: statusForbidden, Severity: "error", Type: "forbidden", Diagnostics: text}
 }
 
-// NotTracked is the 404 of the clinical tracker.
+// NotTracked returns the clinical tracker's 404 error.
 func NotTracked() *fhir.Issue {
 	return &fhir.Issue{Status: statusNotFound, Severity: "error", Type: "not-found", Diagnostics: "Prescription not found"}
 }
 
-// trackerCodes are what the clinical tracker's refusals are called by their status.
+// trackerCodes holds the clinical tracker's error code for each HTTP status.
 var trackerCodes = map[int]fhir.Coding{
 	statusBadRequest:          {System: httpCodes, Code: "BAD_REQUEST", Display: "400: The Server was unable to process the request."},
 	statusForbidden:           {System: httpCodes, Code: "FORBIDDEN", Display: "403: Failed to Authenticate with the Server."},
@@ -164,8 +163,7 @@ var trackerCodes = map[int]fhir.Coding{
 	statusInternalServerError: {System: httpCodes, Code: "SERVER_ERROR", Display: "500: The Server has encountered an error processing the request."},
 }
 
-// InTrackerWords is an issue as the clinical tracker says it: one without a code has that
-// of its status.
+// InTrackerWords adds the clinical tracker's code to an issue that has none.
 func InTrackerWords(i *fhir.Issue) *fhir.Issue {
 	own := *i
 	if own.Coding.Code == "" {
@@ -174,7 +172,7 @@ func InTrackerWords(i *fhir.Issue) *fhir.Issue {
 	return &own
 }
 
-// updateIssue is why an entry of a status update was refused.
+// updateIssue returns the issue for a rejected entry of a status update, or nil for any other error.
 func updateIssue(err error) *fhir.Issue {
 	var issue *fhir.Issue
 	if errors.As(err, &issue) {
@@ -190,22 +188,20 @@ func updateIssue(err error) *fhir.Issue {
 	return nil
 }
 
-// IsRefusal reports whether an error is an answer to an entry of a status update, and not
-// a failure of the whole.
+// IsRefusal reports whether err rejects one entry of a status update, rather than failing the request.
 func IsRefusal(err error) bool { return updateIssue(err) != nil }
 
-// UnknownPath is the answer to a path that the service does not have.
+// UnknownPath returns the 404 error for an unknown path.
 func UnknownPath() *fhir.Issue {
 	return &fhir.Issue{Status: statusNotFound, Severity: "error", Type: "not-found", Diagnostics: "The path is not one of the service's"}
 }
 
-// MethodNotAllowed is the answer to a method that a path does not have.
+// MethodNotAllowed returns the 405 error.
 func MethodNotAllowed() *fhir.Issue {
 	return &fhir.Issue{Status: statusMethodNotAllowed, Severity: "error", Type: "not-supported", Diagnostics: "The method is not supported by this path"}
 }
 
-// InOwnWords puts an issue of the edge itself, such as that of a node without a leader,
-// into the service's words.
+// InOwnWords translates a server error to the service's error format.
 func InOwnWords(i *fhir.Issue) *fhir.Issue {
 	own := *i
 	own.Severity, own.Coding, own.Text, own.Expression = "error", fhir.Coding{}, "", nil
@@ -221,5 +217,5 @@ func InOwnWords(i *fhir.Issue) *fhir.Issue {
 	return &own
 }
 
-// BadIssueNumber is the refusal of an issue number that is none.
+// BadIssueNumber returns the error for a malformed issueNumber parameter.
 func BadIssueNumber() *fhir.Issue { return badValue("issueNumber does not match required format.") }

@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// fixtures are the messages that the transcripts of the whole are made of.
+// fixtures is the folder with the messages of the end-to-end transcripts.
 const fixtures = "../../../../cmd/vertebra/testdata/cases/eps"
 
 var noon = time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
@@ -132,7 +132,6 @@ func TestOthersAreRead(t *testing.T) {
 	}
 }
 
-// TestEveryRefusalHasAnAnswer: the two that are no 400 of this table are answered apart.
 func TestEveryRefusalHasAnAnswer(t *testing.T) {
 	for r := prescriptions.NotFound; r.Error() != "prescriptions: refused"; r++ {
 		issue, ok := Refused(r)
@@ -250,7 +249,7 @@ func TestVerificationSaysWhichOrderFails(t *testing.T) {
 	}
 }
 
-// TestAFailedReleaseSaysSo: the outcome stands before the order, and only orders count.
+// The OperationOutcome precedes the failed order, and the total counts only orders.
 func TestAFailedReleaseSaysSo(t *testing.T) {
 	p := &prescriptions.Prescription{ID: "E725A8-A83008-E4287S", Course: prescriptions.Acute, Issues: make([]prescriptions.Issue, 1)}
 	results := []prescriptions.Result{{Prescription: p, Issue: 1, Failed: true, Body: fixture(t, "order.json")}}
@@ -265,8 +264,7 @@ func TestAFailedReleaseSaysSo(t *testing.T) {
 	}
 }
 
-// TestAReleaseIsAnsweredAsOfThen: the answer's date and items are the release's, not the
-// prescription's of today.
+// The response has the time and item statuses of the release, not the current ones.
 func TestAReleaseIsAnsweredAsOfThen(t *testing.T) {
 	p := &prescriptions.Prescription{
 		ID: "E725A8-A83008-E4287S", Course: prescriptions.Acute,
@@ -284,7 +282,7 @@ func TestAReleaseIsAnsweredAsOfThen(t *testing.T) {
 	}
 }
 
-// TestAListHasWhomItNames: of a merged number some prescriptions are of the other.
+// After a merge, the Bundle must include a Patient for each NHS number that it references.
 func TestAListHasWhomItNames(t *testing.T) {
 	var found []Shown
 	for _, person := range []record.Subject{"9995000008", "9995000008", "9000000009"} {
@@ -304,7 +302,7 @@ func TestAListHasWhomItNames(t *testing.T) {
 	}
 }
 
-// TestWhatLacksThePrescriptionIsNamed: the refusal names the resource that has to say it.
+// The error for a missing prescription ID names the resource that lacks it.
 func TestWhatLacksThePrescriptionIsNamed(t *testing.T) {
 	without := func(file string, strip func(*fhir.Value)) []byte {
 		root := tree(t, fixture(t, file))
@@ -347,8 +345,7 @@ func TestADispenseNotificationSaysWhose(t *testing.T) {
 	}
 }
 
-// TestAClaimMadeAnewIsTheSame: with other names for its details, and those in another order. Another amount,
-// payer or number of items is another claim.
+// A claim with regenerated IDs and reordered details is a retry. One with another amount, payer or item count is not.
 func TestAClaimMadeAnewIsTheSame(t *testing.T) {
 	made := func(change func(details *fhir.Value)) []byte {
 		root := tree(t, fixture(t, "claim.json"))
@@ -381,8 +378,7 @@ func TestAClaimMadeAnewIsTheSame(t *testing.T) {
 	}
 }
 
-// TestANotificationMadeAnewIsTheSame: with other names for its resources and the lines in another order.
-// Another medicine, also where a line only refers to it, and another payer are another notification.
+// A notification with regenerated IDs and reordered lines is a retry. One with another medicine or payer is not.
 func TestANotificationMadeAnewIsTheSame(t *testing.T) {
 	const reference = "urn:uuid:medication"
 	made := func(change func(b *Bundle, line *fhir.Value)) []byte {
@@ -434,7 +430,7 @@ func TestANotificationMadeAnewIsTheSame(t *testing.T) {
 	}
 }
 
-// TestWhoReleases: a user gives an agent. Pharmacies' systems collect without anyone.
+// A user's release needs an agent, and an application's does not.
 func TestWhoReleases(t *testing.T) {
 	for _, name := range []string{"release.json", "release-nominated.json"} {
 		root := tree(t, fixture(t, name))

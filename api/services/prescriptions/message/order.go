@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The limits of an order (contract 2.4).
+// The limits of an order.
 const (
 	mostItems        = 4
 	mostRepeats      = 99
@@ -55,7 +55,7 @@ func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.O
 	return o, nil
 }
 
-// sameBy is what reports whether the body of another message says the same as this one.
+// sameBy returns a function that reports whether another message has the same canonical form as b.
 func (b *Bundle) sameBy(said func(*Bundle) []string) func(body []byte) bool {
 	return func(body []byte) bool {
 		other, err := ReadBundle(body)
@@ -63,17 +63,17 @@ func (b *Bundle) sameBy(said func(*Bundle) []string) func(body []byte) bool {
 	}
 }
 
-// names are how the resources of one message are called, which says nothing of what is given.
+// names matches the IDs, references and timestamps that a client may regenerate when it resends a message.
 var names = regexp.MustCompile(`<id>[^<]*</id>|<reference>(urn:|#)[^<]*</reference>|<lastUpdated>[^<]*</lastUpdated>`)
 
-// said is what is signed of an order, in one form also for who put it together anew to send it again.
+// said returns a canonical form of an order's signed content, for recognising a retry.
 func said(b *Bundle) []string {
 	parts := strings.SplitAfter(names.ReplaceAllString(string(fragments(b)), ""), "</Fragment>")
 	slices.Sort(parts) // the items have no order
 	return parts
 }
 
-// checkOrder looks at the shape and at what the items must have in common.
+// checkOrder checks the structure of an order, and the fields that its items must share.
 func checkOrder(b *Bundle, requests []*fhir.Value) error {
 	if err := checkIntent(requests); err != nil {
 		return err
@@ -94,7 +94,7 @@ func checkOrder(b *Bundle, requests []*fhir.Value) error {
 	if err := agreeAll(requests, common[:]); err != nil {
 		return err
 	}
-	// No two items have one id.
+	// Item IDs must be unique.
 	seen := map[string]bool{}
 	for _, r := range requests {
 		id := strings.ToUpper(identifier(r, itemNumberSystem))
@@ -162,8 +162,8 @@ func extended(prefix, url string, of func(*fhir.Value) *fhir.Value) path {
 func itself(v *fhir.Value) *fhir.Value          { return v }
 func dispenseRequest(v *fhir.Value) *fhir.Value { return v.Get("dispenseRequest") }
 
-// common and commonOfRepeats are what all items of an order agree on; the second of
-// repeat dispensing, which needs all of it.
+// common lists the fields that must be equal in all items. For repeat dispensing, those in commonOfRepeats must be
+// present and equal.
 var (
 	common = [...]path{
 		member("groupIdentifier"), member("category"), member("authoredOn"), member("subject"), member("requester"),
@@ -175,7 +175,7 @@ var (
 		member("dispenseRequest", "numberOfRepeatsAllowed"), member("dispenseRequest", "validityPeriod"),
 		member("dispenseRequest", "expectedSupplyDuration"),
 	}
-	// reviewed is when the prescriber looks at the prescription again. Not all say so.
+	// reviewed is the optional extension with the review date.
 	reviewed = extended("", extRepeatInformation, itself)
 )
 
@@ -188,7 +188,7 @@ func agreeAll(requests []*fhir.Value, paths []path) error {
 	return nil
 }
 
-// checkPractitioner looks at who prescribes and for whom.
+// checkPractitioner checks the prescriber's role and organisation.
 func checkPractitioner(b *Bundle, r *fhir.Value) error {
 	role := b.resolve(r.Get("requester"), r)
 	if r.Get("requester") == nil || kind(role) != "PractitionerRole" {
@@ -205,8 +205,7 @@ func checkPractitioner(b *Bundle, r *fhir.Value) error {
 	return nil
 }
 
-// readNames reads whom the prescription is for and who prescribes it, and its ids but
-// for the short one.
+// readNames reads the message ID, patient, long-form ID, prescriber, prescription type and nomination.
 func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
 	r := requests[0]
 	if o.Message, err = b.messageID(); err != nil {
@@ -227,7 +226,7 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 	if err = checkLengths(keptText{`MedicationRequest.extension("` + extPrescriptionType + `")`, o.Type}); err != nil {
 		return err
 	}
-	// Which site is to dispense. Of a kind of site one is named.
+	// A site type other than noNomination requires a nominated dispenser.
 	o.SiteType = text(extension(r.Get("dispenseRequest"), extSiteType), "valueCoding", "code")
 	switch o.SiteType {
 	case noNomination:
@@ -246,7 +245,7 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 	return nil
 }
 
-// noNomination is the site type of a prescription that is nobody's in particular.
+// noNomination is the site type of a prescription without a nominated dispenser.
 const noNomination = "0004"
 
 // person returns the NHS number of a resource's subject, which is a reference to the Patient or an identifier.
@@ -305,7 +304,7 @@ func unprocessable(why string) error {
 // readCourse reads the course of therapy and, for repeat dispensing, the number of issues.
 func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err error) {
 	const repeatsPath = "MedicationRequest.dispenseRequest.numberOfRepeatsAllowed"
-	// All items are of one course, or of acute and continuous, which counts as acute.
+	// All items must have the same course, except that a mix of acute and continuous counts as acute.
 	var course prescriptions.Course
 	for _, r := range requests {
 		c := itemCourse(r)
@@ -345,7 +344,7 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 		o.Issues = spineCount(allowed)
 		return nil
 	}
-	for _, r := range requests { // repeat prescribing has one issue a message, however many there may be
+	for _, r := range requests { // a continuous item may state repeats, but still has one issue
 		if n, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed")); itemCourse(r) == prescriptions.Acute && ok && n != 0 {
 			return locate(coded("value", epsSystem, codeRepeatCount, "Acute prescriptions have no repeats"), repeatsPath)
 		}
@@ -353,7 +352,7 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 	return nil
 }
 
-// itemCourse is the course of one item; zero for what is none.
+// itemCourse returns an item's course of therapy, or 0 if it is unknown.
 func itemCourse(r *fhir.Value) prescriptions.Course {
 	return courses[text(r, "courseOfTherapyType", "coding", "code")]
 }
@@ -362,8 +361,7 @@ var courses = map[string]prescriptions.Course{
 	"acute": prescriptions.Acute, "continuous": prescriptions.Repeat, "continuous-repeat-dispensing": prescriptions.RepeatDispensing,
 }
 
-// readDates reads when the prescription was written, from when to when it holds, and
-// for how long an issue lasts.
+// readDates reads the order date, the validity period and the supply duration.
 func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error {
 	r := requests[0]
 	period := at(r, "dispenseRequest", "validityPeriod")
@@ -376,7 +374,7 @@ func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 			continue
 		}
 		t, ok := moment(d.v)
-		if !ok || t.Unix() <= 0 { // timers know no time before 1970, and its first moment is kept as none
+		if !ok || t.Unix() <= 0 { // timers and the codec need a positive Unix time
 			return coded("value", epsSystem, "INVALID_DATE_FORMAT", "Invalid date in MedicationRequest."+d.name)
 		}
 		*d.to = t
@@ -407,7 +405,7 @@ func readItems(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 			Issues:     o.Issues,
 		}
 		allowed, _ := repeats(at(r, "basedOn"))
-		if own := spineCount(allowed); own >= 1 && own < o.Issues { // as many as its own repeat information allows, or all
+		if own := spineCount(allowed); own >= 1 && own < o.Issues { // an item may have fewer issues than the order
 			item.Issues = own
 		}
 		if err := checkLengths(keptText{"MedicationRequest.medication", item.Code}, keptText{"MedicationRequest.medication", item.Medication}); err != nil {
@@ -418,7 +416,7 @@ func readItems(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 	return nil
 }
 
-// medication is the CodeableConcept of what an item or a line is of, in it or referred to.
+// medication returns the medicine's CodeableConcept, whether it is inline or in a referenced Medication.
 func (b *Bundle) medication(v *fhir.Value) *fhir.Value {
 	if concept := v.Get("medicationCodeableConcept"); concept != nil {
 		return concept

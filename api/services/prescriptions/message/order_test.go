@@ -10,7 +10,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// changed returns an order whose items were changed, each in the same way.
+// changed returns an order after applying change to each item.
 func changed(t *testing.T, change func(request *fhir.Value)) *fhir.Value {
 	t.Helper()
 	root := tree(t, fixture(t, "order.json"))
@@ -20,7 +20,7 @@ func changed(t *testing.T, change func(request *fhir.Value)) *fhir.Value {
 	return root
 }
 
-// TestWhatIsWrongWithAnOrderIsNamed: a refusal says which field it is about.
+// Each error names the invalid field.
 func TestWhatIsWrongWithAnOrderIsNamed(t *testing.T) {
 	twice := tree(t, fixture(t, "order.json"))
 	twice.Get("entry").Items = append(twice.Get("entry").Items, twice.Get("entry").At(1))
@@ -52,7 +52,7 @@ func TestANominationMayBeAReference(t *testing.T) {
 	}
 }
 
-// TestOnlyAcuteItemsHaveNoRepeats: of acute and continuous items together, in either order.
+// In a mix of acute and continuous items, only the acute ones must have no repeats.
 func TestOnlyAcuteItemsHaveNoRepeats(t *testing.T) {
 	for continuous := range 2 {
 		for repeated := range 2 {
@@ -67,7 +67,7 @@ func TestOnlyAcuteItemsHaveNoRepeats(t *testing.T) {
 	}
 }
 
-// TestWhoCannotBeKeptIsRefused: in each message, whoever sends it.
+// Every kind of message rejects a sender whose details cannot be stored.
 func TestWhoCannotBeKeptIsRefused(t *testing.T) {
 	for _, name := range fixtureNames {
 		sender := "VNE51"
@@ -87,8 +87,7 @@ func TestWhoCannotBeKeptIsRefused(t *testing.T) {
 	}
 }
 
-// TestAnOrderMadeAnewIsTheSame: a system that sends an order again may put it together once more, with
-// other names for its resources and the items in another order. Another dose is another order.
+// An order with regenerated IDs and reordered items is a retry. One with another dose is not.
 func TestAnOrderMadeAnewIsTheSame(t *testing.T) {
 	body := fixture(t, "order.json")
 	first := orderOf(t, body, Signatures{})
@@ -107,9 +106,8 @@ func TestAnOrderMadeAnewIsTheSame(t *testing.T) {
 	}
 }
 
-// TestWhatRepeatDispensingNeeds: the number of repeats, for how long it holds and how long each
-// issue lasts. When the prescriber looks at it again need not be said; where the first item says
-// it, all do.
+// Repeat dispensing requires the number of repeats, the validity period and the supply duration. The review date is
+// optional, but if the first item has it, all must.
 func TestWhatRepeatDispensingNeeds(t *testing.T) {
 	without := func(name string) func(int, *fhir.Value) {
 		return func(_ int, r *fhir.Value) { r.Get("dispenseRequest").Delete(name) }

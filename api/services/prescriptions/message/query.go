@@ -10,8 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Query is a GET /Task that was found right. ID and Person are empty where they are not
-// asked for; one of them is not.
+// Query is a validated GET /Task. At least one of ID and Person is set.
 type Query struct {
 	ID     prescriptions.ID
 	Person record.Subject
@@ -23,14 +22,13 @@ type Query struct {
 
 const authoredOn = "authored-on"
 
-// taskParameters are the parameters of GET /Task with the system that their value has.
+// taskParameters lists the parameters of GET /Task and their token systems.
 var taskParameters = []struct{ name, system string }{
 	{"identifier", orderNumberSystem}, {"focus:identifier", orderNumberSystem}, {"patient:identifier", nhsNumberSystem},
 	{"business-status", businessStatusSystem}, {authoredOn, ""},
 }
 
-// ParseQuery reads the parameters of GET /Task. At least one of the first three is
-// needed: they say whom, or what, it is about.
+// ParseQuery parses the parameters of GET /Task, which must name a prescription or a patient.
 func ParseQuery(parameters map[string][]string) (q Query, err error) {
 	given := map[string]string{}
 	for _, p := range taskParameters {
@@ -58,7 +56,7 @@ func ParseQuery(parameters map[string][]string) (q Query, err error) {
 	return q, q.dates(parameters[authoredOn])
 }
 
-// isolate reads what the query is about. Two ids that differ name nothing.
+// isolate reads the prescription ID and the NHS number. It rejects two different IDs.
 func (q *Query) isolate(given map[string]string) error {
 	task, byTask := given["identifier"]
 	focus, byFocus := given["focus:identifier"]
@@ -75,7 +73,7 @@ func (q *Query) isolate(given map[string]string) error {
 	if byFocus {
 		var err error
 		if plain, spaced := strings.CutSuffix(focus, " "); spaced {
-			focus = plain + "+" // an unescaped plus of a URL arrives as a space
+			focus = plain + "+" // an unescaped plus sign arrives as a space
 		}
 		if q.ID, err = parseID(focus); err != nil {
 			return err
@@ -91,7 +89,7 @@ func (q *Query) isolate(given map[string]string) error {
 	return nil
 }
 
-// dates reads authored-on, each of which bounds the time or names a day.
+// dates intersects the ranges of all authored-on values.
 func (q *Query) dates(values []string) error {
 	for _, value := range values {
 		prefix, day := params.CutPrefix(value)
@@ -110,8 +108,7 @@ func (q *Query) dates(values []string) error {
 	return nil
 }
 
-// span is the time that a date or dateTime covers: from its first moment to before the
-// first that it does not.
+// span returns the half-open interval that a date or dateTime covers at its precision.
 func span(s string) (from, end time.Time, ok bool) {
 	for _, form := range [...]struct {
 		layout              string
@@ -129,15 +126,14 @@ func span(s string) (from, end time.Time, ok bool) {
 	return time.Time{}, time.Time{}, false
 }
 
-// Wants reports whether a prescription that was found by id or person has the status and the
-// date that the query asks for.
+// Wants reports whether a prescription matches the query's status and dates.
 func (q Query) Wants(p *prescriptions.Prescription) bool {
 	return (q.Status == prescriptions.NoStatus || p.CurrentIssue().Status == q.Status) &&
 		(q.From.IsZero() || !p.Written.Before(q.From)) &&
 		(q.Until.IsZero() || !p.Written.After(q.Until))
 }
 
-// ClinicalQuery is a GET /RequestGroup that was found right: one of both is given.
+// ClinicalQuery is a validated GET /RequestGroup. Exactly one field is set.
 type ClinicalQuery struct {
 	ID     prescriptions.ID
 	Person record.Subject
@@ -161,7 +157,7 @@ func ParseClinicalQuery(parameters map[string][]string) (q ClinicalQuery, err er
 	return q, nil
 }
 
-// ParseClinicalID reads a prescription's id as the clinical tracker is asked for it.
+// ParseClinicalID parses a prescription ID from a URL, and returns the clinical tracker's errors.
 func ParseClinicalID(text string) (prescriptions.ID, error) {
 	if len(text) > 0 && text[len(text)-1] == ' ' {
 		text = text[:len(text)-1] + "+"

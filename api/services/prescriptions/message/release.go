@@ -5,11 +5,10 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Parameters is a release that was read but not yet found right.
+// Parameters is a release request that has been parsed but not validated.
 type Parameters struct{ root *fhir.Value }
 
-// ReadRelease reads the body of a POST /Task/$release as far as is needed to say whether
-// it names a prescription, which decides who may send it.
+// ReadRelease parses a release far enough to tell whether it names a prescription, which authorisation depends on.
 func ReadRelease(body []byte) (Parameters, error) {
 	root, err := parse(body)
 	if err != nil {

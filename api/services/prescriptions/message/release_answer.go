@@ -9,9 +9,8 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Released is the answer to a release: Parameters with what was given out and what was
-// not because its signature fails. It is dated as of when the last of them was given, and
-// says what the items were then: it is the same whenever the release comes again.
+// Released returns the response to a release, with one Bundle for the released orders and one for those with invalid
+// signatures. It uses the times and statuses of the release, so a retry gets the same response.
 func Released(response string, results []prescriptions.Result) []byte {
 	var at time.Time
 	var passed, failed []fhir.Entry
@@ -40,7 +39,7 @@ func Released(response string, results []prescriptions.Result) []byte {
 		[]byte(`}]}`))
 }
 
-// signatureOutcome says why an order was not given out.
+// signatureOutcome returns the OperationOutcome for an order with an invalid signature.
 func signatureOutcome(id, order string, at time.Time) *fhir.Value {
 	issue := fhir.Object("severity", "error", "code", "invalid",
 		"details", fhir.Object("coding", list(coding(spineSystem, "INVALID_VALUE", "Signature is invalid."))),
@@ -51,8 +50,7 @@ func signatureOutcome(id, order string, at time.Time) *fhir.Value {
 		"issue", list(issue))
 }
 
-// releasedOrder is the order as it was sent, with what has become of its items and, of
-// repeat dispensing, which issue it is.
+// releasedOrder returns the original order with the item statuses and, for repeat dispensing, the issue number.
 func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	order := stored(r.Body)
 	if order == nil {
@@ -90,7 +88,7 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	return order
 }
 
-// addExtension gives a resource an extension in place of one of the same URL.
+// addExtension appends an extension, and removes any other with the same URL.
 func addExtension(v, e *fhir.Value) {
 	url := e.Get("url").Str()
 	extensions := fhir.NewArray()
@@ -103,8 +101,8 @@ func addExtension(v, e *fhir.Value) {
 	v.Set("extension", extensions)
 }
 
-// Held is the refusal of what another pharmacy has: the OperationOutcome that says who
-// that is. It has parts that no other refusal has.
+// Held returns the error response for a prescription that another pharmacy has. It contains that pharmacy's
+// Organization, which an fhir.Issue cannot express.
 func Held(holder prescriptions.Holder, now time.Time) fhir.Answer {
 	issue := refusals[prescriptions.AnotherDispenser]
 	owner := stored(holder.Owner)

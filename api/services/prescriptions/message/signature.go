@@ -14,23 +14,22 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Signatures is what is asked of an order's signature. The zero value asks that there is
-// one, and does not look at what is in it.
+// Signatures is the policy for the signatures of orders. The zero value requires a signature but does not verify it.
 type Signatures struct {
-	// Unsigned: there need be none.
+	// Unsigned accepts orders without a signature.
 	Unsigned bool
-	// Verified: it is the signature, by the key of the certificate in it, of what the order
-	// says. An order whose signature is not is kept, and fails when it is released.
+	// Verified checks the signature against its embedded certificate. An order that fails is stored, and its release
+	// fails.
 	Verified bool
-	// Authorities certify who may sign; nil for anybody.
+	// If set, Authorities must have issued the certificate.
 	Authorities Authorities
 }
 
-// Authorities are who certifies prescribers, as of now. It is safe for concurrent use.
+// Authorities provides the current CAs for prescribers. It must be safe for concurrent use.
 type Authorities interface {
-	// Roots are their certificates.
+	// Roots returns the CA certificates.
 	Roots() *x509.CertPool
-	// Revoked is since when a certificate counts no longer; zero: it does.
+	// Revoked returns when a certificate was revoked, or zero.
 	Revoked(*x509.Certificate) time.Time
 }
 
@@ -46,8 +45,7 @@ func (s Signatures) check(b *Bundle, now time.Time) (fails bool, err error) {
 	return s.Verified && s.verify(b, data, now) != "", nil
 }
 
-// algorithm is one way of signing. SHA-1 is of old: it is still accepted from systems that
-// have not changed, and never asked for.
+// algorithm is a signature algorithm. SHA-1 is accepted from older systems, but $prepare never requests it.
 type algorithm struct {
 	name              string
 	signature, digest string
@@ -70,8 +68,7 @@ func (a algorithm) sum(data []byte) []byte {
 
 const canonical = "http://www.w3.org/2001/10/xml-exc-c14n#"
 
-// signedInfo is what is signed, in canonical form: it names the digest of the order and
-// how it was made.
+// signedInfo returns the canonical SignedInfo element, which is the input to the signature.
 func (a algorithm) signedInfo(digest string) string {
 	return `<SignedInfo xmlns="http://www.w3.org/2000/09/xmldsig#">` +
 		`<CanonicalizationMethod Algorithm="` + canonical + `"></CanonicalizationMethod>` +
@@ -101,12 +98,10 @@ func Prepare(b *Bundle, now time.Time) ([]byte, error) {
 		parameter("algorithm", a.name))).JSON(), nil
 }
 
-// fragments is what of an order is signed, in one form whatever the order of members in
-// its JSON: its ids, when and by whom it was written, for whom, and each item with all
-// that says what is to be given and by whom, also where the item only refers to it.
+// fragments returns the signed content of an order in canonical form: its IDs, date, prescriber, patient and items,
+// including the medicines and dispenser that they reference.
 //
-// It is made of the FHIR and not of the HL7 v3 message that the public service translates
-// to before it hashes: a digest of theirs is not one of ours.
+// The national service hashes an HL7 v3 translation instead, so its digests are not valid here.
 func fragments(b *Bundle) []byte {
 	requests := b.resources("MedicationRequest")
 	r := requests[0]
@@ -135,7 +130,7 @@ func fragments(b *Bundle) []byte {
 	return append(out, `</FragmentsToBeHashed>`...)
 }
 
-// element appends a value as XML: members in the order of their names.
+// element appends a value as XML, with its fields sorted by name.
 func element(out []byte, name string, v *fhir.Value) []byte {
 	if v == nil {
 		return out
@@ -175,17 +170,16 @@ const (
 	certificateRevoked   = "Certificate is revoked"
 )
 
-// maxSignerBits bounds the keys that are verified with. Anybody's certificate may be sent, twice the length costs four
-// times as much, and a body has room for one that takes minutes.
+// maxSignerBits limits the size of a key. The client supplies it, and verification time is quadratic in its length, so
+// a huge key could take minutes.
 const maxSignerBits = 8192
 
-// verify says why data is not the signature of an order; "" when it is.
+// verify returns why a signature is invalid, or "" if it is valid.
 //
-// What is signed is written anew from what the signature says of itself and not taken as
-// it came: what is hashed is then what was read, however the XML was wrapped.
+// It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
 //
-// The certificate must not have been revoked when the order came: who has stolen a key
-// writes any date. Where came is zero it is one that came long ago, and counts by its date.
+// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. For a stored order
+// came is zero, and the signing time is used.
 func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 	raw, err := base64.StdEncoding.DecodeString(stripped(data))
 	if err != nil {
@@ -243,8 +237,7 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	return ""
 }
 
-// certified says why a certificate with which something was signed does not count, where
-// there are authorities; "" when it does.
+// certified returns why a certificate is not trusted, or "" if it is or no CAs are configured.
 func certified(by Authorities, certificate *x509.Certificate, signed, came time.Time) string {
 	if by == nil {
 		return ""
@@ -259,7 +252,7 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	return ""
 }
 
-// Hold reports whether a stored order still is what its prescriber signed, where signatures are verified.
+// Hold reports whether a stored order has a valid signature. It is always true if signatures are not verified.
 func (s Signatures) Hold(order []byte) bool {
 	if !s.Verified {
 		return true

@@ -20,7 +20,7 @@ type signer struct {
 	certificate *x509.Certificate
 }
 
-// newSigner returns one that another certifies, or with nil its own authority.
+// newSigner returns a signer certified by another, or a self-signed one if by is nil.
 func newSigner(t *testing.T, by *signer) *signer {
 	t.Helper()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -46,7 +46,7 @@ func newSigner(t *testing.T, by *signer) *signer {
 	return &signer{key, certificate}
 }
 
-// sign returns an order signed in one of the two ways.
+// sign returns the order with a signature.
 func (s *signer) sign(t *testing.T, a algorithm, order []byte) []byte {
 	t.Helper()
 	root := tree(t, order)
@@ -66,8 +66,7 @@ func (s *signer) sign(t *testing.T, a algorithm, order []byte) []byte {
 	return root.JSON()
 }
 
-// referringOrder is an order whose items refer to a medicine and to a pharmacy, which are
-// entries of their own.
+// referringOrder returns an order whose medicine and pharmacy are separate entries.
 func referringOrder(t *testing.T) *fhir.Value {
 	t.Helper()
 	const medicine, pharmacy = "33333333-3333-4333-8333-000000000001", "33333333-3333-4333-8333-000000000002"
@@ -96,7 +95,7 @@ func TestWhatItemsReferToIsSigned(t *testing.T) {
 	}
 }
 
-// oneAuthority certifies prescribers and has revoked the certificates of a time, if any.
+// oneAuthority is a CA. If revoked is set, all its certificates were revoked at that time.
 type oneAuthority struct {
 	*signer
 	revoked time.Time
@@ -110,8 +109,7 @@ func (a *oneAuthority) Roots() *x509.CertPool {
 
 func (a *oneAuthority) Revoked(*x509.Certificate) time.Time { return a.revoked }
 
-// TestARevokedPrescriberSignsNoMore: whatever date an order has that comes after the
-// revocation. What was signed before it still verifies.
+// An order that arrives after the revocation fails, whatever its date. Earlier orders still verify.
 func TestARevokedPrescriberSignsNoMore(t *testing.T) {
 	authority := &oneAuthority{signer: newSigner(t, nil)}
 	asked := Signatures{Verified: true, Authorities: authority}
@@ -133,8 +131,7 @@ func TestARevokedPrescriberSignsNoMore(t *testing.T) {
 	}
 }
 
-// TestAGiantKeySignsNothing: nothing is verified with it, which would take seconds here, and minutes with a key that
-// fills a body.
+// A huge key is rejected without verification, which could take minutes.
 func TestAGiantKeySignsNothing(t *testing.T) {
 	s := newSigner(t, nil)
 	giant := new(big.Int).Lsh(big.NewInt(1), 200_000)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// xmlSignature is what is read of a Provenance's signature.
+// xmlSignature holds the fields of an XML signature that verification needs.
 type xmlSignature struct {
 	XMLName         xml.Name `xml:"Signature"`
 	SignatureMethod struct {
@@ -20,8 +20,8 @@ type xmlSignature struct {
 	Certificate string `xml:"KeyInfo>X509Data>X509Certificate"`
 }
 
-// readSignature reads the XML of a signature, and reports whether it is one. The plain XML that signing libraries write is read
-// without encoding/xml; that has the last word on all else, and so on every refusal. FuzzSignatureXML holds the two to the same result.
+// readSignature parses an XML signature. A fast path handles the plain XML that signing libraries write, and leaves all
+// other input, and so every rejection, to encoding/xml. FuzzSignatureXML checks that both agree.
 func readSignature(raw []byte) (xmlSignature, bool) {
 	if x, ok := readPlainSignature(string(raw)); ok {
 		return x, true
@@ -31,7 +31,7 @@ func readSignature(raw []byte) (xmlSignature, bool) {
 	return x, err == nil
 }
 
-// plainDepth is deeper than the elements of a signature nest.
+// plainDepth is the nesting limit of the fast path.
 const plainDepth = 8
 
 // readPlainSignature reads XML in ASCII without declaration, comment, reference, CDATA or carriage return. It returns false for any
@@ -60,7 +60,7 @@ func readPlainSignature(s string) (x xmlSignature, ok bool) {
 			}
 			continue
 		}
-		if field != nil || depth == plainDepth { // an element within a text
+		if field != nil || depth == plainDepth { // mixed content, or nested too deeply
 			return x, false
 		}
 		open[depth], local[depth], s = cutName(rest)
@@ -83,7 +83,7 @@ func readPlainSignature(s string) (x xmlSignature, ok bool) {
 	}
 }
 
-// textAt is the field for the text of the element at a path; nil where there is none.
+// textAt returns the field that receives the text of the element at a path, or nil.
 func (s *xmlSignature) textAt(path []string) *string {
 	switch {
 	case len(path) == 2 && path[1] == "SignatureValue":
@@ -96,7 +96,7 @@ func (s *xmlSignature) textAt(path []string) *string {
 	return nil
 }
 
-// algorithmAt is the field for the attribute Algorithm of the element at a path; nil where there is none.
+// algorithmAt returns the field that receives the Algorithm attribute of the element at a path, or nil.
 func (s *xmlSignature) algorithmAt(path []string) *string {
 	switch {
 	case len(path) == 3 && [2]string(path[1:]) == [2]string{"SignedInfo", "SignatureMethod"}:
@@ -107,7 +107,7 @@ func (s *xmlSignature) algorithmAt(path []string) *string {
 	return nil
 }
 
-// cutName cuts a name of letters and digits, with one prefix at most. local is empty where there is none.
+// cutName consumes an alphanumeric name with an optional prefix. local is empty if there is no name.
 func cutName(s string) (name, local, rest string) {
 	start, end := 0, 0
 	for ; end < len(s); end++ {
@@ -143,12 +143,12 @@ func cutAttributes(s string, algorithm *string) (rest string, ok bool) {
 
 // The classes of bytes, a bit each.
 const (
-	plainXML  = 1 << iota // readPlainSignature takes it
-	unescaped             // it stands for itself in XML text
-	unspaced              // it is no part of white space
+	plainXML  = 1 << iota // accepted by readPlainSignature
+	unescaped             // needs no escaping in XML text
+	unspaced              // not white space
 )
 
-// classes are those of each byte.
+// classes holds the class bits of each byte.
 var classes = func() (of [256]uint8) {
 	for c := ' '; c <= '~'; c++ {
 		for class, without := range map[uint8]string{plainXML: "&]", unescaped: `&<>"'`, unspaced: " "} {
@@ -174,11 +174,11 @@ func appendText(out []byte, text string) []byte {
 		return append(out, text...)
 	}
 	escaped := bytes.NewBuffer(out)
-	_ = xml.EscapeText(escaped, []byte(text)) // a Buffer takes everything
+	_ = xml.EscapeText(escaped, []byte(text)) // writing to a Buffer cannot fail
 	return escaped.Bytes()
 }
 
-// stripped is text without white space, which base64 in XML may have anywhere.
+// stripped removes white space, which base64 in XML may have anywhere.
 func stripped(s string) string {
 	if onlyOf(s, unspaced) {
 		return s

@@ -29,7 +29,7 @@ func TestPlainSignaturesNeedNoReflection(t *testing.T) {
 	}
 }
 
-// FuzzSignatureXML: reading and escaping come to what encoding/xml does.
+// FuzzSignatureXML compares parsing and escaping with encoding/xml.
 func FuzzSignatureXML(f *testing.F) {
 	for _, text := range plainSignatures() {
 		f.Add(text)

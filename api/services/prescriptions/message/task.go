@@ -8,7 +8,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// The reasons of contract 2.7.
+// The valid reason codes.
 var (
 	returnReasons   = []string{"0001", "0002", "0003", "0004", "0005", "0006", "0007", "0008"}
 	withdrawReasons = []string{"QU", "MU", "DA", "PA", "OC", "ONC"}
@@ -42,7 +42,7 @@ func ParseTask(body []byte) (*prescriptions.Return, *prescriptions.Withdraw, err
 	}, nil
 }
 
-// checkTask looks at the shape, and returns the code of the reason.
+// checkTask checks the structure of a Task, and returns its reason code.
 func checkTask(task *fhir.Value) (reason string, err error) {
 	if kind(task) != "Task" {
 		return "", wrongType("Task")

@@ -8,13 +8,13 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// courses are FHIR's own, but for repeat dispensing.
+// The code systems for courses of therapy. Only repeat dispensing uses the NHS one.
 const (
 	courseSystem    = "http://terminology.hl7.org/CodeSystem/medicationrequest-course-of-therapy"
 	courseSystemNHS = codeSystems + "medicationrequest-course-of-therapy"
 )
 
-// courseOf is a course of therapy as trackers name it.
+// courseOf returns the Coding of a course of therapy.
 func courseOf(c prescriptions.Course) *fhir.Value {
 	switch c {
 	case prescriptions.RepeatDispensing:
@@ -25,7 +25,7 @@ func courseOf(c prescriptions.Course) *fhir.Value {
 	return coding(courseSystem, "acute", "Short course (acute) therapy")
 }
 
-// Tasks is the answer to GET /Task: a Task for each prescription, of its current issue.
+// Tasks returns the response to GET /Task, with a Task for the current issue of each prescription.
 func Tasks(found []*prescriptions.Prescription, id string, now time.Time) []byte {
 	entries := make([]fhir.Entry, len(found))
 	for i, p := range found {
@@ -80,7 +80,7 @@ func taskOf(p *prescriptions.Prescription) *fhir.Value {
 	return task
 }
 
-// output is the release and when something of it was last handed over.
+// output returns the Task.output with the release and the latest dispensing date, or nil before the release.
 func output(issue *prescriptions.Issue) *fhir.Value {
 	if issue.Release == "" {
 		return nil

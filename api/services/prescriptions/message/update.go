@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// progress is how far an item may be, in the words of the contract (2.12).
+// progress lists the valid business statuses of an update.
 var progress = []string{
 	"With Pharmacy", "With Pharmacy - Preparing Remainder", "Ready to Collect", "Ready to Collect - Partial",
 	"Ready to Dispatch", "Ready to Dispatch - Partial", "Collected", "Not Dispensed", "Dispatched",
@@ -21,12 +21,12 @@ const (
 	mostUpdates = 100
 )
 
-// UpdateEntry is one entry of a status update: an update, or why it is none.
+// UpdateEntry is one entry of a status update, with its error if it was rejected.
 type UpdateEntry struct {
 	FullURL string
 	Update  prescriptions.Update
 	Err     error
-	// Done: it was taken.
+	// Done reports that the update was stored.
 	Done bool
 }
 
@@ -93,8 +93,7 @@ func parseUpdate(task *fhir.Value) (u prescriptions.Update, err error) {
 
 func missingTask(what string) error { return badValue("Missing required field(s) - " + what + ".") }
 
-// readProgress reads how far the item is. Its words are compared whatever their case, as
-// the public examples have them in either.
+// readProgress reads the business status. It ignores case, because the national examples vary.
 func readProgress(u *prescriptions.Update, task *fhir.Value) error {
 	words := codingOf(task.Get("businessStatus"), progressSystem).Get("code").Str()
 	i := slices.IndexFunc(progress, func(known string) bool { return strings.EqualFold(known, words) })
@@ -116,12 +115,12 @@ func readProgress(u *prescriptions.Update, task *fhir.Value) error {
 	return nil
 }
 
-// Updated is the answer to a status update: each entry's outcome, under the status of the
-// first that failed, or 201. Where one has failed the others were not done either.
+// Updated returns the response to a status update, with an outcome for each entry. Its HTTP status is that of the first
+// failed entry, or 201.
 func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
 	status := statusCreated
 	if len(entries) == 0 {
-		status = statusOK // nothing was made
+		status = statusOK // nothing was created
 	}
 	answers := make([]*fhir.Value, len(entries))
 	for i, e := range entries {

@@ -13,8 +13,7 @@ func sortedMembers(v *fhir.Value) []fhir.Property {
 	return slices.SortedFunc(slices.Values(v.Properties), func(a, b fhir.Property) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Validate reads any message of the service as if it were sent, but for the signature: systems ask
-// before they sign.
+// Validate validates any message of the service. It skips the signature, because clients validate before signing.
 func Validate(body []byte, now time.Time) error {
 	root, err := parse(body)
 	if err != nil {
@@ -51,21 +50,19 @@ func validateBundle(root *fhir.Value, now time.Time) error {
 	return err
 }
 
-// routes are the service's paths behind their prefix, and what may be sent there. In that
-// of the clinical tracker the id of a RequestGroup is left out.
+// routes holds the methods of each path, relative to a FHIR prefix.
 var routes = map[string][]string{
 	"/$process-message": {"POST"}, "/$prepare": {"POST"}, "/$verify-signature": {"POST"}, "/$validate": {"POST"},
 	"/metadata": {"GET"}, "/Task/$release": {"POST"}, "/Task": {"GET", "POST"}, "/Claim": {"POST"}, "": {"POST"},
 }
 
-// AllowedMethods returns what may be sent to a path behind the service's prefix, and
-// false for a path that the service does not have.
+// AllowedMethods returns the methods of a path relative to a FHIR prefix, and whether the path exists.
 func AllowedMethods(path string) (methods []string, known bool) {
 	methods, known = routes[path]
 	return methods, known
 }
 
-// AllowedClinicalMethods is AllowedMethods of the clinical tracker.
+// AllowedClinicalMethods is like AllowedMethods, for the clinical tracker.
 func AllowedClinicalMethods(path string) (methods []string, known bool) {
 	id, one := strings.CutPrefix(path, "/RequestGroup/")
 	switch {

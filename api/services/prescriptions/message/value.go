@@ -10,7 +10,7 @@ import (
 // The identifier systems and extensions that messages use.
 const (
 	orderNumberSystem = "https://fhir.nhs.uk/Id/prescription-order-number"
-	// oldOrderNumberSystem is what the first public examples call it.
+	// oldOrderNumberSystem appears in the early national examples.
 	oldOrderNumberSystem = "https://fhir.nhs.uk/Id/prescription-short-form"
 	itemNumberSystem     = "https://fhir.nhs.uk/Id/prescription-order-item-number"
 	organisationCode     = "https://fhir.nhs.uk/Id/ods-organization-code"
@@ -44,7 +44,7 @@ const (
 	extRepeatInformation   = "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-MedicationRepeatInformation"
 )
 
-// at follows member names from v. Of a list on the way the first element counts.
+// at follows a path of field names, taking the first element of each array.
 func at(v *fhir.Value, names ...string) *fhir.Value {
 	for _, name := range names {
 		v = first(v).Get(name)
@@ -59,13 +59,13 @@ func first(v *fhir.Value) *fhir.Value {
 	return v
 }
 
-// text is the string that at leads to.
+// text returns the string at a path.
 func text(v *fhir.Value, names ...string) string { return at(v, names...).Str() }
 
-// kind is the type of a resource.
+// kind returns the type of a resource.
 func kind(v *fhir.Value) string { return v.Get("resourceType").Str() }
 
-// extension returns an element's extension of a URL; nil when it has none.
+// extension returns the extension with the given URL, or nil.
 func extension(v *fhir.Value, url string) *fhir.Value {
 	for _, e := range v.Get("extension").List() {
 		if e.Get("url").Str() == url {
@@ -75,8 +75,7 @@ func extension(v *fhir.Value, url string) *fhir.Value {
 	return nil
 }
 
-// identifier returns the value of the identifier of a system among those of v, which may
-// be one or a list; "" when there is none.
+// identifier returns the value of v's identifier in the given system, or "". The field may be an object or an array.
 func identifier(v *fhir.Value, system string) string {
 	ids := v.Get("identifier")
 	if ids != nil && ids.Kind == fhir.KindObject {
@@ -100,7 +99,7 @@ func codingOf(v *fhir.Value, system string) *fhir.Value {
 	return nil
 }
 
-// integer reads a number as the extensions have it, of whichever type.
+// integer returns the value of an extension of any integer type.
 func integer(v *fhir.Value) (int, bool) {
 	if v == nil {
 		return 0, false
@@ -113,7 +112,7 @@ func integer(v *fhir.Value) (int, bool) {
 	return 0, false
 }
 
-// number reads a whole number, also from the string that some systems send for one.
+// number parses an integer. It also accepts a string, which some systems send.
 func number(v *fhir.Value) (int, bool) {
 	if v == nil || v.Kind != fhir.KindNumber && v.Kind != fhir.KindString {
 		return 0, false
@@ -122,8 +121,7 @@ func number(v *fhir.Value) (int, bool) {
 	return n, err == nil
 }
 
-// moments are the forms of FHIR's dateTime that say a day at least. A day without a time
-// begins at midnight UTC.
+// moments lists the accepted dateTime layouts. A date without a time means midnight UTC.
 var moments = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02"}
 
 func moment(v *fhir.Value) (time.Time, bool) {
@@ -136,8 +134,8 @@ func moment(v *fhir.Value) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// repeats reads Extension-EPS-RepeatInformation: how many repeats there are behind the
-// first issue, and how many were issued before this one. What is not said is -1.
+// repeats returns the numbers of repeats allowed and already issued from Extension-EPS-RepeatInformation. Each is -1 if
+// absent.
 func repeats(v *fhir.Value) (allowed, issued int) {
 	allowed, issued = -1, -1
 	e := extension(v, extRepeat)
@@ -150,5 +148,5 @@ func repeats(v *fhir.Value) (allowed, issued int) {
 	return allowed, issued
 }
 
-// spineCount turns a count of repeats into one of issues: 0 when it is not said.
+// spineCount converts a number of repeats to a number of issues, and -1 to 0.
 func spineCount(repeats int) int { return max(repeats+1, 0) }

@@ -9,14 +9,14 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Originals finds the stored order of a prescription: as it was signed, and as it is given out, which is without what a
-// restricted patient conceals. Both are nil where there is none.
+// Originals returns a stored order both as it was signed and as it is disclosed after redaction. Both are nil if the ID
+// is unknown.
 type Originals func(prescriptions.ID) (signed, disclosed []byte, err error)
 
-// Verification is the answer to $verify-signature: of each order in the body whether its signature holds.
+// Verification returns the response to $verify-signature, with a result for each order in the body.
 //
-// A copy that was released is not what was signed: it says what has become of the items, and may lack the address. Where
-// it is otherwise the stored order, that one is judged.
+// A released copy differs from the signed order, because it has item statuses and may be redacted. If it otherwise
+// matches the stored order, that one is verified instead.
 func (s Signatures) Verification(body []byte, originals Originals) ([]byte, error) {
 	root, err := parse(body)
 	if err != nil {
@@ -44,7 +44,7 @@ func (s Signatures) Verification(body []byte, originals Originals) ([]byte, erro
 	return fhir.Object("resourceType", "Parameters", "parameter", list(results...)).JSON(), nil
 }
 
-// verification is what is said of one order.
+// verification returns the OperationOutcome for one order.
 func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.Value, error) {
 	b, err := bundleOf(order)
 	if err != nil {
@@ -78,12 +78,12 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 	return fhir.Object("resourceType", "OperationOutcome", "issue", list(issue)), nil
 }
 
-// originalOf returns the stored order that a copy was made of, nil where there is none or the copy says something else.
-// The signature has to be the same, too: or any address could be tried on an order until it is found to be the right one.
+// originalOf returns the stored order that matches a released copy, or nil. The signature must match too, or a caller
+// could guess a redacted address by trial and error.
 func originalOf(b *Bundle, originals Originals) (*Bundle, error) {
 	id, err := shortForm("MedicationRequest", "groupIdentifier", b.resources("MedicationRequest")[0].Get("groupIdentifier"))
 	if err != nil || originals == nil {
-		return nil, nil // of no prescription that could be stored
+		return nil, nil // an invalid ID has no stored order
 	}
 	signed, disclosed, err := originals(id)
 	if err != nil || signed == nil {
@@ -99,7 +99,7 @@ func originalOf(b *Bundle, originals Originals) (*Bundle, error) {
 	return nil, nil
 }
 
-// unreleased is what is signed of an order, less what a release writes into it.
+// unreleased removes the fields that a release sets from b, and returns its signed content.
 func unreleased(b *Bundle) []byte {
 	for _, request := range b.resources("MedicationRequest") {
 		for _, name := range [...]string{"status", "intent", "basedOn"} {

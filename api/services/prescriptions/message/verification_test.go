@@ -8,8 +8,7 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// TestACopyIsJudgedByItsOriginal: what a release has written into an order, or left out of it, does not make its signature
-// fail; whatever else is changed does, and so does an address that somebody tries.
+// The changes that a release makes do not invalidate a signature. Any other change does, as does a guessed address.
 func TestACopyIsJudgedByItsOriginal(t *testing.T) {
 	signed := newSigner(t, nil).sign(t, algorithms[0], fixture(t, "order.json"))
 	cut := func(order []byte) []byte {

@@ -10,7 +10,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// ContentType is what the service answers in.
+// ContentType is the content type of the service's responses.
 const ContentType = "application/fhir+json; fhirVersion=4.0"
 
 // The following functions return nil for an empty value, so that fhir.Object omits the field.
@@ -44,7 +44,7 @@ func date(t time.Time) *fhir.Value {
 	return fhir.NewString(t.UTC().Format(time.DateOnly))
 }
 
-// identified is an Identifier; nil when value is empty.
+// identified returns an Identifier, or nil if value is empty.
 func identified(system, value string) *fhir.Value {
 	if value == "" {
 		return nil
@@ -52,7 +52,7 @@ func identified(system, value string) *fhir.Value {
 	return fhir.Object("system", nonEmpty(system), "value", nonEmpty(value))
 }
 
-// identifiedBy is a reference by identifier; nil when value is empty.
+// identifiedBy returns a reference by identifier, or nil if value is empty.
 func identifiedBy(system, value, display string) *fhir.Value {
 	if value == "" {
 		return nil
@@ -75,14 +75,14 @@ func extend(url string, name, value any) *fhir.Value {
 
 func reference(uuid string) *fhir.Value { return fhir.Object("reference", nonEmpty("urn:uuid:"+uuid)) }
 
-// repeatInformation is how many repeats there are and which this is.
+// repeatInformation returns an Extension-EPS-RepeatInformation.
 func repeatInformation(allowed, issued int) *fhir.Value {
 	return extend(extRepeat, "extension", list(
 		extend("numberOfRepeatsAllowed", "valueInteger", allowed),
 		extend("numberOfRepeatsIssued", "valueInteger", issued)))
 }
 
-// nameUUID makes a UUID out of what it is of: the same again for the same.
+// NameUUID derives a lower-case UUID from its arguments, so that a retry gets a response with the same IDs.
 func NameUUID(of ...string) string {
 	named := make([]byte, 0, 256)
 	for _, s := range of {
@@ -112,13 +112,13 @@ func searchset(id string, now time.Time, total int, entries []fhir.Entry) []byte
 		Total: total, Entries: entries, SearchFirst: true}.JSON()
 }
 
-// Done is the OperationOutcome of what was done.
+// Done returns the OperationOutcome for a successful request.
 func Done(now time.Time) []byte {
 	return fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)),
 		"issue", list(fhir.Object("severity", "information", "code", "informational"))).JSON()
 }
 
-// stored reads JSON that the service itself has kept; nil when it is none.
+// stored parses stored JSON, and returns nil if it is absent or invalid.
 func stored(body []byte) *fhir.Value {
 	v, err := fhir.ParseJSON(body)
 	if err != nil {

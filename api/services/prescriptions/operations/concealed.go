@@ -9,8 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// concealed is what restricted people conceal, whose orders a call gives out. Parts of the call may be on their way at once:
-// it is safe for concurrent use.
+// concealed holds the redactions for the patients of one request. It is safe for concurrent use.
 type concealed struct {
 	mu     sync.Mutex
 	people map[record.Subject]*people.Concealment
@@ -22,8 +21,8 @@ func (c *concealed) of(person record.Subject) *people.Concealment {
 	return c.people[person]
 }
 
-// retained is the person that a merged number stands for, known here or not. It notes what that person conceals, and
-// everything that gives out an order asks it first.
+// retained returns the surviving NHS number, and records the patient's redaction. It must run before an order is
+// disclosed.
 func (p *prescribing) retained(ctx context.Context, person record.Subject) (record.Subject, error) {
 	holder, err := people.ViewFunc(p.steps.View).Retained(ctx, fhir.Number(person))
 	if err != nil {

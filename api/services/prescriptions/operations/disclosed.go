@@ -11,10 +11,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// An order is a copy of what was known of the patient when it was written. It leaves to trackers and pharmacies without
-// what the person's own record hides by now, but whole to the pharmacy that the person has nominated, which delivers.
+// An order holds a copy of the patient's details. It is redacted according to the patient's current restriction, except
+// for the nominated pharmacy, which needs the address for deliveries.
 
-// concealing notes what the answer must not tell of the person of a prescription.
+// concealing applies the patient's redaction to the whole response.
 func (p *prescribing) concealing(ctx context.Context, person record.Subject) error {
 	if _, err := p.retained(ctx, person); err != nil {
 		return err
@@ -23,8 +23,8 @@ func (p *prescribing) concealing(ctx context.Context, person record.Subject) err
 	return nil
 }
 
-// concealedIn is what the copy of an order for a pharmacy must not tell. The pharmacy is the nominated one if the message
-// says so and the caller is of it: what a message says of itself anybody can write, and the trackers name the pharmacy.
+// concealedIn returns the redaction for an order that is released to a pharmacy. For the exemption, both the message
+// and the token must name the nominated pharmacy, because any caller could copy its code from a tracker.
 func (p *prescribing) concealedIn(one *prescriptions.Prescription, pharmacy string) *people.Concealment {
 	concealed := p.concealed.of(one.Person).From(p.Caller())
 	if concealed != nil && one.Nominated != "" && one.Nominated == pharmacy && strings.EqualFold(pharmacy, p.Caller().Organisation) {
@@ -33,7 +33,7 @@ func (p *prescribing) concealedIn(one *prescriptions.Prescription, pharmacy stri
 	return concealed
 }
 
-// disclosedOrders takes from the orders of a release what the pharmacy must not learn.
+// disclosedOrders redacts the orders of a release.
 func (p *prescribing) disclosedOrders(results []prescriptions.Result) (err error) {
 	for i := range results {
 		r := &results[i]
@@ -44,7 +44,7 @@ func (p *prescribing) disclosedOrders(results []prescriptions.Result) (err error
 	return nil
 }
 
-// originals finds a stored order, as it was signed and as it is given out; neither where there is none.
+// originals implements message.Originals for the caller.
 func (p *prescribing) originals(ctx context.Context, id prescriptions.ID) (signed, disclosed []byte, err error) {
 	var person record.Subject
 	err = p.rules().Look(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {

@@ -1,3 +1,3 @@
-// Package operations is the prescription service's operations. Each reads a message (package message), has the rules run (package
-// prescriptions), and answers with what they decided, without what the patient's own record hides from the caller.
+// Package operations serves the prescription API. Each operation parses a request with package message, runs the rules
+// of package prescriptions, and redacts the response if the patient is restricted.
 package operations

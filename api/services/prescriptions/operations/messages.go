@@ -26,7 +26,7 @@ func (p *prescribing) cancel(ctx context.Context, b *message.Bundle) (fhir.Answe
 	}
 	p.compare(ctx, cancel.By)
 	result, err := p.rules().Cancel(ctx, &cancel, p.request())
-	if err == nil { // the answer is the request turned round, and may be to another who has it again
+	if err == nil { // the response repeats the Patient of the request
 		err = p.concealing(ctx, cancel.Person)
 	}
 	switch {
@@ -40,9 +40,8 @@ func (p *prescribing) cancel(ctx context.Context, b *message.Bundle) (fhir.Answe
 	return message.Cancelled(cancel, result, p.on.env.Now())
 }
 
-// compare logs where a message says that another sends it than the token does. It is not
-// refused (contract 2.1): systems send for their users. What they are called is in the
-// prescription's log, not in this.
+// compare logs, without personal data, that a message's sender differs from the token. That is not an error, because
+// systems send messages on behalf of their users.
 func (p *prescribing) compare(ctx context.Context, by prescriptions.Actor) {
 	differ := func(said, known string) bool { return said != "" && known != "" && !strings.EqualFold(said, known) }
 	role := by.Role != "" && len(p.Caller().RoleIDs) > 0 && !slices.Contains(p.Caller().RoleIDs, by.Role)
@@ -76,9 +75,9 @@ func (s *server) ReleasePrescriptions(ctx context.Context, r *vertebrav1.Release
 	})
 }
 
-// release gives out what was asked for. The answer's id comes of the message's, so that
-// the same message has the same answer. Who asks for all that is ready asks for something else each
-// time, and some systems do so under one message id: there the request's says which is a retry.
+// release releases one prescription, or the nominated ones. The response ID derives from the message ID, so that a
+// retry gets the same response. A nominated release prefers the request ID, because some systems poll with a constant
+// message ID.
 func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fhir.Answer, error) {
 	var err error
 	request := p.request()
@@ -92,8 +91,7 @@ func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fh
 			return fhir.Answer{}, err
 		}
 	}
-	// The pharmacy that gets an order without what is concealed cannot find out that it is not what the prescriber signed. So
-	// the node does, and such an order fails as one does whose signature failed when it came.
+	// A pharmacy cannot verify the signature of a redacted order, so the node verifies it instead.
 	r.Altered = func(one *prescriptions.Prescription, order []byte) bool {
 		return p.concealedIn(one, r.By.Organisation) != nil && !p.on.signatures.Hold(order)
 	}
@@ -101,8 +99,8 @@ func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fh
 	if r.ID != "" {
 		var one prescriptions.Result
 		one, err = p.rules().Release(ctx, r, request)
-		// Another request under the id of releases that are over is for the next. That has its name from the one
-		// before, and not from the request, so that who asks for a lost answer under a new one gets it.
+		// A new request with the message ID of a finished release starts the next release. Its ID derives from the
+		// previous one, so that a client can recover a lost response even with a new request ID.
 		for errors.Is(err, prescriptions.ReleaseEnded) && !request.IsZero() {
 			r.Response = message.NameUUID("release", r.Response)
 			one, err = p.rules().Release(ctx, r, service.RequestFor(request, record.Subject(r.Response)))
@@ -127,7 +125,7 @@ func (s *server) UpdateStatus(ctx context.Context, r *vertebrav1.UpdateStatusReq
 	})
 }
 
-// report notes all that a pharmacy's app says, or nothing: the message is a transaction.
+// report handles a transaction Bundle of status updates.
 func (p *prescribing) report(ctx context.Context) (fhir.Answer, error) {
 	if err := message.Permit(message.Reporting, p.Caller()); err != nil {
 		return fhir.Answer{}, err
@@ -136,8 +134,8 @@ func (p *prescribing) report(ctx context.Context) (fhir.Answer, error) {
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	// The entries may be of people in several shards. So it is found out first whether each
-	// would be taken; what still can come between is the same entry in another message.
+	// The entries may span shards, so try them all before storing any. Only a concurrent duplicate can still be
+	// rejected.
 	failed := slices.ContainsFunc(entries, func(e message.UpdateEntry) bool { return e.Err != nil })
 	if !failed && len(entries) > 1 {
 		if failed, err = p.update(ctx, p.rules().Trial(), entries); err != nil {
@@ -155,11 +153,11 @@ func (p *prescribing) report(ctx context.Context) (fhir.Answer, error) {
 	return message.Updated(entries, p.on.env.Now()), nil
 }
 
-// update has the rules take each entry, and reports whether one was refused.
+// update applies each entry, and reports whether any was rejected.
 func (p *prescribing) update(ctx context.Context, rules prescriptions.Service, entries []message.UpdateEntry) (refused bool, err error) {
 	for i := range entries {
 		request := p.request()
-		if !request.IsZero() { // of each entry, since each is remembered by itself
+		if !request.IsZero() { // each entry stores its own outcome
 			request = p.Request().PartID(i, p.body)
 		}
 		_, err := rules.Update(ctx, &entries[i].Update, request)

@@ -7,8 +7,8 @@ import (
 	"vertebra/api/services/prescriptions/message"
 )
 
-// Today's systems prescribe and dispense under a path each, earlier ones under one for both. Whatever the path, the prescriptions
-// are the same, and so are the calls.
+// Current clients use separate prefixes for prescribing and dispensing, and older ones use one for both. The three FHIR
+// prefixes serve the same operations and data.
 const (
 	prefix            = "/electronic-prescriptions/FHIR/R4"
 	prescribingPrefix = "/fhir-prescribing/FHIR/R4"
@@ -16,7 +16,7 @@ const (
 	trackerPrefix     = "/clinical-prescription-tracker"
 )
 
-// paths says how the service answers under each of them.
+// paths returns the methods and error format of each prefix.
 func paths() []service.Path {
 	reword := func(issue *fhir.Issue, own bool) *fhir.Issue {
 		if own {
@@ -32,7 +32,7 @@ func paths() []service.Path {
 		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.InTrackerWords(reword(issue, own)) }})
 }
 
-// unrouted refuses a path that the service does not have, then a caller that it does not admit, then the method.
+// unrouted returns the error for a request without a route. It checks the path, then the caller, then the method.
 func unrouted(_, _ string, allowed []string, identify func() (access.Caller, error)) error {
 	if len(allowed) == 0 {
 		return message.UnknownPath()

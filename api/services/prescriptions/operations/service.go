@@ -148,7 +148,7 @@ func (s *server) DescribePrescriptions(ctx context.Context, _ *vertebrav1.Descri
 // SendTask implements vertebrav1.PrescriptionsServer.
 func (s *server) SendTask(ctx context.Context, r *vertebrav1.SendTaskRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "SendTask", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
-		if fhir.MemberText(p.body, "resourceType") == "Bundle" { // of status updates: apps send them here too
+		if fhir.MemberText(p.body, "resourceType") == "Bundle" { // status updates are also sent here
 			return p.report(ctx)
 		}
 		if err := message.Permit(message.Dispensing, p.Caller()); err != nil {
@@ -185,7 +185,7 @@ func (s *server) SendClaim(ctx context.Context, r *vertebrav1.SendClaimRequest) 
 	})
 }
 
-// prescribing is one call of the service.
+// prescribing holds the state of one request.
 type prescribing struct {
 	service.Call
 	on        *server
@@ -195,10 +195,10 @@ type prescribing struct {
 	concealed concealed
 }
 
-// serve has a call answered for callers that the operation admits, all that Admit lets in where it says nothing of them.
+// serve handles a request. Unless the operation has its own admission check, it uses message.Admit.
 func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	if o.Admit == nil {
-		// Over gRPC the body says its own content type.
+		// Over gRPC the content type is a field of the body.
 		o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 			contentType := body.GetContentType()
 			if contentType == "" {
@@ -220,7 +220,7 @@ const (
 	headerCorrelationID = "X-Correlation-Id"
 )
 
-// admittingBy checks ids, and the caller in a way of its own.
+// admittingBy returns an admission check that validates the request IDs, and identifies the caller with by.
 func admittingBy(by func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error)) service.Admission {
 	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		ids := message.Headers{RequestID: header.Get(headerRequestID), CorrelationID: header.Get(headerCorrelationID)}
@@ -228,27 +228,27 @@ func admittingBy(by func(header access.Headers, identify func() (access.Caller, 
 	}
 }
 
-// rules are the service's rules over the cluster.
+// rules returns the prescription rules, bound to the request's store.
 func (p *prescribing) rules() prescriptions.Service {
 	return prescriptions.Service{Shards: shards{p.steps, p.on.env.Cluster, p.on.env}, Retained: p.retained}
 }
 
-// request is what a retry of the call is recognised by.
+// request returns the ID by which a retry is recognised.
 func (p *prescribing) request() record.RequestID { return p.Request().ID(p.body) }
 
-// done is the answer to what has no other: an OperationOutcome, of when it was done.
+// done returns the response of an operation without a result: an OperationOutcome with the time of the change.
 func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer, error) {
 	if err != nil {
 		return p.refused(err)
 	}
 	at := result.At
-	if at.IsZero() { // nothing was
+	if at.IsZero() { // nothing changed
 		at = p.on.env.Now()
 	}
 	return spoken(message.Done(at), nil)
 }
 
-// refused is the answer to a refusal; any other error is returned.
+// refused converts a rejection to its response, and returns other errors unchanged.
 func (p *prescribing) refused(err error) (fhir.Answer, error) {
 	var held *prescriptions.HeldError
 	if errors.As(err, &held) {
@@ -260,7 +260,7 @@ func (p *prescribing) refused(err error) (fhir.Answer, error) {
 	return fhir.Answer{}, err
 }
 
-// spoken is a good answer in the service's content type.
+// spoken returns a 200 response with the service's content type, unless err is set.
 func spoken(body []byte, err error) (fhir.Answer, error) {
 	if err != nil {
 		return fhir.Answer{}, err

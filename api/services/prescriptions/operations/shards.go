@@ -9,15 +9,15 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// shards is the cluster as the rules see it for one call.
+// shards implements prescriptions.Shards for one request.
 type shards struct {
 	service.Store
 	service.Cluster
 	env *service.Env
 }
 
-// releasesAtOnce bounds the decisions of one call that are on their way together: all of a
-// nominated release, since those of one shard share an entry of its log.
+// releasesAtOnce lets all transactions of a nominated release run concurrently, so that those in one shard can share a
+// log entry.
 const releasesAtOnce = prescriptions.MaxNominated
 
 // Each implements prescriptions.Shards.

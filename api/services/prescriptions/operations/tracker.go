@@ -61,13 +61,13 @@ func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescr
 				return nil
 			}
 			shown := message.Shown{Prescription: one}
-			if n := len(found); n == 0 || found[n-1].Person != one.Person { // what the list says of the patient is in the first
+			if n := len(found); n == 0 || found[n-1].Person != one.Person { // the Patient comes from the first order
 				shown.Order, err = one.OrderBody(r)
 			}
 			found = append(found, shown)
 			return err
 		})
-		if err == nil && len(found) > 0 { // all are of one person
+		if err == nil && len(found) > 0 { // all belong to one patient
 			err = p.concealing(ctx, found[0].Person)
 		}
 		return spoken(message.RequestGroups(found), err)
@@ -82,7 +82,7 @@ func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescri
 			return fhir.Answer{}, err
 		}
 		number := 0
-		if asked := service.Parameters(r)["issueNumber"]; len(asked) > 0 { // several are no number
+		if asked := service.Parameters(r)["issueNumber"]; len(asked) > 0 { // repeated values fail to parse
 			if number, err = strconv.Atoi(strings.Join(asked, ",")); err != nil || number < 1 {
 				return fhir.Answer{}, message.BadIssueNumber()
 			}
@@ -112,7 +112,7 @@ func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescri
 	})
 }
 
-// view serves the clinical tracker: users, who say in headers where they act and as what.
+// view handles a request to the clinical tracker.
 func (s *server) view(ctx context.Context, name string, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: name, Admit: admittingBy(viewer)}, nil, func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
 		if err := message.Permit(message.Viewing, p.Caller()); err != nil {
@@ -125,8 +125,8 @@ func (s *server) view(ctx context.Context, name string, answer func(context.Cont
 	})
 }
 
-// viewer takes the user and the role from the token. NHSD-Session-URID and NHSD-Identity-UUID are the
-// national gateway's to add, so what a client says there counts for nothing.
+// viewer takes the user and role from the token. It ignores NHSD-Session-URID and NHSD-Identity-UUID, which the
+// national gateway sets and clients do not.
 func viewer(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 	caller, err := identify()
 	if err != nil {
@@ -135,9 +135,8 @@ func viewer(header access.Headers, identify func() (access.Caller, error)) (acce
 	return message.Acting(caller, header)
 }
 
-// each runs do over the prescription of an id, if there is one and it is that of the person,
-// where one is named too. Without an id it runs do over those of the person, under every number that
-// they have or had.
+// each calls do for the prescription with the given ID, unless person names another patient. Without an ID, it calls do
+// for the prescriptions under all the patient's NHS numbers.
 func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person record.Subject, do func(record.Reader, *prescriptions.Prescription) error) error {
 	rules := p.rules()
 	if id != "" {
@@ -154,7 +153,7 @@ func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person reco
 	return err
 }
 
-// Sections implements service.Sectioned: each prescription as the clinical tracker shows its current issue.
+// sections lets the record search see the current issue of each prescription, as the clinical tracker shows it.
 func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
