@@ -91,7 +91,7 @@ func (d *domains) readWithin(ctx context.Context, name string, age time.Duration
 func makeKey(ctx context.Context, env *service.Env, name string, rotate bool) error {
 	var key [KeyBytes]byte
 	if _, err := io.ReadFull(env.Random, key[:]); err != nil {
-		return fmt.Errorf("deidentify: draw a key: %w", err)
+		return fmt.Errorf("deidentify: generate a key: %w", err)
 	}
 	return env.Store.Update(ctx, KeysKey(name).Subject, func(tx *txn.Tx) error {
 		return AddKey(tx, name, key[:], env.Now(), rotate)

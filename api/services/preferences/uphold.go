@@ -21,7 +21,7 @@ const (
 
 // ErrInvalidRows is returned by Uphold for a file with a row that holds anything but one valid NHS number. The reply is
 // then InvalidReply and nothing else.
-var ErrInvalidRows = errors.New("preferences: a row of the file is no NHS number")
+var ErrInvalidRows = errors.New("preferences: a row of the file is not an NHS number")
 
 const (
 	// maxUpholdRows bounds a file, because every number must be looked up within one task of half a minute.

@@ -29,14 +29,14 @@ func Audit(p *Prescription) []Violation {
 		c := &p.Changes[i]
 		a.at = c.Sequence
 		if c.Sequence != i+1 {
-			a.violation("stands in place %d", i+1)
+			a.violation("is at position %d of the log", i+1)
 		}
 		if i > 0 && c.At.Before(a.p.Changes[i-1].At) {
-			a.violation("is earlier than the one before")
+			a.violation("is dated before the previous change")
 		}
 		if key := (said{c.Message, c.Event}); c.Message != "" {
 			if a.said[key] {
-				a.violation("the message has been seen before")
+				a.violation("the message was applied twice")
 			}
 			a.said[key] = true
 		}
@@ -53,7 +53,7 @@ func Audit(p *Prescription) []Violation {
 			is.items[k] = issue.Items[k].Status
 		}
 		if !is.equal(&a.issues[i]) {
-			a.violation("issue %d is %s, which is not where its log leads: %s", i+1, is.status, a.issues[i].status)
+			a.violation("issue %d is %s, but its log ends in %s", i+1, is.status, a.issues[i].status)
 		}
 		if len(issue.Notifications) != len(a.issues[i].before) {
 			a.violation("issue %d has %d notifications, not %d", i+1, len(issue.Notifications), len(a.issues[i].before))
@@ -62,7 +62,7 @@ func Audit(p *Prescription) []Violation {
 	current := a.p.Current
 	for i := current + 1; i < len(a.p.Issues); i++ {
 		if s := a.p.Issues[i].Status; s != FutureIssue && !s.Completed() {
-			a.violation("issue %d is %s behind the current one, %d", i+1, s, current+1)
+			a.violation("issue %d is %s, although it follows the current issue %d", i+1, s, current+1)
 		}
 	}
 	return a.violations
@@ -118,7 +118,7 @@ func (a *auditor) step(s *Step) {
 	}
 	t, ok := rowFor(s.Event, s.From, s.To)
 	if !ok {
-		a.violation("issue %d: no row for %s from %s to %s", s.Issue+1, s.Event, s.From, s.To)
+		a.violation("issue %d: no transition for %s from %s to %s", s.Issue+1, s.Event, s.From, s.To)
 		return
 	}
 	a.items(issue, &t, s)
@@ -166,7 +166,7 @@ func (a *auditor) stack(next, issue *audited, s *Step) {
 		}
 		last := issue.before[len(issue.before)-1]
 		if !last.equal(next) {
-			a.violation("issue %d: a withdrawal does not lead back to what was", s.Issue+1)
+			a.violation("issue %d: a withdrawal does not restore the earlier state", s.Issue+1)
 		}
 		next.before = issue.before[:len(issue.before)-1]
 	}

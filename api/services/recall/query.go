@@ -108,7 +108,7 @@ func (q question) check() error {
 func makeQuery(args []byte) (*index.Query, error) {
 	parts := strings.Split(string(args), "\x00")
 	if len(parts) != 4 {
-		return nil, errors.New("recall: not the arguments of a query")
+		return nil, errors.New("recall: malformed query arguments")
 	}
 	q := question{foldLot(parts[0]), parts[1], parts[2], parts[3]}
 	if err := q.check(); err != nil {

@@ -47,7 +47,7 @@ func (p *prescribing) compare(ctx context.Context, by prescriptions.Actor) {
 	role := by.Role != "" && len(p.Caller().RoleIDs) > 0 && !slices.Contains(p.Caller().RoleIDs, by.Role)
 	user, organisation := differ(by.User, p.Caller().User), differ(by.Organisation, p.Caller().Organisation)
 	if user || role || organisation {
-		p.on.env.Log.LogAttrs(ctx, slog.LevelDebug, "message of another than the token's", slog.String("operation", p.operation),
+		p.on.env.Log.LogAttrs(ctx, slog.LevelDebug, "message sender differs from the token", slog.String("operation", p.operation),
 			slog.Bool("user", user), slog.Bool("role", role), slog.Bool("organisation", organisation))
 	}
 }
