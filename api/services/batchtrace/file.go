@@ -15,7 +15,7 @@ import (
 	"vertebra/api/framework/textlines"
 )
 
-// The codes of a file.
+// The response codes for a whole file.
 const (
 	fileAnswered     = "00"
 	fileNoCSV        = "01"
@@ -38,7 +38,7 @@ const (
 	timeLayout      = "20060102150405"
 )
 
-// survey is what is known about a file before its rows are matched.
+// survey is the result of validating a file.
 type survey struct {
 	Reference string `json:"reference"`
 	Code      string `json:"code"`
@@ -149,7 +149,7 @@ func (s *survey) readColumnNames(header []string) (code string) {
 
 func isDigits(text string) bool { return strings.Trim(text, "0123456789") == "" }
 
-// isTime reports whether a text is a time in a layout of digits. time.Parse alone would take a fraction behind the seconds.
+// isTime reports whether text is a time in an all-digit layout. time.Parse alone would accept fractional seconds.
 func isTime(text, layout string) bool {
 	_, err := time.Parse(layout, text)
 	return err == nil && len(text) == len(layout) && isDigits(text)

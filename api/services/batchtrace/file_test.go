@@ -107,7 +107,7 @@ func TestFileCodes(t *testing.T) {
 	}
 }
 
-// TestAFileThatCannotBeReadHasNoCode: it is tried again, unless it cannot be unpacked.
+// TestAFileThatCannotBeReadHasNoCode checks that read errors are retried, and decompression errors are not.
 func TestAFileThatCannotBeReadHasNoCode(t *testing.T) {
 	away := errors.New("no leader")
 	failing := func(err error) io.Reader {

@@ -13,14 +13,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// holdTime is how long progress is kept without a change. Then the file is taken for given up, and the mailbox's next one may run.
+// holdTime is how long an idle checkpoint is kept. The file is then abandoned, and the mailbox's next file may start.
 const holdTime = time.Hour
 
-// progress is how far a mailbox's file has come.
+// progress is the state of a mailbox's current file.
 type progress struct {
-	// Message is the file's id.
+	// Message is the message ID of the file.
 	Message string `json:"message"`
-	// survey has no Code before the file was surveyed.
+	// survey.Code is empty until the file has been validated.
 	survey
 	Answered int  `json:"answered"`
 	Parts    int  `json:"parts"`

@@ -23,7 +23,7 @@ const (
 	outColumns                                                  = 33
 )
 
-// The codes of a row.
+// The response codes for a row.
 const (
 	rowAnswered       = "00"
 	rowNoReference    = "10"
@@ -47,7 +47,7 @@ const (
 
 const maxFieldCharacters = 100
 
-// clip bounds a field of the reply.
+// clip truncates a field of the reply.
 func clip(field string) string {
 	if utf8.RuneCountInString(field) <= maxFieldCharacters {
 		return field
@@ -109,7 +109,7 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 	case result.Outcome == matching.None:
 		out[outCode], out[outMatched] = rowNoMatch, numberOfNone
 	case person.Security != people.Unrestricted:
-		// Not how well it fits either: that would tell a hidden name letter by letter.
+		// Omit the scores too, which would reveal a hidden name letter by letter.
 		out[outCode], out[outSensitive], out[outIndicator], found = rowRestricted, "S", "0", person.Number
 	default:
 		if result.Number == people.Superseded {
@@ -143,8 +143,8 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 	return out, found
 }
 
-// inert is a stored value as a field of the reply. Other clients wrote it, and replies are opened in spreadsheets: what one would
-// take for a formula gets an apostrophe in front. A phone number such as +44 113 496 0000 stays as it is.
+// inert escapes a stored value against formula injection, because replies are opened in spreadsheets. A phone number
+// such as +44 113 496 0000 is left unchanged.
 func inert(value string) string {
 	value = strings.TrimSpace(value)
 	if value != "" && strings.Contains("=+-@", value[:1]) && (value[0] != '+' || strings.Trim(value[1:], "0123456789 ()-") != "") {

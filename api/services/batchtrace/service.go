@@ -29,12 +29,12 @@ const (
 )
 
 const (
-	// turnTime is after how long a turn begins no further part: it has half a minute in all.
+	// turnTime is the time slice for starting new parts. The whole turn times out after 30 seconds.
 	turnTime = 10 * time.Second
-	// A part has partRows rows, or ends with the row that takes it beyond partBytes. chunkParts of them are a chunk of the reply,
-	// which may have 100 MiB and usually has 25.
+	// A part ends after partRows rows or on reaching partBytes. A chunk of the reply has chunkParts parts, typically 25
+	// MiB of the permitted 100 MiB.
 	partRows, partBytes, chunkParts = 500, 384 << 10, 250
-	// rowsAtOnce hides the round trips to shards that other nodes hold.
+	// rowsAtOnce is the number of rows matched concurrently, to hide the latency of remote shards.
 	rowsAtOnce = 32
 	// rowCost estimates the CPU time of a row that is only cross-checked, and searchCost that of each step that searches.
 	rowCost, searchCost = 150 * time.Microsecond, 200 * time.Microsecond

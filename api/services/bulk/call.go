@@ -19,7 +19,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// round is what a call invites to.
+// round is a round of invitations in a category, such as a screening programme.
 type round struct {
 	System string `json:"system,omitempty"`
 	Code   string `json:"code"`
@@ -28,7 +28,7 @@ type round struct {
 	Interval [3]int `json:"interval"`
 }
 
-// invitedAtOnce is how many decisions of a call are under way at once.
+// invitedAtOnce is the number of invitations written concurrently.
 const invitedAtOnce = 128
 
 var intervalForm = regexp.MustCompile(`^P(?:(\d{1,3})Y)?(?:(\d{1,4})M)?(?:(\d{1,4})W)?(?:(\d{1,5})D)?$`)
@@ -57,13 +57,13 @@ func parseRound(body *fhir.Value) (*round, error) {
 	}
 	var n [4]int
 	for i := range n {
-		n[i], _ = strconv.Atoi(parts[1+i]) // 0 where it is left out
+		n[i], _ = strconv.Atoi(parts[1+i]) // 0 if omitted
 	}
 	r.Interval = [3]int{n[0], n[1], 7*n[2] + n[3]}
 	return &r, nil
 }
 
-// callGroup is the kick-off of a call.
+// callGroup handles the kick-off request of $call.
 func (s *server) callGroup(ctx context.Context, c call) error {
 	body, raw, err := c.resource("Parameters")
 	if err != nil {
@@ -81,7 +81,7 @@ func (s *server) callGroup(ctx context.Context, c call) error {
 	return s.begin(ctx, c, raw, o, g.ID)
 }
 
-// invitations are the Communications that calls have written.
+// invitations returns the export source for the Communications that calls write.
 func invitations() service.Exported {
 	return service.Exported{Table: record.Communications, Types: []string{"Communication"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
@@ -92,14 +92,14 @@ func invitations() service.Exported {
 		}}
 }
 
-// rests returns what the keys of the category's invitations begin with, and the Rest of the round's. The attributes of an
-// invitation are the application that has made it.
+// rests returns the Key.Rest prefix of the category's invitations, and the Key.Rest of this round's. An invitation's
+// attributes name the application that created it.
 func (r *round) rests() (category, own string) {
 	of, name := sha256.Sum256([]byte(r.System+"|"+r.Code)), sha256.Sum256([]byte(r.Name))
 	return string(of[:12]), string(of[:12]) + string(name[:12])
 }
 
-// bars reports whether a record is an invitation that rules another out at a time: of the same round, or within the interval.
+// bars reports whether rec prevents a new invitation, because it is from the same round or within the interval.
 func (r *round) bars(rec record.Record, now time.Time) bool {
 	category, own := r.rests()
 	if !strings.HasPrefix(rec.Key.Rest, category) || len(rec.Body) == 0 {
@@ -109,7 +109,8 @@ func (r *round) bars(rec record.Record, now time.Time) bool {
 	return rec.Key.Rest == own || sent.After(now.AddDate(-r.Interval[0], -r.Interval[1], -r.Interval[2]))
 }
 
-// visitToCall lists a person that the round has called before, whether still a member or not, and has any other member invited.
+// visitToCall lists a patient already invited in this round, even if no longer a member. It queues other eligible
+// members for invitation.
 func (x *extraction) visitToCall(ctx context.Context, p *person) error {
 	if !p.shown || !p.known {
 		return nil
@@ -136,7 +137,7 @@ func (x *extraction) visitToCall(ctx context.Context, p *person) error {
 	return err
 }
 
-// invite decides on the people that wait, if they are enough or the last of a turn, and lists those that are called.
+// invite writes and lists the queued invitations, once there are enough or the turn is ending.
 func (x *extraction) invite(ctx context.Context, last bool) error {
 	if len(x.invitees) == 0 || !last && len(x.invitees) < invitedAtOnce {
 		return nil
@@ -162,7 +163,8 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 	return x.env.Server.AuditRead("CallGroup", x.job.caller(), listed)
 }
 
-// invitation decides with the person's record as it is now, and returns the line of a person called in this round.
+// invitation invites a patient who is still eligible according to the current record. It returns the output line, or
+// nil if the patient is not invited in this round.
 func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []byte, err error) {
 	own, found, err := tx.Get(people.Key(n))
 	if !found {
@@ -178,7 +180,7 @@ func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line 
 		switch {
 		case err != nil:
 			return nil, err
-		case rec.Key.Rest == rest && string(rec.Attributes) == x.job.Application: // by a turn that was cut off
+		case rec.Key.Rest == rest && string(rec.Attributes) == x.job.Application: // written by an interrupted turn
 			return x.letter(rec.Body, own)
 		}
 		barred = barred || x.Round.bars(rec, now)
@@ -200,7 +202,7 @@ func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line 
 	return x.letter(body, own)
 }
 
-// letter is an invitation with what it takes to reach the person, as far as the caller may see that.
+// letter adds to an invitation the contact details that the caller may see.
 func (x *extraction) letter(invitation []byte, own record.Record) ([]byte, error) {
 	source := x.sources[slices.IndexFunc(x.sources, func(s service.Exported) bool { return s.Table == record.Demographics })]
 	shown, err := source.Resources(nil, own)

@@ -1,15 +1,13 @@
-// Package bulk gives many people at once (contract bulk-data.md): extracts as of one moment, with or without names; groups; and
-// calls, which invite the members of a group. DESIGN.md has the invariants.
+// Package bulk implements FHIR Bulk Data exports, identified or pseudonymised, as well as groups and the $call
+// operation, which invites a group's members. See docs/bulk.md for the API and DESIGN.md for the invariants.
 //
-// An extract and a call are jobs. A job is a record of the control group, and its leader works on it in turns:
+// Exports and calls are jobs. A job is a record in the control group, whose leader runs it in time slices (turns):
 //
-//  1. walk on from the job's cursor, reading the job's moment (turn.go)
-//  2. judge each person once, and take the resources that were asked for (person.go)
-//  3. store them in compressed pieces, and the people that were in the extract (pieces.go, members.go)
-//  4. note the turn's segments and move the cursor, in one mutation
+//  1. Scan the job's snapshot from its cursor.
+//  2. Evaluate each patient once, and select the requested resources.
+//  3. Store them in compressed pieces, and record the export's members.
+//  4. Commit the turn's segments and the new cursor in one transaction.
 //
-// Only step 4 makes anything count, so a turn that is cut off is simply taken again. A file is some segments of one type, and is
-// put together when it is downloaded (files.go).
-//
-// Everything is safe for concurrent use.
+// Only the last step has a visible effect, so an interrupted turn is simply repeated. A file is a list of segments of
+// one type, and is assembled during the download.
 package bulk

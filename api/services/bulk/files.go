@@ -19,10 +19,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// The types of files.
+// The content types of files.
 const ndjsonType, parquetType = "application/fhir+ndjson", "application/vnd.apache.parquet"
 
-// file is some segments of one list and type.
+// file is a sequence of segments with the same manifest list and resource type.
 type file struct {
 	list, resourceType string
 	count              int
@@ -30,7 +30,7 @@ type file struct {
 	segments           []segment
 }
 
-// filesOf packs segments into files, always in the same way.
+// filesOf groups segments into files deterministically.
 func filesOf(segments []segment) (files []file) {
 	slices.SortStableFunc(segments, func(a, b segment) int { return cmp.Or(cmp.Compare(b.List, a.List), cmp.Compare(a.Type, b.Type)) })
 	for _, s := range segments {
@@ -44,7 +44,7 @@ func filesOf(segments []segment) (files []file) {
 	return files
 }
 
-// result reads the job that a call's path names, and its order and files if it is done.
+// result returns the job in the request's path and, if it is complete, its parameters and files.
 func (s *server) result(ctx context.Context, c call) (j jobState, o order, files []file, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		own, err := s.ownJob(r, c)
@@ -98,7 +98,7 @@ func (s *server) readJob(ctx context.Context, c call) error {
 	return nil
 }
 
-// pieceTime is how long a download waits for one piece, through a change of leader.
+// pieceTime is how long a download waits for one piece, which allows for a leader election.
 const pieceTime = 20 * time.Second
 
 func (s *server) readFile(ctx context.Context, c call) error {
@@ -129,7 +129,7 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	}
 	defer frames.Close()
 	lines := bufio.NewReaderSize(frames, frameBytes)
-	if _, err := lines.Peek(1); err != nil { // while it can still be said
+	if _, err := lines.Peek(1); err != nil { // while an error status can still be sent
 		return err
 	}
 	out := &paced{ctx: ctx, call: c, scheduler: s.env.Scheduler, since: time.Now()}
@@ -151,12 +151,12 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	buffered := bufio.NewWriterSize(out, 32<<10)
 	packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
 	if _, err = io.Copy(packed, struct{ io.Reader }{lines}); err != nil {
-		return err // without the end of the stream, so that the client does not take it for whole
+		return err // omit the trailer, so that the client detects the truncation
 	}
 	return cmp.Or(packed.Close(), buffered.Flush())
 }
 
-// scope is that which the job was begun with.
+// scope returns the scope that the job required.
 func (o *order) scope() string {
 	switch {
 	case o.Round != nil:
@@ -167,7 +167,7 @@ func (o *order) scope() string {
 	return exportScope
 }
 
-// patiently looks at a shard, again and again while it has no leader: an answer that has begun cannot ask its client to wait.
+// patiently is like Store.View, but retries temporary errors, which a response in progress cannot report.
 func (s *server) patiently(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 	ctx, cancel := context.WithTimeout(ctx, pieceTime)
 	defer cancel()
@@ -187,7 +187,7 @@ func acceptsGzip(header string) bool {
 	return false
 }
 
-// paced writes an answer. The time between two writes is work, which counts against the node's share.
+// paced writes a response, and charges the time between writes to the background scheduler.
 type paced struct {
 	ctx       context.Context
 	call      call

@@ -17,13 +17,13 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// test says whether a resource fits at a time.
+// test reports whether a resource matches at a given time.
 type test func(r service.Resource, now time.Time) bool
 
-// parameter makes the test of one value; nil where the value is none of the parameter's.
+// parameter compiles one value of a filter parameter. It returns nil if the value is invalid.
 type parameter func(value string) test
 
-// parameters are the filters of each type. Every type has _content too.
+// parameters lists the filter parameters of each type. Every type also supports _content.
 var parameters = map[string]map[string]parameter{
 	"Patient": {
 		"gender": oneOf("gender", "male", "female", "other", "unknown"), "birthdate": date("birthDate"), "age": age, "address-postalcode": postcode,
@@ -55,15 +55,15 @@ var parameters = map[string]map[string]parameter{
 	},
 }
 
-// The bounds of a filter.
+// Limits on a filter.
 const maxFilterBytes, maxFilterValues = 4096, 100
 
 // filter is a query such as Patient?gender=female&age=ge68.
 type filter struct {
 	resourceType string
-	// all has to hold, each by any of its tests.
+	// all is a conjunction of disjunctions.
 	all [][]test
-	// fine names a parameter that asks for more than a release without names tells; "" for none.
+	// If set, fine names a parameter that would reveal more than a pseudonymised export contains.
 	fine string
 	// statuses are the codes that status and verification-status name.
 	statuses []string
@@ -93,7 +93,7 @@ func (f filter) fits(r service.Resource, now time.Time) bool {
 	})
 }
 
-// typeNamed returns a type as FHIR spells it, or the refusal.
+// typeNamed returns the canonical spelling of a supported resource type.
 func typeNamed(name string) (string, error) {
 	for known := range parameters {
 		if strings.EqualFold(known, strings.TrimSpace(name)) {
@@ -103,7 +103,7 @@ func typeNamed(name string) (string, error) {
 	return "", unsupported("The type '%s' is not supported: there are %s", quoted(name), strings.Join(slices.Sorted(maps.Keys(parameters)), ", "))
 }
 
-// quoted is a name that a client sent, as a refusal may repeat it: without digits, which may be a person's.
+// quoted prepares a client's text for an error message. It masks digits, which may be personal data.
 func quoted(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c >= '0' && c <= '9' {
@@ -167,7 +167,7 @@ func parseFilter(text string) (f filter, err error) {
 	return f, nil
 }
 
-// anyItem reports whether a value fits, or any in lists of them.
+// anyItem reports whether v, or any element of its nested arrays, satisfies fits.
 func anyItem(v gjson.Result, fits func(gjson.Result) bool) bool {
 	if v.IsArray() {
 		return slices.ContainsFunc(v.Array(), func(item gjson.Result) bool { return anyItem(item, fits) })
@@ -193,7 +193,7 @@ func token(paths ...string) parameter {
 	}
 }
 
-// organisation compares references with an ODS code, which may stand behind its system or Organization/.
+// organisation compares references with an ODS code, optionally prefixed by its system or "Organization/".
 func organisation(path string) parameter {
 	return func(value string) test {
 		code := value[strings.LastIndexAny(value, "|/")+1:]
@@ -245,7 +245,7 @@ func britishDay(text string, parsed fhir.Date) string {
 	return text
 }
 
-// age compares whole years on the British day of the extract. A birth without a day counts from the first of its month or year.
+// age compares the age in whole years on the British day of the export. A partial birth date counts as its first day.
 func age(value string) test {
 	bound, value := params.CutPrefixFold(value)
 	asked, err := strconv.Atoi(value)

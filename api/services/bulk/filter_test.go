@@ -166,7 +166,8 @@ func (numbered) Name() string                { return "d" }
 func (numbered) OfNumber(fhir.Number) string { return "p" }
 func (numbered) ID(string, string) string    { return "i" }
 
-// FuzzOrders: whatever is asked is refused with an issue or can be carried out, and whatever is stored is released as JSON.
+// FuzzOrders checks that any request is rejected with an issue or can run, and that any stored resource is exported as
+// valid JSON.
 func FuzzOrders(f *testing.F) {
 	f.Add("_type=Patient,Encounter&_typeFilter=Patient%3Fage%3Dge1,Encounter%3Fdate%3D2026&_elements=Patient.birthDate&_since=2026-01-01T00:00:00Z", samples["Encounter"])
 	f.Add("_outputFormat=ndjson", `{"resourceType":"Parameters","meta":3,"class":"x","type":[1,[{"coding":{"code":2}}]],"parameter":[{"name":"patient"}]}`)

@@ -17,11 +17,11 @@ const (
 	maxGroups, maxGroupFilters, maxNameBytes = 1000, 10, 200
 )
 
-// cohort is the question that a group stands for.
+// cohort defines the membership of a group.
 type cohort struct {
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// People, unless there are none, are the only ones that may be members.
+	// If set, People limits the members to these patients.
 	People []fhir.Number `json:"people,omitempty"`
 }
 
@@ -37,7 +37,7 @@ func groupKey(application, rest string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "groups/" + string(sum[:16])), Table: record.Groups, Rest: rest}
 }
 
-// nameKey names the record that has the id of a name.
+// nameKey returns the key of the record that maps a group's name to its ID.
 func nameKey(application, name string) record.Key {
 	sum := sha256.Sum256([]byte(strings.ToLower(strings.TrimSpace(name))))
 	return groupKey(application, "name/"+string(sum[:]))
@@ -179,7 +179,7 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 	return err
 }
 
-// isID reports whether a text may be the id of a group or a job.
+// isID reports whether text has the form of a group or job ID.
 func isID(text string) bool { return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == "" }
 
 func loadGroup(r record.Reader, application, id string) (g group, err error) {
@@ -192,7 +192,7 @@ func loadGroup(r record.Reader, application, id string) (g group, err error) {
 	return g, err
 }
 
-// groupOf returns the group that a call's path names.
+// groupOf returns the group in the request's path.
 func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		g, err = loadGroup(r, c.caller.Application, c.Request().Arguments()[0])
@@ -209,7 +209,7 @@ func (s *server) readGroup(ctx context.Context, c call) error {
 	return err
 }
 
-// searchGroups answers with the group of a name. Without a name it lists all, and leaves their members out.
+// searchGroups finds a group by name. Without a name it lists all groups, omitting their members.
 func (s *server) searchGroups(ctx context.Context, c call) error {
 	query, application := c.Request().Query(), c.caller.Application
 	for name := range query {

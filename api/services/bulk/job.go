@@ -21,27 +21,27 @@ import (
 )
 
 const (
-	// maxOwnJobs and maxJobs bound the jobs under way: of an application, and of the cluster.
+	// maxOwnJobs and maxJobs limit the running jobs per application and per cluster.
 	maxOwnJobs, maxJobs = 3, 8
-	// runTime is how long a job may hold up the collection of old versions, and keepTime how long its files stay.
+	// runTime limits how long a job delays garbage collection. keepTime is how long its files are kept.
 	runTime, keepTime = 6 * time.Hour, 24 * time.Hour
 )
 
-// job is how far a job has come. Its record is due when there is something to do.
+// jobState is the progress of a job. Its record's timer schedules the next turn or the cleanup.
 type jobState struct {
 	ID           string `json:"id"`
 	Application  string `json:"application"`
 	Organisation string `json:"organisation,omitempty"`
-	// Began is the time of its moment, and Shards how many that has.
+	// Began and Shards are the time and the shard count of the snapshot.
 	Began  time.Time     `json:"began"`
 	Shards int           `json:"shards"`
 	Cursor record.Cursor `json:"cursor"`
-	// Turns is how many count, and Faults how many have failed in a row for a reason that does not pass.
+	// Turns counts the committed turns. Faults counts the non-transient failures since the last one.
 	Turns  int `json:"turns"`
 	Faults int `json:"faults,omitempty"`
-	// Expires is zero while it runs. From then on it is not there, and is being removed.
+	// Expires is when the job becomes invisible and its cleanup starts. It is zero while the job runs.
 	Expires time.Time `json:"expires,omitzero"`
-	// Failure says why it has no files.
+	// Failure is the error message of a failed job.
 	Failure string `json:"failure,omitempty"`
 }
 
@@ -62,7 +62,8 @@ func jobKey(id string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "bulk/" + id), Table: record.BulkJobs}
 }
 
-// orderKey names the job's order, turnKey the segments of one turn, and momentKey the record that keeps its moment.
+// orderKey, turnKey and momentKey return the keys of the job's parameters, one turn's segments, and the record that
+// pins its snapshot.
 func (j jobState) orderKey() record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes}
 }
@@ -75,7 +76,8 @@ func (j jobState) momentKey() record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.KeptMoments}
 }
 
-// register lists the jobs under way. Last is the time of the newest moment: no two have the same, so that _since names one.
+// register lists the running jobs. Last is the latest snapshot time. These times are unique, so that _since identifies
+// one export.
 type register struct {
 	Applications map[string]string `json:"applications"` // by job
 	Last         time.Time         `json:"last"`
@@ -83,7 +85,7 @@ type register struct {
 
 var registerKey = jobKey("running")
 
-// ownJob returns the job that a call's path names, if it is the caller's and still there.
+// ownJob returns the job in the request's path, if it belongs to the caller and has not expired.
 func (s *server) ownJob(r record.Reader, c call) (checkpoint, error) {
 	id := c.Request().Arguments()[0]
 	if !isID(id) {
@@ -110,7 +112,7 @@ func endJob(tx *txn.Tx, c checkpoint, expires time.Time) error {
 	return c.Put(tx, record.Due(expires))
 }
 
-// export is the kick-off of an extract.
+// export handles the kick-off request of an export.
 func (s *server) export(ctx context.Context, c call) (err error) {
 	var body *fhir.Value
 	var raw []byte
@@ -140,7 +142,7 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 	if err := o.permit(c.caller); err != nil {
 		return err
 	}
-	if o.Domain != "" { // before the moment, which then has the keys of a domain that is made at its first use
+	if o.Domain != "" { // a domain created on first use must be in the snapshot
 		if _, err := s.others.Domain(ctx, s.env, o.Domain, nil); err != nil {
 			return err
 		}
@@ -148,13 +150,13 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 	return s.begin(ctx, c, raw, o, g.ID)
 }
 
-// begin makes the moment of an order, and its job.
+// begin takes a snapshot, creates the job and sends the response.
 func (s *server) begin(ctx context.Context, c call, body []byte, o order, group string) (err error) {
 	j := jobState{Application: c.caller.Application, Organisation: c.caller.Organisation}
 	if j.ID, err = s.newID(c, body); err != nil {
 		return err
 	}
-	// First without a moment, which holds all writes up for a round trip: a refused client may ask again and again.
+	// Check the limits first. A snapshot delays all writes by a round trip, and a rejected client may keep retrying.
 	again := false
 	err = s.env.Store.View(ctx, registerKey.Subject, func(r record.Reader) (err error) {
 		_, again, err = j.room(r)
@@ -182,7 +184,7 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 	return err
 }
 
-// room reads the register, and refuses one more job. again says that the job is there already.
+// room returns the running jobs, or an error if j would exceed a limit. again reports that j already exists.
 func (j jobState) room(r record.Reader) (running register, again bool, err error) {
 	if _, again, err = r.Get(jobKey(j.ID)); again || err != nil {
 		return running, again, err
@@ -198,7 +200,7 @@ func (j jobState) room(r record.Reader) (running register, again bool, err error
 	return running, false, err
 }
 
-// begun is the mutation that makes the job.
+// begun creates the job and pins its snapshot, unless the job exists.
 func (j jobState) begun(tx *txn.Tx, o order, now time.Time) error {
 	running, again, err := j.room(tx)
 	if again || err != nil {
@@ -216,7 +218,7 @@ func (j jobState) begun(tx *txn.Tx, o order, now time.Time) error {
 	return nil
 }
 
-// resolve finds the people that an order names as they are at its moment, and the extract that it follows.
+// resolve resolves the listed patients in the snapshot, and finds the export that _since refers to.
 func (s *server) resolve(ctx context.Context, o *order, application, group string) (err error) {
 	asked := o.People
 	o.Audience = o.audience(group)
@@ -224,7 +226,7 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 		if o.People, err = s.retained(ctx, o.Moment, o.Cohort.People); err != nil {
 			return err
 		}
-		// The numbers that were merged stay in the list, so that an extract with _since deletes them.
+		// Merged numbers stay in the list, so that an export with _since deletes them.
 		o.People = inOrder(slices.Concat(o.People, o.Cohort.People))
 		o.Cohort = &cohort{Include: o.Cohort.Include, Exclude: o.Cohort.Exclude}
 	}
@@ -268,10 +270,10 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 	return err
 }
 
-// lookedAtOnce hides the round trips to shards that other nodes hold.
+// lookedAtOnce is the number of concurrent reads, to hide the latency of remote shards.
 const lookedAtOnce = 32
 
-// retained returns the numbers that count at a moment, in the order of the given ones.
+// retained maps each NHS number to its surviving number in a snapshot.
 func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.Number) ([]fhir.Number, error) {
 	found := slices.Clone(numbers)
 	return found, service.Parallel(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
@@ -285,7 +287,7 @@ func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.N
 	})
 }
 
-// at reads as of a moment.
+// at returns a function that reads from a snapshot.
 func (s *server) at(m record.Moment) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		return s.env.Cluster.Snapshots().LookAt(ctx, m, subject, look)
@@ -298,13 +300,13 @@ func compareCursors(a, b record.Cursor) int {
 
 func behind(n fhir.Number) record.Cursor { return record.CursorBehind(record.Subject(n)) }
 
-// inOrder sorts numbers as a walk meets them, and drops repeats.
+// inOrder sorts numbers in scan order, and removes duplicates.
 func inOrder(numbers []fhir.Number) []fhir.Number {
 	slices.SortFunc(numbers, func(a, b fhir.Number) int { return compareCursors(behind(a), behind(b)) })
 	return slices.Compact(numbers)
 }
 
-// answerProgress answers for a job that runs.
+// answerProgress sends the status of a running job.
 func (j jobState) answerProgress(c call, now time.Time) {
 	done, left := float64(j.Cursor.Slot)/record.Slots, time.Duration(0)
 	progress := fmt.Sprintf("%d%% of %d shards", int(100*done), j.Shards)
@@ -324,7 +326,7 @@ func (s *server) deleteJob(ctx context.Context, c call) error {
 		if err != nil {
 			return err
 		}
-		return endJob(tx, own, time.UnixMicro(1)) // and not now: the next node's clock may be behind
+		return endJob(tx, own, time.UnixMicro(1)) // long past, in case another node's clock is behind
 	})
 	if err == nil {
 		c.Audit().SetReason("job " + id)
@@ -333,13 +335,13 @@ func (s *server) deleteJob(ctx context.Context, c call) error {
 	return err
 }
 
-// forget is the timer of a record that is only kept for a while.
+// forget is the timer that deletes an expired record.
 func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
 	tx.BlindDelete(key)
 	return nil
 }
 
-// caller is the job's application, as the audit log has it.
+// caller returns the job's identity for the audit log.
 func (j jobState) caller() access.Caller {
 	return access.Caller{Mode: access.Application, Application: j.Application, Organisation: j.Organisation}
 }

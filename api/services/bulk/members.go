@@ -16,10 +16,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// rememberTime is how long an extract's moment and members are kept, and that a resource was deleted.
+// rememberTime is the retention of an export's position and members, and of deletion records.
 const rememberTime = 400 * 24 * time.Hour
 
-// extract is what is remembered of a completed extract: for the next one with _since, and for the access records of its people.
+// extract records a completed export, for later exports with _since and for patients' access records.
 type extract struct {
 	ID           string        `json:"id"`
 	Application  string        `json:"application"`
@@ -33,17 +33,17 @@ func extractOf(j jobState, o order) extract {
 	return extract{j.ID, j.Application, j.Organisation, o.Audience, o.Domain != "", o.Moment}
 }
 
-// extractKey names the extract of a time. The newest is the first.
+// extractKey returns the key of the export with the given time. Keys sort newest first.
 func extractKey(at time.Time) record.Key {
 	return record.Key{Subject: record.ControlPrefix + "bulk/extracts", Table: record.BulkNotes, Rest: fmt.Sprintf("%019d", math.MaxInt64-max(at.UnixMicro(), 0))}
 }
 
 func (e extract) put(tx *txn.Tx) {
-	// A day before its members go, so that no extract that runs finds some of them.
+	// Expire a day before the members, so that a running export never finds only some of them.
 	extracts.BlindPut(tx, extractKey(e.Moment.Time), 1, e, record.Due(e.Moment.Time.Add(rememberTime-keepTime)))
 }
 
-// extractAt returns an application's extract of a time; nil if there is none.
+// extractAt returns the application's export with the given time, or nil.
 func (s *server) extractAt(ctx context.Context, application string, at time.Time) (found *extract, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
 		e, _, err := extracts.Get(r, extractKey(at))
@@ -55,20 +55,20 @@ func (s *server) extractAt(ctx context.Context, application string, at time.Time
 	return found, err
 }
 
-// The members of an extract are stored in blocks, in the order of the walk, each under the cursor that it ends at. A block has all
-// members between the end of the block before it and its own. A turn that is taken again may cut other blocks, which then overlap
-// and agree. So the first block that ends at or behind a person answers for that person.
+// An export's members are stored in blocks in scan order, each keyed by its end cursor. A block has all members since
+// the end of the previous block. A repeated turn may choose other boundaries, but overlapping blocks agree. The first
+// block that ends at or after a patient is therefore authoritative.
 //
-// A member is the difference to the number before it, doubled, and one more if the extract had a resource of the person.
+// Each member is a varint: twice the difference from the previous NHS number, plus one if any resource was exported.
 
-// blockBytes is where a block ends: about 5,000 people.
+// blockBytes is the target size of a block, about 5,000 patients.
 const blockBytes = 16 << 10
 
 func (e extract) blockKey(end record.Cursor) record.Key {
 	return record.Key{Subject: record.Subject(fmt.Sprint("bulk/members/", e.ID, "/", e.Moment.Time.UnixMilli())), Table: record.BulkMembers, Rest: fmt.Sprintf("%04d/%s", end.Slot, end.After)}
 }
 
-// memberWriter stores them. The zero value stores nothing.
+// memberWriter writes the blocks of members. The zero value stores nothing.
 type memberWriter struct {
 	of    extract
 	block []byte
@@ -84,7 +84,7 @@ func (w *memberWriter) add(n fhir.Number, given bool) {
 	w.block, w.last = binary.AppendVarint(w.block, member), number
 }
 
-// store stores the members up to a cursor, if they fill a block or are the last of a turn.
+// store writes the members up to end, if they fill a block or the turn is ending.
 func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.Cursor, last bool) error {
 	if w.of.ID == "" || !last && len(w.block) < blockBytes {
 		return nil
@@ -92,7 +92,7 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(rememberTime))}}
 	w.block, w.last = nil, 0
 	return env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
-		// Of two blocks with one end the first stays: the blocks before it are there, and those before the other may not be.
+		// Keep an existing block with the same end. Its predecessors are known to exist, and this one's may not.
 		if tx.Version(write.Key) == 0 {
 			tx.Put(write)
 		}
@@ -100,12 +100,12 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 	})
 }
 
-// memberReader answers for people in the order of the walk, a block at a time.
+// memberReader looks up patients in scan order, caching one block.
 type memberReader struct {
 	of   extract
 	look people.ViewFunc
 	end  string
-	// given says of each member of the block whether the extract had a resource of it.
+	// given maps each member of the block to whether any resource was exported.
 	given map[int64]bool
 }
 
@@ -125,7 +125,7 @@ func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bo
 				}
 				return err
 			}
-			return record.ErrMomentGone // the last block ends behind all people
+			return record.ErrMomentGone // a complete export's last block covers every number
 		})
 	}
 	number, _ := strconv.ParseInt(string(n), 10, 64)
@@ -133,7 +133,7 @@ func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bo
 	return member, given, err
 }
 
-// maxExtractsTold bounds the extracts that one question of a person looks at.
+// maxExtractsTold limits the exports examined for one access record query.
 const maxExtractsTold = 400
 
 // ExtractsOf implements service.Extracts.

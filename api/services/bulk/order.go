@@ -16,12 +16,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// The limits of an order.
+// Limits on a kick-off request.
 const maxFilters, maxElements, maxPeople = 20, 50, 10_000
 
-// order is all that a job was asked for. It is stored once, and never changes.
+// order holds the immutable parameters of a job.
 type order struct {
-	// Request is the URL that began it.
+	// Request is the kick-off URL.
 	Request  string    `json:"request"`
 	Types    []string  `json:"types"`
 	Filters  []string  `json:"filters,omitempty"`
@@ -29,28 +29,28 @@ type order struct {
 	Since    time.Time `json:"since,omitzero"`
 	Until    time.Time `json:"until,omitzero"`
 	Parquet  bool      `json:"parquet,omitempty"`
-	// Domain is that of a release without names.
+	// Domain is the pseudonym domain of a pseudonymised export.
 	Domain  string `json:"domain,omitempty"`
 	Purpose string `json:"purpose,omitempty"`
-	// People, unless there are none, are the only ones looked at: retained numbers in the order of record.Cursor.
+	// If set, People limits the job to these NHS numbers, which are in record.Cursor order.
 	People []fhir.Number `json:"people,omitempty"`
 	Cohort *cohort       `json:"cohort,omitempty"`
 	// Round makes the job a call.
 	Round *round `json:"round,omitempty"`
-	// Warnings are told in the manifest's outcome.
+	// Warnings are reported in the manifest's outcome.
 	Warnings []string `json:"warnings,omitempty"`
 
 	Moment record.Moment `json:"moment"`
-	// Audience is the same for extracts that are of the same group or list, and of the same domain.
+	// Audience is a hash of the group, the patient list and the domain.
 	Audience string `json:"audience"`
-	// Last is the application's extract whose time Since is; nil where there is none.
+	// Last is the application's export whose transaction time is Since, or nil.
 	Last *extract `json:"last,omitempty"`
 
 	// defaultTypes is set during the kick-off if the request has no _type parameter.
 	defaultTypes bool
 }
 
-// parseExport reads the parameters of a kick-off. body is nil for a GET.
+// parseExport parses a kick-off request. body is nil for a GET.
 func parseExport(query map[string][]string, body *fhir.Value, lenient bool) (o order, err error) {
 	given := map[string][]string{}
 	for name, values := range query {
@@ -88,7 +88,7 @@ func parseExport(query map[string][]string, body *fhir.Value, lenient bool) (o o
 	return o, nil
 }
 
-// nextFilter is a comma between two filters. One within a filter stands between values.
+// nextFilter matches a comma that separates filters, as opposed to values.
 var nextFilter = regexp.MustCompile(`,\s*([A-Za-z]+\?)`)
 
 func splitList(name, value string) []string {
@@ -101,7 +101,7 @@ func splitList(name, value string) []string {
 	return []string{value}
 }
 
-// numberOf is what a reference to a Patient has in place of the NHS number.
+// numberOf returns the unvalidated NHS number in a reference to a Patient.
 func numberOf(reference *fhir.Value) string {
 	text := cmp.Or(reference.Get("reference").Str(), reference.Get("identifier").Get("value").Str())
 	if at := strings.LastIndex(text, "Patient/"); at >= 0 {
@@ -112,7 +112,7 @@ func numberOf(reference *fhir.Value) string {
 
 var elementName = regexp.MustCompile(`^([A-Z][A-Za-z]{1,30}\.)?[a-z][A-Za-z0-9]{0,63}(\[x\])?$`)
 
-// take takes one value of a parameter that has so many.
+// take parses one value of a parameter. of is the parameter's number of values.
 func (o *order) take(name, value string, of int) (err error) {
 	most := map[string]int{"_outputFormat": 1, "_since": 1, "_until": 1, "_purpose": 1, "_type": maxElements, "_typeFilter": maxFilters, "_elements": maxElements, "patient": maxPeople}[name]
 	if most == 0 {
@@ -159,7 +159,8 @@ func (o *order) take(name, value string, of int) (err error) {
 	return err
 }
 
-// permit says what the caller gets, which follows from its scopes.
+// permit chooses an identified or pseudonymised export from the caller's scopes. It rejects parameters that would
+// defeat pseudonymisation.
 func (o *order) permit(caller access.Caller) error {
 	var domains []string
 	for _, scope := range caller.Scopes {
@@ -191,7 +192,7 @@ func (o *order) permit(caller access.Caller) error {
 	return nil
 }
 
-// audience is Audience, of an order whose people are known.
+// audience computes the Audience field.
 func (o *order) audience(group string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(encoded([]any{group, o.Domain, o.People})))[:16]
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// columns are the paths of a table's values, such as name.given, and what each holds.
+// columns maps the paths in a table, such as name.given, to their types.
 type columns map[string]holds
 
-// holds is a set of what was met under a path. The bits are on disk.
+// holds is the set of JSON types seen at a path. The bits are stored.
 type holds uint8
 
 const (
@@ -28,11 +28,11 @@ const (
 	// maxColumns bounds a table, and maxPathBytes a column's name, because submitted resources may nest deeply. The
 	// manifest warns of values that are omitted for either limit.
 	maxColumns, maxPathBytes = 1000, 120
-	// groupBytes of lines make a row group, which is held in memory.
+	// groupBytes is the input size of a row group, which is buffered in memory.
 	groupBytes = 16 << 20
 )
 
-// leaves visits each value of a resource with its path, and says whether it is within a list.
+// leaves calls visit for each scalar with its path, and whether it is inside an array.
 func leaves(v gjson.Result, path []byte, listed bool, visit func(path []byte, listed bool, value gjson.Result)) {
 	if v.Type != gjson.JSON {
 		if v.Type != gjson.Null && len(path) > 1 {
@@ -113,7 +113,7 @@ func parquetWarnings(segments []segment) (warnings []string) {
 	return warnings
 }
 
-// columnsOf returns the columns of all files of a type, so that these are parts of one table.
+// columnsOf returns the union of the columns in all files of a type, so that they share a schema.
 func columnsOf(files []file, resourceType string) columns {
 	all := columns{}
 	for _, f := range files {
@@ -128,7 +128,7 @@ func columnsOf(files []file, resourceType string) columns {
 	return all
 }
 
-// writeParquet writes lines as a table. A column that holds several kinds of value is text.
+// writeParquet converts NDJSON to Parquet. A column with mixed types becomes a string column.
 func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
 	fields := parquet.Group{}
 	for path, h := range of {

@@ -13,22 +13,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// extraction is an order while one turn works on it. It is for one goroutine, but for judge.
+// extraction is the state of one turn of a job. Only its judge method is safe for concurrent use.
 type extraction struct {
 	order
 	*server
 	job jobState
 	at  people.ViewFunc
-	// tables are those that make a subject worth a visit.
+	// tables selects the subjects to visit: those with a record in any of them.
 	tables                    []record.Table
 	filters, include, exclude []filter
-	pseudonyms                Pseudonyms // nil: with names
+	pseudonyms                Pseudonyms // nil for an identified export
 
 	files   *writer
 	members memberWriter
-	// before are the members of the last extract; nil where that is unknown, or of other people.
+	// before reads the members of the export at _since. It is nil if that is unknown or had another audience.
 	before *memberReader
-	// invitees wait for their decisions.
+	// invitees are the patients queued for invitation.
 	invitees []fhir.Number
 }
 
@@ -77,24 +77,24 @@ func (x *extraction) wants(resourceType string) bool {
 	return slices.Contains(x.Types, resourceType) && x.others.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
 }
 
-// person is one NHS number at the moment.
+// person is the state of one NHS number in the snapshot.
 type person struct {
 	number fhir.Number
-	// look has a reader of the number's own shard at hand.
+	// look reads the snapshot, reusing the open view of the number's shard.
 	look people.ViewFunc
 	own  record.Record
-	// known: there is a Patient. Services may hold something of people without one.
+	// known means that a Patient exists. Other services may have records without one.
 	known    bool
 	standing people.Standing
-	// numbers are the person's own and those that were merged into it, and merged is the note of these.
+	// numbers holds this number followed by those merged into it, and merged is the record that lists them.
 	numbers   []fhir.Number
 	merged    record.Record
 	concealed *people.Concealment
-	// shown: the caller may have the person. member: and the person is of the group.
+	// shown means that the caller may see the patient, and member that the patient is also in the group.
 	shown, member bool
 }
 
-// judge says whether a number is in the extract. r is of its shard.
+// judge determines whether a number belongs in the export. r is a view of its shard.
 func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) (p person, err error) {
 	p = person{number: n, look: x.at.Having(r, n), numbers: []fhir.Number{n}, standing: people.Standing{Security: people.Unrestricted}}
 	if p.own, p.known, err = r.Get(people.Key(n)); p.known {
@@ -106,7 +106,7 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 	var merged bool
 	if p.merged, merged, err = r.Get(record.Key{Subject: record.Subject(n), Table: people.NotesTable}); merged {
 		if p.numbers, err = p.look.Numbers(ctx, n); errors.Is(err, people.ErrCircle) {
-			return p, nil // whose data it is cannot be known
+			return p, nil // a merge cycle has no identifiable patient
 		}
 	}
 	if err != nil || !x.mayShow(p.standing) {
@@ -135,7 +135,7 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 	return p, err
 }
 
-// inCohort holds the group's filters against what the caller would be given of the person, and nothing else.
+// inCohort evaluates the group's filters, using only data that the caller may see.
 func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
 	if _, listed := slices.BinarySearchFunc(x.People, behind(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(behind(n), c) }); x.People != nil && !listed {
 		return false, nil
@@ -202,7 +202,8 @@ func (p *person) scan(ctx context.Context, table record.Table, visit func(record
 	return nil
 }
 
-// isNew reports whether a version was written after _since: by the log where that is the time of an extract, else by the clock.
+// isNew reports whether a version was written after _since. It compares log positions if _since identifies an export,
+// and otherwise times.
 func (x *extraction) isNew(rec record.Record) bool {
 	if x.Last != nil {
 		return rec.Index > x.Last.Moment.Of(rec.Key.Slot()).Index
@@ -245,8 +246,8 @@ func (x *extraction) isAsked(one service.Resource, at time.Time) bool {
 		slices.ContainsFunc(x.filters, func(f filter) bool { return f.fits(one, at) })
 }
 
-// wasMember reports whether the caller had the person at _since. Without the members of that time it goes by what the person's
-// own records say: a member was one, unless the Patient or an opt-out has changed since and says otherwise.
+// wasMember reports whether the patient was in the export at _since. If that export's members are unknown, it assumes
+// that membership is unchanged, unless a change to the Patient or an opt-out shows otherwise.
 func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
 	switch {
 	case x.Since.IsZero():
@@ -266,7 +267,7 @@ func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) 
 		}
 	}
 	standing, err := people.StandingOf(then)
-	if p.known && (x.isNew(then) || err != nil) { // the version of that time is not kept, or there was none
+	if p.known && (x.isNew(then) || err != nil) { // no version from that time is available
 		return p.member, nil
 	} else if p.known && !x.mayShow(standing) {
 		return false, nil
@@ -284,7 +285,8 @@ func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) 
 	return p.member || x.Cohort == nil && !x.mayShow(p.standing), nil
 }
 
-// leave deletes a person that was in the last extract. What was under a merged number stays, if the retained one is a member.
+// leave lists the deletions for a patient who has left the export. If the number was merged into a member, only the
+// Patient is deleted.
 func (x *extraction) leave(ctx context.Context, p *person) error {
 	wanted := x.wants
 	if p.standing.Status.State == people.Superseded {
@@ -323,7 +325,7 @@ func (x *extraction) leave(ctx context.Context, p *person) error {
 	return x.deleteRemoved(ctx, p, gone)
 }
 
-// deleteRemoved deletes what has been removed of a person since, but for resources that are dealt with.
+// deleteRemoved lists the patient's resources that were deleted after _since, except those in but.
 func (x *extraction) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
 	return p.scan(ctx, record.Removals, func(_ record.Reader, rec record.Record) error {
 		if one := removedBy(rec); x.isNew(rec) && x.isDue(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {
@@ -341,7 +343,7 @@ func (x *extraction) delete(one service.Resource) {
 	x.files.add(deletedList, "Bundle", fhir.Object("resourceType", "Bundle", "type", "transaction", "entry", fhir.Array(entry)).JSON())
 }
 
-// shaped is a resource of a person as the file has it.
+// shaped applies pseudonymisation and _elements to a resource.
 func (x *extraction) shaped(one service.Resource, n fhir.Number) []byte {
 	if x.pseudonyms != nil {
 		one.Body = x.pseudonymised(one, n)

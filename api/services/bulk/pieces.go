@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// fileResources bounds a file, and so a segment.
+	// fileResources limits the resources in a file or segment.
 	fileResources = 100_000
-	// frameBytes of lines are compressed at a time, and pieceBytes of that are one record.
+	// frameBytes is the input size of a zstd frame, and pieceBytes the compressed size of a stored record.
 	frameBytes, pieceBytes = 128 << 10, 256 << 10
 )
 
 // The lists of a manifest. The names are on disk.
 const outputList, deletedList, outcomeList = "output", "deleted", "outcome"
 
-// segment is the lines of one type that one turn has made. Its pieces together are zstd frames.
+// segment describes one turn's output of one resource type. Its concatenated pieces form a zstd stream.
 type segment struct {
 	List    string `json:"list"`
 	Type    string `json:"type"`
@@ -34,7 +34,7 @@ type segment struct {
 	Pieces  int    `json:"pieces"`
 	Count   int    `json:"count"`
 	Bytes   int64  `json:"bytes"`
-	// Columns are those of its lines, where the files are Parquet.
+	// Columns is set only for Parquet exports.
 	Columns columns `json:"columns,omitempty"`
 	// TooManyColumns and PathTooLong are set if the lines have values that Columns omits for that reason.
 	TooManyColumns bool `json:"tooManyColumns,omitempty"`
@@ -59,7 +59,8 @@ var encoder = sync.OnceValue(func() *zstd.Encoder {
 	return e
 })
 
-// writer makes the segments of one turn. No other turn has its subjects, so that two nodes at the same turn cannot mix their pieces.
+// writer writes the segments of one turn. Its subjects are unique, so two nodes that run the same turn cannot mix their
+// pieces.
 type writer struct {
 	env      *service.Env
 	name     string
@@ -69,7 +70,7 @@ type writer struct {
 	bytes    int64
 }
 
-// openSegment is a segment with its lines that are not compressed yet, and its frames that are not stored yet.
+// openSegment is a segment with its buffered lines and compressed frames.
 type openSegment struct {
 	segment
 	lines, frames []byte
@@ -92,7 +93,7 @@ func (w *writer) add(list, resourceType string, line []byte) {
 		to = &openSegment{segment: segment{List: list, Type: resourceType, Subject: fmt.Sprint(w.name, "/", len(w.segments))}}
 		w.segments = append(w.segments, to)
 	}
-	if bytes.IndexByte(line, '\n') >= 0 { // JSON has it between its tokens only
+	if bytes.IndexByte(line, '\n') >= 0 { // in JSON, a raw newline is only white space
 		line = bytes.ReplaceAll(line, []byte("\n"), []byte(" "))
 	}
 	if w.parquet && list == outputList {
@@ -109,7 +110,7 @@ func (s *openSegment) compress() {
 	s.frames, s.lines = encoder().EncodeAll(s.lines, s.frames), s.lines[:0]
 }
 
-// store stores the pieces that are full, and all at the end of the turn.
+// store writes the full pieces and, if all is set, the remainder.
 func (w *writer) store(ctx context.Context, all bool) error {
 	for _, s := range w.segments {
 		if all && len(s.lines) > 0 {

@@ -28,7 +28,7 @@ const (
 	maxBodyBytes = 1 << 20
 )
 
-// The scopes. exportScope and a colon stand in front of the domain of a release without names.
+// The scopes. A pseudonymised export requires exportScope followed by a colon and the domain.
 const (
 	exportScope = "bulk:export"
 	groupScope  = "bulk:group"
@@ -37,28 +37,29 @@ const (
 
 var words = fhir.SpineWords
 
-// Pseudonyms are those of one domain.
+// Pseudonyms derives the pseudonyms of one domain.
 type Pseudonyms interface {
 	Name() string
-	// OfNumber is the pseudonym of an NHS number, and ID that of a resource's id.
+	// OfNumber returns the pseudonym of an NHS number, and ID that of a resource ID.
 	OfNumber(n fhir.Number) string
 	ID(resourceType, id string) string
 }
 
-// Others is what extracts need of other services.
+// Config configures the service, and supplies what it needs from other services.
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since    int
 	Exported []service.Exported
 	// Policy decides what exports and their filters see of each resource type.
 	Policy visibility.Policy
-	// OptedOut reads whether a number has a national data opt-out, which is in the table record.Preferences.
+	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
-	// Domain returns a domain with the keys that it has in some views, or now where they are nil. It refuses one that there is not.
+	// Domain returns a domain's pseudonyms, using the keys in at or, if that is nil, the current keys. It fails for an
+	// unknown domain.
 	Domain func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (Pseudonyms, error)
 }
 
-// sources are all tables that extracts read, those of this package too.
+// sources returns all tables that exports read.
 func (c Config) sources() []service.Exported {
 	return append(slices.Clip(c.Exported), invitations(), activities())
 }
@@ -121,7 +122,7 @@ type server struct {
 	written prometheus.Counter
 }
 
-// call is one call of an admitted application.
+// call is an authorised request.
 type call struct {
 	service.HTTPCall
 	caller access.Caller
@@ -161,7 +162,7 @@ func renderError(f service.Failure) ([]byte, string) {
 	return fhir.OutcomeJSON(issue), fhirJSON
 }
 
-// The refusals. None repeats a value that may be about a person.
+// invalid, unsupported and notFound return client errors, which must not quote personal data.
 func invalid(format string, a ...any) error {
 	return words.Coded(400, "invalid", "INVALID_VALUE", "Provided value is invalid", fmt.Sprintf(format, a...))
 }
@@ -172,7 +173,7 @@ func unsupported(format string, a ...any) *fhir.Issue {
 
 func notFound(what string) error { return words.NotFound("There is no such " + what) }
 
-// resource reads the call's body, which is a resource of a type.
+// resource parses the request body, which must have the given resource type. It also returns the raw body.
 func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 	body, done, err := c.Upload(maxBodyBytes, words.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid", "The body is larger than 1 MiB"))
 	if err != nil {
@@ -199,7 +200,7 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 	return v, raw, nil
 }
 
-// newID returns the id of what a call makes. A request that is sent again gets the same.
+// newID returns the ID of a new job or group. A retry with the same X-Request-ID gets the same ID.
 func (s *server) newID(c call, body []byte) (string, error) {
 	var id [16]byte
 	if request := c.Request().Header("X-Request-ID"); request != "" {
@@ -210,7 +211,7 @@ func (s *server) newID(c call, body []byte) (string, error) {
 	return fmt.Sprintf("%x", id), err
 }
 
-// encoded is a value of this package in JSON, which none of them fails to be.
+// encoded returns the JSON of a value that cannot fail to encode.
 func encoded(value any) []byte {
 	body, _ := json.Marshal(value)
 	return body

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// mandatory are the elements that a resource of any of the types cannot be without, if it has them.
+// mandatory lists, for each type, the elements that _elements never removes.
 var mandatory = map[string][]string{
 	"DocumentReference": {"status", "content"}, "Immunization": {"status", "vaccineCode", "patient", "occurrence"},
 	"MedicationRequest": {"status", "intent", "medication", "subject"}, "MedicationDispense": {"status", "medication"},
@@ -17,7 +17,7 @@ var mandatory = map[string][]string{
 	"Encounter": {"status", "class"}, "Condition": {"subject"}, "Procedure": {"status", "subject"}, "Observation": {"status", "code"},
 }
 
-// choices are the elements whose names end in their type.
+// choices lists the FHIR choice elements, whose names end in their type.
 var choices = []string{"deceased", "multipleBirth", "occurrence", "medication", "onset", "abatement", "performed", "effective", "value"}
 
 // subset returns a resource with only the requested and the mandatory elements. If no element of its type was requested,

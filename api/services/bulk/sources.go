@@ -21,8 +21,8 @@ func activities() service.Exported {
 		}}
 }
 
-// noteRemovals returns what follows from a mutation that deletes a person's record: a note of each resource in it. A deletion
-// itself is collected within minutes, and the next extract with _since may be a year away.
+// noteRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
+// minutes, but the next export with _since may be a year later.
 func noteRemovals(sources []service.Exported) func(*txn.Tx, time.Time) error {
 	return func(tx *txn.Tx, now time.Time) error {
 		r := tx.Untracked()
@@ -51,7 +51,7 @@ func noteRemovals(sources []service.Exported) func(*txn.Tx, time.Time) error {
 	}
 }
 
-// removedBy is the resource that such a note is of.
+// removedBy returns the resource that a deletion record names.
 func removedBy(rec record.Record) service.Resource {
 	resourceType, id, _ := strings.Cut(string(rec.Body), "/")
 	return service.Resource{Type: resourceType, ID: id}

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// A turn begins no further page after turnTime, or with turnBytes in its files. That much is done again when its node is lost.
+	// A turn ends after turnTime or turnBytes of output, which limits the work lost when a node fails.
 	turnTime, turnBytes = 4 * time.Second, 256 << 20
-	// listedAtOnce is a page of an order that names its people.
+	// listedAtOnce is the page size for a job that lists its patients.
 	listedAtOnce = 64
-	// maxFaults is after how many turns in a row a job fails whose error does not pass by itself.
+	// maxFaults is the number of consecutive non-transient errors that fails a job.
 	maxFaults = 10
-	// sweptAtOnce is how many turns' files one turn removes.
+	// sweptAtOnce is the number of turns whose files one cleanup step removes.
 	sweptAtOnce = 32
 )
 
-// due is the task of a job's record.
+// due is the task that runs a job's next turn, or cleans up an expired job.
 func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
 	c, err := job.Read(r, jobStates, key)
 	if err != nil {
@@ -50,12 +50,12 @@ func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Jo
 	}, err
 }
 
-// passes reports whether an error is of the kind that a lost node causes.
+// passes reports whether an error is transient, as after a node failure.
 func (s *server) passes(err error) bool {
 	return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// errLate: the job has run for as long as it may.
+// errLate means that the job has exceeded runTime.
 var errLate = errors.New("bulk: the job has taken too long")
 
 // turn continues the job from its cursor for a few seconds. It returns the segments that it stored and the new cursor.
@@ -149,7 +149,7 @@ func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.
 	return next, nil
 }
 
-// advanced is the mutation that makes a turn count.
+// commitTurn records a turn's segments and advances the cursor. It ends the job after the last turn.
 func commitTurn(tx *txn.Tx, c checkpoint, o order, made []segment, next record.Cursor, now time.Time) error {
 	j := &c.State
 	turnSegments.BlindPut(tx, j.turnKey(j.Turns), 1, made)
@@ -163,7 +163,7 @@ func commitTurn(tx *txn.Tx, c checkpoint, o order, made []segment, next record.C
 	return endJob(tx, c, now.Add(keepTime))
 }
 
-// failed is the mutation after a turn that did not come to its end: it is taken again, or the job fails.
+// recordFailure schedules a retry of a failed turn, or fails the job.
 func recordFailure(tx *txn.Tx, c checkpoint, err error, passes bool, now time.Time) error {
 	j := &c.State
 	if !passes {
@@ -182,7 +182,7 @@ func recordFailure(tx *txn.Tx, c checkpoint, err error, passes bool, now time.Ti
 	return endJob(tx, c, now.Add(keepTime))
 }
 
-// sweep is the task of a job that has expired or was deleted. It removes the files of some turns, and with the last the job.
+// sweep removes some files of an expired or deleted job, and finally the job itself.
 func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 	j := &c.State
 	var gone []record.Write
@@ -195,7 +195,7 @@ func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 		gone, segments = append(gone, record.Write{Key: j.turnKey(j.Turns - 1)}), append(segments, made...)
 	}
 	return func(ctx context.Context) service.Timer {
-		// A piece that stays is removed by its own timer.
+		// A piece that is missed here expires by its own timer.
 		_ = service.Parallel(ctx, len(segments), 4, func(ctx context.Context, i int) error { return segments[i].remove(ctx, s.env) })
 		return func(tx *txn.Tx, key record.Key, now time.Time) error {
 			if tx.BlindWrite(gone...); j.Turns > 0 {
@@ -208,7 +208,7 @@ func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 	}, nil
 }
 
-// segmentsOf returns what all turns of a job have made, in their order.
+// segmentsOf returns the segments of all committed turns in order.
 func segmentsOf(r record.Reader, j jobState) (all []segment, err error) {
 	for rec, err := range r.ScanFrom(jobKey(j.ID).Subject, record.BulkNotes, j.turnKey(0).Rest) {
 		var made []segment

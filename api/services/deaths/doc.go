@@ -1,8 +1,8 @@
-// Package deaths takes registrars' events, finds the person that each is about, and records the death in that person's record.
-// A registration that matches no one, or whose match is in doubt, waits in a work list for the national back office.
+// Package deaths matches registrars' events to patients, and records each death in the Patient. Unmatched and doubtful
+// registrations wait in a work list for the national back office. See docs/matching.md.
 //
-// A registration and its person are in different shards. DESIGN.md says how the two are kept in step. The person's record
-// belongs to demographics, and is changed through [People].
+// A registration and its patient are in different shards, and DESIGN.md describes how they stay consistent. The
+// demographics service owns the Patient, which this package changes through [People].
 //
-// Everything is safe for concurrent use. An error for the client is an *fhir.Issue.
+// Client errors have the type *fhir.Issue.
 package deaths

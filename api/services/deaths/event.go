@@ -12,14 +12,14 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// The keys of the two events, and what a registration's number stands behind.
+// The two event types, and the prefix of a registration number.
 const (
 	keyRegistered = "https://vocab.account.gov.uk/v1/deathRegistered"
 	keyUpdated    = "https://vocab.account.gov.uk/v1/deathRegistrationUpdated"
 	numberPrefix  = "urn:fdc:gro.gov.uk:2023:death:"
 )
 
-// The reasons of an update that are no corrections.
+// The update reasons that are not corrections.
 const (
 	updateCancelled = "cancelled"
 	updateRestored  = "cancellation_removed"
@@ -31,7 +31,7 @@ const (
 	clockSlack = 5 * time.Minute
 )
 
-// event is a valid event of a registrar.
+// event is a validated event from a registrar.
 type event struct {
 	id, number string
 	at         time.Time
@@ -39,12 +39,12 @@ type event struct {
 	update string
 	// deathDate is a FHIR date, or empty.
 	deathDate string
-	// subject is as it was sent, and details are what is matched of it.
+	// subject is the original JSON, and details are the parts used for matching.
 	subject []byte
 	details matching.Details
 }
 
-// parseObject reads a body that has to be a JSON object.
+// parseObject parses a request body that must be a JSON object.
 func parseObject(body []byte) (*fhir.Value, error) {
 	if len(body) > maxBodyBytes {
 		return nil, words.Coded(413, "too-long", "INVALID_VALUE", "Invalid value", "The body must have at most 64 KiB")
@@ -59,7 +59,7 @@ func parseObject(body []byte) (*fhir.Value, error) {
 	return v, nil
 }
 
-// parseEvent reads an event, and names the first member that is wrong in the order of contract 2.1.
+// parseEvent parses an event. An error names the first invalid field.
 func parseEvent(body []byte, now time.Time) (e event, err error) {
 	v, err := parseObject(body)
 	if err != nil {
@@ -105,22 +105,22 @@ func parseEvent(body []byte, now time.Time) (e event, err error) {
 	return e, nil
 }
 
-// isNumber reports whether a text is the number of a registration.
+// isNumber reports whether text is a registration number.
 func isNumber(text string) bool {
 	return text != "" && len(text) <= 18 && strings.Trim(text, "0123456789") == ""
 }
 
-// isBefore reports whether one FHIR date has ended before another begins. An empty one is before nothing.
+// isBefore reports whether one FHIR date ends before the other begins. It is false if either is empty.
 func isBefore(date, other string) bool {
 	a, known := fhir.ParseDate(date)
 	b, otherKnown := fhir.ParseDate(other)
 	return known && otherKnown && a.EndsBefore(b)
 }
 
-// isGiven reports whether a member is there and not null.
+// isGiven reports whether a field is present and not null.
 func isGiven(v *fhir.Value) bool { return v != nil && v.Kind != fhir.KindNull }
 
-// parseDate reads the value of an object that holds a date. It is empty where there is none.
+// parseDate returns the date in an object's value field, or "" if there is none.
 func parseDate(holder *fhir.Value, field string, now time.Time) (string, error) {
 	value := holder.Get("value")
 	if !isGiven(holder) || holder.Kind == fhir.KindObject && !isGiven(value) {
@@ -136,7 +136,7 @@ func parseDate(holder *fhir.Value, field string, now time.Time) (string, error) 
 	return value.Str(), nil
 }
 
-// parseSubject reads the details of the person who has died.
+// parseSubject parses the details of the deceased.
 func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err error) {
 	for _, name := range subject.Get("name").List() {
 		var n matching.Name
@@ -156,7 +156,7 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 	if len(d.Names) == 0 || len(d.Names) > matching.MaxNames || d.Names[0] == (matching.Name{}) {
 		return d, service.BadField("events.subject.name", "must be 1 to 10 names, the first with a FamilyName or a GivenName")
 	}
-	// first is the first item of a list. What is no list is returned as a value that every rule refuses.
+	// first returns the first item of a list. For any other JSON type, it returns a value that fails every check below.
 	first := func(member string) *fhir.Value {
 		if list := subject.Get(member); isGiven(list) && list.Kind != fhir.KindArray {
 			return fhir.NewArray()
@@ -189,9 +189,9 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 
 const notANumber = "must be a string of ten digits with the right check digit"
 
-// verdict is what the back office has decided about a registration.
+// verdict is the back office's resolution of a registration.
 type verdict struct {
-	// Person is empty where the registration was dismissed.
+	// Person is empty if the registration was dismissed.
 	Person       fhir.Number `json:"nhsNumber,omitempty"`
 	Note         string      `json:"note,omitempty"`
 	User         string      `json:"user"`

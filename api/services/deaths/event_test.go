@@ -80,7 +80,7 @@ func TestEventNamesItsFirstFault(t *testing.T) {
 	}
 }
 
-// FuzzParseEvent: a body is refused with an issue, or can be stored and gives the same details and bytes when it is read again.
+// FuzzParseEvent checks that a body is either rejected with an issue or survives storage unchanged.
 func FuzzParseEvent(f *testing.F) {
 	f.Add([]byte(sample))
 	f.Add([]byte(strings.Replace(sample, "MAY", `M\u2028\u0000&Y`, 1)))

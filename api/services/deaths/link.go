@@ -12,27 +12,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// People holds what the service needs from other services. The functions are pure, and read the person's shard.
+// People holds what the service needs from other services. The functions run in transactions on the patient's shard.
 type People struct {
 	Index matching.Index
-	// RecordDeath makes the person formally dead. date is deceasedDateTime, or empty.
+	// RecordDeath records a formal death. date is the value of deceasedDateTime, or "".
 	RecordDeath func(tx *txn.Tx, patient record.Record, date string, now time.Time) error
-	// WithdrawDeath makes the person live again.
+	// WithdrawDeath reverses RecordDeath.
 	WithdrawDeath func(tx *txn.Tx, patient record.Record, now time.Time) error
 	// Activities lists the records that count as signs of life.
 	Activities []Activity
 }
 
-// link is what a person's shard knows of registrations. It is one record, so that "the person has no other registration" is a
-// condition on one version.
+// link connects a patient to a registration. It is a single record in the patient's shard, so that one precondition
+// ensures that the patient has no other registration.
 type link struct {
-	// Registration is the one that the person has; empty for none.
+	// Registration is the number of the patient's registration, or "".
 	Registration string `json:"registration,omitempty"`
-	// Caused is the death as that registration wrote it. It is nil where the person was known to be dead before.
+	// Caused is the death that the registration wrote. It is nil if the patient was already recorded as dead.
 	Caused *people.Death `json:"caused,omitempty"`
 	// Written is the deceasedDateTime that the registration put in place of another source's.
 	Written string `json:"written,omitempty"`
-	// Results are those of the last step of each registration that has been here.
+	// Results holds the latest result for each registration, which makes steps idempotent.
 	Results []result `json:"results"`
 }
 
@@ -41,26 +41,26 @@ func (l link) wrote(date string) bool {
 	return l.Written == date || l.Caused != nil && l.Caused.Date == date
 }
 
-// result is what came of a step.
+// result is the outcome of a step.
 type result struct {
 	Registration string    `json:"registration"`
 	Step         uint64    `json:"step"`
 	Outcome      string    `json:"outcome"`
 	At           time.Time `json:"at"`
-	// Into and Inherited are for the step that follows one which was moved.
+	// Into and Inherited define the next step if the outcome is moved.
 	Into      fhir.Number   `json:"into,omitempty"`
 	Inherited *people.Death `json:"inherited,omitempty"`
 }
 
-// The outcomes of a step. The words are stored.
+// The outcomes of a step. The values are stored.
 const (
 	recorded  = "recorded"
 	withdrawn = "withdrawn"
-	// moved: the number was merged into another.
+	// moved means that the NHS number was merged into another.
 	moved = "moved"
-	// taken: the person has another registration.
+	// taken means that the patient has another registration.
 	taken = "taken"
-	// unfit: the number is no person's, or the person was born after the date of death.
+	// unfit means that the number is unknown or invalidated, or that the patient was born after the date of death.
 	unfit = "unfit"
 )
 
@@ -68,8 +68,8 @@ var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: encode[link
 
 func linkKey(n fhir.Number) record.Key { return links.Key(record.Subject(n), "") }
 
-// take is the rule of the first step in a registration's plan. It takes a step once: a repeated one gets the same result, and
-// one that arrives after a later one changes nothing.
+// take applies the first step of a registration's plan to the patient. A repeated step returns its stored result, and a
+// step that arrives after a later one changes nothing.
 func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, err error) {
 	s := g.Plan[0]
 	l, _, err := links.Get(tx, linkKey(s.Person))
@@ -129,8 +129,7 @@ func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, er
 	return came, nil
 }
 
-// formal is what a person's record says once a registrar has given a date. A date that lacks the day leaves a recorded day that
-// lies within it.
+// formal returns the death to record for a registrar's date. A partial date keeps a recorded day that falls within it.
 func formal(known people.Death, date string) people.Death {
 	_, full := fhir.ParseDay(date)
 	switch {

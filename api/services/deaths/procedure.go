@@ -15,34 +15,34 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrContended: other calls changed the registration again and again.
+// ErrContended means that every attempt conflicted with another change to the registration.
 var ErrContended = errors.New("deaths: the registration keeps changing")
 
-// maxAttempts bounds how often a change begins again because another came between.
+// maxAttempts limits the retries after a conflict.
 const maxAttempts = 16
 
-// procedure changes one registration, for a call or a timer:
+// procedure updates one registration on behalf of a request or a timer:
 //
-//  1. finish the plan that is there, if any
-//  2. decide the next state, which may take a match
-//  3. store it with its plan, on condition that the registration has not changed
-//  4. take each step of the plan in its person's shard, and then take it off the plan
+//  1. Finish any existing plan.
+//  2. Compute the next state, which may require matching.
+//  3. Store it with its plan, provided that the registration is unchanged.
+//  4. Apply each step in its patient's shard, and then remove it from the plan.
 //
-// Any number of procedures may work on one plan at once, and each may be cut off anywhere.
+// Several procedures may work on one plan concurrently, and any of them may be interrupted.
 type procedure struct {
 	*server
 	steps service.Store
 	key   record.Key
 }
 
-// change has next decide on the registration as it is, stores what it returns unless that is nil, and returns the registration
-// when its plan is done. first is the status that the request was answered with before; 0 where this is its first time.
+// change stores the state that next returns, unless that is nil, and returns the registration after completing its
+// plan. If the request is a retry, first is the status of the original response, and otherwise 0.
 func (p procedure) change(ctx context.Context, request record.RequestID, next func(registration) (*registration, error)) (g registration, first int, err error) {
 	for range maxAttempts {
 		if g, err = p.settle(ctx); err != nil {
 			return g, 0, err
 		}
-		// A refusal goes through the decision too: a repeated request is answered as it was before.
+		// Even a rejection goes through UpdateOnce, so that a retry gets its original response.
 		changed, refusal := next(g)
 		if refusal != nil && !service.Is[*fhir.Issue](refusal) {
 			return g, 0, refusal
@@ -72,7 +72,7 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 	return g, 0, ErrContended
 }
 
-// settle returns the registration once it has no plan.
+// settle completes the registration's plan, and returns the registration.
 func (p procedure) settle(ctx context.Context) (g registration, err error) {
 	for range maxAttempts + 2*people.MaxHops {
 		err = p.steps.View(ctx, p.key.Subject, func(r record.Reader) (err error) {
@@ -91,7 +91,7 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 		if err != nil {
 			return g, err
 		}
-		// Where the result is of a later step, the registration has a later version too, and this write is refused.
+		// If the result belongs to a later step, the registration has a later version too, and this write fails.
 		g.advance(came)
 		err = p.steps.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
 		if g.version++; !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
@@ -175,7 +175,8 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 	return nil
 }
 
-// linksOf reports whether a person, under any of their numbers, has this registration, and whether another.
+// linksOf reports whether any of a patient's NHS numbers is linked to this registration, and whether any is linked to
+// another.
 func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (same, other bool, err error) {
 	err = people.ViewFunc(p.steps.View).Each(ctx, n, func(r record.Reader, of people.Holder) error {
 		l, _, err := links.Get(r, linkKey(of.Number))
@@ -185,7 +186,7 @@ func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (
 	return same, other, err
 }
 
-// resolve returns the registration after a verdict of the back office (contract 2.4).
+// resolve returns the registration after a resolution by the back office.
 func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*registration, error) {
 	switch {
 	case g.version == 0:
@@ -229,7 +230,8 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 	return &g, nil
 }
 
-// Tasks implements service.Worker. A registration comes due to have its plan finished, to be matched again, or to lose its details.
+// tasks returns the task that finishes an interrupted plan, retries matching, or erases the details of a dismissed
+// registration.
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{record.DeathRegistrations: func(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
 		due, err := readRegistration(r, key)
@@ -237,7 +239,7 @@ func (s *server) tasks() map[record.Table]service.Task {
 		return func(ctx context.Context) service.Timer {
 			_, _, err := p.change(ctx, record.RequestID{}, func(g registration) (*registration, error) {
 				switch {
-				case g.version != due.version: // the plan is finished, or a call came first
+				case g.version != due.version: // the plan was finished, or a request intervened
 					return nil, nil
 				case g.Status == dismissed:
 					g.Subject, g.DeathDate = nil, ""
@@ -252,7 +254,7 @@ func (s *server) tasks() map[record.Table]service.Task {
 				}
 				return &g, err
 			})
-			// Without an error the registration has a new version, and the timer is over before this is asked.
+			// On success the registration has a new version, which cancels this timer.
 			return func(*txn.Tx, record.Key, time.Time) error { return err }
 		}, err
 	}}

@@ -15,8 +15,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// The statuses of a registration, the reasons of an unresolved one beside the outcomes of matching, and the ways in which one
-// was decided. The words are stored and answered.
+// The statuses of a registration, the reasons for being unresolved in addition to matching outcomes, and the ways of
+// resolving it. The values are stored and appear in responses.
 const (
 	matched    = "matched"
 	unresolved = "unresolved"
@@ -35,53 +35,54 @@ const (
 
 const (
 	day = 24 * time.Hour
-	// resumeAfter is when the registration's shard takes over steps that the call has not finished.
+	// resumeAfter is the delay before a timer finishes an interrupted plan.
 	resumeAfter = 5 * time.Second
-	// retryDays is for how long a registration that found no person is matched again.
+	// retryDays is how long matching is retried for a registration without a match.
 	retryDays = 30
-	// maxRemembered bounds the ids of events and the verdicts that a registration keeps. An older event is known by its time.
+	// maxRemembered limits the stored event IDs, resolutions and step results. Older events are recognised by their
+	// time.
 	maxRemembered = 50
 )
 
-// registration is the stored state of one.
+// registration is the stored state of a death registration.
 type registration struct {
 	Number string `json:"number"`
-	// Status and Reason are what holds once Plan is done. Until then they are not shown.
+	// Status and Reason take effect, and become visible, when Plan is complete.
 	Status string `json:"status"`
 	Reason string `json:"reason,omitempty"`
 	// Doubts says why a doubtful registration was not recorded for the person in Meant.
 	Doubts []matching.Doubt `json:"doubts,omitempty"`
-	// Received is when the first event came, Changed when the last event or verdict did.
+	// Received is the arrival time of the first event, and Changed that of the latest event or resolution.
 	Received time.Time `json:"received"`
 	Changed  time.Time `json:"changed"`
-	// Newest is the time that the newest applied event gives itself, and Seen are the ids of the last ones.
+	// Newest is the registrar's timestamp of the latest applied event. Seen holds recent event IDs.
 	Newest time.Time `json:"newest"`
 	Seen   []string  `json:"seen"`
 
 	Subject   json.RawMessage `json:"subject,omitempty"`
 	DeathDate string          `json:"deathDate,omitempty"`
 
-	// Person is the one whose link names this registration, and Recorded since when. An unresolved registration may have one too.
+	// Person is the linked patient, and Recorded is the time of linking. An unresolved registration may also be linked.
 	Person   fhir.Number `json:"person,omitempty"`
 	Recorded time.Time   `json:"recorded,omitzero"`
-	// Meant is the last person that the details were taken for. It stays when the link goes.
+	// Meant is the patient that the details last matched. It outlives the link.
 	Meant    fhir.Number `json:"meant,omitempty"`
 	Way      string      `json:"way,omitempty"`
 	Verdicts []verdict   `json:"verdicts,omitempty"`
 
-	// Plan is what is still to be done with people, and Done counts the steps before it.
+	// Plan holds the pending steps, and Done counts the completed ones.
 	Plan []step `json:"plan,omitempty"`
 	Done uint64 `json:"done,omitempty"`
 
-	// version is that of the record that was read; 0 for none.
+	// version is the version that was read, or 0 for a new registration.
 	version uint64
 }
 
-// step is one decision in a person's shard: to record the death, or to withdraw it.
+// step records or withdraws a death in one transaction on the patient's shard.
 type step struct {
 	Person   fhir.Number `json:"person"`
 	Withdraw bool        `json:"withdraw,omitempty"`
-	// Inherited is the death that this registration had caused under a number which was merged into Person since.
+	// Inherited is the death that this registration wrote under a number since merged into Person.
 	Inherited *people.Death `json:"inherited,omitempty"`
 	Hops      int           `json:"hops,omitempty"`
 }
@@ -90,7 +91,7 @@ func registrationKey(number string) record.Key {
 	return registrations.Key(record.Subject("death/"+number), "")
 }
 
-// encode leaves < and & as they are, so that a subject is read back as the same bytes.
+// encode encodes JSON without HTML escaping, so that a subject keeps its exact bytes.
 func encode[T any](value T, w *record.Write) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -117,7 +118,7 @@ func readRegistration(r record.Reader, key record.Key) (g registration, err erro
 	return g, err
 }
 
-// details are what is matched of the subject; none where it was erased.
+// details returns the details for matching, which are empty if the subject was erased.
 func (g registration) details() (matching.Details, error) {
 	if g.Subject == nil {
 		return matching.Details{}, nil
@@ -132,17 +133,18 @@ func (g registration) details() (matching.Details, error) {
 	return matching.Details{}, fmt.Errorf("%w: the subject of a registration", txn.ErrCorrupt)
 }
 
-// hasApplied reports whether an event is a repeated one, or was overtaken.
+// hasApplied reports whether an event is a duplicate or out of date.
 func (g registration) hasApplied(e event) bool {
 	return g.version != 0 && (!e.at.After(g.Newest) || slices.Contains(g.Seen, e.id))
 }
 
-// remember appends to a bounded list, and leaves the list that it is given as it is.
+// remember returns a copy of list with item appended, keeping the last maxRemembered items.
 func remember[T any](list []T, item T) []T {
 	return append(slices.Clone(list[max(0, len(list)+1-maxRemembered):]), item)
 }
 
-// become sets the status. Unless that is unresolved, the plan withdraws the death from any person but the one that it is for now.
+// become sets the status and plans the steps. Unless the status is unresolved, the death is first withdrawn from any
+// other linked patient.
 func (g *registration) become(status, reason string, person fhir.Number) {
 	g.Status, g.Reason, g.Doubts, g.Plan = status, reason, nil, nil
 	if status != unresolved && g.Person != "" && g.Person != person {
@@ -164,7 +166,7 @@ func (g *registration) confirm(person fhir.Number, doubts []matching.Doubt) {
 	g.Meant, g.Doubts = person, doubts
 }
 
-// advance takes the first step off the plan, given what came of it in the person's shard.
+// advance removes the first step from the plan, and applies its result.
 func (g *registration) advance(came result) {
 	first := g.Plan[0]
 	g.Plan, g.Done = slices.Clone(g.Plan[1:]), g.Done+1
@@ -189,7 +191,7 @@ func (g *registration) advance(came result) {
 	}
 }
 
-// due is when the registration's shard has something to do; false for never.
+// due returns the time of the registration's next task, if it has one.
 func (g registration) due(now time.Time) (time.Time, bool) {
 	switch {
 	case len(g.Plan) > 0:
@@ -203,7 +205,7 @@ func (g registration) due(now time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// write is the rule that stores the registration in place of the version that was read.
+// write stores the registration. It returns job.ErrSuperseded if that has changed since it was read.
 func (g registration) write(tx *txn.Tx, now time.Time) error {
 	key := registrationKey(g.Number)
 	if tx.Version(key) != g.version {

@@ -38,7 +38,7 @@ type finding struct {
 	Doubts       []explanation `json:"doubts"`
 }
 
-// Operate implements service.Operated:
+// adminCalls returns the calls on the admin port:
 //
 //	GET /admin/v1/deaths/review?limit=&after=   recorded deaths that the current rules would doubt, oldest first
 func (s *server) adminCalls() []service.OperatorCall {
@@ -101,7 +101,7 @@ func (s *server) examine(ctx context.Context, key record.Key) (f finding, err er
 		return f, err
 	}
 	person, err := s.matcher.Score(ctx, g.Person, details)
-	if err != nil || person.Number == "" { // an invalidated record is no living person's
+	if err != nil || person.Number == "" { // the record was invalidated
 		return f, err
 	}
 	found, err := s.matcher.Match(ctx, details)

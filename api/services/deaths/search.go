@@ -18,27 +18,27 @@ import (
 
 // The fields of a registration's search document. The numbers are on disk.
 const (
-	// fieldPlace is the registration's place in lists: when it was received, as stamp has it, a hyphen, and its number.
+	// fieldPlace is the sort key: the time of receipt, a hyphen and the registration number.
 	fieldPlace index.Field = 1
 	// fieldStatus is absent while the registration has a plan.
 	fieldStatus index.Field = 2
 	fieldReason index.Field = 3
-	// fieldTally is what the registration counts as in the figures: its way or its status, a blank, and for a matched one the days
-	// from the death to its recording.
+	// fieldTally is the category for the statistics: the way of resolution or the status. A matched registration adds a
+	// space and the days from death to recording.
 	fieldTally index.Field = 4
 )
 
 func profile() *index.Profile {
 	return &index.Profile{Number: 100, Name: "deaths", Composites: []index.Composite{
 		{Number: 10000, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldPlace}}, Covers: true}, // the work list
-		{Number: 10001, Parts: []index.Part{{Field: fieldPlace}}, Covers: true},                       // the figures
+		{Number: 10001, Parts: []index.Part{{Field: fieldPlace}}, Covers: true},                       // the statistics
 	}}
 }
 
-// lastStamp is the highest time of a place, in the year 5138.
+// lastStamp is the largest timestamp in a sort key, in the year 5138.
 const lastStamp = 1e17 - 1
 
-// stamp writes microseconds since 1970 so that the order of texts is that of times.
+// stamp formats Unix microseconds so that the strings sort chronologically.
 func stamp(micros int64) string { return fmt.Sprintf("%017d", micros) }
 
 func (g registration) document() index.Document {
@@ -58,16 +58,16 @@ func (g registration) document() index.Document {
 
 const (
 	queryName = "deaths/1"
-	// foundAtOnce bounds one search, maxTotal what a list counts, and maxFigured what the figures do.
+	// foundAtOnce limits one search, maxTotal a list's total, and maxFigured the registrations in the statistics.
 	foundAtOnce = 10_000
 	maxTotal    = 100_000
 	maxFigured  = 2_000_000
 )
 
-// selection is the registrations of a status and a reason. Either may be empty for any.
+// selection filters registrations by status and reason. An empty field matches all.
 type selection struct{ status, reason string }
 
-// query asks for those that were received from low to high. A match is the place, a blank and the tally.
+// query selects the registrations received from low to high. Each Match.Of holds fieldPlace, a space and fieldTally.
 func (s selection) query(low, high int64) *index.Query {
 	all := []index.Criterion{{Fields: []index.Field{fieldPlace}, Op: index.Range, Values: []string{stamp(low), stamp(high) + "."}}}
 	if s.status != "" {
@@ -94,7 +94,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 	return nil, fmt.Errorf("%w: the arguments of a query", txn.ErrCorrupt)
 }
 
-// count returns how many are selected, and stops at maxTotal.
+// count returns the number of selected registrations, up to maxTotal.
 func (s selection) count(ctx context.Context, env *service.Env, age time.Duration) (total int, err error) {
 	err = service.Sweep(ctx, env.Store, age, 0, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		total += len(found)
@@ -103,7 +103,7 @@ func (s selection) count(ctx context.Context, env *service.Env, age time.Duratio
 	return min(total, maxTotal), err
 }
 
-// places returns the first places of the selected registrations behind one, which may be empty.
+// places returns the sort keys of one page, starting after the given key, which may be empty.
 func (s selection) places(ctx context.Context, env *service.Env, after string, most int) (places []string, err error) {
 	var from int64
 	if after != "" {
@@ -124,18 +124,18 @@ func (s selection) places(ctx context.Context, env *service.Env, after string, m
 	return places[:min(len(places), most)], err
 }
 
-// figures are those of contract 2.5. A cancelled registration counts as received alone.
+// figures holds the statistics for a period. A cancelled registration counts only as received.
 type figures struct {
 	Received      int `json:"received"`
 	MatchedAtOnce int `json:"matchedAtOnce"`
 	MatchedLater  int `json:"matchedLater"`
 	ByHand        int `json:"byHand"`
 	Unresolved    int `json:"unresolved"`
-	// MedianDays is nil where none was matched.
+	// MedianDays is nil if no registration was matched.
 	MedianDays *float64 `json:"medianDaysToRecord"`
 }
 
-// figuresOf counts the registrations that were received from the first day to the last, as days are in Britain.
+// figuresOf returns the statistics for an inclusive range of British days.
 func figuresOf(ctx context.Context, env *service.Env, first, last time.Time) (f figures, err error) {
 	begins := func(date time.Time) int64 { // clocks change at one in the morning, never at midnight
 		return max(0, date.Add(date.Sub(fhir.BritishTime(date))).UnixMicro())

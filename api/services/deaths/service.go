@@ -51,10 +51,10 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// registrarScope is what a registrar's token holds.
+// registrarScope is the scope of a registrar's token.
 const registrarScope = "deaths:register"
 
-// table is who may do what. Users need the back office's role too.
+// table is the access policy. Users also need the back office role.
 var table = access.Table{
 	{Operation: "RegisterDeath", Application: access.Open, Privileged: access.Open, Needs: []string{registrarScope}},
 	{Operation: "ListDeaths", Worker: access.Open, APIs: apis},
@@ -82,7 +82,7 @@ func noRegistration() error { return words.NotFound("There is no registration wi
 
 func conflict(why string) error { return words.Coded(409, "conflict", "CONFLICT", "Conflict", why) }
 
-// ignored is the outcome of an event that was repeated or overtaken.
+// ignored is the metric label for a duplicate or outdated event.
 const ignored = "ignored"
 
 type server struct {
@@ -96,8 +96,8 @@ type server struct {
 	counting atomic.Bool
 }
 
-// Metrics implements service.Measured. One scrape at a time counts the work list. The others get the last count, and so does one
-// that meets a shard without a leader.
+// metrics returns the service's metrics. Only one scrape at a time counts the work list. A concurrent scrape, or one
+// whose count fails, reports the previous value.
 func (s *server) metrics() []prometheus.Collector {
 	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
 	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
@@ -146,7 +146,7 @@ func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathR
 	})
 }
 
-// receipt answers an event or a verdict. It never says whose death it was.
+// receipt returns the response to an event or a resolution. It never identifies the patient.
 func (g registration) receipt(status int, applied bool) (fhir.Answer, error) {
 	return service.AnswerJSON(status, struct {
 		Registration string `json:"registration"`

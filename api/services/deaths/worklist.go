@@ -22,7 +22,7 @@ import (
 
 const (
 	shownCandidates = 5
-	// entriesAtOnce bounds the entries of a page that are put together at a time.
+	// entriesAtOnce is the number of entries that are built concurrently.
 	entriesAtOnce = 8
 )
 
@@ -37,7 +37,7 @@ type entry struct {
 	Received  time.Time       `json:"received"`
 	DeathDate *string         `json:"deathDate"`
 	Subject   json.RawMessage `json:"subject"`
-	// Person is the retained number of the person whose record has the death.
+	// Person is the surviving NHS number of the linked patient.
 	Person      fhir.Number `json:"nhsNumber,omitempty"`
 	Candidates  []candidate `json:"candidates"`
 	Resolutions []verdict   `json:"resolutions,omitempty"`
@@ -212,7 +212,7 @@ func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathReq
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		if g.Reason == alreadyRegistered { // another came between the check and the step
+		if g.Reason == alreadyRegistered { // another registration was linked after the check
 			return fhir.Answer{}, conflict("The person has another registration")
 		}
 		return g.receipt(200, true)

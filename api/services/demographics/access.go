@@ -6,10 +6,10 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Operation is one of the service's operations, for the rules of who may do what.
+// Operation identifies an operation for access control.
 type Operation uint8
 
-// The operations (contract 1.1).
+// The operations of the service.
 const (
 	OpSearch Operation = iota + 1
 	OpRetrieve
@@ -21,7 +21,7 @@ const (
 	OpReplaceCoverage
 )
 
-// name is the operation's in the table.
+// name returns the operation's name in the access policy.
 func (op Operation) name() string {
 	switch op {
 	case OpSearch:
@@ -44,14 +44,13 @@ func (op Operation) name() string {
 	return ""
 }
 
-// amends is the activity of whoever may change what is known of a person.
+// amends is the RBAC activity that permits changing a patient's demographics.
 const amends = "B0825"
 
-// apis are the names under which scopes are for the service.
+// apis lists the names by which token scopes refer to the service.
 var apis = []string{"personal-demographics-service", "personal-demographics"}
 
-// table is who may do what (contract 1.1 and 1.4; section 6 of the services' contract for
-// the activity).
+// table is the access policy.
 var table = access.Table{
 	{Operation: "SearchPatients", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
@@ -63,11 +62,11 @@ var table = access.Table{
 	{Operation: "ReplaceCoverage", Patient: access.Own, APIs: apis},
 }
 
-// Rules is the table of who may do what.
+// Rules returns the access policy.
 func Rules() access.Table { return table }
 
-// Allow reports, as an error, that the caller may not use the operation at all.
-// Whose record a patient asks for is looked at by Asked, once the number is known.
+// Allow returns an error if the caller may not use the operation at all. [Asked] also checks that a patient accesses
+// only their own record.
 func Allow(op Operation, caller access.Caller) error {
 	line := table.Line(op.name())
 	switch line.Verdict(caller.Mode) {
@@ -101,8 +100,7 @@ func Allow(op Operation, caller access.Caller) error {
 	return issuePatientDenied()
 }
 
-// Asked reads the NHS number of a request and reports, as an error, that it is none
-// or that the caller may not ask about it.
+// Asked parses the NHS number of a request, and checks that the caller may use the operation on it.
 func Asked(op Operation, caller access.Caller, number string) (fhir.Number, error) {
 	if err := Allow(op, caller); err != nil {
 		return "", err

@@ -11,8 +11,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// Every operation in every mode, as contract 1.1 and 1.4 have it. "own" is allowed for
-// the patient's own number.
+// TestAccessTable covers every operation in every access mode. "own" means allowed for the patient's own number.
 func TestAccessTable(t *testing.T) {
 	modes := []access.Mode{access.HealthcareWorker, access.Application, access.PrivilegedApplication, access.Patient, "", "root"}
 	const (

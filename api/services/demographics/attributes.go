@@ -10,22 +10,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// attributes is what a read must know of a stored Patient without decoding it. Views are cut by its outline.
+// attributes is the metadata that lets a read redact a stored Patient without decoding it.
 type attributes struct{ people.Attributes }
 
 // The flags of stored attributes.
 const (
-	// flagWhole: nothing in the body is hidden from those who may see everything, so that
-	// the hot path answers with the stored bytes.
+	// flagWhole means that the ordinary unrestricted view removes no part, so a read can return the stored bytes.
 	flagWhole = 1
-	// flagInternalRemoval: the body has a reason for removal that is not for everybody.
+	// flagInternalRemoval means that the Patient has a confidential reason for removal from registration.
 	flagInternalRemoval = 2
 )
 
 func (a *attributes) whole() bool { return a.Flags&flagWhole != 0 }
 
-// Attributes returns what is stored beside a Patient for reading it: its status,
-// confidentiality and the outline that views are cut by. body is valid JSON.
+// Attributes encodes the metadata stored with a Patient: its status, its confidentiality, and the outline from which
+// redacted views are spliced. body must be valid JSON.
 func Attributes(body []byte, status people.Status) ([]byte, error) {
 	a := people.Attributes{Standing: people.Standing{Status: status}, Flags: flagWhole}
 	var err error
@@ -47,13 +46,13 @@ func Attributes(body []byte, status people.Status) ([]byte, error) {
 		a.Security = people.Unrestricted
 	case "R":
 		a.Security = people.Restricted
-	default: // a code that this service does not know counts as the strictest
+	default: // an unknown code counts as the strictest
 		a.Security = people.VeryRestricted
 	}
 	return a.Bytes()
 }
 
-// attributesOf reads what Attributes made, without allocating.
+// attributesOf decodes the result of Attributes without allocating.
 func attributesOf(rec record.Record) (attributes, error) {
 	a, err := people.ReadAttributes(rec)
 	return attributes{a}, err

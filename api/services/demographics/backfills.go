@@ -44,7 +44,7 @@ func (c Config) backfills() []service.Backfill {
 	}
 }
 
-// reindex gives a stored person the search record and the postings that this build makes. Version and time stay.
+// reindex rebuilds a patient's search document and postings, keeping the record's version and time.
 func reindex(tx *txn.Tx, key record.Key) error {
 	rec, found, err := tx.Get(key)
 	if err != nil || !found {

@@ -10,10 +10,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// NotificationHeader is the response header of a birth that names the notification.
+// NotificationHeader is the response header that carries the ID of a birth notification.
 const NotificationHeader = "notification-id"
 
-// The places of a birth notification's entries, which its diagnostics name (1.10).
+// The entries of a birth notification, in their usual order.
 const (
 	entryBaby = iota
 	entryWeight
@@ -30,22 +30,20 @@ const (
 	birthEntries
 )
 
-// tooLong stands for the Bundle in the diagnostics of one that lacks an entry.
+// tooLong replaces a large value in an error message.
 const tooLong = "<json too long to display>"
 
-// IgnoresPotential reads the parameter ignore_potential_matches of a birth notification.
+// IgnoresPotential parses the ignore_potential_matches parameter of a birth notification.
 func IgnoresPotential(text string) (bool, error) {
 	const name = "ignore_potential_matches"
 	return queryValues{map[string][]string{name: {text}}}.boolean(name)
 }
 
-// ParseBirth reads the body of POST /Patient/$process-birth-details: a transaction
-// Bundle. With ignorePotential only an exact duplicate keeps the newborn from being
-// created. Errors are the issues of contract 1.10.
+// ParseBirth parses the transaction Bundle sent to POST /Patient/$process-birth-details. If ignorePotential is set,
+// only an exact duplicate prevents the creation.
 //
-// The newborn is kept as a Patient with the place of birth, and the mother as a
-// related person; the notification's observations and carers are checked, told to those
-// who asked for births, and not stored.
+// The newborn is stored as a Patient with a place of birth, and the mother as a related person. The observations and
+// carers are validated and published in the birth event, but are not stored with the patient.
 func ParseBirth(body []byte, ignorePotential bool, now time.Time) (Newcomer, error) {
 	v, err := parseCreateBody(body)
 	if err != nil {
@@ -79,20 +77,20 @@ func ParseBirth(body []byte, ignorePotential bool, now time.Time) (Newcomer, err
 	return n, nil
 }
 
-// birth is a birth notification: its resources by what they are.
+// birth holds the resources of a birth notification by role.
 type birth struct {
 	baby    form
 	entries [birthEntries]birthEntry
 }
 
-// birthEntry is one resource and the place where it stands in this Bundle.
+// birthEntry is a resource and its path in the Bundle.
 type birthEntry struct {
 	resource *fhir.Value
 	at       string
 }
 
-// placeOf says which entry of a notification a resource is. The first Patient is the
-// baby and the second the mother.
+// placeOf returns the role of a resource in the notification. The first Patient is the baby, and the second is the
+// mother.
 func (b *birth) placeOf(resource *fhir.Value) (int, bool) {
 	switch resource.Get("resourceType").Str() {
 	case "Patient":
@@ -128,7 +126,7 @@ func (b *birth) placeOf(resource *fhir.Value) (int, bool) {
 	return 0, false
 }
 
-// checkNameUse comes first of all that may be missing, as the contract lists it.
+// checkNameUse runs first, because the public API reports a missing name use before any other missing field.
 func (b *birth) checkNameUse() error {
 	name := b.baby.patient.Get("name").At(0)
 	if isObject(name) && absent(name.Get("use")) {
@@ -191,8 +189,8 @@ func (b *birth) checkMother() error {
 	return nil
 }
 
-// checkDeath refuses a formal death of a child that was born alive: the registrar
-// knows of no death before the birth.
+// checkDeath rejects a formal death for a live birth: a registrar cannot have recorded the death before the birth is
+// notified.
 func (b *birth) checkDeath() error {
 	for _, e := range b.baby.patient.Get("extension").List() {
 		if e.Get("url").Str() != extensionDeath {
@@ -208,8 +206,8 @@ func (b *birth) checkDeath() error {
 	return nil
 }
 
-// motherWrite is the newborn's related person: a reference to the mother's own
-// record, from the day of birth (contract 1.7, reference only).
+// motherWrite returns the write of a RelatedPerson that refers to the mother's record, effective from the date of
+// birth.
 func (n Newcomer) motherWrite(c Creation) record.Write {
 	id := c.NewID()
 	coding := fhir.Object("system", "http://hl7.org/fhir/ValueSet/relatedperson-relationshiptype",

@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// CoverageNumber reads the parameters of GET /Coverage: exactly one, the number.
+// CoverageNumber returns the NHS number in GET /Coverage, which must be the only parameter.
 func CoverageNumber(parameters map[string][]string) (string, error) {
 	const name = "subscriber:identifier"
 	if values := parameters[name]; len(parameters) == 1 && len(values) == 1 {
@@ -22,12 +22,12 @@ func CoverageNumber(parameters map[string][]string) (string, error) {
 	return "", issues.InvalidSearchData("Coverage search request must follow the format /Coverage?subscriber:identifier=NHS_NUMBER")
 }
 
-// ReadCoverage answers GET /Coverage (contract 1.11): the EHIC data of a person.
+// ReadCoverage returns a patient's European Health Insurance Card (EHIC) data.
 //
-// Data that nobody has written yet has the person's version, as the public service
-// answers; once written it has its own counter from there on.
+// As in the public API, coverage that has never been written reports the Patient's version. After the first write it is
+// versioned independently.
 //
-// Errors as Read's; upon *SupersededError the caller calls RetainedCoverage.
+// The errors are those of Read. After a *people.SupersededError, call RetainedCoverage with the surviving number.
 func ReadCoverage(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Answer, error) {
 	n, err := Asked(OpReadCoverage, caller, number)
 	if err != nil {
@@ -36,7 +36,7 @@ func ReadCoverage(r record.Reader, caller access.Caller, number, links string, n
 	return RetainedCoverage(r, n, links, now)
 }
 
-// RetainedCoverage is to ReadCoverage what ReadRetained is to Read.
+// RetainedCoverage is like ReadCoverage, but does not check access.
 func RetainedCoverage(r record.Reader, n fhir.Number, links string, now time.Time) (fhir.Answer, error) {
 	c, err := coverage(r, n)
 	if err != nil {
@@ -45,11 +45,11 @@ func RetainedCoverage(r record.Reader, n fhir.Number, links string, now time.Tim
 	return c.answer(200, links, now), nil
 }
 
-// covered is a person's EHIC data, as it is or is going to be.
+// covered is one version of a patient's EHIC data.
 type covered struct {
 	number  fhir.Number
 	version uint64
-	// body is nil when nobody has written any.
+	// body is nil if no coverage has been written.
 	body []byte
 }
 
@@ -70,8 +70,8 @@ func coverage(r record.Reader, n fhir.Number) (covered, error) {
 	return c, err
 }
 
-// WrittenCoverage is the answer to the request that wrote a version of somebody's EHIC data. Who sent
-// that has the data, so nothing is asked about the person any more.
+// WrittenCoverage rebuilds the response to the request that wrote rec. The client supplied this data, so the patient's
+// current status is not checked.
 func WrittenCoverage(rec record.Record, status int, links string, now time.Time) fhir.Answer {
 	c := covered{number: fhir.Number(rec.Key.Subject), version: rec.Version, body: rec.Body}
 	return c.answer(status, links, now)
@@ -91,7 +91,7 @@ func (c *covered) answer(status int, links string, now time.Time) fhir.Answer {
 // CoverageRequest is a POST /Coverage.
 type CoverageRequest struct {
 	Caller access.Caller
-	// Retained is the number to which the subscriber's led; empty when it is that.
+	// If set, Retained is the surviving NHS number of the subscriber.
 	Retained  fhir.Number
 	IfMatch   string
 	Body      []byte
@@ -100,8 +100,8 @@ type CoverageRequest struct {
 	RequestID record.RequestID
 }
 
-// CoverageSubscriber reads whom a POST /Coverage is about, so that it can be sent
-// where that person is, with the issues of a body that does not say.
+// CoverageSubscriber validates the body of POST /Coverage and returns the subscriber's NHS number, which determines the
+// shard.
 func CoverageSubscriber(body []byte) (string, error) {
 	resource, err := parseCoverage(body)
 	if err != nil {
@@ -110,8 +110,8 @@ func CoverageSubscriber(body []byte) (string, error) {
 	return resource.Get("subscriber").Get("identifier").Get("value").Str(), nil
 }
 
-// ReplaceCoverage decides a POST /Coverage (contract 1.11). Upon *SupersededError the
-// caller asks again with Retained.
+// ReplaceCoverage is the transaction of POST /Coverage. After a *people.SupersededError, run it again with req.Retained
+// set.
 func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Answer, error) {
 	if err := Allow(OpReplaceCoverage, req.Caller); err != nil {
 		return fhir.Answer{}, err
@@ -152,7 +152,7 @@ const (
 	maxPayorCharacters    = 30
 )
 
-// parseCoverage reads a Coverage and reports the first thing that is wrong with it.
+// parseCoverage parses a Coverage and returns its first validation error.
 func parseCoverage(body []byte) (*fhir.Value, error) {
 	if len(body) > maxCoverageBytes {
 		return nil, issues.InvalidValue("<too large>", "Coverage")
@@ -194,8 +194,8 @@ func parseCoverage(body []byte) (*fhir.Value, error) {
 	return resource, checkCoverageMembers(resource)
 }
 
-// checkCoverageMembers refuses members that the service does not keep, and what is not FHIR
-// within the others: what it would store is sent to other countries.
+// checkCoverageMembers rejects unsupported fields and malformed FHIR, because the stored data is sent to other
+// countries.
 func checkCoverageMembers(resource *fhir.Value) error {
 	for _, p := range resource.Properties {
 		right := true
@@ -215,7 +215,8 @@ func checkCoverageMembers(resource *fhir.Value) error {
 	return nil
 }
 
-// isCoverageText: the characters of contract 1.11.
+// isCoverageText reports whether s is non-empty, within the length limit, and has only characters that EHIC fields
+// allow.
 func isCoverageText(s string, most int) bool {
 	for i := range len(s) {
 		switch c := s[i]; {

@@ -7,8 +7,8 @@ import (
 	"vertebra/api/fhir"
 )
 
-// asKept is a Coverage that was read without error as it is stored and answered (contract 1.11): without its type, which
-// is always the same, and with what the service adds. Who is covered is a patient, and a country has a name.
+// asKept converts a valid Coverage to its stored form. It drops the constant type, marks the subscriber and beneficiary
+// as patients, and adds the name of the issuing country.
 func asKept(resource *fhir.Value) *fhir.Value {
 	resource.Delete("type")
 	resource.Get("subscriber").Set("type", fhir.NewString("Patient"))

@@ -11,7 +11,7 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The extensions that a new person's form may have and that mean something here.
+// The extensions that are recognised in a new Patient.
 const (
 	extensionAuthority   = "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-RegisteringAuthority"
 	extensionAddressKey  = "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-AddressKey"
@@ -76,14 +76,14 @@ func (f form) checkLines(address *fhir.Value, path string) error {
 	return issues.InvalidCreate(reasonLines)
 }
 
-// linesComplete: line 1 or 2 says which house, line 4 which town.
+// linesComplete reports whether an address has a building (line 1 or 2) and a town (line 4).
 func linesComplete(lines *fhir.Value) bool {
 	filled := func(n int) bool { return strings.TrimSpace(lines.At(n-1).Str()) != "" }
 	return (filled(1) || filled(2)) && filled(4)
 }
 
-// addressedByKey: a postcode with a postal address key, or a pseudo postcode such as
-// that of no fixed abode, stands for the lines (contract 1.9.3).
+// addressedByKey reports whether an address needs no lines, because it has a postcode with a PAF key or a pseudo
+// postcode such as that for no fixed abode.
 func addressedByKey(address *fhir.Value) bool {
 	code := plainPostcode(address.Get("postalCode").Str())
 	if strings.HasPrefix(code, "zz99") {
@@ -99,7 +99,7 @@ func addressedByKey(address *fhir.Value) bool {
 	return false
 }
 
-// checkAuthority requires who registers the person (contract 1.10).
+// checkAuthority requires a valid registering authority.
 func (f form) checkAuthority() error {
 	for i, e := range f.patient.Get("extension").List() {
 		if e.Get("url").Str() != extensionAuthority {
@@ -132,8 +132,8 @@ func (f form) checkAuthority() error {
 	return missing
 }
 
-// checkAsUpdate: what a person begins with is bound by the rules of an update that adds it. Otherwise
-// a record comes to be with items that nobody can give back as they were.
+// checkAsUpdate validates each list item as if a PATCH had added it. Otherwise a record could be created with items
+// that a later update would reject.
 func (f form) checkAsUpdate() error {
 	u := &update{req: PatchRequest{Now: f.now}, tree: storedForm(f), before: fhir.NewObject(), origins: map[*fhir.Value]*fhir.Value{}}
 	for _, list := range baseLists() {
@@ -143,13 +143,13 @@ func (f form) checkAsUpdate() error {
 				continue
 			}
 			if lines := items[0].Get("line"); lines != nil {
-				u.origins[lines] = lines // checkLines has seen which is which, while the blank ones were there
+				u.origins[lines] = lines // checkLines checked their positions before blank lines were dropped
 			}
 			u.changes = append(u.changes, change{list: list, path: f.at + indexed(list, i), after: items[0], whole: true})
 			items = items[1:]
 		}
 	}
-	// Its reasons are told in the words of a create.
+	// Report the errors as those of a create request.
 	err := u.checkItems()
 	var issue *fhir.Issue
 	if errors.As(err, &issue) {
@@ -160,8 +160,7 @@ func (f form) checkAsUpdate() error {
 	return err
 }
 
-// checkMembers refuses members that no Patient has. It comes last: they do not
-// pre-empt what is missing.
+// checkMembers rejects unknown fields. It runs last, so that missing fields are reported first.
 func (f form) checkMembers() error {
 	if kind := f.patient.Get("resourceType"); kind != nil && kind.Str() != "Patient" {
 		return f.invalid(kind, "resourceType")
@@ -173,7 +172,7 @@ func (f form) checkMembers() error {
 			"modifierExtension", "identifier", "active", "name", "telecom", "gender", "birthDate",
 			"deceasedBoolean", "deceasedDateTime", "address", "maritalStatus", "multipleBirthBoolean",
 			"multipleBirthInteger", "photo", "contact", "communication", "generalPractitioner",
-			"managingOrganization", "link": // those of FHIR's Patient
+			"managingOrganization", "link": // the fields of a FHIR Patient
 		default:
 			unknown = append(unknown, fhir.Shortened(p.Name))
 		}

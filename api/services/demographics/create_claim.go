@@ -17,41 +17,40 @@ import (
 	"vertebra/storage/record"
 )
 
-// ClaimHold is how long a claim keeps others from creating the same person.
+// ClaimHold is how long a claim prevents other requests from creating the same patient.
 const ClaimHold = 60 * time.Second
 
-// ErrNumberTaken is returned when the allocated number has a record or was refused:
-// the caller allocates another and takes the claim again.
+// ErrNumberTaken means that the allocated NHS number is in use or has been blocked. The caller must allocate another
+// and take the claim again.
 var ErrNumberTaken = errors.New("demographics: number is taken")
 
-// ClaimHeldError is returned while another request creates the same person.
+// ClaimHeldError means that another request is creating the same patient.
 type ClaimHeldError struct {
 	Until time.Time
-	// Expired is the number of a claim whose time is over; "" of a live one. Its creation may still be
-	// under way: refuse it (RefuseNumber), and take the claim with it among the numbers taken.
+	// Expired is the claim's NHS number if the claim has expired. Its creation may still be in flight, so call
+	// RefuseNumber and then pass the number to TakeClaim as taken.
 	Expired fhir.Number
 }
 
-// Error implements error. It names nobody.
+// Error implements error. The text contains no personal data.
 func (*ClaimHeldError) Error() string {
 	return "demographics: the identity is claimed by another request"
 }
 
-// Claim is a hold on an identity while its person is created.
+// Claim is a lease on an identity, held while its patient is created.
 type Claim struct {
-	// Number is what the person gets. A request that comes again gets the same.
+	// Number is the NHS number to assign. A retry gets the same one.
 	Number fhir.Number
-	// Request is whose claim it is.
+	// Request is the holder of the claim.
 	Request record.RequestID
-	// Until is when others may take it over; zero when it was released.
+	// Until is when the claim expires. It is zero after a release.
 	Until time.Time
-	// Repeated: this request held the claim before, so that it may have created the person.
+	// Repeated means that this request held the claim before, and may already have created the patient.
 	Repeated bool
 }
 
-// Claim is the subject that stands for the newcomer's identity: a hash of family
-// name, gender, birth date and postcode, so that two requests for one person meet
-// in one shard and one queue.
+// Claim returns the subject of the patient's claim. It hashes the family name, gender, birth date and postcode, so that
+// concurrent requests for one patient conflict in one shard.
 func (n Newcomer) Claim() record.Subject {
 	h := sha256.New()
 	for _, part := range []string{n.family, n.gender, n.birth, n.postcode} {
@@ -61,13 +60,11 @@ func (n Newcomer) Claim() record.Subject {
 	return record.Subject("claim/" + hex.EncodeToString(h.Sum(nil)[:16]))
 }
 
-// TakeClaim takes the newcomer's claim for a request, holding number. The same
-// request gets its own claim again, with the number that it had. Somebody else's gives
-// *ClaimHeldError, unless it has expired and its number is among those taken.
+// TakeClaim acquires the claim on a new patient's identity and reserves number. A retry renews its own claim and keeps
+// the earlier number, unless that is in taken. Another request's claim causes a *ClaimHeldError, unless it was
+// released, or has expired and its number is in taken.
 //
-// taken are the numbers that Create said are taken, and those refused: a claim does not
-// get one of them again. The caller proposes the Decision, then searches, creates and
-// releases: see DESIGN.md.
+// taken lists the numbers that Create has rejected or RefuseNumber has blocked. See "Creating a patient" in DESIGN.md.
 func TakeClaim(tx *txn.Tx, n Newcomer, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, error) {
 	key := claims.Key(n.Claim(), "")
 	old, version, err := claims.Get(tx, key)
@@ -90,9 +87,8 @@ func TakeClaim(tx *txn.Tx, n Newcomer, number fhir.Number, request record.Reques
 	return next, nil
 }
 
-// Release ends the claim once the person is created, or is not to be. The record
-// stays, expired, so that a repeated request is led to the number that it created.
-// A claim that another took over meanwhile is left alone.
+// Release ends a claim, unless another request has taken it over. The record remains, so that a retry finds the number
+// that it used.
 func Release(tx *txn.Tx, n Newcomer, c Claim) error {
 	key := claims.Key(n.Claim(), "")
 	held, version, err := claims.Get(tx, key)
@@ -103,9 +99,8 @@ func Release(tx *txn.Tx, n Newcomer, c Claim) error {
 	return err
 }
 
-// RefuseNumber forbids the creation of a person under the number of a claim that is to be
-// taken over: Create is conditional on there being no refusal. Where the person
-// was created already it changes nothing, and the search that follows finds the person.
+// RefuseNumber blocks the number of an expired claim, so that a Create still in flight fails. If the patient already
+// exists it does nothing, and the duplicate search that follows finds them.
 func RefuseNumber(tx *txn.Tx, number fhir.Number) error {
 	if tx.Version(people.Key(number)) == 0 && tx.Version(originKey(number)) == 0 {
 		tx.Put(record.Write{Key: originKey(number)})
@@ -113,15 +108,13 @@ func RefuseNumber(tx *txn.Tx, number fhir.Number) error {
 	return nil
 }
 
-// originKey names the record beside a Patient that says which request created it
-// (origin), or, without a body, that none may.
+// originKey returns the key of a number's origin record. An empty body means that the number is blocked.
 func originKey(number fhir.Number) record.Key {
 	return record.Key{Subject: record.Subject(number), Table: record.Claims}
 }
 
-// origin is the request that created a person, with the notification's id of a birth.
-// The outcome of the request is kept for a day; this tells for good that a number
-// is its own, so that nobody is ever answered with another's record.
+// origin identifies the request that created a patient and, for a birth, its notification. Unlike a request's outcome,
+// which expires after a day, it is permanent, so a late retry never receives another patient's record.
 type origin struct {
 	request      record.RequestID
 	notification string
@@ -148,7 +141,7 @@ func encodeClaim(c Claim, w *record.Write) error {
 	return nil
 }
 
-// claimBytes is the length of a stored claim: request, end in microseconds, number.
+// claimBytes is the length of a stored claim: the request ID, the expiry in microseconds and the NHS number.
 const claimBytes = len(record.RequestID{}) + 8 + 10
 
 func decodeClaim(rec record.Record) (Claim, error) {
@@ -165,19 +158,17 @@ func decodeClaim(rec record.Record) (Claim, error) {
 	return c, nil
 }
 
-// NumberRange is a range of NHS numbers by their nine leading digits, both ends
-// included.
+// NumberRange is an inclusive range of NHS numbers without their check digits.
 type NumberRange struct{ First, Last uint32 }
 
-// TestNumbers is the range that the national services keep for tests: 999.
+// TestNumbers returns the range reserved nationally for testing, which starts with 999.
 func TestNumbers() NumberRange { return NumberRange{First: 999_000_000, Last: 999_999_999} }
 
 // ErrNoNumber is returned when a range has no NHS number.
 var ErrNoNumber = errors.New("demographics: no NHS number in the range")
 
-// Allocate draws an NHS number of the range. It may be taken: CreatePerson says so.
-// Drawn numbers, unlike counted ones, need no agreement and tell nobody how many
-// people were created. One in eleven draws has no check digit and is drawn again.
+// Allocate returns a random NHS number in the range. Create detects a number that is already in use. Unlike sequential
+// numbers, random ones need no coordination and do not reveal how many patients exist.
 func Allocate(random io.Reader, from NumberRange) (fhir.Number, error) {
 	var seed [32]byte
 	if _, err := io.ReadFull(random, seed[:]); err != nil {
@@ -187,7 +178,7 @@ func Allocate(random io.Reader, from NumberRange) (fhir.Number, error) {
 		return "", ErrNoNumber
 	}
 	draw := rand.New(rand.NewChaCha8(seed))
-	const tries = 100 // all fail once in 11^100 for a wide range
+	const tries = 100 // one draw in eleven has no valid check digit
 	for range tries {
 		nine := from.First + draw.Uint32N(from.Last-from.First+1)
 		if n, ok := fhir.NumberFor(fmt.Sprintf("%09d", nine)); ok {

@@ -10,7 +10,7 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The limits of a new person's lists and texts (contract 1.8; those of lists ours).
+// Limits on the fields of a Patient. The public API defines all but maxListItems.
 const (
 	maxGivenNames      = 5
 	maxNameCharacters  = 35
@@ -22,18 +22,18 @@ const (
 	maxEmailCharacters = 89
 )
 
-// form is a Patient that somebody filled in, and where in the request it stands.
+// form is the Patient in a create request.
 type form struct {
 	patient *fhir.Value
-	// at begins the path of every diagnostics: "" or "entry/0/resource/".
+	// at prefixes the paths in error messages, such as "entry/0/resource/".
 	at  string
 	now time.Time
-	// extensions are the urls of those that are kept.
+	// extensions lists the URLs of the extensions to store.
 	extensions []string
 }
 
-// check returns what is wrong with the form first, in the order of contract 1.10:
-// what is missing, then shapes, gender and date, then what the values say.
+// check returns the first validation error in the public API's order: missing fields, JSON types, gender, birth date,
+// and then other values.
 func (f form) check() error {
 	for _, name := range f.patient.Get("name").List() {
 		typedName(name)
@@ -51,7 +51,7 @@ func (f form) check() error {
 
 func (f form) missing(path string) error { return issues.MissingValue(f.at + path) }
 
-// invalid names a value: a string as it is, anything else as Python writes it.
+// invalid returns an error that quotes v. Values other than strings appear in Python syntax.
 func (f form) invalid(v *fhir.Value, path string) error {
 	return issues.InvalidValue(valueText(v), f.at+path)
 }
@@ -63,13 +63,13 @@ func valueText(v *fhir.Value) string {
 	return pythonValue(v)
 }
 
-// absent reports whether there is nothing: no member, null, a blank text or an empty list.
+// absent reports whether v is missing, null, a blank string or an empty array.
 func absent(v *fhir.Value) bool {
 	return v == nil || v.Kind == fhir.KindNull ||
 		(v.Kind == fhir.KindString && strings.TrimSpace(v.Text) == "") || (v.Kind == fhir.KindArray && len(v.Items) == 0)
 }
 
-// strayMember returns the first member of v that is none of the given ones, "" for none.
+// strayMember returns the name of the first field of v that is not listed, or "".
 func strayMember(v *fhir.Value, members ...string) string {
 	for _, p := range v.Properties {
 		if !slices.Contains(members, p.Name) {
@@ -79,13 +79,13 @@ func strayMember(v *fhir.Value, members ...string) string {
 	return ""
 }
 
-// isObject and isArray may be asked of nil.
+// isObject, isArray and isString accept nil.
 func isObject(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindObject }
 func isArray(v *fhir.Value) bool  { return v != nil && v.Kind == fhir.KindArray }
 func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString }
 
-// checkShapes: what every person has is there, the addresses are objects with a period, and the name is one with lists of
-// texts.
+// checkShapes checks that the mandatory fields are present, and that the addresses and the name have the right JSON
+// types.
 func (f form) checkShapes() error {
 	for _, name := range []string{"name", "address", "gender", "birthDate"} {
 		if absent(f.patient.Get(name)) {
@@ -123,7 +123,7 @@ func (f form) checkShapes() error {
 	return nil
 }
 
-// checkGender refuses what cannot be recorded of a newcomer: other is read only.
+// checkGender validates the gender. The code "other" is read-only.
 func (f form) checkGender() error {
 	gender := f.patient.Get("gender")
 	switch gender.Str() {
@@ -182,8 +182,8 @@ func (f form) checkName() error {
 	return f.checkPeriod(period, "name/0/period", true)
 }
 
-// badNameText returns the first text of a member that no name may have there, nil when
-// all are right. Blank ones are dropped when the name is stored.
+// badNameText returns the first invalid string in a list field of a name, or nil. Blank strings are accepted here and
+// dropped later.
 func badNameText(name *fhir.Value, member string) *fhir.Value {
 	for _, text := range name.Get(member).List() {
 		if !nameText(text) || member == "suffix" && !absent(text) && (text.Text[0] < 'A' || text.Text[0] > 'Z') {
@@ -195,7 +195,7 @@ func badNameText(name *fhir.Value, member string) *fhir.Value {
 
 func nameText(v *fhir.Value) bool {
 	return isString(v) && utf8.RuneCountInString(v.Text) <= maxNameCharacters &&
-		!strings.ContainsFunc(v.Text, func(r rune) bool { // the code points of contract 1.9.3
+		!strings.ContainsFunc(v.Text, func(r rune) bool { // the characters that PDS allows in names
 			switch {
 			case r == ' ', r == '\'', r == '-', r == '.',
 				'0' <= r && r <= '9', 'A' <= r && r <= 'Z', 'a' <= r && r <= 'z',
@@ -206,8 +206,8 @@ func nameText(v *fhir.Value) bool {
 		})
 }
 
-// checkPeriod reads a period: a start, and an end not before it. A start that is
-// yet to come is right for an address only (contract 1.9.3).
+// checkPeriod requires a start, and an end that is absent or not earlier. If begun is set, the start must not be in the
+// future.
 func (f form) checkPeriod(period *fhir.Value, path string, begun bool) error {
 	if !isObject(period) {
 		return f.invalid(period, path)
@@ -233,7 +233,7 @@ func (f form) checkPeriod(period *fhir.Value, path string, begun bool) error {
 	return nil
 }
 
-// checkLists: the lists that may be absent are lists of objects, within bounds. An email has its own words.
+// checkLists checks the types and lengths of the optional lists, and the email addresses in them.
 func (f form) checkLists() error {
 	for _, name := range []string{"telecom", "contact", "address"} {
 		list := f.patient.Get(name)
@@ -258,7 +258,7 @@ func (f form) checkLists() error {
 	return nil
 }
 
-// checkOrder reads the order of birth: 1 to 7, 8 not applicable, 9 not known.
+// checkOrder validates the birth order: 1 to 7, 8 (not applicable) or 9 (unknown).
 func (f form) checkOrder() error {
 	order := f.patient.Get("multipleBirthInteger")
 	if order == nil || wholeBetween(order, 1, 9) {
@@ -267,8 +267,8 @@ func (f form) checkOrder() error {
 	return f.invalid(order, "multipleBirthInteger")
 }
 
-// isEmail asks for what every address has: one @, something before it, a dotted
-// domain behind it, no space. Stricter forms refused addresses that people have.
+// isEmail reports whether s has a local part, one @, a domain with a dot and no spaces. Stricter checks reject real
+// addresses.
 func isEmail(s string) bool {
 	name, domain, found := strings.Cut(s, "@")
 	dot := strings.LastIndexByte(domain, '.')
@@ -276,6 +276,5 @@ func isEmail(s string) bool {
 		!strings.Contains(domain, "@") && minEmailCharacters <= len(s) && len(s) <= maxEmailCharacters
 }
 
-// pythonValue writes a JSON value as the service's error texts do, clipped to what
-// an answer may repeat.
+// pythonValue formats a value in Python syntax, as the public API's errors do, and truncates it.
 func pythonValue(v *fhir.Value) string { return fhir.Shortened(fhir.Python(v)) }

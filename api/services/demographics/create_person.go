@@ -20,24 +20,22 @@ import (
 // MaxCreateBytes bounds the body of a create and of a birth notification.
 const MaxCreateBytes = 256 << 10
 
-// Newcomer is a person who is to be created: validated, and not yet anybody.
+// Newcomer is a validated patient who has no NHS number yet.
 type Newcomer struct {
-	// patient is what will be stored, without what makes it somebody: id, identifier,
-	// meta and object ids.
+	// patient is the resource to store, without id, identifier, meta and object IDs.
 	patient *fhir.Value
-	// The identity, in the form that documents have: given is all given names of the name.
+	// The identity, normalised as in search documents. given holds all given names.
 	family, given, gender, birth, postcode string
-	// newborn: the duplicates are told as those of a birth are; mother is then known.
+	// newborn selects the duplicate rules for births, and means that mother is set.
 	newborn, ignorePotential bool
 	mother                   fhir.Number
-	// security is how restricted the person begins.
+	// security is the initial confidentiality.
 	security people.Security
-	// notification is what is told of a birth beside the Patient.
+	// notification holds the details for the birth event that the Patient lacks.
 	notification fact.Notification
 }
 
-// ParseCreate reads the body of POST /Patient. now is cluster time: nobody is born
-// after it. Errors are the issues of contract 1.10, in its order.
+// ParseCreate parses and validates the body of POST /Patient. The birth date must not be after now.
 func ParseCreate(body []byte, now time.Time) (Newcomer, error) {
 	v, err := parseCreateBody(body)
 	if err != nil {
@@ -50,7 +48,7 @@ func ParseCreate(body []byte, now time.Time) (Newcomer, error) {
 	return newNewcomer(f), nil
 }
 
-// parseCreateBody reads JSON that has to be an object.
+// parseCreateBody parses a JSON object and canonicalises its extension URLs.
 func parseCreateBody(body []byte) (*fhir.Value, error) {
 	if len(body) > MaxCreateBytes {
 		return nil, issues.InvalidCreate("the body is too large")
@@ -66,8 +64,7 @@ func parseCreateBody(body []byte) (*fhir.Value, error) {
 	return v, nil
 }
 
-// newNewcomer makes what will be stored of a checked form: only what contract 1.10
-// says is kept.
+// newNewcomer extracts the stored fields and the identity from a validated form.
 func newNewcomer(f form) Newcomer {
 	name := f.patient.Get("name").At(0)
 	addresses := f.patient.Get("address").List()
@@ -89,7 +86,7 @@ func newNewcomer(f form) Newcomer {
 		}
 	}
 	n.given = clip(strings.Join(given, givenSeparator))
-	switch f.patient.Get("meta").Get("security").At(0).Get("code").Str() { // what else may stand there restricts nobody
+	switch f.patient.Get("meta").Get("security").At(0).Get("code").Str() { // other codes mean unrestricted
 	case "R":
 		n.security = people.Restricted
 	case "V":
@@ -98,10 +95,10 @@ func newNewcomer(f form) Newcomer {
 	return n
 }
 
-// Mother returns the mother of a newborn, false for anybody else. How restricted she is decides As.
+// Mother returns the NHS number of a newborn's mother. Pass her confidentiality to [Newcomer.As].
 func (n Newcomer) Mother() (fhir.Number, bool) { return n.mother, n.mother != "" }
 
-// As is the newcomer at least as restricted as that.
+// As returns a copy of n that has at least the given confidentiality.
 func (n Newcomer) As(security people.Security) Newcomer {
 	n.security = n.security.Stricter(security)
 	return n
@@ -141,8 +138,8 @@ func storedForm(f form) *fhir.Value {
 	return stored
 }
 
-// cleanList copies the members of each item that are kept, without blank strings
-// and empty lists, and with a period that starts today where there is none.
+// cleanList copies the listed fields of each item, without empty values. An item without a period gets one that starts
+// today.
 func cleanList(list *fhir.Value, today string, members ...string) *fhir.Value {
 	kept := &fhir.Value{Kind: fhir.KindArray}
 	for _, item := range list.List() {
@@ -160,8 +157,7 @@ func cleanList(list *fhir.Value, today string, members ...string) *fhir.Value {
 	return kept
 }
 
-// cleanValue copies v without what says nothing, however deep: nulls, blank strings, and what holds
-// nothing else; nil when nothing is left.
+// cleanValue returns a deep copy of v without nulls, blank strings and empty containers, or nil if nothing remains.
 func cleanValue(v *fhir.Value) *fhir.Value {
 	if absent(v) {
 		return nil
@@ -183,13 +179,13 @@ func cleanValue(v *fhir.Value) *fhir.Value {
 	return kept
 }
 
-// keptExtension returns what is kept of an extension; nil when it is not one of those, or says nothing.
+// keptExtension returns the stored form of an extension, or nil if it is unsupported or empty.
 func (f form) keptExtension(e *fhir.Value) *fhir.Value {
 	if !slices.Contains(f.extensions, e.Get("url").Str()) {
 		return nil
 	}
 	e = e.Clone()
-	if place := e.Get("valueAddress"); place != nil { // of birth (1.8)
+	if place := e.Get("valueAddress"); place != nil { // the place of birth
 		place.Properties = slices.DeleteFunc(place.Properties, func(p fhir.Property) bool { return p.Name != "city" && p.Name != "district" && p.Name != "country" })
 	}
 	if e = cleanValue(e); len(e.Properties) < 2 {
@@ -198,25 +194,24 @@ func (f form) keptExtension(e *fhir.Value) *fhir.Value {
 	return e
 }
 
-// maxDuplicates bounds whom a create is compared with. Two would do for the answer, but each number that
-// was merged into the next is found as somebody: that they are one, or nobody to be told of, MayBe says.
+// maxDuplicates limits the duplicate search. Two patients would determine the response, but each number in a chain of
+// merges counts as a match until it is resolved.
 const maxDuplicates = 20
 
-// DuplicateQuery finds the people whom the newcomer may be: same family name,
-// gender, birth date and postcode (contract 1.10), and no clearly different given names: twins have all the
-// rest in common. A score of 1 is that; a birth
-// finds more, see potentialFit.
+// DuplicateQuery returns the query for existing records of the new patient. A match with score 1 has the same family
+// name, gender, birth date and postcode, and given names that are not clearly different, which separates twins. For a
+// birth it also finds weaker matches; see potentialFit.
 func (n Newcomer) DuplicateQuery() index.Query {
 	s := Search{family: n.family, birth: dateRange{n.birth, n.birth}}
 	any := s.exactCandidates()
-	if sounds := index.Sound(n.family); len(sounds) > 0 { // however its apostrophes and hyphens were written
+	if sounds := index.Sound(n.family); len(sounds) > 0 { // ignores apostrophes and hyphens
 		any = append(any, []index.Criterion{equals(fieldFamilySound, sounds...), s.bornIn()})
 	}
 	if n.newborn {
 		s.fuzzy = true
 		any = newMatcher(s).fuzzyCandidates()
 	}
-	// The newcomer's identity is all that duplicates are found by.
+	// The identity is all that another node needs to rebuild the query.
 	args := index.Document{}.With(argAsks, asksDuplicates).With(argFamily, n.family).With(argGiven, n.given).
 		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
 		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
@@ -238,11 +233,11 @@ func (n Newcomer) duplicateCheck() func(index.Document) (index.Match, bool) {
 	}
 }
 
-// potentialFit is 1 for the same family name. Of a newborn it is 1 only when the given
-// names are the same too, since twins share all the rest, and never while there are none; what
-// is like a birth otherwise, or sounds alike, is a potential match that a caller may ignore.
+// potentialFit returns 1 for the same family name. A newborn must also have the same non-empty given names, because
+// twins share all other details. Otherwise, a newborn with a similar family name is a potential match, which the client
+// may choose to ignore.
 func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) float64 {
-	calledSo := false // as far as a travelling query has the given names
+	calledSo := false // compared after truncation, as on a remote node
 	for given := range d.Values(fieldGiven) {
 		calledSo = calledSo || n.given != "" && clip(given) == n.given
 	}
@@ -255,14 +250,14 @@ func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) 
 	return min(asked.fits(family, index.Fold(family)), fitFolded)
 }
 
-// livesWhere reports whether the person of a document lives where the newcomer does. Of a
-// restricted person that is never told, or whoever knows a name and a birth date could ask by
-// trying postcodes: such a one is taken for the newcomer wherever it lives, unless it is called
-// otherwise. By the family name alone nobody else of that name and day could be created, and all
-// of them were answered with the restricted person's number. A newborn may have no name yet.
+// livesWhere reports whether a document's postcode and given names are compatible with the new patient's.
 //
-// What a very restricted person is called is hidden too, and told only to who names it whole, as by a
-// search: by whether an initial may be created it could be guessed letter by letter.
+// A restricted patient's postcode is not compared, because a client could discover it by trial and error. Such a
+// patient matches at any address unless the given names differ. Ignoring those too would prevent every namesake with
+// the same birth date from being created. A newborn may have no given name yet, and so always matches.
+//
+// A very restricted patient's name is also hidden, so the first given name must match exactly. Accepting an initial
+// would let a client guess it letter by letter.
 func (n Newcomer) livesWhere(d index.Document, called *matcher) bool {
 	if d.First(fieldSecurity) == "" {
 		return hasValue(d, fieldPostcode, n.postcode) && (n.newborn || n.mayBeCalled(d, called))
@@ -283,10 +278,9 @@ func (n Newcomer) livesWhere(d index.Document, called *matcher) bool {
 	return false
 }
 
-// MayBe reports whether somebody whom the DuplicateQuery found may be the newcomer. What was recorded
-// under a number that was merged into a restricted person's has nothing to hide, and a postcode that
-// finds somebody there tells where that person lives: so it is asked again of the person's own record.
-// Nobody is one whose number was withdrawn, with those that were merged into it.
+// MayBe rechecks a result of DuplicateQuery against the surviving record. The hit may come from an unrestricted record
+// that was merged into a restricted one, and matching its postcode would disclose where the patient lives. An
+// invalidated patient never matches.
 func (n Newcomer) MayBe(h Hit) (bool, error) {
 	standing, err := people.StandingOf(h.Record)
 	if err != nil || standing.Status.State == people.Invalidated {
@@ -299,7 +293,7 @@ func (n Newcomer) MayBe(h Hit) (bool, error) {
 	return may, nil
 }
 
-// hasValue reports whether the field has that value, or none when value is "".
+// hasValue reports whether field f has the value. An empty value matches an absent field.
 func hasValue(d index.Document, f index.Field, value string) bool {
 	if value == "" {
 		return d.First(f) == ""
@@ -312,9 +306,8 @@ func hasValue(d index.Document, f index.Field, value string) bool {
 	return false
 }
 
-// Duplicates returns the issue that answers a create whose search found somebody
-// (SINGLE_MATCH or MULTIPLE_MATCHES), or nil. The claim's own number is nobody else:
-// an earlier attempt of the same request created it.
+// Duplicates returns SINGLE_MATCH or MULTIPLE_MATCHES if the search found other patients, and otherwise nil. It ignores
+// the claim's own number, which an earlier attempt of this request created.
 func Duplicates(hits []index.Match, claim Claim) error {
 	others := map[string]bool{}
 	for _, h := range hits {
@@ -337,31 +330,30 @@ func singleMatch(number string) error {
 	return issues.NewIssue(issues.CodeSingleMatch, "Unable to create new patient. NHS number "+number+" found for supplied demographic data.")
 }
 
-// Creation is how a person is created, beyond who it is.
+// Creation holds the request-specific inputs of Create.
 type Creation struct {
 	Claim   Claim
 	Request record.RequestID
-	// Caller is who asks: a repeated request is answered with what the caller may see by now.
+	// Caller determines how the response is redacted.
 	Caller access.Caller
 	// Now is cluster time.
 	Now time.Time
-	// NewID makes object ids: eight upper-case hexadecimal digits. It may repeat itself.
+	// NewID returns an object ID of eight upper-case hexadecimal digits, which need not be unique.
 	NewID func() string
-	// NotificationID is the UUID that answers a birth notification; unused otherwise.
+	// NotificationID is the UUID returned for a birth notification.
 	NotificationID string
 }
 
-// createBefore is the part of ClaimHold in which the person may be created; the rest
-// is for the mutation to be applied before anybody takes the claim over.
+// createBefore is the time that a claim must have left when Create runs, so that the write is applied before the claim
+// expires.
 const createBefore = ClaimHold / 2
 
-// Create decides the creation of the newcomer under the claim's number, after the
-// search for duplicates found nobody. It answers 201 with the Patient.
+// Create stores a new patient under the claim's number, and returns the 201 response. The caller must have searched for
+// duplicates first. If an earlier attempt of the same request created the patient, Create returns that patient and
+// writes nothing.
 //
-// Errors: ErrNumberTaken when the number is somebody's or was refused;
-// *ClaimHeldError when the claim has too little time left, upon which it is taken
-// again. When an earlier attempt of the same request created the person, the answer
-// is that person and the mutation is empty.
+// It returns ErrNumberTaken if the number is in use or blocked, and a *ClaimHeldError if the claim must be renewed
+// first.
 func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 	if c.Claim.Until.Sub(c.Now) < createBefore {
 		return fhir.Answer{}, &ClaimHeldError{Until: c.Claim.Until}
@@ -396,7 +388,7 @@ func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 		return fhir.Answer{}, err
 	}
 	stored := record.Record{Key: patient, Version: 1, Attributes: writes[0].Attributes, Body: body}
-	shown, err := View(c.Caller, stored, stored) // as a repeated request is answered
+	shown, err := View(c.Caller, stored, stored) // redacted as for a retry
 	if err != nil {
 		return fhir.Answer{}, err
 	}
@@ -406,8 +398,8 @@ func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 	return n.answer(c, shown), nil
 }
 
-// createdBefore answers a request that has created the person already. Much may have happened to
-// the person since, so this is a read like any other.
+// createdBefore returns the response to a retry. The patient may have been restricted or merged since, so it reads the
+// current record normally.
 func (n Newcomer) createdBefore(r record.Reader, made origin, c Creation) (fhir.Answer, error) {
 	now, err := ReadRetained(r, c.Caller, c.Claim.Number)
 	var merged *people.SupersededError
@@ -439,7 +431,7 @@ func (n Newcomer) answer(c Creation, body []byte) fhir.Answer {
 	return a
 }
 
-// body is the stored Patient: the newcomer with a number and ids.
+// body returns the Patient to store, with its NHS number and object IDs.
 func (n Newcomer) body(c Creation) []byte {
 	ids := objectIDs{next: c.NewID, used: map[string]bool{}}
 	const status = "UKCore-NHSNumberVerificationStatus"
@@ -462,14 +454,14 @@ func (n Newcomer) body(c Creation) []byte {
 	return p.JSON()
 }
 
-// objectIDs makes ids that are unique within one patient.
+// objectIDs generates IDs that are unique within one patient.
 type objectIDs struct {
 	next func() string
 	used map[string]bool
 	made int
 }
 
-// make draws an id; a source that only repeats itself is helped out by counting.
+// make returns an unused ID. It falls back to a counter if the source keeps repeating itself.
 func (ids *objectIDs) make() string {
 	const draws = 8
 	id := ids.next()

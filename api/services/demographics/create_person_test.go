@@ -29,7 +29,7 @@ const newcomer = `{"resourceType":"Patient",
   {"url":"http://hl7.org/fhir/StructureDefinition/patient-birthPlace","valueAddress":{"city":"Leeds"}},
   {"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NHSCommunication","extension":[{"url":"language","valueCodeableConcept":{"coding":[{"code":"fr"}]}}]}]}`
 
-// TestCreate is the answer to a create: what is kept, what is dropped, what is made.
+// TestCreate checks which fields a create keeps, drops and generates.
 func TestCreate(t *testing.T) {
 	s := newShelf()
 	answer, err := s.create(t, newcomer, access.HealthcareWorker)
@@ -56,7 +56,7 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// TestCreateKeepsNothingEmpty: what says nothing is left out however deep it stands (contract 1.8).
+// TestCreateKeepsNothingEmpty checks that empty values are dropped at any depth.
 func TestCreateKeepsNothingEmpty(t *testing.T) {
 	body := strings.Replace(newcomer, `{"coding":[{"code":"fr"}]}`, `{"coding":[null,{"code":"fr","display":null,"extension":[{}]}],"text":" "}`, 1)
 	body = strings.Replace(body, `{"code":"PAF"}`, `{"code":"PAF","system":null}`, 1)
@@ -80,7 +80,7 @@ func TestCreateKeepsNothingEmpty(t *testing.T) {
 	}
 }
 
-// TestDuplicates is contract 1.10: same family name, gender, birth date and postcode. A twin is another person.
+// TestDuplicates checks matching by family name, gender, birth date and postcode. A twin is not a duplicate.
 func TestDuplicates(t *testing.T) {
 	s := newShelf()
 	seed := resident{number: jane, names: named("usual", "o'neill-šmith", "Zebedee"), birth: "1984-03-02", gender: "male", postcode: "ls16ae"}
@@ -108,11 +108,11 @@ func TestDuplicates(t *testing.T) {
 			t.Errorf("%d there: %s", i, got)
 		}
 		s.load(t, seed.seed())
-		seed.number, seed.names = jayne, named("usual", "ONEILL SMITH", "Zeb") // as another system writes the same
+		seed.number, seed.names = jayne, named("usual", "ONEILL SMITH", "Zeb") // a variant spelling
 	}
 }
 
-// TestCreateRefusals is the order and the words of contract 1.10.
+// TestCreateRefusals checks the order and the texts of validation errors.
 func TestCreateRefusals(t *testing.T) {
 	set := func(path string, value any) string {
 		text, err := sjson.Set(newcomer, path, value)
@@ -216,7 +216,7 @@ func TestCreateRefusals(t *testing.T) {
 	}
 }
 
-// TestBornAfterMidnight: in the first hour of a summer's day the date in Britain is not that of UTC.
+// TestBornAfterMidnight covers the hour in summer when the British date is ahead of UTC.
 func TestBornAfterMidnight(t *testing.T) {
 	now := time.Date(2025, 6, 30, 23, 30, 0, 0, time.UTC)
 	body, _ := sjson.Set(newcomer, "birthDate", "2025-07-01")
@@ -233,7 +233,7 @@ func TestBornAfterMidnight(t *testing.T) {
 	}
 }
 
-// TestClaims: one identity, one claim at a time; a repeated request gets its own again.
+// TestClaims checks that a claim is exclusive, and that a retry renews its own.
 func TestClaims(t *testing.T) {
 	s := newShelf()
 	n, err := demographics.ParseCreate([]byte(newcomer), noon())
@@ -260,7 +260,7 @@ func TestClaims(t *testing.T) {
 	if err != nil || again.Number != jane || !again.Repeated {
 		t.Fatalf("the same request: %v", err)
 	}
-	for range 2 { // until the number is refused, however often it is asked
+	for range 2 { // it stays held until the number is blocked
 		if _, err := take(theirs, jayne, noon().Add(2*time.Minute)); !errors.As(err, &held) || held.Expired != jane {
 			t.Fatalf("an expired claim was taken over: %v", err)
 		}
@@ -281,8 +281,8 @@ func TestClaims(t *testing.T) {
 	}
 }
 
-// TestRepeatedCreate: the same request again is answered with the person that it made,
-// and another one with SINGLE_MATCH.
+// TestRepeatedCreate checks that a retry receives the patient that it created, and that another request gets
+// SINGLE_MATCH.
 func TestRepeatedCreate(t *testing.T) {
 	s := newShelf()
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
@@ -299,8 +299,7 @@ func TestRepeatedCreate(t *testing.T) {
 	}
 }
 
-// TestRepeatedCreateIsARead: what a request is answered with when it comes again after the outcome was
-// forgotten is the person as the caller may see it by then.
+// TestRepeatedCreateIsARead checks that a retry whose outcome has expired receives the current record, redacted.
 func TestRepeatedCreateIsARead(t *testing.T) {
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
 	for _, c := range []struct{ security, pds, want string }{
@@ -326,8 +325,7 @@ func TestRepeatedCreateIsARead(t *testing.T) {
 	}
 }
 
-// TestTakenNumber: a number that is somebody's is exchanged, and never answered with,
-// even when the claim is the request's own again.
+// TestTakenNumber checks that a number in use is replaced and never returned, even on a retry.
 func TestTakenNumber(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "Secret"), birth: "1970-01-01"}.seed())
@@ -351,8 +349,7 @@ func TestTakenNumber(t *testing.T) {
 	}
 }
 
-// TestRefusedCreate: once the number of a claim was refused, its creation cannot happen any
-// more, however late it comes.
+// TestRefusedCreate checks that a delayed creation fails once its number is blocked.
 func TestRefusedCreate(t *testing.T) {
 	s := newShelf()
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
@@ -432,7 +429,7 @@ func TestAllocate(t *testing.T) {
 	}
 }
 
-// TestObjectIDs: a source that repeats itself still gives unique ids.
+// TestObjectIDs checks that IDs are unique even if the source repeats itself.
 func TestObjectIDs(t *testing.T) {
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
 	d, err := runCreate(newShelf(), n, demographics.Creation{
@@ -451,7 +448,7 @@ func TestObjectIDs(t *testing.T) {
 	}
 }
 
-// birthBundle is a birth notification as the contract's samples are.
+// birthBundle returns a valid birth notification.
 func birthBundle() string {
 	observation := func(code, value string) string {
 		return fmt.Sprintf(`{"resource":{"resourceType":"Observation","code":{"coding":[{"code":%q}]},%s}}`, code, value)
@@ -504,7 +501,7 @@ func TestBirth(t *testing.T) {
 	}
 }
 
-// TestBirthDuplicates: a twin is a potential match, the same child an exact one.
+// TestBirthDuplicates checks that a twin is a potential match, and the same child an exact one.
 func TestBirthDuplicates(t *testing.T) {
 	s := newShelf()
 	born, _ := demographics.ParseBirth([]byte(birthBundle()), false, noon())
@@ -540,7 +537,7 @@ func TestBirthDuplicates(t *testing.T) {
 	}
 }
 
-// TestIgnoresPotential: clients write a boolean as their language does.
+// TestIgnoresPotential checks that booleans are case-insensitive.
 func TestIgnoresPotential(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "false no issue: nil", "false": "false no issue: nil", "true": "true no issue: nil", "True": "true no issue: nil",

@@ -8,9 +8,8 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// TestRestrictedNamesake: whether a newcomer may be a restricted person is told by what everybody may know
-// of one. Whoever only has the family name, gender and birth date in common is created, and not answered
-// with the other's number. The name of a very restricted person is not to be had in parts.
+// TestRestrictedNamesake checks that the duplicate search uses only a restricted patient's visible details. A namesake
+// with other given names can be created, and a very restricted patient's name cannot be guessed in parts.
 func TestRestrictedNamesake(t *testing.T) {
 	for security, people := range map[string]map[string]map[string]bool{
 		"R": {

@@ -14,35 +14,32 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrContended is returned where others were in the way each time that something was tried.
+// ErrContended means that every attempt conflicted with another request.
 var ErrContended = errors.New("demographics: contended")
 
-// Bounds of a creation: how often a number that is taken is exchanged for another,
-// and how long it waits at first and at most for somebody else's claim.
+// The number of attempts to create a patient, and the backoff while another request holds the claim.
 const (
 	createTries    = 8
 	claimWaitFirst = 10 * time.Millisecond
 	claimWaitMost  = 500 * time.Millisecond
 )
 
-// creation is one person on the way to being created. The steps touch three
-// subjects in up to three shards, so they are separate decisions, each of which
-// can be repeated: a request that is sent again after any of them ends where the
-// first would have ended.
+// creation is a create request in progress. Its steps update up to three shards, so they are separate, idempotent
+// transactions: a retry after any step reaches the same result.
 type creation struct {
 	*server
 	call     service.Call
 	newcomer Newcomer
 	request  record.RequestID
-	// taken are the numbers that turned out to be somebody's, or were refused.
+	// taken lists the numbers found to be in use or blocked.
 	taken []fhir.Number
 }
 
-// create makes a person.
+// create creates a patient, unless a duplicate exists.
 func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, body []byte) (fhir.Answer, error) {
 	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request().ID(body)}
-	// Claim the identity, make sure that no person has it, create under the claim, release it (DESIGN.md, Records found by
-	// another id). The claim keeps two requests from creating one person twice.
+	// Claim the identity, search for duplicates, create the patient and release the claim. The claim prevents two
+	// requests from creating the same patient.
 	for range createTries {
 		claim, err := n.claim(ctx)
 		if err != nil {
@@ -55,10 +52,10 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, 
 			n.taken = append(n.taken, claim.Number)
 			continue // with another number
 		case errors.As(err, &held):
-			continue // with more time
+			continue // with a renewed claim
 		}
 		var refusal *fhir.Issue
-		if err == nil || errors.As(err, &refusal) { // else the person may still be created
+		if err == nil || errors.As(err, &refusal) { // otherwise the write may still be applied
 			n.release(ctx, claim)
 		}
 		return answer, err
@@ -66,7 +63,7 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, 
 	return fhir.Answer{}, ErrContended
 }
 
-// createUnder creates the person once it is known that nobody is it already.
+// createUnder searches for duplicates and creates the patient, while holding the claim.
 func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, error) {
 	if err := n.unique(ctx, claim); err != nil {
 		return fhir.Answer{}, err
@@ -77,7 +74,7 @@ func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, e
 	}
 	if mother, born := n.newcomer.Mother(); born {
 		holder, err := n.env.Store.Within(0).Retained(ctx, mother)
-		if err != nil && !errors.Is(err, people.ErrCircle) { // a circle stands for nobody
+		if err != nil && !errors.Is(err, people.ErrCircle) { // a merge cycle resolves to no patient
 			return fhir.Answer{}, err
 		}
 		n.newcomer = n.newcomer.As(holder.Security)
@@ -88,9 +85,8 @@ func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, e
 	}, ReplayPatient(n.call.Caller()))
 }
 
-// claim takes the identity's claim. While another request holds it, this one waits:
-// it will find the person whom the other creates. One that has expired is taken over once
-// its number is refused.
+// claim acquires the claim on the identity, waiting while another request holds it. It takes over an expired claim
+// after blocking that claim's number.
 func (n *creation) claim(ctx context.Context) (Claim, error) {
 	number, err := n.numbers()
 	if err != nil {
@@ -109,7 +105,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 		}
 		if held.Expired != "" {
 			err := n.env.Store.Update(ctx, record.Subject(held.Expired), func(tx *txn.Tx) error {
-				return RefuseNumber(tx, held.Expired) // now the claim's last holder creates nobody any more
+				return RefuseNumber(tx, held.Expired) // fences off the previous holder
 			})
 			if err != nil {
 				return Claim{}, err
@@ -124,8 +120,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 	}
 }
 
-// unique searches, linearizably whatever the client asked for, for people whom the
-// newcomer may be.
+// unique returns an error if the patient may already exist. The search is always linearizable.
 func (n *creation) unique(ctx context.Context, claim Claim) error {
 	query := n.newcomer.DuplicateQuery()
 	found, err := n.env.Store.Search(ctx, &query)
@@ -142,7 +137,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 	}
 	var matches []index.Match
 	for i, hit := range hits {
-		if hit.Record.Version == 0 { // merged into a number that is not known here: somebody all the same
+		if hit.Record.Version == 0 { // merged into an unknown number, but still a duplicate
 			matches = append(matches, found.Matches[i])
 			continue
 		}
@@ -155,14 +150,12 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 		}
 	}
 	for _, match := range matches {
-		n.call.Audit().AddPatient(record.Subject(match.Of)) // the answer tells of them, as that of a search does
+		n.call.Audit().AddPatient(record.Subject(match.Of)) // the response may disclose them
 	}
 	return Duplicates(matches, claim)
 }
 
-// release ends the claim. When that fails the claim runs out by itself, so the
-// answer does not wait for it to succeed; nor may it be given up because the
-// client has gone.
+// release releases the claim, even if the client has disconnected. It ignores errors, because the claim expires anyway.
 func (n *creation) release(ctx context.Context, claim Claim) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()

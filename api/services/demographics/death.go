@@ -9,18 +9,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// RecordDeath returns the mutation by which a stored person is formally dead. date is the value of deceasedDateTime, and empty
-// where the day is not known.
+// RecordDeath records a formal death. date is the value of deceasedDateTime, or "" if it is unknown.
 func RecordDeath(tx *txn.Tx, patient record.Record, date string, now time.Time) error {
 	return notifyDeath(tx, patient, deathFormal, "Formal - death notice received from Registrar of Deaths", date, now)
 }
 
-// WithdrawDeath returns the mutation by which a stored person lives again.
+// WithdrawDeath removes a patient's date of death, and marks the death notification as removed.
 func WithdrawDeath(tx *txn.Tx, patient record.Record, now time.Time) error {
 	return notifyDeath(tx, patient, deathRemoved, "Removed", "", now)
 }
 
-// notifyDeath replaces the person's date of death and death notification in a new version, of which subscribers are told.
+// notifyDeath replaces the date of death and the death notification, and emits the resulting events.
 func notifyDeath(tx *txn.Tx, patient record.Record, code, display, date string, now time.Time) error {
 	notification := informalDeath()
 	coding := subExtension(notification, "deathNotificationStatus").Get("valueCodeableConcept").Get("coding").At(0)

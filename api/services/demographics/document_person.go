@@ -20,13 +20,12 @@ import (
 // maxValueBytes bounds one value of a search document, and so the key of a posting.
 const maxValueBytes = 128
 
-// maxGivenBytes bounds the given names of one name together, which no posting has: five of 35 letters
-// with diacritics fit.
+// maxGivenBytes limits the joined given names of one name, which no posting contains. Five names of 35 accented letters
+// fit.
 const maxGivenBytes = 4 * maxValueBytes
 
-// PersonDocument returns the compact search record of p, about 200 bytes: what
-// the search compares and scores by, so that no candidate's JSON is read. It is
-// empty for an invalidated person, who is never found. Hidden values never go in.
+// PersonDocument returns the search document of p. Its roughly 200 bytes hold everything needed to match and score the
+// patient without reading the JSON. It omits hidden values, and is empty for an invalidated patient.
 func PersonDocument(p Person) index.Document {
 	if p.Status.State == people.Invalidated {
 		return nil
@@ -38,7 +37,7 @@ func PersonDocument(p Person) index.Document {
 		of = p.Status.MergedInto
 	}
 	d.add(fieldOf, string(of))
-	body := unsafe.String(unsafe.SliceData(p.Body), len(p.Body)) // the document copies what it takes
+	body := unsafe.String(unsafe.SliceData(p.Body), len(p.Body)) // the document copies its values
 	gjson.Parse(body).ForEach(func(member, value gjson.Result) bool {
 		d.member(member.Str, value)
 		return true
@@ -59,12 +58,11 @@ func PersonDocument(p Person) index.Document {
 	return d.document
 }
 
-// foundAsBefore reports whether p is found by the same as the version that it replaces, so that
-// its search record need not be made. stored has the attributes of p, and register its register.
+// foundAsBefore reports whether p can reuse the search document of its previous version. stored and register are p's
+// encoded attributes and register.
 //
-// Most changes to a person are of this kind, and making the search record again, to find that it
-// is the one before, was a tenth of what a streamed write cost. So a build that makes it otherwise
-// has to make all of them again: a change to the person does not do it.
+// Most updates qualify, and save about a tenth of the cost of a streamed write. In return, a release that changes the
+// format of documents cannot rely on updates to rebuild them.
 func (p Person) foundAsBefore(stored, register []byte) bool {
 	if p.Before.SameDocument == 0 || !bytes.Equal(register, p.RegisterBefore.Body) || p.isOutdated() {
 		return false
@@ -75,7 +73,7 @@ func (p Person) foundAsBefore(stored, register []byte) bool {
 		fhir.SameBut(p.Before.Body, was.Outline, p.Body, is.Outline, searchedAlike)
 }
 
-// searchedAlike reports whether two values of a top-level member are found by the same.
+// searchedAlike reports whether two values of a top-level field are indexed identically.
 func searchedAlike(name, before, after []byte) bool {
 	var was, is documentBuilder
 	was.member(string(name), gjson.ParseBytes(before))
@@ -83,7 +81,7 @@ func searchedAlike(name, before, after []byte) bool {
 	return bytes.Equal(was.document, is.document)
 }
 
-// post gives the write of a Patient the postings of its search record and of its standing.
+// post adds the postings for a Patient's search document and status to its write.
 func post(w *record.Write) error {
 	made := Profile().Postings(w.Document)
 	w.Postings = slices.Grow(w.Postings, len(made))
@@ -99,7 +97,7 @@ func post(w *record.Write) error {
 
 type documentBuilder struct{ document index.Document }
 
-// add adds a value once.
+// add adds a value unless it is already present.
 func (d *documentBuilder) add(f index.Field, value string) {
 	for have := range d.document.Values(f) {
 		if have == value {
@@ -109,7 +107,7 @@ func (d *documentBuilder) add(f index.Field, value string) {
 	d.document = d.document.With(f, value)
 }
 
-// member adds what is searched of one top-level member of a Patient.
+// member indexes one top-level field of a Patient.
 func (d *documentBuilder) member(name string, value gjson.Result) {
 	switch name {
 	case "birthDate":
@@ -193,14 +191,14 @@ func (d *documentBuilder) names(n gjson.Result, familyField, givenField index.Fi
 	for name := range strings.SplitSeq(given, givenSeparator) {
 		d.words(fieldGivenWord, name)
 		for word := range strings.FieldsFuncSeq(name, betweenWords) {
-			if word != called { // whose sounds are there
+			if word != called { // already indexed
 				d.sounds(fieldMoreGivenSound, word)
 			}
 		}
 	}
 }
 
-// sounds adds the phonetic codes of a name, of given names those alone that fieldGivenSound has not.
+// sounds adds the phonetic codes of a name. fieldMoreGivenSound omits those already in fieldGivenSound.
 func (d *documentBuilder) sounds(f index.Field, name string) {
 	for _, code := range index.Sound(name) {
 		if f != fieldMoreGivenSound || !hasValue(d.document, fieldGivenSound, code) {
@@ -209,8 +207,7 @@ func (d *documentBuilder) sounds(f index.Field, name string) {
 	}
 }
 
-// words adds what a fuzzy search compares of a name, as a whole and word by word, where it is written
-// otherwise.
+// words adds the folded forms of a name and of its words, where they differ from the original.
 func (d *documentBuilder) words(f index.Field, name string) {
 	if word := together(index.Fold(name)); word != name {
 		d.add(f, word)
@@ -233,7 +230,7 @@ func (d *documentBuilder) telecom(t gjson.Result, phone, email index.Field) {
 	}
 }
 
-// spelled returns names as a keyboard has them.
+// spelled normalises the apostrophes, dashes and spaces in names.
 func spelled(names []string) []string {
 	all := make([]string, 0, len(names))
 	for _, name := range names {
@@ -244,7 +241,7 @@ func spelled(names []string) []string {
 	return all
 }
 
-// each calls f for every element of a JSON array; for any other value never.
+// each calls f for each element of a JSON array. It ignores other values.
 func each(list gjson.Result, f func(gjson.Result)) {
 	if !list.IsArray() {
 		return
@@ -255,11 +252,10 @@ func each(list gjson.Result, f func(gjson.Result)) {
 	})
 }
 
-// plain is the form in which values are compared: lower case, composed, without
-// control characters and outer space. Diacritics stay, since only a fuzzy search
-// may look past them (1.6.3); that one folds what it compares.
+// plain normalises a value for comparison: lower case, NFC, and no control characters or surrounding spaces. It keeps
+// diacritics, which only a fuzzy search ignores.
 //
-// It composes before it lowers, too: as one character İ loses its dot, and as two it would keep it.
+// It also composes before lowering, because İ loses its dot only in the composed form.
 func plain(s string) string {
 	if ascii(s) {
 		return clip(strings.ToLower(strings.TrimSpace(s)))
@@ -297,13 +293,12 @@ func clipTo(most int, s string) string {
 	return s[:end]
 }
 
-// plainPostcode is plain without any space (1.6.1).
+// plainPostcode is like [plain], but removes all spaces.
 func plainPostcode(s string) string {
 	return strings.Join(strings.Fields(plain(s)), "")
 }
 
-// compactDate turns the date part of a FHIR date or dateTime into YYYYMMDD, or less of
-// it for a partial date.
+// compactDate converts a FHIR date or dateTime to YYYYMMDD, or to a prefix of that for a partial date.
 func compactDate(s string) string {
 	date, _, _ := strings.Cut(s, "T")
 	return clip(strings.ReplaceAll(plain(date), "-", ""))

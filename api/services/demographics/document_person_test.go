@@ -40,7 +40,7 @@ func documentsOf(t testing.TB, n int) []index.Document {
 	return all
 }
 
-// TestDocumentSizes holds documents and postings to what the design counts on.
+// TestDocumentSizes checks the sizes of documents and postings that DESIGN.md assumes.
 func TestDocumentSizes(t *testing.T) {
 	const n = 3000
 	g, s := synthetic.New(11), newShelf()
@@ -66,7 +66,7 @@ func TestDocumentSizes(t *testing.T) {
 	}
 }
 
-// TestPersonWrites: what is written of the living, the merged and the withdrawn.
+// TestPersonWrites covers live, superseded and invalidated patients.
 func TestPersonWrites(t *testing.T) {
 	body := []byte(`{"resourceType":"Patient","id":"9990000018","birthDate":"2010-10-22","name":[{"use":"usual","family":"Smith","given":["Jane"]}]}`)
 	person := demographics.Person{Number: jane, Version: 4, Body: body}
@@ -111,8 +111,8 @@ func TestPersonWrites(t *testing.T) {
 	}
 }
 
-// TestFoundAsBefore: a search record is shared with the version before exactly when it would be
-// the same one, but for members that came or went.
+// TestFoundAsBefore checks that a search document is reused exactly when it is unchanged, unless fields were added or
+// removed.
 func TestFoundAsBefore(t *testing.T) {
 	const stored = `{"resourceType":"Patient","id":"9990000018","meta":{"versionId":"3","security":[{"code":"U"}]},` +
 		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NominatedPharmacy","valueReference":{"identifier":{"value":"Y12345"}}}],` +
@@ -126,7 +126,7 @@ func TestFoundAsBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		was, is string // a part of the body, and what it becomes
+		was, is string // a substring of the body and its replacement
 		shares  bool
 	}{
 		{"1 Trevelyan Square", "2 Trevelyan Square", true},
@@ -190,7 +190,7 @@ func expectShared(t *testing.T, says string, p demographics.Person, shares bool)
 	}
 }
 
-// TestPostings lists every posting of one person: they are on disk.
+// TestPostings pins the stored postings of one patient.
 func TestPostings(t *testing.T) {
 	s := town(t)
 	want := []string{
@@ -227,7 +227,7 @@ func BenchmarkPersonWrites(b *testing.B) {
 	}
 }
 
-// BenchmarkLoad is all that a load does above the log: from a line to a mutation.
+// BenchmarkLoad measures the conversion of a line to a mutation.
 func BenchmarkLoad(b *testing.B) {
 	g, s := synthetic.New(11), newShelf()
 	lines := make([][]byte, 512)
@@ -246,8 +246,7 @@ func BenchmarkLoad(b *testing.B) {
 	}
 }
 
-// BenchmarkReload is the same for a person who is there and gets another address line: what
-// nearly all writes are like, and so what bench/peers writes.
+// BenchmarkReload changes an address line of an existing patient, as bench/peers does.
 func BenchmarkReload(b *testing.B) {
 	const line = `{"resourceType":"Patient","id":%q,"identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":%[1]q}],` +
 		`"meta":{"security":[{"code":"U"}]},"name":[{"id":"n1","use":"usual","family":%q,"given":["Abigail"]}],"gender":"female",` +
@@ -290,7 +289,7 @@ func benchmarkCheck(b *testing.B, query string) {
 	}
 }
 
-// Each candidate of these fits the birth date, so that all of Check is measured.
+// BenchmarkCheck uses a date range that every candidate matches, so that all of Check runs.
 func BenchmarkCheck(b *testing.B) {
 	benchmarkCheck(b, "family=Smith&given=Jane&birthdate=ge1900-01-01")
 }

@@ -6,20 +6,18 @@ import (
 	"vertebra/index"
 )
 
-// The fields of a person's search document. The numbers are on disk: never
-// reused, never renumbered. Values are as plain makes them unless said otherwise.
+// The fields of a patient's search document. The numbers are stored, and must never change or be reused. Values are
+// normalised by [plain] unless noted.
 const (
-	// fieldOf is the NHS number that a hit stands for: the retained one when this record
-	// was superseded.
+	// fieldOf is the NHS number that a match returns. For a superseded record it is the number that replaced it.
 	fieldOf index.Field = 1
-	// fieldBirth is the birth date, YYYYMMDD. A partial date is shorter and so sorts
-	// before its first day. Former birth dates are in no field: they never match (1.6.3).
+	// fieldBirth is the birth date as YYYYMMDD. A partial date is shorter, and so sorts before its first day. Former
+	// birth dates are not indexed.
 	fieldBirth index.Field = 2
-	// fieldFamily holds usual, nickname and temp names; fieldPastFamily old and maiden
-	// ones and those of the register's history.
+	// fieldFamily holds usual, nickname and temp names. fieldPastFamily holds old, maiden and historical names.
 	fieldFamily     index.Field = 3
 	fieldPastFamily index.Field = 4
-	// fieldGiven holds one value a name: its given names in order, givenSeparator between.
+	// fieldGiven has one value per name: its given names, joined by givenSeparator.
 	fieldGiven     index.Field = 5
 	fieldPastGiven index.Field = 6
 	// fieldGender is one letter.
@@ -27,59 +25,56 @@ const (
 	fieldPastGender index.Field = 8
 	// fieldDeath is the date of death, as fieldBirth.
 	fieldDeath index.Field = 9
-	// fieldPostcode holds those of all current addresses, without spaces.
+	// fieldPostcode holds the postcodes of all current addresses, without spaces.
 	fieldPostcode     index.Field = 10
 	fieldPastPostcode index.Field = 11
-	// fieldPhone holds phone numbers as they are written, and as dialled has them.
+	// fieldPhone holds each phone number both as written and as [dialled] normalises it.
 	fieldPhone     index.Field = 12
 	fieldPastPhone index.Field = 13
 	fieldEmail     index.Field = 14
 	fieldPastEmail index.Field = 15
 	// fieldPractice is the GP practice's ODS code.
 	fieldPractice index.Field = 16
-	// fieldSecurity is r or v; absent for everybody else.
+	// fieldSecurity is r or v, or absent for an unrestricted patient.
 	fieldSecurity index.Field = 17
-	// fieldFamilySound holds phonetic codes of all family names, past ones too, since a
-	// fuzzy search always includes history; fieldGivenSound of all first given names.
+	// fieldFamilySound and fieldGivenSound hold the phonetic codes of family names and first given names. They include
+	// past names, because a fuzzy search always does.
 	fieldFamilySound index.Field = 18
 	fieldGivenSound  index.Field = 19
 	// fieldPharmacy is the nominated pharmacy's ODS code.
 	fieldPharmacy index.Field = 20
 	// fieldOrganisation is the managing organisation's ODS code; de-registered people have one.
 	fieldOrganisation index.Field = 21
-	// fieldFamilyWord holds family names, past ones too, as a fuzzy search compares them, where that is
-	// not what fieldFamily and fieldPastFamily have: folded and in one word. fieldGivenWord of given names.
+	// fieldFamilyWord and fieldGivenWord hold current and past names, folded and without spaces, where that differs
+	// from the original.
 	fieldFamilyWord index.Field = 22
 	fieldGivenWord  index.Field = 23
-	// fieldMoreGivenSound holds the phonetic codes of given names behind the first.
+	// fieldMoreGivenSound holds the phonetic codes of further given names.
 	fieldMoreGivenSound index.Field = 24
-	// fieldRareGender is fieldGender and fieldPastGender of those who are neither male nor female.
+	// fieldRareGender holds current and past genders other than male and female.
 	fieldRareGender index.Field = 25
 )
 
-// givenSeparator stands between the given names of one name: no name holds it.
+// givenSeparator joins given names. No normalised name contains it.
 const givenSeparator = "\x1f"
 
-// start is how many first characters of a family name a posting carries: the two
-// that a wildcard may not stand in (1.6.1).
+// start is the length of the family name prefix in postings. A search may not have a wildcard within it.
 const start = 2
 
-// sinceNarrowed is the cluster version that brought the narrow ways of searching.
+// sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go.
 const sinceNarrowed = 8
 
-// sinceDialled is the cluster version since which people are found by the digits of their phone numbers.
+// sinceDialled is the cluster version that introduced normalised phone numbers.
 const sinceDialled = 19
 
-// Profile declares what people are found by.
+// Profile returns the search indexes of patients. The result is shared and must not be modified.
 //
-// A posting costs about 2.7 µs of load and 20-40 bytes of disk a person, so each
-// says here which search it is for. Every search names a birth date (1.6.1), so
-// the composites of names end in it: at 90 million people a day of birth has
-// 2,500, and one with a name has a handful. Those that a year of birth is looked
-// for in cover: 8 to 19 % more disk, and such a trace costs half as much or less.
-// To cover sounds as well took another 12 %, and made searches by sound no cheaper.
+// A posting costs about 2.7 µs of load time and 20-40 bytes of disk per patient, so each one notes the search that it
+// serves. Every search has a birth date, and the composites of names include it: of 90 million people, 2,500 share a
+// birth date, and a handful also share a name.
 //
-// All callers share it, and change nothing of it.
+// The composites used for ranges of birth dates are covering, which takes 8-19% more disk and at least halves the cost
+// of those searches. Covering the phonetic composite would take another 12% for no gain.
 func Profile() *index.Profile { return profile() }
 
 var profile = sync.OnceValue(func() *index.Profile {
@@ -88,40 +83,37 @@ var profile = sync.OnceValue(func() *index.Profile {
 		Name:   "people",
 		Made:   sinceDialled,
 		Composites: []index.Composite{
-			// Every search without wildcard, and the search for duplicates before a create.
+			// Searches without a wildcard, and the duplicate search.
 			covering(1, whole(fieldFamily), whole(fieldBirth)),
 			// The same with _history.
 			covering(2, whole(fieldPastFamily), whole(fieldBirth)),
-			// Wildcards, whose first two characters are literal; mistyped names. The name stands
-			// behind the date so that the rest of a pattern is tested on the key: without it
-			// Sm*t* read a document for every Sm.
+			// Wildcards and mistyped names. The full name follows the date, so that a pattern such as Sm*t* is tested
+			// on the key without reading a document.
 			covering(3, index.Part{Field: fieldFamily, First: start}, whole(fieldBirth), whole(fieldFamily)),
 			covering(4, index.Part{Field: fieldPastFamily, First: start}, whole(fieldBirth), whole(fieldPastFamily)),
 			// Fuzzy without a given name: homophones, diacritics.
 			named(5, whole(fieldFamilySound), whole(fieldBirth)),
-			// Fuzzy without a family or a given name; any search over years of birth that has
-			// one: a postcode has 40 people, a Smith a million namesakes.
+			// Fuzzy searches that lack a family or given name, and date ranges with a postcode, which about 40 people
+			// share.
 			few(named(6, whole(fieldPostcode), whole(fieldBirth))),
-			// As narrow as a search gets, for those over years of birth.
+			// The most selective criteria for a date range.
 			few(named(7, whole(fieldPhone))),
 			few(named(8, whole(fieldEmail))),
-			// Whom a practice or pharmacy has: practice searches, and the lists of the services
-			// that come (events, prescriptions).
+			// The patients of a practice or pharmacy.
 			few(named(9, whole(fieldPractice), whole(fieldBirth))),
 			named(10, whole(fieldPharmacy)),
-			// Fuzzy with one: everybody of a day of birth, side by side, since a mistyped family name
-			// is found by any given name that sounds right.
+			// Fuzzy searches with a given name scan all patients with the birth date, because the family name may be
+			// mistyped.
 			{Number: 11, Parts: []index.Part{whole(fieldBirth)}, Covers: true, Since: 5},
 			// 12 is people.FieldUnusual.
 		},
-		// What postings do not name in advance: a mistyped family name beside a given name
-		// that sounds right, over years of birth. Terms cost bleve forty times a posting, hence
-		// only these.
+		// Terms serve what postings cannot, such as a mistyped family name with a similar-sounding given name over a
+		// date range. A term costs forty times as much as a posting, so there are few.
 		Terms: []index.Term{
 			{Field: fieldGivenSound, Kind: index.TermExact},
 			{Field: fieldFamilySound, Kind: index.TermExact},
 			{Field: fieldBirth, Kind: index.TermDate},
-			// All else that narrows a search with very many candidates (search_narrow.go).
+			// These narrow a search that has very many candidates; see search_narrow.go.
 			narrowing(fieldFamily, fieldFamily, index.TermWords),
 			narrowing(fieldPastFamily, fieldFamily, index.TermWords),
 			narrowing(fieldFamilyWord, fieldFamily, index.TermWords),
@@ -138,13 +130,13 @@ var profile = sync.OnceValue(func() *index.Profile {
 	}
 })
 
-// narrowing is a term of a field that is looked up as another one's, or as its own.
+// narrowing returns a term that indexes field f under the field as.
 func narrowing(f, as index.Field, kind index.TermKind) index.Term {
 	return index.Term{Field: f, Kind: kind, As: as, Since: sinceNarrowed}
 }
 
-// district is the start of a postcode: of the people with a name a few live there, and there are 3,000 of
-// them and not 1,700,000.
+// district returns a term for the start of a postcode. That is selective enough together with a name, and has 3,000
+// distinct values instead of 1,700,000.
 func district(f index.Field) index.Term {
 	t := narrowing(f, fieldPostcode, index.TermExact)
 	t.First = 4

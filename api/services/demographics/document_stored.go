@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// StoredDocument is PersonDocument for a person as it is stored.
+// StoredDocument returns the search document of a stored Patient.
 func StoredDocument(r record.Reader, stored record.Record, now time.Time) (index.Document, error) {
 	a, err := attributesOf(stored)
 	if err != nil {
@@ -27,8 +27,8 @@ func StoredDocument(r record.Reader, stored record.Record, now time.Time) (index
 	return PersonDocument(p), err
 }
 
-// searched returns the person as a load would store it now, for the search record alone: an address that has ended
-// is found as history, and a number that a link replaces stands for the other. What a load would refuse stays.
+// searched returns p normalised as a load would store it today, for indexing only. An address that has ended becomes
+// history, and a replaced-by link becomes a merge. Invalid values are left unchanged.
 func (p Person) searched() Person {
 	if !p.isOutdated() {
 		return p
@@ -45,7 +45,7 @@ func (p Person) searched() Person {
 	return p
 }
 
-// isOutdated reports whether a Patient has what loads store otherwise and search records tell apart.
+// isOutdated reports whether normalising the Patient could change its search document.
 func (p Person) isOutdated() bool {
 	if p.tidy || !slices.ContainsFunc(marksOfOutdated, func(mark []byte) bool { return bytes.Contains(p.Body, mark) }) {
 		return false
@@ -66,5 +66,5 @@ func (p Person) isOutdated() bool {
 	return is
 }
 
-// marksOfOutdated are in every Patient that isOutdated: most have none, and need no decoding.
+// marksOfOutdated is a fast filter for isOutdated: a Patient without any of these needs no decoding.
 var marksOfOutdated = [][]byte{[]byte(`"end":`), []byte(`"replaced-by"`), []byte(`"old"`), []byte(`"family":[`), []byte(`"given":"`)}

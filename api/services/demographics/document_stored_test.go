@@ -14,7 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// keep stores a Patient as builds did that took a file's form over as it was.
+// keep stores a Patient without normalising it, as earlier releases did.
 func (s *shelf) keep(t testing.TB, patient string) record.Record {
 	t.Helper()
 	body := []byte(`{"resourceType":"Patient","meta":{"versionId":"3"},"birthDate":"1975-06-07",` + patient + `}`)
@@ -26,7 +26,7 @@ func (s *shelf) keep(t testing.TB, patient string) record.Record {
 	return s.Records[patientKey(string(number))]
 }
 
-// remake makes all search records again, as a node does after an upgrade.
+// remake rebuilds all search documents, as a node does after an upgrade.
 func (s *shelf) remake(t testing.TB) {
 	t.Helper()
 	for key, rec := range s.Records {
@@ -41,8 +41,8 @@ func (s *shelf) remake(t testing.TB) {
 	}
 }
 
-// TestFindWhatEarlierBuildsStored: people whom an earlier build stored in the form of another server are found as if
-// they were loaded now, and are read as they were.
+// TestFindWhatEarlierBuildsStored checks that unnormalised patients are indexed as if loaded today, and are read
+// unchanged.
 func TestFindWhatEarlierBuildsStored(t *testing.T) {
 	for _, c := range []struct {
 		name, patient string
@@ -73,7 +73,7 @@ func TestFindWhatEarlierBuildsStored(t *testing.T) {
 	}
 }
 
-// TestFindTheNumberThatReplaced: a link says which of two records is the person's.
+// TestFindTheNumberThatReplaced checks that searches follow a stored replaced-by link.
 func TestFindTheNumberThatReplaced(t *testing.T) {
 	s := newShelf()
 	s.keep(t, `"id":"`+jane+`","name":[{"family":"Mergeworth"}],"active":false,"link":[{"type":"replaced-by","other":{"reference":"Patient/`+jayne+`"}}]`)
@@ -96,7 +96,7 @@ func expect(finds, misses []string) map[string]int {
 	return all
 }
 
-// count is how many people a search with that birth date finds.
+// count returns the number of search results, using the fixtures' birth date.
 func (s *shelf) count(t testing.TB, query string) int {
 	t.Helper()
 	values, err := url.ParseQuery(query)
@@ -111,7 +111,7 @@ func (s *shelf) count(t testing.TB, query string) int {
 	return int(gjson.GetBytes(answer.Body, "total").Int())
 }
 
-// TestRepair: what no answer shows of people whom earlier builds stored gets the form of a load, in a new version, once.
+// TestRepair checks that an unnormalised Patient gets exactly one new version.
 func TestRepair(t *testing.T) {
 	for _, c := range []struct{ patient, path, want string }{
 		{`"name":[{"use":"official","family":"Pendle"}]`, "name.0.use", `"usual"`},
@@ -143,7 +143,7 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestPhonesByTheirDigits: a phone number is found however it is written, and no other is.
+// TestPhonesByTheirDigits checks that a phone number matches in any format, and matches no other number.
 func TestPhonesByTheirDigits(t *testing.T) {
 	for _, alike := range [][]string{
 		{"07700900123", "07700 900 123", "+447700900123", "+44 (0)7700 900-123", "0044 7700 900123", "44 7700 900123", "(07700) 900.123", "7700900123", "tel:+44-7700-900123", "07700 900123 ext 12"},
@@ -166,8 +166,8 @@ func TestPhonesByTheirDigits(t *testing.T) {
 	}
 }
 
-// TestSearchRecordsAreOnDisk holds the search records of one cluster version. Where a change makes others, those that are
-// stored have to be made again: Profile.Made is then a new cluster version, and the sum here is the new one.
+// TestSearchRecordsAreOnDisk pins the format of search documents. If it changes, set Profile.Made to a new cluster
+// version, so that stored documents are rebuilt, and update the checksum.
 func TestSearchRecordsAreOnDisk(t *testing.T) {
 	const made, sum = 19, "6babdf37026e3d7c"
 	h := sha256.New()
@@ -191,7 +191,7 @@ func TestSearchRecordsAreOnDisk(t *testing.T) {
 	}
 }
 
-// FuzzStored: whatever a Patient of an earlier build says, its search record can be made, and it is repaired once and for all.
+// FuzzStored checks that any stored Patient can be indexed, and that Repair is idempotent.
 func FuzzStored(f *testing.F) {
 	for _, patient := range []string{
 		`{"name":[{"use":"official","family":["Hart","Lowe"],"period":{"end":"2015"}},{"given":"Amy"}],"deceasedBoolean":true}`,

@@ -7,7 +7,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Exported is a person as an application-restricted caller reads it.
+// Exported describes the export of Patients, which are redacted as for an application-restricted caller.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Demographics, Types: []string{"Patient"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {

@@ -13,11 +13,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// facts are what a change of a stored Patient tells others (contract services.md, 3):
-// that it changed at all, and of what many want to know that it did. What is told is
-// read from the versions when it is sent, so a change says no more than its kind. The
-// status of what was stored before and is now says whether the number stands for
-// another person since.
+// facts returns the events for a change to a Patient: one for each specific kind of change, and a general one. Events
+// carry only the kind and version, and their details are read at delivery. was and is are the statuses before and
+// after.
 func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, is people.Status) []record.Event {
 	of := record.Subject(number)
 	var events []record.Event
@@ -38,7 +36,7 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 	return append(events, fact.Fact{Kind: fact.RecordChange, Of: of, Version: version}.Event())
 }
 
-// homeOf is the address of use home, else the first; nil when there is none.
+// homeOf returns the home address, or else the first address, or nil.
 func homeOf(patient *fhir.Value) *fhir.Value {
 	addresses := patient.Get("address")
 	for _, a := range addresses.List() {
@@ -53,7 +51,7 @@ func practiceOf(patient *fhir.Value) string {
 	return strings.ToUpper(patient.Get("generalPractitioner").At(0).Get("identifier").Get("value").Str())
 }
 
-// securityOf is the code of a person's confidentiality; none means unrestricted.
+// securityOf returns a Patient's confidentiality code, which defaults to unrestricted.
 func securityOf(patient *fhir.Value) string {
 	if code := patient.Get("meta").Get("security").At(0).Get("code").Str(); code != "" {
 		return code
@@ -79,8 +77,7 @@ func (p Person) emitFacts(tx *txn.Tx) error {
 	return nil
 }
 
-// facts of a creation: a birth is told, with its notification. Anybody else's first
-// record changes nothing that somebody could have asked for.
+// facts returns the birth event of a newborn. Other new patients cause no event.
 func (n Newcomer) facts(number fhir.Number) ([]record.Event, error) {
 	if !n.newborn {
 		return nil, nil
@@ -93,7 +90,7 @@ func (n Newcomer) facts(number fhir.Number) ([]record.Event, error) {
 	return []record.Event{birth.Event()}, nil
 }
 
-// told is what others learn of the notification beside the newborn's Patient.
+// told returns the details of the notification that the birth event publishes.
 func (b *birth) told() fact.Notification {
 	resource := func(place int) *fhir.Value { return b.entries[place].resource }
 	number := func(place int) string { return short(resource(place).Get("valueQuantity").Get("value")) }
@@ -120,7 +117,7 @@ func (b *birth) told() fact.Notification {
 	return n
 }
 
-// short is a text or a number as it was sent, bounded.
+// short returns the text of a string or number, truncated to 200 bytes.
 func short(v *fhir.Value) string {
 	const longest = 200
 	if v == nil || v.Kind != fhir.KindString && v.Kind != fhir.KindNumber {

@@ -22,7 +22,7 @@ func kinds(t *testing.T, m record.Mutation) string {
 	return strings.Join(all, " ")
 }
 
-// TestPatchTells: each change says what it was, in the batch of the change.
+// TestPatchTells checks the events that each kind of change emits.
 func TestPatchTells(t *testing.T) {
 	s := shelfWith(t)
 	for _, c := range []struct{ patches, want string }{
@@ -40,8 +40,7 @@ func TestPatchTells(t *testing.T) {
 	}
 }
 
-// TestLoadTells: a load says what it changed only when asked to, and nothing of a person
-// who was not there.
+// TestLoadTells checks that a load emits events only on request, and never for a new patient.
 func TestLoadTells(t *testing.T) {
 	const line = `{"resource":{"resourceType":"Patient","id":"9000000009","meta":{"security":[{"code":"%S"}]},"gender":"male","generalPractitioner":[{"identifier":{"value":"%G"}}]},"pds":{"announce":%A%P}}`
 	person := func(security, practice, announce, pds string) string {

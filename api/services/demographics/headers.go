@@ -8,7 +8,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Headers are the request headers that the service has rules about (contract 1.2).
+// Headers holds the request headers that the service validates.
 type Headers struct {
 	// RequestID is X-Request-ID; empty counts as missing.
 	RequestID string
@@ -20,13 +20,11 @@ type Headers struct {
 	ContentType string
 }
 
-// Identify says who the caller is, or with which issue the token is refused.
+// Identify authenticates the caller.
 type Identify func() (access.Caller, error)
 
-// Admit checks the headers of a request and who makes it, in the order that
-// contract 1.2 gives each operation, and returns the caller. number is what the
-// path says, for the operations on one person. What is in order here can still be
-// refused by the rule itself, which knows the record.
+// Admit validates the headers and authorises the caller, in the order that the public API uses for the operation.
+// number is the NHS number in the path, if any. Checks that depend on the record come later.
 func Admit(op Operation, h Headers, number string, identify Identify) (access.Caller, error) {
 	if op == OpUpdate {
 		if _, ok := fhir.ParseNumber(number); !ok {
@@ -36,7 +34,7 @@ func Admit(op Operation, h Headers, number string, identify Identify) (access.Ca
 			return access.Caller{}, err
 		}
 	}
-	// An empty header is a missing one, as in the sandbox; the live gateway calls it an invalid value.
+	// An empty header counts as missing, as in the public sandbox. The live gateway reports an invalid value.
 	switch {
 	case h.RequestID == "":
 		return access.Caller{}, issues.NewIssue(issues.CodeMissingValue, "Invalid request with error - X-Request-ID header must be supplied to access this resource")
@@ -69,8 +67,8 @@ func Admit(op Operation, h Headers, number string, identify Identify) (access.Ca
 // IsRequestID reports whether s is a UUID, as X-Request-ID must be.
 func IsRequestID(s string) bool { return fhir.IsUUID(s) }
 
-// checkSessionRole: a user with several roles says which; what is said is one of the
-// user's. Other modes have no roles and the header is ignored.
+// checkSessionRole checks that role is one of the user's roles. A user with several must choose one. Other access modes
+// ignore the header.
 func checkSessionRole(caller access.Caller, role string) error {
 	if caller.Mode != access.HealthcareWorker {
 		return nil
@@ -99,8 +97,7 @@ func checkUpdateHeaders(ifMatch, contentType string) error {
 	return nil
 }
 
-// checkCreateType: a new resource is JSON. FHIR's own type for it is as good, and a body
-// that does not say what it is shows it when it is read.
+// checkCreateType accepts JSON, FHIR JSON or no content type.
 func checkCreateType(contentType string) error {
 	if contentType != "" && !isType(contentType, "application/json") && !isType(contentType, "application/fhir+json") {
 		return issues.UnsupportedService()
@@ -119,9 +116,8 @@ func checkIfMatch(ifMatch string) error {
 	return nil
 }
 
-// checkVersion: anything but the ETag of the current version is a mismatch, a header
-// that is no ETag too (contract 1.9.1, where the mock and the specification differ). One that lost
-// its prefix or its quotes on the way still says which version is meant.
+// checkVersion checks that If-Match names the current version. It tolerates a missing W/ prefix or missing quotes. Any
+// other malformed value is a version mismatch, as in the public mock server.
 func checkVersion(ifMatch string, current uint64) error {
 	tag := strings.TrimSpace(ifMatch)
 	if !strings.HasPrefix(tag, "W/") {

@@ -40,7 +40,7 @@ func (s *server) kinds() []service.Held {
 	}
 }
 
-// load loads a person. The last of several numbers that are merged is not loaded together with others.
+// load prepares the load of a patient. A load that merges NHS numbers is not batched with others.
 func (s *server) load(resource []byte) (service.Loading, error) {
 	seed, err := ParseSeedAt(resource, s.env.Now())
 	if err != nil {
@@ -51,7 +51,7 @@ func (s *server) load(resource []byte) (service.Loading, error) {
 		Subject: seed.Subject(), Alone: merges,
 		Rule: func(tx *txn.Tx) (fhir.Answer, error) {
 			answer, err := Merge(tx, seed)
-			answer.Body = nil // the client that loads has it
+			answer.Body = nil // the client already has the resource
 			return answer, err
 		},
 		Around: func(ctx context.Context, once func() error) error {
@@ -60,7 +60,8 @@ func (s *server) load(resource []byte) (service.Loading, error) {
 	}, nil
 }
 
-// patch is PatchPatient in a batch. Its request is that of a PATCH over HTTP: a retry may come either way.
+// patch runs PatchPatient in a batch. It derives the same request ID as an HTTP PATCH, so a retry may use either
+// protocol.
 func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.PatchPerson) (fhir.Answer, error) {
 	number, caller := patch.GetNhsNumber(), c.Caller()
 	if !fhir.IsUUID(patch.GetRequestId()) {

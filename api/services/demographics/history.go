@@ -9,10 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// HistoryWriter writes the kept versions of a person for an operator: a FHIR Bundle of type history,
-// in the order in which they are given, newest first by convention. It keeps none of them. It is not
-// part of the public interface, and the Patients are unfiltered: who may see it is the operators'
-// access, never a caller's.
+// HistoryWriter streams versions of a Patient as a FHIR history Bundle, in the order given. It does not redact them,
+// and must be used only on the admin port.
 type HistoryWriter struct {
 	out    io.Writer
 	links  string
@@ -20,7 +18,7 @@ type HistoryWriter struct {
 	total  int64
 }
 
-// NewHistoryWriter begins a Bundle.
+// NewHistoryWriter returns a writer whose full URLs start with links.
 func NewHistoryWriter(out io.Writer, links string) *HistoryWriter {
 	return &HistoryWriter{out: out, links: links}
 }
@@ -48,7 +46,7 @@ func (h *HistoryWriter) Write(version *record.Record) error {
 	return err
 }
 
-// Close ends the Bundle. One without its end is not whole.
+// Close writes the end of the Bundle, without which the output is invalid JSON.
 func (h *HistoryWriter) Close() error {
 	end := `],"total":`
 	if h.total == 0 {

@@ -15,16 +15,16 @@ import (
 	"vertebra/api/framework/people"
 )
 
-// ownIDSystem is that of the identifier from which a test number was made.
+// ownIDSystem is the identifier system for the source ID from which a test number was derived.
 const ownIDSystem = "urn:vertebra:own-id"
 
-// errNoID is returned for a Patient without an NHS number that has no id to make a test number from either.
+// errNoID means that a Patient has neither an NHS number nor an ID from which to derive one.
 var errNoID = errors.New("it has neither an NHS number nor an id")
 
-// numberForm is how an NHS number is written, be it a valid one or not.
+// numberForm matches text formatted as an NHS number, whether or not it is valid.
 var numberForm = regexp.MustCompile(`^\s*[0-9]{3}[\s-]?[0-9]{3}[\s-]?[0-9]{4}\s*$`)
 
-// HasNumber reports whether a Patient has anything that is meant as an NHS number.
+// HasNumber reports whether a Patient has an ID or identifier that looks like an NHS number.
 func HasNumber(patient *fhir.Value) bool {
 	if numberForm.MatchString(patient.Get("id").Str()) {
 		return true
@@ -39,15 +39,15 @@ func HasNumber(patient *fhir.Value) bool {
 	return false
 }
 
-// WithTestNumber returns a line of a load with an NHS number for a Patient who has none, as people from other countries
-// and from generators. Any other line is returned as it is, with given unset.
+// WithTestNumber assigns a test NHS number to a Patient that has none, such as a foreign or synthetic patient. It
+// returns any other line unchanged, with given set to false.
 //
-// The number depends on the Patient's own id alone, so that whatever file names the person means the same record. Two ids may
-// lead to one number, for there are more ids than numbers. So the id goes with the Patient, and Load refuses the second.
+// The number depends only on the Patient's ID, so it is the same in every file. Two IDs can collide, so the ID is
+// stored as an identifier and Load rejects the second.
 func WithTestNumber(line []byte) (numbered []byte, given bool, err error) {
 	v, err := fhir.ParseJSON(line)
 	if err != nil {
-		return line, false, nil // the node says what is wrong with it
+		return line, false, nil // the node reports the error
 	}
 	patient := v
 	if resource := v.Get("resource"); resource != nil {
@@ -72,8 +72,8 @@ func newIdentifier(system, value string) *fhir.Value {
 	return fhir.Object("system", system, "value", value)
 }
 
-// testNumber makes an NHS number of an id. Numbers that begin with 9 are issued to nobody. Those with 999 are left to the
-// people whom a sandbox makes up or creates: among the 90 million others, two of 100,000 ids seldom meet.
+// testNumber hashes an ID to one of 90 million NHS numbers that start with 9, which are never issued. It avoids the 999
+// range, which the sandbox uses.
 func testNumber(id string) fhir.Number {
 	for sum := sha256.Sum256([]byte(id)); ; sum = sha256.Sum256(sum[:]) {
 		nine := 900_000_000 + binary.BigEndian.Uint64(sum[:])%99_000_000
@@ -83,7 +83,7 @@ func testNumber(id string) fhir.Number {
 	}
 }
 
-// checkOwner refuses a person under a test number that another person has.
+// checkOwner rejects the seed if its test number belongs to a different source ID.
 func (s Seed) checkOwner(stored []byte) error {
 	if s.ownID == "" || gjson.GetBytes(stored, `identifier.#(system=="`+ownIDSystem+`").value`).Str == s.ownID {
 		return nil

@@ -18,7 +18,7 @@ func numbered(t *testing.T, id string) []byte {
 	return line
 }
 
-// TestTestNumbers: an id has the same number forever, and two ids that lead to one number are two people.
+// TestTestNumbers checks that derived numbers are stable, and that collisions are rejected.
 func TestTestNumbers(t *testing.T) {
 	const number = "9932675342"
 	s, first, second := newShelf(), numbered(t, "person-16106"), numbered(t, "person-16609")
@@ -46,7 +46,7 @@ func TestTestNumbers(t *testing.T) {
 	}
 }
 
-// TestNoTestNumber: a Patient with anything meant as an NHS number keeps it, be it wrong or in an unusual place.
+// TestNoTestNumber checks that a Patient keeps an NHS number even if it is invalid or in an unusual field.
 func TestNoTestNumber(t *testing.T) {
 	for _, line := range []string{
 		`{"resourceType":"Patient","id":"999 000 0018"}`, `{"resourceType":"Patient","id":"9990000019"}`,

@@ -12,19 +12,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// Load decides create-or-replace of one person by NHS number: 201 for a new one,
-// which keeps the version that it came with (1 without), 200 for a replaced one,
-// whose version is the old one plus one. It takes no claim and looks for no
-// duplicate: what is loaded has its number already. A person who is stored just so
-// already is answered 200 with the version that is stored, and nothing is written:
-// a load may be started again.
+// Load creates or replaces a patient by NHS number, without a claim or a duplicate search. A new patient gets status
+// 201 and keeps the seed's version, or 1. A replaced patient gets 200 and the next version. If nothing would change,
+// Load returns 200 and writes nothing, so a load can be restarted.
 //
-// Errors: *UnaskedError for a person with several numbers whose restriction may end; an *fhir.Issue for a test number that
-// another person has.
+// The Patient and its register are written atomically. Events are emitted only if the seed sets pds.announce, because
+// filling a cluster is not news to subscribers.
 //
-// Patient and register are one mutation: a person is loaded wholly or not at all. Others
-// are told of what a load changes only when the seed asks for it (pds.announce): filling
-// a cluster with millions of people is no change of theirs.
+// It returns an *UnaskedError if the load could lower the confidentiality of a patient with merged numbers, and an
+// *fhir.Issue if a test number collides.
 func Load(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	patient := record.Key{Subject: s.Subject(), Table: record.Demographics}
 	register := record.Key{Subject: s.Subject(), Table: record.Register}
@@ -74,8 +70,8 @@ func (s Seed) Put(tx *txn.Tx) error {
 	return err
 }
 
-// isStored reports whether writing p, with the version that is stored, would change nothing. The
-// bodies are compared first, which nearly always settles it for less than making the writes.
+// isStored reports whether writing p at its current version would change nothing. It compares the bodies first, which
+// is cheaper and usually decisive.
 func (s Seed) isStored(p Person) (bool, error) {
 	version, rest := bytes.CutPrefix(p.Before.Body, s.before)
 	if !rest || !bytes.HasSuffix(version, s.after) {
@@ -97,13 +93,12 @@ func (s Seed) isStored(p Person) (bool, error) {
 	return true, nil
 }
 
-// body is the Patient's JSON as its version.
+// body returns the Patient's JSON with the given meta.versionId.
 func (s Seed) body(version uint64) []byte {
 	return slices.Concat(s.before, strconv.AppendUint(nil, version, 10), s.after)
 }
 
-// LoadRelatedPersons decides that a person's related people are these RelatedPerson
-// resources and no others. Each is found by its id; the error names the one at fault.
+// LoadRelatedPersons replaces all RelatedPerson resources of the transaction's subject. Each needs a unique ID.
 func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
 	subject := tx.Subject()
 	keep := map[string]bool{}

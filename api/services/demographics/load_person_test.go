@@ -26,9 +26,7 @@ func registerKey(number string) record.Key {
 	return record.Key{Subject: record.Subject(number), Table: record.Register}
 }
 
-// TestLoad: a new person keeps the version it came with; a replaced one gets the next,
-// whatever it came with; what stood beside goes when it is not there any more; one who
-// is stored just so is left alone.
+// TestLoad checks the versions of new, replaced and unchanged patients, and the removal of the register.
 func TestLoad(t *testing.T) {
 	s := newShelf()
 	with := resident{number: jane, names: named("usual", "Smith", "Jane"), birth: "2010-10-22", pds: `{"history":{"gender":["male"]}}`}
@@ -65,7 +63,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestLoadAsItIs: a stored record comes back as it was seeded, version included.
+// TestLoadAsItIs checks that a read returns the loaded resource, including its version.
 func TestLoadAsItIs(t *testing.T) {
 	s := newShelf()
 	const body = `{"resourceType":"Patient","meta":{"versionId":"58"},"id":"9990000018","unknownMember":[1.50,null,"\u00e9"]}`
@@ -100,7 +98,7 @@ func TestLoadStates(t *testing.T) {
 	}
 }
 
-// TestSeedRefusals: every refusal names the field.
+// TestSeedRefusals checks that every error names the field.
 func TestSeedRefusals(t *testing.T) {
 	wrap := func(resource, pds string) string {
 		return `{"resource":{"resourceType":"Patient","id":"9990000018"` + resource + `},"pds":` + pds + `}`
@@ -173,7 +171,7 @@ func TestLoadRelatedPersons(t *testing.T) {
 	}
 }
 
-// TestRegister: what an update replaces can be found with history, and no other way.
+// TestRegister checks the encoding of a register.
 func TestRegister(t *testing.T) {
 	r := demographics.Register{History: demographics.Values{Gender: []string{"male"}}}
 	b, err := r.AppendBinary(nil)
@@ -192,8 +190,7 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-// TestLoadIsFound: whoever is loaded is found by own name and birth date, and by nothing
-// that is beside the record without being history.
+// TestLoadIsFound checks that a loaded patient is found by name and birth date, and never by hidden values.
 func TestLoadIsFound(t *testing.T) {
 	g := synthetic.New(31)
 	rapid.Check(t, func(t *rapid.T) {
@@ -217,8 +214,7 @@ func TestLoadIsFound(t *testing.T) {
 	})
 }
 
-// FuzzLoadLine: whatever a line holds gives a person that can be stored, read and
-// searched, or an issue; never half of a person.
+// FuzzLoadLine checks that any line yields either an issue or a patient that can be stored, read and searched for.
 func FuzzLoadLine(f *testing.F) {
 	g := synthetic.New(41)
 	for i := range 12 {
@@ -260,8 +256,7 @@ func FuzzLoadLine(f *testing.F) {
 	})
 }
 
-// TestLoadedWithoutIDs: an update names the item that it means by its id, and a usual name cannot be
-// removed and added again, so one that was loaded without an id could never be corrected.
+// TestLoadedWithoutIDs checks that a load assigns item IDs, without which a usual name could never be corrected.
 func TestLoadedWithoutIDs(t *testing.T) {
 	s := newShelf()
 	seed := `{"resourceType":"Patient","id":"` + jane + `","name":[{"use":"usual","family":"Smith"},{"id":"10000001","use":"nickname","family":"S"}],"address":[{"use":"home"}]}`

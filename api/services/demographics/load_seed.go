@@ -14,44 +14,44 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxSeedBytes bounds one person of a load.
+// MaxSeedBytes is the maximum size of one patient in a load.
 const MaxSeedBytes = 256 << 10
 
 // maxSeedItems bounds each list of a loaded Patient.
 const maxSeedItems = MaxFormer
 
-// Seed is a person to load, checked: a stored record as it is to be.
+// Seed is a validated and normalised patient, ready to load.
 type Seed struct {
 	number fhir.Number
-	// before and after are the Patient's JSON, between them stands its version.
+	// before and after are the Patient's JSON on either side of its version number.
 	before, after []byte
 	// version is meta.versionId; 0 when it has none.
 	version  uint64
 	register Register
 	status   people.Status
-	// announce: others are told of what the load changes.
+	// announce makes the load emit events.
 	announce bool
-	// security is what the line says of confidentiality; 0 when it says nothing.
+	// security is the confidentiality that the input specifies, or 0.
 	security people.Security
-	// noted: the numbers on the way of its merge were noted since then.
+	// If set, noted is the state of the seed's number before its merge was recorded along the chain.
 	noted *UnnotedError
-	// ownID is the id that the number was made from; "" when it is the person's own.
+	// ownID is the source ID of a patient with a derived test number.
 	ownID string
-	// asked: what the numbers that were merged into the person's said.
+	// If set, asked holds the strictest confidentiality of the numbers merged into this one.
 	asked *UnaskedError
 }
 
-// Subject is whom the seed is about.
+// Subject returns the patient's NHS number.
 func (s Seed) Subject() record.Subject { return record.Subject(s.number) }
 
-// ParseSeed reads one person: a Patient, or the sandbox's form {resource, pds}.
-// The error is an *fhir.Issue that names the field at fault. Nothing more is asked
-// of a Patient than that it can be stored, found and answered with: what is loaded
-// comes from systems that kept it for decades, and a quarter of it breaks a rule
-// that binds new data.
+// ParseSeed parses a Patient, or an object with the fields resource and pds. An error is an *fhir.Issue that names the
+// invalid field.
+//
+// It requires only that the Patient can be stored, indexed and returned. Loaded data is often decades old, and breaks
+// the rules for new data.
 func ParseSeed(line []byte) (Seed, error) { return ParseSeedAt(line, time.Time{}) }
 
-// ParseSeedAt is ParseSeed at a time: names, addresses and contacts that have ended by then are history.
+// ParseSeedAt is like ParseSeed, but moves names, addresses and contact points that have ended by now to the history.
 func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
 	if len(line) > MaxSeedBytes {
 		return Seed{}, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the person is over "+strconv.Itoa(MaxSeedBytes)+" bytes")
@@ -72,13 +72,13 @@ func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
 	return s, err
 }
 
-// readPatient checks the Patient itself.
+// readPatient validates and normalises the Patient.
 func (f seedForm) readPatient() error {
 	s, p, at := f.Seed, f.patient, f.at
 	if p.Get("resourceType").Str() != "Patient" {
 		return seedFault(p.Get("resourceType"), at+"resourceType")
 	}
-	// What the contract says is a list of objects has to be one.
+	// These fields must be arrays of objects.
 	for _, name := range []string{"identifier", "name", "address", "telecom", "contact", "generalPractitioner", "extension"} {
 		if v := p.Get(name); v != nil {
 			if err := checkObjects(v, at+name); err != nil {
@@ -108,8 +108,7 @@ func (f seedForm) readPatient() error {
 	if err := f.tidy(); err != nil {
 		return err
 	}
-	// Address lines that say nothing (contract 1.8) go on the way in, as in POST and PATCH: what is stored is what is
-	// answered, and a read decodes nothing.
+	// Drop empty address lines now, as POST and PATCH do, because a read returns the stored bytes.
 	for _, address := range p.Get("address").List() {
 		if lines := address.Get("line"); isArray(lines) {
 			lines.Items = slices.DeleteFunc(lines.Items, func(line *fhir.Value) bool { return line.Str() == "" && line.Kind == fhir.KindString })
@@ -126,23 +125,22 @@ func (f seedForm) readPatient() error {
 	return nil
 }
 
-// write keeps the Patient's JSON. Which version it gets is known when the load is decided,
-// and may be another each time that it is.
+// write encodes the Patient with a gap for its version, which each run of the transaction fills in.
 func (s *Seed) write(p *fhir.Value) {
 	meta := p.Get("meta")
 	if !isObject(meta) {
 		meta = fhir.NewObject()
 		p.Set("meta", meta)
 	}
-	// A number is written as it stands, and no other part of JSON has a zero byte.
+	// Numbers are encoded verbatim, so this marker is the only zero byte in the JSON.
 	meta.Set("versionId", &fhir.Value{Kind: fhir.KindNumber, Text: "\"\x00\""})
 	body := p.JSON()
 	at := bytes.IndexByte(body, 0)
 	s.before, s.after = body[:at:at], body[at+1:]
 }
 
-// nameItems gives the items that came without an id one: an update names by it what it means, and a
-// usual name can only be corrected so. The same seed gets the same ids.
+// nameItems assigns deterministic IDs to list items that have none. A PATCH needs the ID to change an item, and a usual
+// name cannot be corrected in any other way.
 func nameItems(p *fhir.Value) {
 	var nameless []*fhir.Value
 	each := func(yield func(item *fhir.Value, id string)) {
@@ -169,7 +167,7 @@ func nameItems(p *fhir.Value) {
 	}
 }
 
-// seedFault says that a value is missing, or which value cannot be.
+// seedFault returns the error for a missing or invalid value.
 func seedFault(v *fhir.Value, path string) error {
 	if v == nil {
 		return issues.MissingValue(path)
@@ -177,7 +175,7 @@ func seedFault(v *fhir.Value, path string) error {
 	return issues.InvalidValue(valueText(v), path)
 }
 
-// checkSimple checks the members that are found by or compared and are not lists.
+// checkSimple validates the indexed scalar fields and the confidentiality.
 func checkSimple(p *fhir.Value, at string) error {
 	for _, m := range []struct {
 		name string
@@ -191,8 +189,8 @@ func checkSimple(p *fhir.Value, at string) error {
 			return seedFault(v, at+m.name)
 		}
 	}
-	// A confidentiality that cannot be read is refused, since none means that everybody may see where the person
-	// lives; so are two, of which only the first would count.
+	// Reject a malformed confidentiality, because ignoring it would leave the patient unrestricted. Reject several,
+	// because only the first would count.
 	meta := p.Get("meta")
 	if absent(meta) {
 		return nil
@@ -238,8 +236,7 @@ func checkObjects(list *fhir.Value, path string) error {
 	return nil
 }
 
-// readBeside reads what stands beside the Patient: pds, and nothing else, so that a
-// misspelt member is not a lost one.
+// readBeside parses the pds object. It rejects unknown fields, so that a misspelling does not lose data silently.
 func (s *Seed) readBeside(v *fhir.Value) error {
 	if err := onlyMembers(v, "resource", "pds"); err != nil {
 		return err
@@ -282,8 +279,7 @@ next:
 	return nil
 }
 
-// readStatus: a number that is superseded is so, whether or not it was also marked
-// invalid (contract 1.5).
+// readStatus parses the status. supersededBy takes precedence over invalidated.
 func (s *Seed) readStatus(pds *fhir.Value) error {
 	switch v := pds.Get("invalidated"); {
 	case absent(v):

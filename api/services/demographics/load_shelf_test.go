@@ -14,12 +14,12 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// shelf is a shard that people are put in.
+// shelf is an in-memory shard of patients.
 type shelf struct{ *recordtest.Shelf }
 
 func newShelf() *shelf { return &shelf{recordtest.New()} }
 
-// apply makes a mutation, and reports false where a condition of it does not hold.
+// apply applies a mutation. It reports false if a precondition fails.
 func (s *shelf) apply(m record.Mutation) bool {
 	err := s.Apply(m)
 	if err != nil && !errors.Is(err, recordtest.ErrCondition) {
@@ -60,7 +60,7 @@ func (s *shelf) find(q index.Query) []index.Match {
 	return all
 }
 
-// trace answers a search request.
+// trace returns the response to a search.
 func (s *shelf) trace(t testing.TB, query string, mode access.Mode) (fhir.Answer, error) {
 	t.Helper()
 	values, err := url.ParseQuery(query)
@@ -82,7 +82,7 @@ func (s *shelf) trace(t testing.TB, query string, mode access.Mode) (fhir.Answer
 
 func noon() time.Time { return time.Date(2025, 6, 1, 12, 0, 0, 0, time.UTC) }
 
-// diagnostics is what a client is told, as "status CODE: diagnostics".
+// diagnostics formats an error as the client sees it.
 func diagnostics(err error) string {
 	issue, ok := err.(*fhir.Issue)
 	if !ok {

@@ -13,19 +13,18 @@ import (
 	"vertebra/index"
 )
 
-// seedForm is a Patient of a load. Other servers write people in other ways than we store them: its methods
-// turn them into ours, and name the first member that means nothing here. A Patient in our form stays as it is.
+// seedForm normalises a Patient from another server to the stored form, and reports the first field that it cannot
+// interpret. A Patient in the stored form is unchanged.
 type seedForm struct {
 	*Seed
 	patient *fhir.Value
-	// at begins the path of every diagnostics: "" or "resource/".
+	// at prefixes the paths in error messages: "" or "resource/".
 	at string
-	// now tells what has ended; without it nothing has.
+	// now determines which periods have ended. If it is zero, none has.
 	now time.Time
 }
 
-// isNHSNumberSystem reports whether an identifier of that system is an NHS number: other systems have older
-// names for it.
+// isNHSNumberSystem reports whether system is a current or legacy name of the NHS number system.
 func isNHSNumberSystem(system string) bool {
 	switch system {
 	case "https://fhir.nhs.uk/Id/nhs-number", "https://fhir.nhs.uk/id/nhs-number", "http://fhir.nhs.net/Id/nhs-number",
@@ -35,8 +34,7 @@ func isNHSNumberSystem(system string) bool {
 	return false
 }
 
-// readNumber finds the person's NHS number: the id, or, since that is a server's own, the identifier whose
-// system says so. Where both have one they must agree.
+// readNumber takes the NHS number from the ID or from an identifier. If both have one, they must agree.
 func (f seedForm) readNumber() error {
 	id, identifiers := f.patient.Get("id"), f.patient.Get("identifier")
 	number, isNumber := fhir.ReadNumber(id.Str())
@@ -71,13 +69,13 @@ func (f seedForm) readNumber() error {
 	if id.Str() != string(number) {
 		f.patient.Set("id", fhir.NewString(string(number)))
 	}
-	if place > 0 { // it is read in the first place
+	if place > 0 { // readers expect it first
 		identifiers.Items = slices.Insert(slices.Delete(identifiers.Items, place, place+1), 0, identifier)
 	}
 	return nil
 }
 
-// readLinks reads a merge as FHIR has it: the link to the record by which this one was replaced.
+// readLinks interprets a replaced-by link as a merge.
 func (f seedForm) readLinks() error {
 	for i, link := range f.patient.Get("link").List() {
 		if link.Get("type").Str() != "replaced-by" || f.status.State == people.Superseded {
@@ -97,7 +95,7 @@ func (f seedForm) readLinks() error {
 	return nil
 }
 
-// tidy turns the members into the form in which they are stored.
+// tidy converts the fields to their stored form.
 func (f seedForm) tidy() error {
 	for _, step := range tidySteps {
 		if err := step(f); err != nil {
@@ -113,7 +111,7 @@ var tidySteps = [...]func(seedForm) error{
 	seedForm.readOrder, seedForm.readDeath, seedForm.readNames, seedForm.readAddresses, seedForm.readTelecom,
 }
 
-// itemPath is the path of an item of a list. It is put together for a fault alone, since most people have none.
+// itemPath is the path of a list item. It is formatted only for an error.
 type itemPath struct {
 	at, list string
 	index    int
@@ -136,8 +134,8 @@ func (f seedForm) readOrder() error {
 	return nil
 }
 
-// readDeath: a death whose day is not known is a death notification without one. No date is ahead, and
-// nobody dies before the day of birth.
+// readDeath converts deceasedBoolean to an informal death notification. It rejects a birth in the future and a death
+// before the birth.
 func (f seedForm) readDeath() error {
 	birth, born := fhir.ParseDate(f.patient.Get("birthDate").Str())
 	if born && !f.now.IsZero() && birth.IsFuture(f.now) {
@@ -166,7 +164,7 @@ func (f seedForm) readDeath() error {
 	return nil
 }
 
-// informalDeath is the notification of a death that no registrar has told of.
+// informalDeath returns the notification of a death that no registrar has confirmed.
 func informalDeath() *fhir.Value {
 	coding := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", "1",
 		"display", "Informal - death notice received via an update from a local NHS Organisation such as GP or Trust")
@@ -200,12 +198,12 @@ func (f seedForm) readNames() error {
 			return issues.MissingValue(at.member("family"))
 		}
 	}
-	f.register.History.Name = f.takeEnded(names, f.register.History.Name, "old", "maiden") // which are names as such
+	f.register.History.Name = f.takeEnded(names, f.register.History.Name, "old", "maiden") // these stay in the Patient
 	return nil
 }
 
-// nameUses: everybody has a usual name. Where none is called so, the official one is it, or the one that is called
-// nothing. An address that is called nothing is the home, where there is no other.
+// nameUses supplies a missing usual name from the official name or one without a use, and a missing home address from
+// one without a use.
 func (f seedForm) nameUses() {
 	nameUse(f.patient.Get("name").List(), "usual", "official", "")
 	nameUse(f.patient.Get("address").List(), "home", "")
@@ -228,7 +226,7 @@ func (f seedForm) readAddresses() error {
 	return nil
 }
 
-// notText reports whether an item of a list is neither a text, of whatever length, nor null.
+// notText reports whether v is neither a string nor null.
 func notText(v *fhir.Value) bool { return v.Kind != fhir.KindNull && !isString(v) }
 
 func (f seedForm) readTelecom() error {
@@ -242,12 +240,12 @@ func (f seedForm) readTelecom() error {
 	return nil
 }
 
-// isOver reports whether the period of an item was over at a time.
+// isOver reports whether an item's period has ended.
 func isOver(item *fhir.Value, now time.Time) bool {
 	return hasEnded(item.Get("period").Get("end").Str(), now)
 }
 
-// hasEnded reports whether a period with that end was over at a time; the last day belongs to it.
+// hasEnded reports whether a period with the given inclusive end is over.
 func hasEnded(end string, now time.Time) bool {
 	if end == "" || now.IsZero() {
 		return false
@@ -256,13 +254,13 @@ func hasEnded(end string, now time.Time) bool {
 	return ok && last.EndsBefore(fhir.Date{Time: now.UTC(), Precision: fhir.ToSecond, Offset: "Z"})
 }
 
-// takeOld moves the items that are called old from a list into a history.
+// takeOld moves the items whose use is "old" to the history.
 func (f seedForm) takeOld(list *fhir.Value, history []json.RawMessage) []json.RawMessage {
 	return take(list, history, func(item *fhir.Value) bool { return item.Get("use").Str() == "old" })
 }
 
-// takeEnded moves the items whose time is over from a list into a history, but for those of the uses that
-// stay. Where no other took their place, what was known last is the best that is known, and stays too.
+// takeEnded moves the items that have ended to the history, unless their use is in stay. If no current item would
+// remain, it moves nothing, because the last known value is still the best one.
 func (f seedForm) takeEnded(list *fhir.Value, history []json.RawMessage, stay ...string) []json.RawMessage {
 	former := func(item *fhir.Value) bool { return slices.Contains(stay, item.Get("use").Str()) }
 	if !slices.ContainsFunc(list.List(), func(item *fhir.Value) bool { return !former(item) && !isOver(item, f.now) }) {
@@ -286,8 +284,8 @@ func take(list *fhir.Value, history []json.RawMessage, ended func(*fhir.Value) b
 	return newest(history)
 }
 
-// nameUse gives the use that is wanted to the first item that has the first of the others that any has,
-// unless an item has it already.
+// nameUse ensures, if possible, that an item has the wanted use. It relabels the first item that has one of the other
+// uses, which are in order of preference.
 func nameUse(items []*fhir.Value, wanted string, others ...string) {
 	if ofUse(items, wanted) != nil {
 		return
@@ -310,7 +308,7 @@ func ofUse(items []*fhir.Value, use string) *fhir.Value {
 	return nil
 }
 
-// readText tidies a member that is one text.
+// readText normalises a string field.
 func readText(item *fhir.Value, member string, at itemPath, tidy func(string) string) error {
 	v := item.Get(member)
 	if absent(v) {
@@ -323,7 +321,7 @@ func readText(item *fhir.Value, member string, at itemPath, tidy func(string) st
 	return nil
 }
 
-// readList tidies a member that is a list of names; one text alone is a list of one.
+// readList normalises a list of names, and wraps a single string in a list.
 func readList(item *fhir.Value, member string, at itemPath) error {
 	v := item.Get(member)
 	if isString(v) {
@@ -345,8 +343,8 @@ func readList(item *fhir.Value, member string, at itemPath) error {
 	return nil
 }
 
-// dropNulls leaves out members that are null or an empty list, which FHIR has not. In a list a null may keep
-// a place, if what belongs to its texts stands in another one (_given beside given).
+// dropNulls removes nulls and empty arrays, which FHIR forbids. It keeps the nulls that align an array with its
+// extensions, such as given with _given.
 func dropNulls(v *fhir.Value) {
 	null := func(item *fhir.Value) bool { return item.Kind == fhir.KindNull }
 	empty := func(p fhir.Property) bool { return null(p.Value) || isArray(p.Value) && len(p.Value.Items) == 0 }

@@ -13,7 +13,7 @@ import (
 	"vertebra/index"
 )
 
-// TestLoadOthersForms: people as other servers write them are stored in our form.
+// TestLoadOthersForms checks the normalisation of Patients from other servers.
 func TestLoadOthersForms(t *testing.T) {
 	const system = `"system":"https://fhir.nhs.uk/Id/nhs-number"`
 	for _, c := range []struct{ name, patient, path, want string }{
@@ -56,7 +56,7 @@ func TestLoadOthersForms(t *testing.T) {
 	}
 }
 
-// TestLoadRefusesOthersForms: what cannot be understood is left out, with its field named.
+// TestLoadRefusesOthersForms checks that an uninterpretable field is named in the error.
 func TestLoadRefusesOthersForms(t *testing.T) {
 	for patient, want := range map[string]string{
 		`"id":"6f1b","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000019"}]`:       "identifier/0/value",
@@ -80,7 +80,7 @@ func TestLoadRefusesOthersForms(t *testing.T) {
 	}
 }
 
-// TestLoadMergedByLink: a record that was replaced stands for the one that replaced it, however that is named.
+// TestLoadMergedByLink covers the forms of a replaced-by link.
 func TestLoadMergedByLink(t *testing.T) {
 	for other, want := range map[string]bool{
 		`"type":"replaced-by","other":{"reference":"Patient/9990000026"}`:                              true,
@@ -96,7 +96,7 @@ func TestLoadMergedByLink(t *testing.T) {
 	}
 }
 
-// TestTypedMeetsStored: whichever apostrophes, hyphens and blanks a name is stored and asked with, it is found.
+// TestTypedMeetsStored checks that all variants of apostrophes, hyphens and spaces match each other.
 func TestTypedMeetsStored(t *testing.T) {
 	apostrophes, hyphens, blanks := []string{"'", "’", "‘", "ʼ", "´", "`"}, []string{"-", "‐", "‑", "–", "—"}, []string{" ", "\u00a0", "  "}
 	spell := func(t *rapid.T, name string) string {
@@ -128,7 +128,7 @@ func TestTypedMeetsStored(t *testing.T) {
 	})
 }
 
-// TestStayThatIsOver: a temporary address that has ended keeps no new one out.
+// TestStayThatIsOver checks that an ended temporary address does not block a new one.
 func TestStayThatIsOver(t *testing.T) {
 	for end, want := range map[string]string{"2020-02-01": "no issue: nil", "2099-02-01": "INVALID_UPDATE: Invalid update with error - multiple temp addresses cannot be added"} {
 		s := newShelf()

@@ -10,14 +10,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Index is the search for people as package matching uses it. It differs from a trace in what restricted people are found by:
-// their postcode is ignored, and they are found like others. What is told of them is the caller's to decide.
+// Index implements matching.Index. Unlike the search API, it finds restricted patients like any others, ignoring their
+// postcode. The caller must decide what to disclose about them.
 type Index struct{}
 
-// maxMatchLimit bounds the limit of a query that has travelled.
+// maxMatchLimit caps the limit of a query received from another node.
 const maxMatchLimit = 10_000
 
-// probeSearch is the fuzzy search with history for a probe.
+// probeSearch converts a probe to a fuzzy search that includes history.
 func probeSearch(p matching.Probe, limit int) Search {
 	day := compactDate(p.Birth)
 	s := Search{
@@ -42,8 +42,8 @@ func (Index) Fuzzy(p matching.Probe, limit int) *index.Query {
 	return probeSearch(p, limit).matchQuery()
 }
 
-// matchQuery is the query of a search that probeSearch made. With exact set it asks for the same names but for accents,
-// apostrophes, hyphens and blanks.
+// matchQuery returns the query for a result of probeSearch. If s.exact is set, names may differ only in accents,
+// apostrophes, hyphens and spaces.
 func (s Search) matchQuery() *index.Query {
 	placed := newMatcher(s)
 	q := &index.Query{Profile: Profile(), Limit: s.limit, Name: QueryName, Args: s.args(asksMatch)}

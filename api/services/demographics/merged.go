@@ -13,37 +13,36 @@ import (
 	"vertebra/storage/record"
 )
 
-// Merges returns the number that the seed merges its person's into; false where the person
-// stands for itself. Such a load is decided behind that of NoteMerge, on that number.
+// Merges returns the NHS number into which the seed merges its patient, if any. Such a seed must be loaded with
+// LoadMerged.
 func (s Seed) Merges() (into record.Subject, merged bool) {
 	return record.Subject(s.status.MergedInto), s.status.State == people.Superseded
 }
 
-// UnnotedError is returned by Merge for a number that was noted on somebody's way since the ways
-// from it were: the caller asks for NoteMerge of each number on the way, and for Merge of the seed
-// that Noted returns.
+// UnnotedError means that a merge has not yet been recorded along its chain, or must be recorded again. The caller must
+// run Seed.NoteMerge for each number in the chain and then Merge, using the result of [Seed.Noted].
 type UnnotedError struct {
-	since uint64 // the version of the number's note
-	read  uint64 // the version of the person's record: clients may have read those up to it
-	// security is the confidentiality of the seed: the records on the way become as strict.
+	since uint64 // the version of the number's list of merged numbers
+	read  uint64 // the highest version of the Patient that clients may have read
+	// security is the seed's confidentiality, which the records in the chain inherit.
 	security people.Security
 }
 
 // Error implements error.
 func (*UnnotedError) Error() string { return "demographics: a merge that is not noted" }
 
-// Noted is the seed whose numbers on the way are asked for NoteMerge, as e wants it.
+// Noted returns the seed to use after Merge has returned e.
 func (s Seed) Noted(e *UnnotedError) Seed {
 	s.noted = e
 	return s
 }
 
-// NoteMerge decides what a number on the way of a seed notes of it: the way leads from the number
-// that the seed merges into by next to the one that stands for itself, where next is empty. The
-// first notes whose number is merged into it, and refuses one too many. All of them get a new
-// version, whereby a merge of theirs that began before is made to look again, and so finds this one.
-// Each becomes at least as restricted as the seed's person. A way that comes by the seed's own number
-// is a circle, and refused.
+// NoteMerge records the seed's merge at one number in the chain from its target to the surviving number. It returns the
+// next number, or "" at the end.
+//
+// The target adds the seed's number to its list, up to people.MaxMerged. Every list in the chain gets a new version,
+// which makes a concurrent merge of that number restart and see this one. Every record becomes at least as restricted
+// as the seed. A chain that reaches the seed's own number is a cycle, and is rejected.
 func (s Seed) NoteMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err error) {
 	n := fhir.Number(at)
 	note, err := people.NoteOf(tx, n)
@@ -69,9 +68,9 @@ func (s Seed) NoteMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err
 	return record.Subject(by), s.raise(tx, rec, by == "")
 }
 
-// raise makes the record of a number on the way at least as restricted as the seed's person. The one that stays also
-// gets a version above those that the other had. Who has read the other before the merge, and updates it behind, is led
-// to this one: with the same version there, they would change what they have not seen.
+// raise makes a record in the chain at least as restricted as the seed. If it is the surviving record, raise also moves
+// its version above that of the merged record. Otherwise a client that read the merged record could pass the If-Match
+// check, and update a record that it has never seen.
 func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	standing, err := people.StandingOf(rec)
 	if err != nil {
@@ -92,8 +91,7 @@ func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	return err
 }
 
-// rewrite adds to a mutation that a stored person gets another version, and what change makes of the Patient and the
-// register, in which nothing is but what it puts there.
+// rewrite applies change to a stored Patient and its register, and writes them with the given version.
 func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Value, *Register)) (p Person, err error) {
 	key := record.Key{Subject: rec.Key.Subject, Table: record.Register}
 	stored, _, err := tx.Get(key)
@@ -122,12 +120,14 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 	return p, err
 }
 
-// Merge is Load for seeds that may merge their person's number into another. Merges of several numbers
-// may be under way at the same moment, each in a shard of its own, and together they must not lead
-// in a circle: so it is made only if nobody has come by the number since the numbers on its own way
-// were noted. In a circle each merge would have come by the next number before that one's merge
-// set out, all the way round. What is merged already is loaded like anything else, unless it becomes
-// more restricted: then so do the numbers on its way.
+// Merge is like Load, but also handles a seed that merges its NHS number into another.
+//
+// Concurrent merges commit in different shards, and must not form a cycle. A merge therefore commits only if no other
+// merge has passed through its number since it began recording its own chain. In a cycle, each merge would have had to
+// pass the next number before that number's merge began, which is impossible.
+//
+// Reloading an existing merge is an ordinary load, unless it raises the confidentiality, which must then propagate
+// along the chain.
 func Merge(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	if s.status.State != people.Superseded {
 		return Load(tx, s)
@@ -155,8 +155,8 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	return Load(tx, s)
 }
 
-// NoteMerge decides the note, with the number that is retained, that another is merged into it, for a merge that was made
-// without one. What is there already may be more than people.MaxMerged; one more than that is enough to tell.
+// NoteMerge adds old to the list of numbers merged into retained, for a merge made by an earlier release. Such merges
+// may exceed people.MaxMerged; the list stops one above the limit, which lets readers detect that.
 func NoteMerge(tx *txn.Tx, old, retained fhir.Number) error {
 	note, err := people.NoteOf(tx, retained)
 	if err != nil || len(note.Numbers) > people.MaxMerged || slices.Contains(note.Numbers, old) {

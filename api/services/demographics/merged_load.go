@@ -8,11 +8,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// LoadMerged has a seed loaded, and if it merges numbers, that noted before with all of those on its way:
-// load decides Merge of the seed, and decide whatever it is given. Where a restriction may
-// end, the numbers that were merged into the person's are asked before. Where others merge
-// the same numbers meanwhile, it begins again. Merges that would make a circle may hold each other up in
-// step, so those into a lower number, of which each circle has one, give up before the others.
+// LoadMerged loads a seed, together with the steps that it needs in other shards: recording a merge along its chain,
+// and reading the confidentiality of merged numbers before lowering a restriction. load must run Merge on *s, and
+// update runs the other transactions.
+//
+// It restarts after a concurrent merge of the same numbers. Merges that would form a cycle could restart each other
+// indefinitely, so a merge into a lower number, which every cycle contains, gives up first.
 func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Func) error) error {
 	tries := people.MaxHops
 	if into, _ := s.Merges(); into < s.Subject() {
@@ -22,7 +23,7 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 		err := load()
 		var unasked *UnaskedError
 		if errors.As(err, &unasked) {
-			// The numbers that were merged into the seed's are asked how restricted they are.
+			// Find the strictest confidentiality of the numbers merged into this one.
 			var strictest people.Security
 			for _, number := range unasked.Numbers {
 				var security people.Security

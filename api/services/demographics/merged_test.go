@@ -10,8 +10,8 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// TestNoteMerge: a number is noted once, what a load adds is bounded, and of what was merged before
-// the bound it can be told that it is too much.
+// TestNoteMerge checks that a number is listed once, that loads respect the limit, and that the backfill exceeds it
+// detectably.
 func TestNoteMerge(t *testing.T) {
 	s := newShelf()
 	note := func(old fhir.Number) {

@@ -13,19 +13,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// versionPause is how long an operator may take to be sent one version of a person, and the next to be read.
+// versionPause is the timeout for sending one version and reading the next.
 const versionPause = time.Minute
 
-// Operate implements service.Operated:
+// adminCalls returns the calls on the admin port:
 //
-//	POST /admin/v1/history {"nhsNumber": "..."}   every kept version, a Bundle of type history
+//	POST /admin/v1/history {"nhsNumber": "..."}   all retained versions, as a history Bundle
 //
-// The number is in the body: paths are logged, by us and by whatever is between.
+// The NHS number is in the body because servers and proxies log paths.
 func (s *server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "POST /admin/v1/history", Most: 4 << 10, Answer: s.history}}
 }
 
-// history answers with every kept version of a person's record, one in memory at a time.
+// history streams all retained versions of a Patient.
 func (s *server) history(_ context.Context, _ url.Values, body io.Reader) (any, error) {
 	var request struct {
 		Number string `json:"nhsNumber"`

@@ -17,29 +17,26 @@ import (
 // PatchRequest is a PATCH /Patient/{number}.
 type PatchRequest struct {
 	Caller access.Caller
-	// Number is the one to change: that of the path, or the retained one to which it led.
+	// Number is the NHS number to update. After a merge it is the surviving number.
 	Number string
-	// Requested is the number of the path, by which a patient's access is judged; empty
-	// when it is Number.
+	// Requested is the number in the path, which access checks use. It defaults to Number.
 	Requested   string
 	IfMatch     string
 	ContentType string
 	Body        []byte
 	// Now is cluster time.
 	Now time.Time
-	// RequestID is remembered with the outcome; zero remembers nothing.
+	// RequestID identifies retries. If it is zero, no outcome is stored.
 	RequestID record.RequestID
-	// NewID makes an object id for an added item. It may give one that is taken already.
+	// NewID returns an object ID for an added item. It need not be unique.
 	NewID func() string
 }
 
-// Rule decides an update (contract 1.9) of the record of n: all operations or none, one version on.
+// Rule applies the patch to the transaction's subject atomically, as one new version. It checks, in this order, the
+// number, If-Match, the content type, access, existence, the envelope, the version and the operations.
 //
-// Its checks come in the order of contract 1.2: number, If-Match, content type,
-// access, existence, patches, version, operations. A client's error is an
-// *fhir.Issue. Upon *SupersededError the caller asks again with n the retained
-// number: If-Match then has to name the retained record's version, which a client that
-// has read the old number holds; any other gets 409.
+// After a *people.SupersededError it runs again for the surviving number. If-Match must then name the surviving
+// record's version, which is what a read of the old number returns.
 func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Answer, error) {
 	req.Number = string(tx.Subject())
 	n, err := req.admit()
@@ -71,8 +68,8 @@ func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Answer, error) {
 	return req.decide(tx, n, rec, after.JSON())
 }
 
-// untold takes the reason out of a refusal that may quote what is stored: who may update a restricted
-// person is not shown all of it for that. What is forbidden is said without.
+// untold removes the diagnostics from an error, because they may quote stored data. A caller who may update a
+// restricted patient may still not see the whole record. FORBIDDEN_UPDATE errors are returned unchanged.
 func untold(err error) error {
 	var refusal *fhir.Issue
 	if !errors.As(err, &refusal) || refusal.Coding.Code == string(issues.CodeForbiddenUpdate) {
@@ -101,7 +98,7 @@ func (req *PatchRequest) admit() (fhir.Number, error) {
 
 // patched returns a stored Patient and its next version.
 func patched(rec record.Record, of people.Security, patches []*fhir.Value, req PatchRequest) (before, after *fhir.Value, err error) {
-	// The op of every operation is looked at before any path (contract 1.9.1).
+	// The public API validates every op before any path.
 	for i, p := range patches {
 		if err := checkOp(p, strconv.Itoa(i)); err != nil {
 			return nil, nil, err
@@ -150,7 +147,7 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 	return u.before, tree, nil
 }
 
-// decide turns the new body into the mutation and the answer.
+// decide writes the patched body and the register, and returns the response.
 func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, body []byte) (fhir.Answer, error) {
 	registerKey := record.Key{Subject: rec.Key.Subject, Table: record.Register}
 	stored, _, err := tx.Get(registerKey)

@@ -38,9 +38,8 @@ func (u *update) checkAddress(c *change) error {
 	return c.checkAddressKeys()
 }
 
-// checkStay: a temporary or billing address says from when to when it holds, and a
-// temporary one what it is. How long that may be is only suggested (contract 1.9.3),
-// so no length is refused.
+// checkStay requires a start and end for a temporary or billing address, and a description for a temporary one. The
+// public API only recommends a maximum duration, so none is enforced.
 func (c *change) checkStay(use string) error {
 	if use == "home" {
 		return nil
@@ -59,10 +58,9 @@ func (c *change) checkStay(use string) error {
 	return nil
 }
 
-// checkLines: lines 1 or 2, and 4, are filled in, when the request gives all lines.
-// What is stored has no blank lines, so which line is which is not known any more
-// when only one of them is changed: then there just has to be something left. Lines that
-// are given back as they were read are not changed.
+// checkLines requires line 1 or 2, and line 4, if the request supplies all lines. Blank lines are not stored, so
+// positions are unknown when a request changes a single line; one line must then remain. Unchanged lines are not
+// checked.
 func (u *update) checkLines(c *change) error {
 	lines := c.after.Get("line")
 	if !c.touched("line") && (!c.whole || len(lines.List()) > 0) {
@@ -83,8 +81,7 @@ func (u *update) checkLines(c *change) error {
 	return nil
 }
 
-// checkAddressKeys: at most one postal address key and one property reference, each
-// of digits.
+// checkAddressKeys allows at most one PAF key and one UPRN, both numeric.
 func (c *change) checkAddressKeys() error {
 	if !c.touched("extension") {
 		return nil
@@ -104,7 +101,7 @@ func (c *change) checkAddressKeys() error {
 		case kind.Str() != "PAF" && kind.Str() != "UPRN":
 			return invalidOrMissing(kind, at+"/extension/type")
 		case value.Str() == "", strings.Trim(value.Str(), "0123456789") != "", len(value.Str()) > map[string]int{"PAF": 8, "UPRN": 12}[kind.Str()]:
-			// Fewer digits are no error: the contract's own example has seven of the eight.
+			// Shorter keys are valid: the specification's own example has seven digits.
 			return invalidOrMissing(value, at+"/extension/value")
 		case seen[kind.Str()]:
 			return issues.InvalidUpdate("multiple address keys of type " + kind.Str() + " cannot be added")
@@ -114,7 +111,7 @@ func (c *change) checkAddressKeys() error {
 	return nil
 }
 
-// invalidOrMissing says that a value is not one of those that can be, or is not there.
+// invalidOrMissing returns the error for a missing or invalid value.
 func invalidOrMissing(v *fhir.Value, at string) error {
 	if absent(v) {
 		return issues.MissingValue(at)

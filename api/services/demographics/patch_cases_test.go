@@ -73,7 +73,7 @@ func runUpdateOrRead(t *testing.T, c gjson.Result) {
 	}
 }
 
-// serve does what the edge does with a request on one person.
+// serve handles a request about one patient, as the server would.
 func serve(s *shelf, mode string, request gjson.Result) (fhir.Answer, error) {
 	caller := access.Caller{Mode: access.Mode(mode)}
 	switch name, of, _ := strings.Cut(mode, ":"); name {

@@ -7,16 +7,16 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// concealed is what no answer to the caller shows of a stored Patient. A patch is applied without it:
-// clients count the items that they have read, and a failed test repeats what is there.
+// concealed holds the parts of a Patient that the caller cannot see. They are set aside during a patch, because they
+// would shift the indexes that the client uses, and a failed test operation would quote them.
 type concealed struct {
-	// extensions are in none of the caller's views.
+	// extensions are hidden entirely.
 	extensions []*fhir.Value
-	// removals are reasons for removal, which answers show as others.
+	// removals are the original reasons for removal from registration, which responses generalise.
 	removals []*fhir.Value
 }
 
-// conceal takes out of the tree what an application of those attributes is not told.
+// conceal removes from the tree what an application with the given attributes may not see.
 func conceal(tree *fhir.Value, told access.Attributes) (c concealed) {
 	list := tree.Get("extension")
 	if list == nil {
@@ -42,8 +42,8 @@ func conceal(tree *fhir.Value, told access.Attributes) (c concealed) {
 	return c
 }
 
-// countedFirst puts the extensions that the caller sees of a restricted person before the others, so that
-// they are where the client has counted them. The others stay: the rules look at them too.
+// countedFirst moves a restricted patient's visible extensions to the front, so that they have the indexes that the
+// client saw. The hidden ones remain, because validation needs them.
 func countedFirst(tree *fhir.Value, seen fhir.Classes) {
 	hidden := func(e *fhir.Value) int {
 		if !seen.Has(classifyItem("extension", e.JSON())) || !seen.Has(classPlace) && isRemoval(e.Get("url").Str()) {
@@ -54,7 +54,7 @@ func countedFirst(tree *fhir.Value, seen fhir.Classes) {
 	slices.SortStableFunc(tree.Get("extension").List(), func(a, b *fhir.Value) int { return hidden(a) - hidden(b) })
 }
 
-// reveal puts it back, after a patch that could not change reasons for removal.
+// reveal restores what [conceal] removed. A patch cannot change the reasons for removal.
 func (c concealed) reveal(tree *fhir.Value) {
 	list := tree.Get("extension")
 	for i, e := range list.List() {

@@ -12,8 +12,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// TestPatchConcealed: a patch is about what the client has read. What is in no answer
-// shifts no index, shows in no error text, and is still there afterwards.
+// TestPatchConcealed checks that hidden extensions shift no index, appear in no error, and survive a patch.
 func TestPatchConcealed(t *testing.T) {
 	const reason = "extension.3.extension.0.valueCodeableConcept.coding.0.code"
 	s := shelfWith(t, func(tree *fhir.Value) {
@@ -46,8 +45,8 @@ func TestPatchConcealed(t *testing.T) {
 	}
 }
 
-// TestPatchCountsAsTheClientDoes: who may update a restricted person names an extension by its place among
-// those that they see, and can add none that is there already but hidden.
+// TestPatchCountsAsTheClientDoes checks that indexes refer to a restricted patient's visible extensions, and that a
+// hidden one cannot be duplicated.
 func TestPatchCountsAsTheClientDoes(t *testing.T) {
 	s := shelfWith(t, security("R"))
 	seen, err := demographics.Read(s, registrar, fullNumber)

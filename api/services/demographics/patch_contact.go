@@ -33,7 +33,7 @@ func (u *update) checkTelecom(c *change) error {
 	return u.checkPeriod(c, true)
 }
 
-// checkContact: contacts are emergency contacts, with contact points that have no use.
+// checkContact accepts only emergency contacts, whose contact points have no use.
 func (u *update) checkContact(c *change) error {
 	if err := c.missing("relationship", "telecom"); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (u *update) checkContact(c *change) error {
 	return u.checkPeriod(c, false)
 }
 
-// checkPractice: where somebody is registered is said by privileged sources only.
+// checkPractice validates a change of GP practice, which only a privileged caller may make.
 func (u *update) checkPractice(c *change) error {
 	if !u.req.Caller.Privileged {
 		return issues.ForbiddenUpdate("source not permitted to update 'generalPractitioner'")
@@ -89,8 +89,7 @@ func (u *update) checkPractice(c *change) error {
 	return nil
 }
 
-// checkODSIdentifier: an organisation is named by its ODS code. The system may be left
-// out; another one would make the code mean something else.
+// checkODSIdentifier requires an ODS code. The system is optional, but must be that of ODS if present.
 func checkODSIdentifier(identifier *fhir.Value, at string) error {
 	if system := identifier.Get("system"); system != nil && system.Str() != "https://fhir.nhs.uk/Id/ods-organization-code" {
 		return issues.InvalidValue(valueText(system), at+"/system")
@@ -101,7 +100,7 @@ func checkODSIdentifier(identifier *fhir.Value, at string) error {
 	return nil
 }
 
-// isODSCode: three to ten letters and digits (contract 1.8).
+// isODSCode reports whether s consists of three to ten letters and digits.
 func isODSCode(s string) bool {
 	for i := range len(s) {
 		c := s[i]

@@ -7,9 +7,8 @@ import (
 	"vertebra/api/fhir"
 )
 
-// wellFormed reports whether an element within an item, and each within it, has only members that
-// FHIR's data types have, of their kind. A Patient with any other is none to a strict reader, and
-// everybody reads what one client wrote.
+// wellFormed reports whether an element and its descendants have only the fields and JSON types of FHIR data types.
+// Otherwise one client could make a Patient unreadable for clients with strict parsers.
 func wellFormed(v *fhir.Value) bool {
 	if !isObject(v) {
 		return false
@@ -43,13 +42,13 @@ func isMember(name string, v *fhir.Value) bool {
 	case "period", "identifier", "assigner", "valueAddress", "valueCodeableConcept", "valueCoding", "valueIdentifier",
 		"valuePeriod", "valueReference":
 		return wellFormed(v)
-	case "type": // of an identifier, or of what a reference leads to
+	case "type": // Identifier.type or Reference.type
 		return isPrintable(v) || wellFormed(v)
 	}
 	return strings.HasPrefix(name, "value") && isPrintable(v)
 }
 
-// isPrintable: a text without the control characters that FHIR allows in none, and XML cannot even hold.
+// isPrintable reports whether v is a string without control characters, most of which FHIR and XML forbid.
 func isPrintable(v *fhir.Value) bool {
 	return isString(v) && !strings.ContainsFunc(v.Text, unicode.IsControl)
 }

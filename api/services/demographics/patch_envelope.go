@@ -9,13 +9,13 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The bounds of one PATCH. A Patient has some thirty parts that can be changed.
+// Limits on one PATCH. A Patient has about thirty parts that can be changed.
 const (
 	maxPatchBytes      = 256 << 10
 	maxPatchOperations = 100
 )
 
-// parsePatches takes the envelope apart: {"patches":[...]} (contract 1.9.1).
+// parsePatches returns the operations in the envelope {"patches":[...]}.
 func parsePatches(body []byte) ([]*fhir.Value, error) {
 	if len(body) > maxPatchBytes {
 		return nil, issues.InvalidUpdate("the request is too large")
@@ -78,7 +78,7 @@ func parseOperation(p *fhir.Value, at string) (fhir.PatchOperation, error) {
 	return o, nil
 }
 
-// hasNull: FHIR has no null; a member is taken away by removing it.
+// hasNull reports whether v contains a null, which FHIR forbids.
 func hasNull(v *fhir.Value) bool {
 	if v.Kind == fhir.KindNull {
 		return true
@@ -96,8 +96,7 @@ func hasNull(v *fhir.Value) bool {
 	return false
 }
 
-// canonicalURLs gives extensions in v the URLs by which they are known now: older
-// clients still send an older prefix (contract 1.8, URL note).
+// canonicalURLs replaces the legacy prefix of extension URLs in v, which older clients still send.
 func canonicalURLs(v *fhir.Value) {
 	for _, item := range v.Items {
 		canonicalURLs(item)

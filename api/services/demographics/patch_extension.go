@@ -11,7 +11,7 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The extensions that only a pharmacy or a dispensing doctor is named by.
+// The extensions that name a dispensing organisation.
 const (
 	extensionNominatedPharmacy  = ukCore + "NominatedPharmacy"
 	extensionPreferredDispenser = ukCore + "PreferredDispenserOrganization"
@@ -28,8 +28,7 @@ func codeOf(e *fhir.Value) *fhir.Value {
 	return e.Get("valueCodeableConcept").Get("coding").At(0).Get("code")
 }
 
-// checkExtension checks an extension of the Patient that was added or changed.
-// One that is not named here is read only, or unknown.
+// checkExtension validates an added or changed extension. Those not listed here are read-only or unknown.
 func (u *update) checkExtension(c *change) error {
 	if err := c.checkParts(); err != nil {
 		return err
@@ -50,8 +49,8 @@ func (u *update) checkExtension(c *change) error {
 	}
 }
 
-// checkParts: what the request gives an extension is said once and with one code. The rules below
-// look at the first only: a formal death beside an informal one would be recorded unasked.
+// checkParts rejects a changed sub-extension that is repeated or has several codes. The other checks read only the
+// first, so a formal death could otherwise hide behind an informal one.
 func (c *change) checkParts() error {
 	parts := c.after.Get("extension").List()
 	for i, part := range parts {
@@ -69,7 +68,7 @@ func (c *change) checkParts() error {
 	return nil
 }
 
-// checkBirthPlace: at least one of three fields, and a coded country.
+// checkBirthPlace requires a city, a district or a country code.
 func (c *change) checkBirthPlace() error {
 	place := c.after.Get("valueAddress")
 	if place == nil || len(place.Properties) == 0 {
@@ -87,7 +86,7 @@ func (c *change) checkBirthPlace() error {
 	return nil
 }
 
-// isCountry: a country of ISO 3166 in three letters, be it one that was, or a number of the service's own.
+// isCountry reports whether s is a current or former ISO 3166 alpha-3 code, or one of the numeric codes of PDS.
 func isCountry(s string) bool {
 	switch s {
 	case "1", "2", "3", "4", "7", "9", "10":
@@ -97,8 +96,7 @@ func isCountry(s string) bool {
 	return err == nil && region.IsCountry() && region.ISO3() == s
 }
 
-// checkCommunication: a language other than English; whether an interpreter is needed
-// cannot be left open again once it was said.
+// checkCommunication requires a language other than English. Once set, interpreterRequired cannot be removed.
 func (c *change) checkCommunication() error {
 	language := codeOf(subExtension(c.after, "language"))
 	if !isLanguage(language.Str()) {
@@ -117,7 +115,8 @@ func (c *change) checkCommunication() error {
 	return nil
 }
 
-// isLanguage: a language of ISO 639-1, or q1 to q5 for signed ones and Braille.
+// isLanguage reports whether s is an ISO 639-1 code other than English, or one of the PDS codes q1 to q5 for sign
+// languages and Braille.
 func isLanguage(s string) bool {
 	if len(s) != 2 || s == "en" {
 		return false
@@ -131,7 +130,7 @@ func isLanguage(s string) bool {
 
 const maxContactTimesCharacters = 40
 
-// checkContactPreference: coded format and method, and times only of a method.
+// checkContactPreference validates the format and method codes. Contact times require a method.
 func (c *change) checkContactPreference() error {
 	format := subExtension(c.after, "PreferredWrittenCommunicationFormat")
 	method := subExtension(c.after, "PreferredContactMethod")
@@ -158,8 +157,8 @@ func (c *change) checkContactPreference() error {
 	return nil
 }
 
-// checkDeathNotification: informal from anybody, formal from privileged sources. When
-// it took effect here is said by the server.
+// checkDeathNotification validates the status and sets its effective date. Only a privileged caller may record a formal
+// death.
 func (u *update) checkDeathNotification(c *change) error {
 	status := codeOf(subExtension(c.after, "deathNotificationStatus"))
 	switch status.Str() {
@@ -177,7 +176,7 @@ func (u *update) checkDeathNotification(c *change) error {
 	return nil
 }
 
-// setEffective says since when the status of a death notification is known here, whatever the client says.
+// setEffective sets systemEffectiveDate to the time at which the status last changed, ignoring the client's value.
 func (u *update) setEffective(c *change, status string) {
 	const url = "systemEffectiveDate"
 	date := effectiveDate(u.req.Now)

@@ -244,7 +244,7 @@ func TestPatchExtensions(t *testing.T) {
 	runPatchRows(t, rows)
 }
 
-// TestPatchBesideStoredCodes: a language that was loaded in two codes blocks no other change.
+// TestPatchBesideStoredCodes checks that a language loaded with two codes blocks no other change.
 func TestPatchBesideStoredCodes(t *testing.T) {
 	s := shelfWith(t)
 	twice := bytes.Replace(s.patient(fullNumber), []byte(`"coding":[{`), []byte(`"coding":[{"system":"urn:ietf:bcp:47","code":"cy"},{`), -1)
@@ -255,7 +255,7 @@ func TestPatchBesideStoredCodes(t *testing.T) {
 	}
 }
 
-// TestPatchElements: what stands within an item is FHIR however deep, since everybody reads it.
+// TestPatchElements checks that nested elements must be valid FHIR.
 func TestPatchElements(t *testing.T) {
 	at := func(url string, place int, operation string) string {
 		return fmt.Sprintf(`{"op":"test","path":"/extension/%d/url","value":"%s"},`, place, uk+url) + operation

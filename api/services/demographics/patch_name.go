@@ -44,8 +44,8 @@ func (u *update) checkName(c *change) error {
 	return u.checkPeriod(c, true)
 }
 
-// typedName turns the texts of a name into the form in which names are stored, whatever keyboard they come
-// from. A backtick stays, to be refused: the contract (1.9.3) has no name with one.
+// typedName normalises the apostrophes, dashes and spaces in a name. It skips text with a backtick, which validation
+// must reject.
 func typedName(name *fhir.Value) {
 	for _, member := range [...]string{"family", "given", "prefix", "suffix"} {
 		v := name.Get(member)
@@ -57,8 +57,7 @@ func typedName(name *fhir.Value) {
 	}
 }
 
-// tidyTexts drops what is blank from a list of texts, and a list of which nothing
-// is left.
+// tidyTexts removes blank strings from a list, and removes the list if it becomes empty.
 func tidyTexts(item *fhir.Value, member string) {
 	list := item.Get(member)
 	if list == nil {
@@ -75,8 +74,7 @@ func tidyTexts(item *fhir.Value, member string) {
 	}
 }
 
-// tidyPrefixes writes the titles that everybody knows in the one way, and drops the
-// full stop of an abbreviated one.
+// tidyPrefixes drops a trailing full stop from each title, and normalises the case of common ones.
 func tidyPrefixes(list *fhir.Value) {
 	for _, prefix := range list.List() {
 		title := strings.TrimSuffix(prefix.Text, ".")

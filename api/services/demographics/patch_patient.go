@@ -6,17 +6,16 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// What a patient may change of the own record (contract 1.4): address, language and
-// interpreter, emergency contact, pharmacies, place of birth, mobile and email.
+// Patients may change their own address, language and need for an interpreter, emergency contacts, pharmacies, place of
+// birth, mobile number and email address.
 
-// notPermitted is one text for everything that a patient may not change.
+// notPermitted returns the error for a change that a patient may not make.
 func notPermitted() error {
 	return issues.InvalidUpdate("This user does not have permission to update the fields in the patches provided.")
 }
 
-// checkPatientMay looks at the paths. Extensions and telecom come as whole objects,
-// so that a patient cannot turn one kind into another piece by piece; parts may be
-// removed.
+// checkPatientMay checks the paths in a patient's request. Extensions and contact points must be written whole, so that
+// one kind cannot be turned into another field by field. Removing a field is allowed.
 func (u *update) checkPatientMay() error {
 	if u.req.Caller.Mode != access.Patient {
 		return nil
@@ -39,7 +38,7 @@ func (u *update) checkPatientMay() error {
 	return nil
 }
 
-// checkPatientChanges looks at what kind of item came of it.
+// checkPatientChanges checks that a patient has changed only the permitted kinds of item.
 func (u *update) checkPatientChanges() error {
 	if u.req.Caller.Mode != access.Patient {
 		return nil

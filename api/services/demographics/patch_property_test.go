@@ -12,7 +12,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// anyOperation draws an operation that is sometimes right, often nearly.
+// anyOperation generates valid and nearly valid operations.
 func anyOperation() *rapid.Generator[string] {
 	return rapid.Custom(func(t *rapid.T) string {
 		list := rapid.SampledFrom([]string{"name", "address", "telecom", "contact", "extension", "gender", "pets"}).Draw(t, "list")
@@ -28,7 +28,7 @@ func anyOperation() *rapid.Generator[string] {
 	})
 }
 
-// likelyOperation draws operations of which most requests are accepted.
+// likelyOperation generates operations that are usually accepted.
 func likelyOperation() *rapid.Generator[string] {
 	return rapid.SampledFrom([]string{
 		`{"op":"replace","path":"/gender","value":"male"}`, `{"op":"replace","path":"/birthDate","value":"1981-01-01"}`,
@@ -41,9 +41,8 @@ func likelyOperation() *rapid.Generator[string] {
 	})
 }
 
-// Whatever is asked for: a refusal decides nothing, an acceptance gives a Patient one
-// version on whose items all have ids of their own, and the same request again is a
-// version mismatch.
+// TestPatchProperties checks that a rejected patch writes nothing, that an accepted one adds one version with unique
+// item IDs, and that repeating it is a version mismatch.
 func TestPatchProperties(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -130,8 +129,6 @@ func FuzzPatchEnvelope(f *testing.F) {
 	})
 }
 
-// What is stored and breaks a rule does not stop a change of something else
-// (contract 1.9.3).
 func TestStoredDataThatBreaksARuleBlocksNothing(t *testing.T) {
 	s := shelfWith(t, func(tree *fhir.Value) {
 		if tree.Get("id").Str() != fullNumber {

@@ -10,12 +10,11 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The business rules (contract 1.9.3) look at what came of the operations, not at
-// the operations: a change is judged the same whichever way it was asked for.
+// Business rules validate the result of the operations, so that a change is treated the same however it is expressed.
 
-// checkItems: the rules of the lists, which bind a new person too.
+// checkItems validates the changed list items. It also applies to new patients.
 func (u *update) checkItems() error {
-	// How many there may be of a kind. Only lists that the request changed are counted.
+	// Check cardinality, but only in the lists that the request changed.
 	for i := range u.changes {
 		c := &u.changes[i]
 		if c.after == nil {
@@ -58,7 +57,7 @@ func (u *update) checkItems() error {
 
 func (u *update) checkItem(c *change) error {
 	if c.after == nil {
-		// Not everything may be taken away.
+		// Some items cannot be removed.
 		switch c.list {
 		case "name":
 			if c.before.Get("use").Str() == "usual" {
@@ -82,7 +81,7 @@ func (u *update) checkItem(c *change) error {
 	if !isObject(c.after) {
 		return issues.InvalidValue(valueText(c.after), c.path)
 	}
-	// Each member that the request touched is one that the item may have, in its form and within bounds.
+	// Each changed field must be known, have the right type and be within the limits.
 	for _, p := range c.after.Properties {
 		if !c.touched(p.Name) {
 			continue
@@ -98,8 +97,7 @@ func (u *update) checkItem(c *change) error {
 	if err := u.checkKind(c); err != nil {
 		return err
 	}
-	// Behind the rules of the list, which say better what is wrong: what stands within the members that the request
-	// touched is FHIR.
+	// Check the nested FHIR structure last, because the rules above give more specific errors.
 	for _, p := range c.after.Properties {
 		form := shapeOf(c.list, p.Name)
 		if c.touched(p.Name) && (form == objectShape || form == objectsShape) && !isMember(p.Name, p.Value) {
@@ -109,7 +107,7 @@ func (u *update) checkItem(c *change) error {
 	return nil
 }
 
-// checkKind: the rules of the item's list.
+// checkKind applies the rules specific to the item's list.
 func (u *update) checkKind(c *change) error {
 	switch c.list {
 	case "name":
@@ -126,18 +124,18 @@ func (u *update) checkKind(c *change) error {
 	return u.checkExtension(c)
 }
 
-// maxItems bounds each base list; no test patient has more than a handful.
+// maxItems limits the length of each top-level list.
 const maxItems = 50
 
-// repeats reports whether the request made the item like another of its list in the
-// given members. Items that were alike already are none of its doing.
+// repeats reports whether the request made the item equal to another in the given fields. It ignores duplicates that
+// already existed.
 func (u *update) repeats(c *change, members ...string) bool {
 	alike, touched := 0, c.before == nil
 	for _, m := range members {
 		touched = touched || c.touched(m)
 	}
 	for _, item := range u.tree.Get(c.list).List() {
-		same := item == c.after || c.list == "name" || !isOver(item, u.req.Now) // an address that has ended keeps out no new one
+		same := item == c.after || c.list == "name" || !isOver(item, u.req.Now) // an ended item does not block a new one
 		for _, m := range members {
 			same = same && fhir.Equal(item.Get(m), c.after.Get(m))
 		}
@@ -148,7 +146,7 @@ func (u *update) repeats(c *change, members ...string) bool {
 	return touched && alike > 1
 }
 
-// shape is the form of a member's value.
+// shape is the JSON type of a field.
 type shape uint8
 
 const (
@@ -159,7 +157,7 @@ const (
 	objectsShape
 )
 
-// shapeOf returns the form of a member of an item; noShape for one it does not have.
+// shapeOf returns the type of a field of a list's items, or noShape for an unknown field.
 func shapeOf(list, member string) shape {
 	switch member {
 	case "id":
@@ -193,7 +191,7 @@ func shapeOf(list, member string) shape {
 	return noShape
 }
 
-// additionalMember refuses a member that an item does not have.
+// additionalMember returns the error for an unknown field.
 func additionalMember(name string) error {
 	return issues.InvalidUpdate("Additional properties are not allowed ('" + name + "' was unexpected)")
 }
@@ -210,11 +208,11 @@ func (s shape) fits(v *fhir.Value) bool {
 	return all(v, isObject) && len(v.JSON()) <= maxMemberBytes
 }
 
-// maxMemberBytes bounds a member that has members of its own, since not all of those are looked
-// at: fifty contacts with two such are a fifth of what a mutation holds.
+// maxMemberBytes limits a structured field, whose contents are not all validated. Fifty contacts with two such fields
+// fill a fifth of a mutation.
 const maxMemberBytes = 2 << 10
 
-// isText reports whether v is a text of one line that is not too long.
+// isText reports whether v is a string within the length limit and without control characters.
 func isText(v *fhir.Value) bool {
 	return isString(v) && utf8.RuneCountInString(v.Text) <= maxTextCharacters && !strings.ContainsFunc(v.Text, unicode.IsControl)
 }
@@ -232,8 +230,7 @@ func all(v *fhir.Value, fits func(*fhir.Value) bool) bool {
 	return true
 }
 
-// missing reports the first of the members that c's item lacks, by the request's
-// doing.
+// missing returns an error for the first of the fields that the request omitted or removed.
 func (c *change) missing(members ...string) error {
 	for _, m := range members {
 		if absent(c.after.Get(m)) && (c.whole || c.touched(m)) {
@@ -243,7 +240,7 @@ func (c *change) missing(members ...string) error {
 	return nil
 }
 
-// checkCode: a member that the request touched has one of the codes.
+// checkCode checks that a field, if changed, has one of the codes.
 func (c *change) checkCode(member string, codes ...string) error {
 	v := c.after.Get(member)
 	if v == nil || !c.touched(member) {
@@ -257,8 +254,8 @@ func (c *change) checkCode(member string, codes ...string) error {
 	return issues.InvalidValue(valueText(v), c.at(member))
 }
 
-// checkPeriod: a period starts, and does not end before. begun: it has started
-// already. An item that came whole without one starts today (contract 1.9.3).
+// checkPeriod requires a start, and an end that is absent or not earlier. If begun is set, the start must not be in the
+// future. An item supplied whole without a period gets one that starts today.
 func (u *update) checkPeriod(c *change, begun bool) error {
 	if c.whole && c.after.Get("period") == nil {
 		c.after.Set("period", fhir.Object("start", u.today.Format("2006-01-02")))

@@ -8,12 +8,10 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// The safety rules (contract 1.9.2, 1 to 4) keep a client whose picture of a record
-// is old from changing the wrong item. They look at the operations and, for what a
-// list holds, at the record before any of them.
+// These checks prevent a client with a stale copy of a record from changing the wrong list item. They compare the
+// operations with the record before any is applied.
 
-// listKey is the member that tells the items of a base list apart; "" for a member
-// that is no such list.
+// listKey returns the field that identifies the items of a top-level list, or "" if member is not such a list.
 func listKey(member string) string {
 	switch member {
 	case "name", "address", "telecom", "contact", "generalPractitioner":
@@ -24,7 +22,7 @@ func listKey(member string) string {
 	return ""
 }
 
-// checkRoots: only some members can be changed, and a list only by its items.
+// checkRoots rejects changes to read-only or unknown fields, and to a list as a whole.
 func checkRoots(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	for _, o := range operations {
 		root := o.Path[0]
@@ -46,7 +44,7 @@ func checkRoots(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	return nil
 }
 
-// checkRemovals is rule 3: a test of the same item comes right before its removal.
+// checkRemovals requires a test of an item immediately before its removal.
 func checkRemovals(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	for i, o := range operations {
 		if o.Op != fhir.PatchRemove || !isListItem(o.Path) {
@@ -63,8 +61,8 @@ func checkRemovals(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	return nil
 }
 
-// isListItem reports whether path is an item with an identity: one of a base list,
-// or of a list of extensions or contact points within one.
+// isListItem reports whether path addresses an item of a top-level list, or of a nested list of extensions or contact
+// points.
 func isListItem(path fhir.Pointer) bool {
 	if len(path) < 2 {
 		return false
@@ -76,8 +74,7 @@ func isListItem(path fhir.Pointer) bool {
 	return len(path) == 2 && listKey(list) != "" || list == "extension" || list == "telecom"
 }
 
-// testsItem reports whether o is a test of the item at path: of its id or url, or of
-// all of it; for a nested item also of the one that holds it.
+// testsItem reports whether o tests the item at path or its parent, either whole or by ID or URL.
 func testsItem(o fhir.PatchOperation, path fhir.Pointer) bool {
 	if o.Op != fhir.PatchTest {
 		return false
@@ -90,7 +87,7 @@ func testsItem(o fhir.PatchOperation, path fhir.Pointer) bool {
 	return within && tested.String() == path[:len(tested)].String()
 }
 
-// checkAdditions is rule 4: the server says where an item goes and what its id is.
+// checkAdditions requires new items to be appended, and leaves their IDs to the server.
 func checkAdditions(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	for _, o := range operations {
 		if o.Op != fhir.PatchAdd || len(o.Path) != 2 || listKey(o.Path[0]) == "" {
@@ -109,7 +106,7 @@ func checkAdditions(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	return nil
 }
 
-// checkIdentified is rule 1: a change within an item says which item it means.
+// checkIdentified requires the request to supply the ID or URL of each item that it changes.
 func checkIdentified(_ *fhir.Value, operations []fhir.PatchOperation) error {
 	named := map[string]bool{}
 	for _, o := range operations {
@@ -129,13 +126,12 @@ func unnamedItem(o fhir.PatchOperation) error {
 	return issues.InvalidUpdate("no id or url found for path with root " + fhir.Shortened(o.Path[:2].String()))
 }
 
-// changesItem reports whether o leaves an item of a base list changed, or another in its place. A removal
-// has its own test.
+// changesItem reports whether o modifies or replaces an item of a top-level list. checkRemovals covers removals.
 func changesItem(o fhir.PatchOperation) bool {
 	return touchesItem(o) && o.Op != fhir.PatchTest && (o.Op != fhir.PatchRemove || len(o.Path) > 2)
 }
 
-// touchesItem reports whether o is about an item of a base list, by its index.
+// touchesItem reports whether o addresses an item of a top-level list by index.
 func touchesItem(o fhir.PatchOperation) bool {
 	if len(o.Path) < 2 || listKey(o.Path[0]) == "" {
 		return false
@@ -143,7 +139,7 @@ func touchesItem(o fhir.PatchOperation) bool {
 	return o.Path[1] != "-"
 }
 
-// suppliedID returns the id or url by which an operation names the item it is about.
+// suppliedID returns the ID or URL that an operation supplies for its item.
 func suppliedID(o fhir.PatchOperation) (*fhir.Value, bool) {
 	if !touchesItem(o) || o.Op == fhir.PatchRemove {
 		return nil, false
@@ -159,9 +155,8 @@ func suppliedID(o fhir.PatchOperation) (*fhir.Value, bool) {
 	return nil, false
 }
 
-// checkBounds follows the lengths of the base lists through the operations and
-// reports an index that is past the end when its turn comes. It comes before
-// checkSuppliedIDs: contract 1.9.2 (5).
+// checkBounds tracks the lengths of the lists through the operations, and rejects an index that would be out of range.
+// The public API reports this before an unknown ID.
 func checkBounds(tree *fhir.Value, operations []fhir.PatchOperation) error {
 	lengths := map[string]int{}
 	for _, o := range operations {
@@ -189,8 +184,7 @@ func checkBounds(tree *fhir.Value, operations []fhir.PatchOperation) error {
 	return nil
 }
 
-// checkSuppliedIDs is rule 2: an item that is named exists. That it stands where the
-// operation says is looked at when its turn comes.
+// checkSuppliedIDs checks that each supplied ID exists. Its index is checked when the operation is applied.
 func checkSuppliedIDs(tree *fhir.Value, operations []fhir.PatchOperation) error {
 	for _, o := range operations {
 		id, ok := suppliedID(o)
@@ -206,9 +200,8 @@ func checkSuppliedIDs(tree *fhir.Value, operations []fhir.PatchOperation) error 
 	return nil
 }
 
-// replacedArray returns the member of the item at path that an operation replaces by
-// an array. Live and sandbox answer that, under an id that does not exist, as if the
-// member did not (contract 1.9.2 (5), a quirk that a test asserts).
+// replacedArray returns the field of the item at path that an operation replaces with an array, or "". For an unknown
+// ID, the public API reports that field as missing instead.
 func replacedArray(operations []fhir.PatchOperation, path fhir.Pointer) string {
 	for _, o := range operations {
 		if o.Op == fhir.PatchReplace && len(o.Path) == 3 && o.Value.Kind == fhir.KindArray &&

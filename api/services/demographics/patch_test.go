@@ -17,7 +17,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// sequence makes object ids 00000001, 00000002 and so on.
+// sequence generates the object IDs 00000001, 00000002 and so on.
 func sequence() func() string {
 	n := 0
 	return func() string { n++; return fmt.Sprintf("%08X", n) }
@@ -32,7 +32,7 @@ func patchRequest(number string, version uint64, patches string) demographics.Pa
 	}
 }
 
-// decidePatch decides a request about the number that it names.
+// decidePatch runs a patch without applying its mutation.
 func decidePatch(r record.Reader, req demographics.PatchRequest) (result, error) {
 	return runWrite(r, record.Subject(req.Number), req.Rule)
 }
@@ -111,7 +111,7 @@ const (
 	thisAddress = `{"op":"replace","path":"/address/0/id","value":"ADDR0001"},`
 )
 
-// extension adds one with the given URL and members, and nothing else.
+// addExtension returns an operation that adds an extension with the given URL and fields.
 func addExtension(url, members string) string {
 	return `{"op":"add","path":"/extension/-","value":{"url":"` + url + `",` + members + `}}`
 }
@@ -130,8 +130,7 @@ func pharmacyMembers(ods string) string {
 	return `"valueReference":{"identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"` + ods + `"}}`
 }
 
-// patchRow is a request on one of the fixtures and what comes of it: an issue, or
-// values of the answer, "-" for one that is not there.
+// patchRow is a request and its expected issue or response values. "-" means absent.
 type patchRow struct {
 	name, number string
 	patches      string
@@ -192,7 +191,7 @@ func missing(field string) string { return "400 MISSING_VALUE Missing value - '"
 
 func TestPatchSafety(t *testing.T) {
 	runPatchRows(t, []patchRow{
-		// 1: the item is named
+		// An item must be identified.
 		{name: "no id", patches: `{"op":"replace","path":"/address/0/line/0","value":"8 Quarry Bank"},{"op":"replace","path":"/address/0/postalCode","value":"ZE9 9ZX"}`,
 			issue: invalid("no id or url found for path with root /address/0")},
 		{name: "no id of another", patches: thisAddress + `{"op":"replace","path":"/address/1/postalCode","value":"ZE9 9ZX"}`,
@@ -223,7 +222,7 @@ func TestPatchSafety(t *testing.T) {
 		{name: "the last suffix", patches: thisName + `{"op":"remove","path":"/name/0/suffix/0"}`, values: map[string]string{"name.0.suffix": "-"}},
 		{name: "a test alone", patches: `{"op":"test","path":"/name/0/family","value":"Fernsby"}`},
 
-		// 2: the named item exists
+		// The item must exist.
 		{name: "unknown id", patches: `{"op":"replace","path":"/address/0/line/0","value":"x"},{"op":"replace","path":"/address/0/id","value":"123456"}`,
 			issue: invalid("no 'address' resources with object id '123456'")},
 		{name: "unknown id alone", patches: `{"op":"replace","path":"/address/0/id","value":"123456"}`, issue: invalid("no 'address' resources with object id '123456'")},
@@ -236,7 +235,7 @@ func TestPatchSafety(t *testing.T) {
 			issue: invalid("no 'extension' resources with url '" + deathURL + "'")},
 		{name: "an id is not removed", patches: `{"op":"test","path":"/address/0/id","value":"ADDR0001"},{"op":"remove","path":"/address/0/id"}`, issue: invalid("id cannot be removed from 'address'")},
 
-		// 3: a removal is tested
+		// A removal needs a test.
 		{name: "removal first", patches: `{"op":"remove","path":"/name/1"}`,
 			issue: invalid("removal '/name/1' is not immediately preceded by equivalent test - instead it is the first item")},
 		{name: "removal first, out of bounds", patches: `{"op":"remove","path":"/name/9"}`,
@@ -261,7 +260,7 @@ func TestPatchSafety(t *testing.T) {
 			issue: invalid("removal '/extension/2/extension/1' is not immediately preceded by equivalent test - instead it is preceded by 'replace /extension/2/url'")},
 		{name: "the last of a list", patches: `{"op":"test","path":"/contact/0/id","value":"CONT0001"},{"op":"remove","path":"/contact/0"}`, values: map[string]string{"contact": "-"}},
 
-		// 4: additions
+		// Additions.
 		{name: "add at an index", patches: `{"op":"add","path":"/name/0","value":{"use":"old","family":"X"}}`, issue: invalid("add to list 'name' must use '/name/-'")},
 		{name: "add with an id", patches: `{"op":"add","path":"/name/-","value":{"id":"NAME0009","use":"old","family":"X"}}`, issue: invalid("an id cannot be supplied when adding to 'name'")},
 		{name: "add no object", patches: `{"op":"add","path":"/name/-","value":"X"}`, issue: badValue("X", "name")},
@@ -272,7 +271,7 @@ func TestPatchSafety(t *testing.T) {
 		{name: "a list removed as a whole", patches: `{"op":"remove","path":"/address"}`, issue: invalid("the list 'address' cannot be changed as a whole")},
 		{name: "a list added as a whole", number: bareNumber, patches: `{"op":"add","path":"/address","value":[]}`, issue: invalid("the list 'address' cannot be changed as a whole")},
 
-		// 5: pointers
+		// JSON pointers.
 		{name: "out of bounds", patches: `{"op":"replace","path":"/address/3/id","value":"ADDR0001"},{"op":"replace","path":"/address/3/line/0","value":"x"}`, issue: invalid("Invalid patch - index '3' is out of bounds")},
 		{name: "no addresses", number: bareNumber, patches: `{"op":"replace","path":"/address/0/id","value":"456"},{"op":"replace","path":"/address/0/line/0","value":"x"}`, issue: invalid("Invalid patch - index '0' is out of bounds")},
 		{name: "out of bounds before an unknown id", patches: `{"op":"replace","path":"/address/0/id","value":"123456"},{"op":"replace","path":"/address/7/id","value":"ADDR0001"}`, issue: invalid("Invalid patch - index '7' is out of bounds")},
@@ -286,7 +285,7 @@ func TestPatchSafety(t *testing.T) {
 		{name: "failed test of a whole extension", patches: `{"op":"test","path":"/extension/0","value":{"url":"x"}},{"op":"remove","path":"/extension/0"}`,
 			issue: invalid("Invalid patch - {'url': '" + uk + "NominatedPharmacy', 'valueReference': {'identifier': {'system': 'https://fhir.nhs.uk/Id/ods-organization-code', 'value': 'FQ001'}}} (<class 'dict'>) is not equal to tested value {'url': 'x'} (<class 'dict'>)")},
 
-		// roots
+		// Top-level fields.
 		{name: "unknown root", patches: `{"op":"add","path":"/pets","value":[]}`, issue: invalid("Update unsupported for resource - 'pets'")},
 		{name: "read-only root", patches: `{"op":"replace","path":"/meta/versionId","value":"9"}`, issue: invalid("Update unsupported for resource - 'meta'")},
 		{name: "another number", patches: `{"op":"replace","path":"/id","value":"9000000009"}`, issue: invalid("Update unsupported for resource - 'id'")},
@@ -341,7 +340,7 @@ func TestPatchOfARestrictedPatientIsForbidden(t *testing.T) {
 		if got := members(t, d.Answer.Body); strings.Contains(got, "address") {
 			t.Errorf("%s: the answer to an update shows what a read does not: %s", code, got)
 		}
-		words := func(members string) []string { // in which order extensions are kept does not matter
+		words := func(members string) []string { // ignores the order of extensions
 			return slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(members, ",", "")))
 		}
 		if stored := members(t, d.Mutation.Writes[0].Body); !slices.Equal(words(stored), words(wholePatient)) {

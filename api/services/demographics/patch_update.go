@@ -10,32 +10,31 @@ import (
 	"vertebra/api/fhir/issues"
 )
 
-// update is one PATCH at work on a decoded Patient.
+// update is the state of one PATCH.
 type update struct {
 	req        PatchRequest
 	today      time.Time
 	operations []fhir.PatchOperation
-	// tree is changed in place; before is as it was.
+	// tree is modified in place, and before is a copy of the original.
 	tree, before *fhir.Value
-	// origins tells for the items and the lines of addresses that tree began with what
-	// they were: what is not in it came with the request, whole.
+	// origins maps the original items and address lines in tree to their copies in before. The request supplied all
+	// others.
 	origins map[*fhir.Value]*fhir.Value
 	changes []change
 }
 
-// change is one item of a base list that the request added, changed or removed.
+// change is a list item that the request added, changed or removed.
 type change struct {
 	list string
-	// path is the item's place in the record after the change, as issues name it.
+	// path is the item's path for error messages.
 	path string
 	// before is nil for an added item, after for a removed one.
 	before, after *fhir.Value
-	// whole: after came with the request as a whole.
+	// whole means that the request supplied the entire item.
 	whole bool
 }
 
-// touched reports whether the request gave the member another value. Rules bind
-// what a request changes and nothing else (contract 1.9.3).
+// touched reports whether the request changed a field. Only changed fields are validated.
 func (c *change) touched(member string) bool {
 	return !fhir.Equal(c.before.Get(member), c.after.Get(member))
 }
@@ -46,7 +45,7 @@ func baseLists() [6]string {
 	return [...]string{"name", "address", "telecom", "contact", "generalPractitioner", "extension"}
 }
 
-// run checks, applies, checks what came of it, and tidies up.
+// run checks and applies the operations, validates the result and normalises it.
 func (u *update) run() error {
 	if err := u.checkPatientMay(); err != nil {
 		return err
@@ -79,7 +78,7 @@ func (u *update) run() error {
 	if err := u.nameItems(); err != nil {
 		return err
 	}
-	// FHIR knows no empty collections and no empty texts (contract 1.8).
+	// FHIR forbids empty arrays, objects and strings.
 	for _, list := range baseLists() {
 		v := u.tree.Get(list)
 		if v == nil {
@@ -92,8 +91,7 @@ func (u *update) run() error {
 	return nil
 }
 
-// apply applies one operation. An id or url is never changed: an operation that
-// supplies one asks whether it is the one there.
+// apply applies one operation. An operation that supplies an ID or URL asserts it, and never changes it.
 func (u *update) apply(o *fhir.PatchOperation) error {
 	list := o.Path[0]
 	key := listKey(list)
@@ -122,8 +120,8 @@ func (u *update) apply(o *fhir.PatchOperation) error {
 	return err
 }
 
-// isNamed reports whether the item that an operation changes is one that the request names. Behind a
-// removal another stands at its index than checkIdentified has seen named there.
+// isNamed reports whether the request supplies the ID of the item that o changes. After a removal, the index may
+// address a different item from the one that checkIdentified saw.
 func (u *update) isNamed(o fhir.PatchOperation) bool {
 	if !changesItem(o) {
 		return true
@@ -136,8 +134,7 @@ func (u *update) isNamed(o fhir.PatchOperation) bool {
 	})
 }
 
-// keepKey: an item that is replaced as a whole, without the id by which another operation
-// has named it (checkIdentified), stays the item that it was.
+// keepKey preserves the ID of an item that is replaced by a value without one.
 func (u *update) keepKey(o *fhir.PatchOperation, key string) {
 	if o.Op != fhir.PatchReplace || len(o.Path) != 2 || !isObject(o.Value) || o.Value.Get(key) != nil {
 		return
@@ -148,8 +145,7 @@ func (u *update) keepKey(o *fhir.PatchOperation, key string) {
 	}
 }
 
-// makeList: a list that is not there counts as empty, be it a base list that is added to
-// or one within an item (contract 1.9.2 (4), (5)).
+// makeList creates the missing list that an operation addresses, so that it behaves as an empty list.
 func (u *update) makeList(o *fhir.PatchOperation) {
 	holder, list := u.tree, o.Path[0]
 	listed := listKey(list) != "" && o.Op == fhir.PatchAdd
@@ -163,7 +159,7 @@ func (u *update) makeList(o *fhir.PatchOperation) {
 	}
 }
 
-// findChanges compares the lists with what they were.
+// findChanges fills u.changes by comparing the lists with the originals.
 func (u *update) findChanges() {
 	for _, list := range baseLists() {
 		items := u.tree.Get(list).List()
@@ -175,13 +171,13 @@ func (u *update) findChanges() {
 		}
 		for i, item := range items {
 			was, original := u.origins[item]
-			if !original { // it may be another whole one for an item that was there
+			if !original { // it may replace an existing item
 				id := item.Get(listKey(list)).Str()
 				if old := itemWithKey(u.before.Get(list), listKey(list), id); id != "" && old != nil && !kept[old] {
 					was, kept[old] = old, true
 				}
 			}
-			if was == nil || !fhir.Equal(was, item) { // nothing equals an empty list
+			if was == nil || !fhir.Equal(was, item) { // Equal treats nil as an empty list
 				u.changes = append(u.changes, change{
 					list: list, path: indexed(list, i), before: was, after: item, whole: !original,
 				})
@@ -195,7 +191,7 @@ func (u *update) findChanges() {
 	}
 }
 
-// maxNewIDs bounds how often NewID is asked for one id.
+// maxNewIDs limits the attempts to generate an unused ID.
 const maxNewIDs = 100
 
 // nameItems gives added items an id that no other item of the patient has.

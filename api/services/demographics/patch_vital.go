@@ -12,7 +12,7 @@ func (u *update) touched(member string) bool {
 	return !fhir.Equal(u.before.Get(member), u.tree.Get(member))
 }
 
-// checkVitals: gender, birth and multiple birth.
+// checkVitals validates the gender, the birth date and order, and the format of the date of death.
 func (u *update) checkVitals() error {
 	for _, member := range [...]string{"birthDate", "gender", "deceasedDateTime"} {
 		if u.before.Get(member) != nil && u.tree.Get(member) == nil {
@@ -31,8 +31,7 @@ func (u *update) checkVitals() error {
 			return issues.InvalidValue(valueText(order), "multipleBirthInteger")
 		}
 	}
-	// The form of a death comes before what its date means: a date, or a time in whole seconds without an offset or
-	// with none to speak of.
+	// Check the format before the value: a date, or a time in whole seconds that is in UTC or has no offset.
 	death := u.tree.Get("deceasedDateTime")
 	d, ok := fhir.ParseDateTime(death.Str())
 	utc := d.Offset == "" || d.Offset == "+00:00" || d.Offset == "Z"
@@ -40,7 +39,7 @@ func (u *update) checkVitals() error {
 		return issues.InvalidValue(valueText(death), "deceasedDateTime")
 	}
 	if rest, named := strings.CutSuffix(death.Str(), "Z"); named && u.touched("deceasedDateTime") {
-		death.Text = rest + "+00:00" // the one way in which it is answered (contract 1.8)
+		death.Text = rest + "+00:00" // the form that responses use
 	}
 	if !u.touched("birthDate") {
 		return nil
@@ -65,7 +64,7 @@ const (
 	deathRemoved = "U"
 )
 
-// checkDeath: a death is a date and a notification, and both come in one request.
+// checkDeath validates the date of death, which must be added in the same request as the notification.
 func (u *update) checkDeath() error {
 	was, is := deathNotification(u.before), deathNotification(u.tree)
 	added := u.before.Get("deceasedDateTime") == nil && u.tree.Get("deceasedDateTime") != nil

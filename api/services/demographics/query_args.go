@@ -9,25 +9,22 @@ import (
 	"vertebra/index"
 )
 
-// QueryName is what every query of this service travels under: the service and the
-// version of the form of its arguments.
+// QueryName identifies this service's queries between nodes. It includes the version of their encoding.
 const QueryName = "demographics/1"
 
-// MaxQueryArgs bounds the arguments of a travelling query, in bytes. The longest valid
-// search needs less: its 16 texts are clipped to maxValueBytes.
+// MaxQueryArgs limits the encoded arguments of a query, in bytes. Any valid search fits, because its 16 strings are
+// truncated to maxValueBytes.
 const MaxQueryArgs = 4 << 10
 
-// ErrBadQuery is returned for arguments that no query of this build has.
+// ErrBadQuery means that the arguments do not encode a query known to this release.
 var ErrBadQuery = errors.New("demographics: bad query arguments")
 
-// The arguments of a query are a list of numbered texts, in this order, those that are
-// empty left out. index.Document is such a list and has a codec already; JSON, which
-// was tried first, escapes some names to more than MaxQueryArgs. The numbers mean
-// nothing beyond QueryName.
+// A query's arguments are encoded as an index.Document with these fields in order, omitting empty ones. JSON escaping
+// could exceed MaxQueryArgs. Changing the numbers requires a new QueryName.
 const (
 	argAsks index.Field = iota + 1
 	argFamily
-	argGiven // repeated, in order; of a newcomer all given names in one
+	argGiven // repeated; the duplicate search joins them into one
 	argGender
 	argBirthLow
 	argBirthHigh
@@ -46,7 +43,7 @@ const (
 	argLimit
 )
 
-// The values of argAsks, and of switches that are on.
+// The values of argAsks, and the value of an enabled flag.
 const (
 	asksSearch     = "search"
 	asksMatch      = "match"
@@ -54,22 +51,21 @@ const (
 	argOn          = "1"
 )
 
-// DecodeQuery makes a travelled query again: an index.QueryMaker. It returns
-// ErrBadQuery for arguments that no query of this package ever had.
+// DecodeQuery is the index.QueryMaker for QueryName. It returns ErrBadQuery for invalid arguments.
 func DecodeQuery(args []byte) (*index.Query, error) {
-	d := index.Document(slices.Clone(args))                                           // its values alias it, and args stay the caller's
-	if len(args) > MaxQueryArgs || d.First(argBirthLow)+d.First(argBirthHigh) == "" { // every query names a birth date
+	d := index.Document(slices.Clone(args))                                           // the query must not alias args
+	if len(args) > MaxQueryArgs || d.First(argBirthLow)+d.First(argBirthHigh) == "" { // a birth date is mandatory
 		return nil, ErrBadQuery
 	}
 	for _, text := range d.All() {
-		if len(text) > maxValueBytes { // comparing names costs the square of their length
+		if len(text) > maxValueBytes { // comparing names takes quadratic time
 			return nil, ErrBadQuery
 		}
 	}
 	var q index.Query
 	switch d.First(argAsks) {
 	case asksSearch:
-		q = searchFrom(d).query() // of an older build it has the search's own limit
+		q = searchFrom(d).query() // an older release sends the search's own limit
 	case asksMatch:
 		s := searchFrom(d)
 		limit, _ := strconv.Atoi(d.First(argLimit))
@@ -84,16 +80,14 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 	default:
 		return nil, ErrBadQuery
 	}
-	// One check for all that could be wrong: what is unknown, repeated, out of order or
-	// damaged is not what these fields encode to.
+	// Re-encoding detects unknown, repeated, reordered and corrupt arguments.
 	if q.Limit < 1 || !bytes.Equal(q.Args, args) {
 		return nil, ErrBadQuery
 	}
 	return &q, nil
 }
 
-// args is what the search is made again from. The caller stays behind: what may be
-// shown is decided where the answer is made, and matching asks nobody who calls.
+// args encodes the search for other nodes. It omits the caller, on whom only the response depends.
 func (s Search) args(asks string) []byte {
 	d := index.Document{}.With(argAsks, asks).With(argFamily, s.family)
 	for _, name := range s.given {
@@ -108,8 +102,7 @@ func (s Search) args(asks string) []byte {
 	return d.With(argLimit, strconv.Itoa(s.limit))
 }
 
-// searchFrom is the opposite of args, within the limits of a search: what is over them
-// is left out, so that no query is made of it and DecodeQuery sees the difference.
+// searchFrom reverses args. It drops values beyond the limits of a search, so that DecodeQuery rejects them.
 func searchFrom(d index.Document) Search {
 	s := Search{
 		family: d.First(argFamily), gender: d.First(argGender),

@@ -14,8 +14,7 @@ import (
 	"vertebra/index"
 )
 
-// sameElsewhere holds a query against what another node makes of its name and
-// arguments: the same candidates, and the same verdict and score for every document.
+// sameElsewhere checks that a decoded query has the same candidates, matches and scores as the original.
 func sameElsewhere(t interface{ Fatalf(string, ...any) }, q index.Query, documents []index.Document) {
 	if q.Name != demographics.QueryName || len(q.Args) > demographics.MaxQueryArgs {
 		t.Fatalf("query %q with %d bytes of arguments", q.Name, len(q.Args))
@@ -35,11 +34,11 @@ func sameElsewhere(t interface{ Fatalf(string, ...any) }, q index.Query, documen
 	}
 }
 
-// traced are parameters of every kind, drawn so that some of the documents match.
+// traced generates search parameters that match some of the documents.
 func traced(t *rapid.T) url.Values {
 	v := drawRequest(t).values()
 	some := func(name string, of ...string) {
-		// Seldom, since nobody drawn has an email or has died: most searches have to find somebody.
+		// Add these rarely, because no generated patient matches them.
 		if rapid.IntRange(0, 9).Draw(t, "with "+name) == 0 {
 			v.Set(name, rapid.SampledFrom(of).Draw(t, name))
 		}
@@ -58,7 +57,7 @@ func traced(t *rapid.T) url.Values {
 	return v
 }
 
-// TestSearchTravels: whatever can be searched for, another node searches for the same.
+// TestSearchTravels checks that any search survives encoding.
 func TestSearchTravels(t *testing.T) {
 	documents := documentsOf(t, 60)
 	rapid.Check(t, func(t *rapid.T) {
@@ -75,8 +74,8 @@ func TestSearchTravels(t *testing.T) {
 	})
 }
 
-// TestEveryParameterTravels: each parameter decides there as it does here, which a
-// drawn search that finds nobody anyway would not show.
+// TestEveryParameterTravels checks that each parameter still affects the result after decoding, which a random search
+// without results would not show.
 func TestEveryParameterTravels(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "Smith", "Jane", "Ann"), birth: "2010-10-22", postcode: "LS1 6AE",
@@ -131,7 +130,7 @@ func documentOf(t *rapid.T, line string) index.Document {
 	return d.Mutation.Writes[0].Document
 }
 
-// TestDuplicatesTravel: so do the searches that creating somebody makes.
+// TestDuplicatesTravel checks that duplicate searches survive encoding.
 func TestDuplicatesTravel(t *testing.T) {
 	s := newShelf()
 	created, err := demographics.ParseCreate([]byte(newcomer), noon())
@@ -160,7 +159,7 @@ func TestDuplicatesTravel(t *testing.T) {
 	}
 }
 
-// TestLongestSearchTravels: the bound on arguments is over every search that is valid.
+// TestLongestSearchTravels checks that the largest valid search fits in MaxQueryArgs.
 func TestLongestSearchTravels(t *testing.T) {
 	long := func(n int) string { return strings.Repeat("阿\u2028", n/2) + "阿" }
 	values := url.Values{"birthdate": {"ge2000-01-01", "le2000-01-02"}, "death-date": {"ge2001-01-01", "le2001-01-02"}, "gender": {"male"},
@@ -182,8 +181,7 @@ func TestLongestSearchTravels(t *testing.T) {
 	}
 }
 
-// TestBadQueriesAreRefused: another build's arguments, or damaged ones, make no query
-// that looks for something else.
+// TestBadQueriesAreRefused checks that unknown or corrupt arguments never decode to a different query.
 func TestBadQueriesAreRefused(t *testing.T) {
 	search, err := demographics.ParseSearch(url.Values{"family": {"Smith"}, "given": {"Alan"}, "birthdate": {"2000-01-01"}}, access.Caller{Mode: access.HealthcareWorker})
 	if err != nil {
@@ -191,7 +189,7 @@ func TestBadQueriesAreRefused(t *testing.T) {
 	}
 	good := search.Query().Args
 	text := string(good)
-	// One text more, less, twice, elsewhere, of an unknown number, or too long.
+	// Extra, missing, repeated, reordered, unknown and oversized arguments.
 	for says, args := range map[string]string{
 		"none": "", "unknown field": text + "\x63\x01x", "repeated": text + "\x13\x0250", "longer": text + "x", "out of order": text + "\x02\x05jones",
 		"another question": strings.Replace(text, "search", "sorted", 1), "no limit": strings.TrimSuffix(text, "\x13\x0250"),
@@ -216,7 +214,7 @@ func TestBadQueriesAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzDecodeQuery: arguments are refused or are a query's own, and stay as they are.
+// FuzzDecodeQuery checks that arguments are rejected or round-trip exactly.
 func FuzzDecodeQuery(f *testing.F) {
 	for _, query := range []string{"family=Smith&birthdate=2000-01-01", "_fuzzy-match=true&family=Smith&given=Alan&birthdate=2000-01-01&phone=01"} {
 		values, _ := url.ParseQuery(query)
@@ -234,7 +232,7 @@ func FuzzDecodeQuery(f *testing.F) {
 			t.Fatal(err)
 		}
 		if q != nil {
-			clear(args) // the query keeps nothing of them
+			clear(args) // the query must not alias them
 			if string(q.Args) != before {
 				t.Fatal("the query changed with what it was made from")
 			}

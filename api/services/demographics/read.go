@@ -7,11 +7,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// Read answers GET /Patient/{number} (contract 1.5). For an unrestricted person the
-// body is the stored bytes: nothing is decoded, copied or allocated.
+// Read returns the response to GET /Patient/{number}. For an unrestricted patient the body is the stored bytes, and
+// nothing is decoded or allocated.
 //
-// Errors: the issues of 1.4 and 1.5; *SupersededError, upon which the caller calls
-// ReadRetained with a Reader of that number.
+// After a *people.SupersededError, call ReadRetained with a view of the surviving number.
 func Read(r record.Reader, caller access.Caller, number string) (fhir.Answer, error) {
 	n, err := Asked(OpRetrieve, caller, number)
 	if err != nil {
@@ -20,9 +19,8 @@ func Read(r record.Reader, caller access.Caller, number string) (fhir.Answer, er
 	return ReadRetained(r, caller, n)
 }
 
-// ReadRetained answers with the person of a number to which a superseded one led.
-// Whether the caller may ask was decided on the number that was asked for. The
-// retained number may be superseded itself; bounding the chain is the caller's.
+// ReadRetained is like Read, but does not check access, which depends on the number originally requested. n may itself
+// be superseded, and the caller must limit the length of the chain.
 func ReadRetained(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
 	rec, a, err := person(r.Get(people.Key(n)))
 	if err != nil {
@@ -35,8 +33,8 @@ func ReadRetained(r record.Reader, caller access.Caller, n fhir.Number) (fhir.An
 	return fhir.Answer{Status: 200, Version: rec.Version, Body: body}, nil
 }
 
-// Concealed is what is concealed from a caller of the person whom a number stands for. Errors as ReadRetained's: other
-// records are read with the person's own, or not at all.
+// Concealed returns the redaction that applies to a patient's other records for the caller. It fails as ReadRetained
+// does, so those records are readable only if the Patient is.
 func Concealed(r record.Reader, caller access.Caller, n fhir.Number) (*people.Concealment, error) {
 	_, a, err := person(r.Get(people.Key(n)))
 	if err != nil || a.Security == people.Unrestricted {

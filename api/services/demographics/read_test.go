@@ -101,7 +101,7 @@ func TestReadOfDamagedAttributesIsAFault(t *testing.T) {
 	}
 }
 
-// members are the top-level members of a Patient, each list with how many items.
+// members lists the top-level fields of a Patient, with the length of each array.
 func members(t *testing.T, body []byte) string {
 	t.Helper()
 	v, err := fhir.ParseJSON(body)
@@ -224,8 +224,7 @@ func BenchmarkReadRestricted(b *testing.B) {
 	}
 }
 
-// Why somebody was removed from registration is coded more coarsely for callers
-// than it is stored (contract 1.8), whatever else is hidden.
+// TestInternalReasonsForRemovalAreOtherReasons checks that confidential codes are returned as ORR.
 func TestInternalReasonsForRemovalAreOtherReasons(t *testing.T) {
 	const code = "extension.4.extension.0.valueCodeableConcept.coding.0.code"
 	for stored, want := range map[string]string{"SCT": "SCT", "AFN": "ORR", "": "ORR"} {

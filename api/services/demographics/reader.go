@@ -6,8 +6,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// person returns the record of a person, as it was got with people.Key, and its attributes. There is an error for a
-// number that stands for nobody or for somebody else.
+// person takes the result of reading a Patient and decodes its attributes. It returns an error if the number is
+// unknown, invalidated or superseded.
 func person(rec record.Record, found bool, err error) (record.Record, attributes, error) {
 	if err != nil {
 		return record.Record{}, attributes{}, err

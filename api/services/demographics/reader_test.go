@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// publicBase is what links begin with.
+// publicBase is the base URL of links.
 const publicBase = "https://api.service.nhs.uk"
 
 // The people of the fixtures in testdata.
@@ -42,7 +42,7 @@ func patient(number string) access.Caller {
 
 func now() time.Time { return time.Date(2024, 5, 6, 12, 0, 0, 0, time.UTC) }
 
-// store puts a person there, whatever is there.
+// store writes a patient unconditionally.
 func (s *shelf) store(t testing.TB, p demographics.Person) {
 	t.Helper()
 	writes, err := demographics.PersonWrites(p)
@@ -56,7 +56,7 @@ func (s *shelf) patient(number string) []byte {
 	return s.Records[record.Key{Subject: record.Subject(number), Table: record.Demographics}].Body
 }
 
-// shelfWith has the people of testdata, each after the edits.
+// shelfWith returns a shard with the patients in testdata, after applying the edits.
 func shelfWith(t testing.TB, edits ...func(*fhir.Value)) *shelf {
 	t.Helper()
 	s := newShelf()
@@ -90,14 +90,14 @@ func personOf(t testing.TB, body []byte) demographics.Person {
 	return demographics.Person{Number: number, Version: version, Body: body}
 }
 
-// security is an edit that gives everybody that confidentiality.
+// security returns an edit that sets the confidentiality.
 func security(code string) func(*fhir.Value) {
 	return func(tree *fhir.Value) {
 		tree.Get("meta").Get("security").At(0).Set("code", fhir.NewString(code))
 	}
 }
 
-// get returns what is at a dotted path of some JSON, "" when there is nothing.
+// get returns the JSON value at a dotted path, or "".
 func get(t testing.TB, body []byte, path string) string {
 	t.Helper()
 	v, ok := lookup(t, body, path)

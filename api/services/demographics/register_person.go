@@ -13,8 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Person is everything that is stored of one person: what PersonWrites turns
-// into writes.
+// Person is the input of PersonWrites.
 type Person struct {
 	Number  fhir.Number
 	Version uint64
@@ -22,18 +21,17 @@ type Person struct {
 	Body     []byte
 	Register Register
 	Status   people.Status
-	// Now is by when a name, an address or a contact has ended, for the search record; without it none has.
+	// Now determines which names, addresses and contact points are indexed as history. If it is zero, no period has
+	// ended.
 	Now time.Time
-	// Before and RegisterBefore are the records that these take the place of, as the rule
-	// read them; zero where there are none.
+	// Before and RegisterBefore are the records being replaced, or zero.
 	Before, RegisterBefore record.Record
-	// tidy: Body and Register are as a load stores them, so that searched has nothing to do.
+	// tidy means that Body and Register are already normalised.
 	tidy bool
 }
 
-// Register is what is known of a person beside the Patient resource. History is
-// matched by a search that asks for it, Hidden by none (contract 1.6.3). Neither
-// is ever part of an answer.
+// Register holds the values stored beside a Patient, which no response includes. A search matches History on request,
+// and never matches Hidden.
 type Register struct {
 	History Values `json:"history,omitzero"`
 	Hidden  Values `json:"hidden,omitzero"`
@@ -49,24 +47,22 @@ type Values struct {
 	BirthDate []string          `json:"birthDate,omitempty"`
 }
 
-// MaxFormer bounds each list of a Register: the oldest is dropped for a new one.
-// No person in the live service has more than a few dozen addresses.
+// MaxFormer limits each list of a Register. The oldest entries are dropped first.
 const MaxFormer = 100
 
-// maxFormerBytes bounds the items of one such list together: with the Patient's own, which
-// maxMemberBytes bounds, they leave room in a mutation for any change.
+// maxFormerBytes limits the size of each list, so that the register and the Patient always fit in one mutation.
 const maxFormerBytes = 64 << 10
 
-// IsZero reports whether there is nothing in v.
+// IsZero reports whether v is empty.
 func (v Values) IsZero() bool {
 	return len(v.Name)+len(v.Address)+len(v.Telecom)+len(v.Gender)+len(v.BirthDate) == 0
 }
 
-// IsZero reports whether there is nothing to keep.
+// IsZero reports whether r is empty.
 func (r Register) IsZero() bool { return r.History.IsZero() && r.Hidden.IsZero() }
 
-// AppendBinary appends the stored form of the register to b: JSON, since it is
-// read by people who investigate and decoded on writes only.
+// AppendBinary appends the stored form of the register to b. It is JSON, which is easy to inspect and is not decoded by
+// reads.
 func (r Register) AppendBinary(b []byte) ([]byte, error) {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -75,8 +71,7 @@ func (r Register) AppendBinary(b []byte) ([]byte, error) {
 	return append(b, text...), nil
 }
 
-// DecodeRegister reads what Register.AppendBinary wrote. No bytes are an empty
-// register.
+// DecodeRegister reverses Register.AppendBinary. Empty input is an empty register.
 func DecodeRegister(b []byte) (Register, error) {
 	var r Register
 	if len(b) == 0 {
@@ -88,18 +83,17 @@ func DecodeRegister(b []byte) (Register, error) {
 	return r, nil
 }
 
-// PersonWrites returns the writes that store p: the Patient with its attributes,
-// search document and postings, and the register where there is one. They belong
-// into one mutation, and their order is the Patient first.
+// PersonWrites returns the writes that store p: first the Patient with its attributes, search document and postings,
+// and then the register, if any. They must be applied together, on condition that the records being replaced are
+// unchanged.
 //
-// It is the one place where a person becomes writes, so that no change of a
-// person can leave the person's postings behind.
+// Every change to a Patient goes through this function, which keeps the index consistent with the record.
 func PersonWrites(p Person) ([]record.Write, error) {
 	attributes, err := Attributes(p.Body, p.Status)
 	if err != nil {
 		return nil, err
 	}
-	// The register has the version of the Patient that it was written with: they only ever change together.
+	// The register is always written with the Patient, and shares its version.
 	register := record.Write{Key: record.Key{Subject: record.Subject(p.Number), Table: record.Register}}
 	if !p.Register.IsZero() {
 		register.Version = p.Version
@@ -127,11 +121,8 @@ func PersonWrites(p Person) ([]record.Write, error) {
 	return writes, err
 }
 
-// nextRegister returns the register after a change of the stored Patient from
-// before to after: each name, address and contact that was removed or got another
-// searchable value, and a replaced gender or birth date, becomes history.
-//
-// Items are told apart by their object id, which is stable across updates.
+// nextRegister returns the register after an update. A name, address or contact point becomes history if it was removed
+// or a searchable value changed; so does a replaced gender or birth date. Items are identified by their object IDs.
 func nextRegister(old Register, before, after []byte) Register {
 	next := old
 	h := &next.History
@@ -143,8 +134,7 @@ func nextRegister(old Register, before, after []byte) Register {
 	return next
 }
 
-// former returns old with the items of list that after no longer has with the
-// same values of the given members.
+// former appends to old the items of a list that were removed, or changed in the given fields.
 func former(old []json.RawMessage, before, after []byte, list string, members ...string) []json.RawMessage {
 	was, is := gjson.GetBytes(before, list), gjson.GetBytes(after, list)
 	next := old[:len(old):len(old)]
@@ -159,7 +149,7 @@ func former(old []json.RawMessage, before, after []byte, list string, members ..
 	return newest(next)
 }
 
-// newest returns the last of the items that are within the bounds of a list.
+// newest returns the longest suffix of items within MaxFormer and maxFormerBytes.
 func newest(items []json.RawMessage) []json.RawMessage {
 	from, size := len(items), 0
 	for from > max(0, len(items)-MaxFormer) && size+len(items[from-1]) <= maxFormerBytes {

@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestNextRegister: what a change removed or replaced becomes history, once, and what
-// is only moved or extended does not.
+// TestNextRegister checks that removed and replaced values become history once, and that moved or extended ones do not.
 func TestNextRegister(t *testing.T) {
 	const before = `{"gender":"male","birthDate":"2000-01-01",
 		"name":[{"id":"A","family":"Smith","given":["Jane"]},{"id":"B","family":"Jones","given":["Jane"]}],
@@ -36,7 +35,7 @@ func TestNextRegister(t *testing.T) {
 	}
 }
 
-// TestRegisterIsBounded: the oldest goes, and the register that was read is not changed.
+// TestRegisterIsBounded checks that the oldest entry is dropped without modifying the input.
 func TestRegisterIsBounded(t *testing.T) {
 	var r Register
 	for i := range MaxFormer + 5 {
@@ -54,7 +53,7 @@ func TestRegisterIsBounded(t *testing.T) {
 	}
 }
 
-// TestFormerItemsAreBoundedInBytes: also of a list that the Patient no longer has.
+// TestFormerItemsAreBoundedInBytes also covers a list that the Patient no longer has.
 func TestFormerItemsAreBoundedInBytes(t *testing.T) {
 	var r Register
 	for range 4 {
@@ -65,8 +64,7 @@ func TestFormerItemsAreBoundedInBytes(t *testing.T) {
 	}
 }
 
-// TestScoreBounds: rounding makes neither an exact match of a near one nor nothing of a
-// poor one.
+// TestScoreBounds checks that an inexact score is never rounded to 0 or 1.
 func TestScoreBounds(t *testing.T) {
 	for _, c := range []struct{ fit, penalty, want float64 }{
 		{1, 0.5, 1}, {0.999999, 0, 0.9999}, {0.5, 0, 0.5}, {0.5, 0.9, 0.0001},

@@ -9,16 +9,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// basePath is what the paths of this service begin with. A fullUrl has in front of it what links to this cluster begin
-// with, whatever the address by which the service was reached (contract 1.1): the links that the functions of this package
-// are given.
+// basePath is the service's path prefix. A fullUrl puts the cluster's base URL before it, which functions receive as
+// links.
 const basePath = "/personal-demographics/FHIR/R4"
 
-// RelatedPersons answers GET /Patient/{number}/RelatedPerson (contract 1.7). A
-// person whose whereabouts are restricted has none for the caller, since a
-// relative's address is often the person's own.
+// RelatedPersons returns the response to GET /Patient/{number}/RelatedPerson. It is empty if the caller may not see the
+// patient's address, which a relative often shares.
 //
-// Errors as Read's; upon *SupersededError the caller calls RetainedRelatedPersons.
+// The errors are those of Read. After a *people.SupersededError, call RetainedRelatedPersons.
 func RelatedPersons(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Answer, error) {
 	n, err := Asked(OpRelatedPersons, caller, number)
 	if err != nil {
@@ -27,7 +25,7 @@ func RelatedPersons(r record.Reader, caller access.Caller, number, links string,
 	return RetainedRelatedPersons(r, caller, n, links, now)
 }
 
-// RetainedRelatedPersons is to RelatedPersons what ReadRetained is to Read.
+// RetainedRelatedPersons is like RelatedPersons, but does not authorise the request.
 func RetainedRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time) (fhir.Answer, error) {
 	_, a, err := person(r.Get(people.Key(n)))
 	if err != nil {

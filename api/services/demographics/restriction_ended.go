@@ -10,15 +10,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// RestrictionEnd is how a person's restriction ended, as the history of their record shows it.
+// RestrictionEnd describes the update that ended a patient's restriction.
 type RestrictionEnd struct {
 	At time.Time
-	// Silent: the version that ended it says nothing of confidentiality. Earlier builds took that for unrestricted.
+	// Silent means that the update specified no confidentiality, which earlier releases treated as unrestricted.
 	Silent bool
 }
 
-// RestrictionEnded looks for the end of a restriction among the versions of a person's record, newest first. It finds none of
-// a person who is restricted now.
+// RestrictionEnded searches the versions of a Patient, newest first, for the end of a restriction. It reports false if
+// the patient is currently restricted.
 func RestrictionEnded(versions iter.Seq2[record.Record, error]) (end RestrictionEnd, ended bool, err error) {
 	for rec, err := range versions {
 		if err != nil || len(rec.Body) == 0 {

@@ -6,11 +6,10 @@ import (
 	"vertebra/index"
 )
 
-// Whether two sets of details mean one person. Two numbers for one person split a record in two, and one
-// number for two people mixes their records: so details that may have been written in two ways are the same,
-// and those that nobody would write for the other are not.
+// These functions decide whether two sets of details describe one patient. A false negative splits a record, and a
+// false positive mixes two patients' records, so they accept only plausible variants of a name.
 
-// sameFamily reports whether two family names are one but for accents, apostrophes, hyphens and blanks.
+// sameFamily reports whether two family names differ at most in accents, apostrophes, hyphens and spaces.
 func sameFamily(a, b string) bool {
 	if index.Spell(a) == index.Spell(b) {
 		return true
@@ -19,8 +18,8 @@ func sameFamily(a, b string) bool {
 	return folded != "" && folded == together(index.Fold(b))
 }
 
-// mayBeCalled reports whether the newcomer's given names may be those of the person of a document: the same,
-// a short form, an initial, or one that sounds or is written much alike. Where either has none, they may.
+// mayBeCalled reports whether the new patient's given names are compatible with a document's: equal, shortened, an
+// initial, or similar in sound or spelling. Missing names are compatible.
 func (n Newcomer) mayBeCalled(d index.Document, called *matcher) bool {
 	if n.given == "" || d.First(fieldGiven) == "" {
 		return true
@@ -33,7 +32,7 @@ func (n Newcomer) mayBeCalled(d index.Document, called *matcher) bool {
 	return false
 }
 
-// isShortFor reports whether the first of some given names begins with that of others, as Zeb and Zebedee do.
+// isShortFor reports whether one first name is a prefix of the other, as Zeb is of Zebedee.
 func isShortFor(a, b string) bool {
 	const shortest = 3
 	a, _, _ = strings.Cut(a, givenSeparator)

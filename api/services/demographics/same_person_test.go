@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// TestSamePerson: who is there already, by how the names of two records are written.
+// TestSamePerson checks which variants of a name count as duplicates.
 func TestSamePerson(t *testing.T) {
 	for _, c := range []struct {
 		family, given, newFamily, newGiven string

@@ -14,10 +14,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// seedsAtATime is how many people of a seed are loaded beside each other: each waits for a disk, not for a core.
+// seedsAtATime is the number of concurrent loads, which mostly wait for the disk.
 const seedsAtATime = 64
 
-// seedPeople takes a seed's patients, and its relatedPersons: RelatedPerson resources by the NHS number whose relatives they are.
+// seedPeople is the service.Seeder for patients and for relatedPersons, which are keyed by the patient's NHS number.
 func seedPeople(seed service.Seed) (service.Seeding, error) {
 	persons := make([]Seed, len(seed.Patients))
 	for i, patient := range seed.Patients {

@@ -12,8 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Hit is a match with the record of the person whom it stands for, as it is stored
-// at the position of the search.
+// Hit is a match and the surviving Patient record, as of the search.
 type Hit struct {
 	Match  index.Match
 	Record record.Record

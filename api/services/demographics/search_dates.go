@@ -8,20 +8,19 @@ import (
 	"vertebra/api/fhir/params"
 )
 
-// dateRange is what one or two values of a date parameter ask for: all of them
-// hold. Bounds are YYYYMMDD, both inclusive; "" is open.
+// dateRange is the intersection of a date parameter's values. The bounds are inclusive, in the form YYYYMMDD, and empty
+// if open.
 type dateRange struct{ low, high string }
 
 func (r dateRange) given() bool { return r.low != "" || r.high != "" }
 
-// holds reports whether a date of a document is in r. A partial one counts as its first day.
+// holds reports whether r contains a document's date. A partial date counts as its first day.
 func (r dateRange) holds(date string) bool {
 	return date != "" && date >= r.low && (r.high == "" || date <= r.high)
 }
 
-// parseDateRange reads [eq|ge|le]YYYY-MM-DD values of parameter name. Without a
-// prefix a value means eq. A range that begins with the first day of a month or year begins with the
-// month or year itself, which comes before its days and may be all that is known of somebody.
+// parseDateRange parses values of the form [eq|ge|le]YYYY-MM-DD. A range that starts on the first day of a month or
+// year is extended to include that partial date, which sorts before its days.
 func parseDateRange(name string, values []string) (dateRange, error) {
 	var r dateRange
 	for _, text := range values {

@@ -8,34 +8,32 @@ import (
 	"vertebra/index"
 )
 
-// How well two names fit that are not the same. The order is what a trace clerk
-// would trust; the figures put the samples of contract 1.6.3 into 0.68 to 0.95.
+// The scores of inexact name matches. They put the public API's examples between 0.68 and 0.95.
 const (
-	fitFolded   = 0.95 // but for diacritics, apostrophes, hyphens
+	fitFolded   = 0.95 // differs in diacritics, apostrophes or hyphens
 	fitNickname = 0.88 // Joe and Joseph
-	fitSound    = 0.80 // Smith and Smythe, times how alike they are written
+	fitSound    = 0.80 // Smith and Smythe; similar spelling adds to it
 	fitTypo     = 0.76 // Smiht and Smith
 	fitInitial  = 0.74 // J and Joseph
 	fitMissing  = 0.70 // a further given name that is not recorded
-	fitOther    = 0.40 // a further given name that is another
+	fitOther    = 0.40 // a further given name that differs
 
-	// fitMiddle and fitTransposed multiply: a middle name asked for as first name, and the
-	// family name given as given name and the other way round.
+	// fitMiddle and fitTransposed are factors for a middle name used as the first name, and for swapped family and
+	// given names.
 	fitMiddle     = 0.90
 	fitTransposed = 0.92
 )
 
-// soundsAlikeFrom is how alike (index.Similarity) names that share a phonetic code must
-// be written: a Soundex code alone takes Robert for Rupert, which clinicians would not.
+// soundsAlikeFrom is the minimum index.Similarity for a phonetic match. Soundex alone would match Robert with Rupert.
 const soundsAlikeFrom = 0.65
 
-// sounded is a name of a fuzzy search with all that it is compared by.
+// sounded is a name in a fuzzy search, with its precomputed forms.
 type sounded struct {
 	plain, fold string
 	sounds      []string
 	// nicknames are folded; only given names have them.
 	nicknames []string
-	// parts are those of a family name of several words.
+	// parts holds the words of a compound family name.
 	parts []string
 }
 
@@ -44,12 +42,12 @@ func newSounded(name string) sounded {
 	return sounded{plain: name, fold: fold, sounds: index.Sound(name), parts: partsOf(fold)}
 }
 
-// maxGivenWords bounds the words of given names that a fuzzy search compares: five names are recorded at most.
-// Each costs microseconds for each name of each candidate, and ten values have room for five hundred.
+// maxGivenWords limits the given names that a fuzzy search compares with each candidate. A request could contain five
+// hundred, and a record has at most five.
 const maxGivenWords = 16
 
-// givenWords splits given names into words, since a fuzzy search takes "Anne Marie J" and ["Anne", "Marie", "J"]
-// for the same, whatever blank or dash is between them. What is behind maxGivenWords is not compared.
+// givenWords splits given names at spaces and dashes, so that "Anne Marie J" equals ["Anne", "Marie", "J"]. It returns
+// at most maxGivenWords.
 func givenWords(given []string) []sounded {
 	var words []sounded
 	for _, name := range given {
@@ -65,10 +63,10 @@ func givenWords(given []string) []sounded {
 	return words
 }
 
-// betweenWords reports whether r stands between the words of given names.
+// betweenWords reports whether r separates given names.
 func betweenWords(r rune) bool { return r == ' ' || r == '-' || r == '\x1f' }
 
-// fits compares the asked name with a recorded one. folded is index.Fold(name).
+// fits scores a recorded name against a. folded is index.Fold(name).
 func (a *sounded) fits(name, folded string) float64 {
 	switch {
 	case a.plain == name:
@@ -94,14 +92,14 @@ func (a *sounded) soundsLike(name, folded string) bool {
 	return slices.ContainsFunc(index.Sound(name), func(code string) bool { return slices.Contains(a.sounds, code) })
 }
 
-// mistyped allows one mistake in names of four letters and two in those of eight:
-// more would take Jan for Dan and Harris for Ferris.
+// mistyped allows one edit in names of at least four letters, and two from eight. More would match Jan with Dan, and
+// Harris with Ferris.
 func mistyped(a, b string) bool {
 	allowed := mistakesIn(min(len(a), len(b)))
 	return allowed > 0 && index.Edits(a, b) <= allowed
 }
 
-// mistakesIn is how many mistakes of typing a name of that length may have.
+// mistakesIn returns the number of edits allowed in a name of the given length.
 func mistakesIn(length int) int {
 	switch {
 	case length >= 8:
@@ -112,10 +110,10 @@ func mistakesIn(length int) int {
 	return 0
 }
 
-// together is a folded name in one word.
+// together removes the spaces from a folded name.
 func together(folded string) string { return strings.ReplaceAll(folded, " ", "") }
 
-// fitsInitial is fits for a given name, where one letter stands for any name that starts so.
+// fitsInitial is like fits, but also matches an initial.
 func (a *sounded) fitsInitial(name, folded string) float64 {
 	if fit := a.fits(name, folded); fit > 0 {
 		return fit
@@ -130,8 +128,8 @@ func (a *sounded) fitsInitial(name, folded string) float64 {
 	return 0
 }
 
-// bestNames compares names as they were asked for and transposed, and takes the better. extra is how many recorded given
-// names were not asked for.
+// bestNames scores the names both as supplied and transposed, and returns the better result. extra counts the recorded
+// given names that the search omits.
 func (m *matcher) bestNames(d index.Document) (family, given float64, extra int) {
 	family, given, extra = m.namesFit(d)
 	if m.family != "" && len(m.fuzzyGiven) > 0 {
@@ -143,7 +141,7 @@ func (m *matcher) bestNames(d index.Document) (family, given float64, extra int)
 	return family, given, extra
 }
 
-// fuzzyNames compares names as a fuzzy search does. The penalty is for recorded given names that were not asked for.
+// fuzzyNames scores the names in a fuzzy search. The penalty is for recorded given names that the search omits.
 func (m *matcher) fuzzyNames(d index.Document, total *score) (penalty float64, ok bool) {
 	family, given, extra := m.bestNames(d)
 	if m.family != "" {
@@ -157,8 +155,8 @@ func (m *matcher) fuzzyNames(d index.Document, total *score) (penalty float64, o
 	return unaskedGiven * float64(extra), ok
 }
 
-// namesFit compares family with family and given with given names: these first, since a search for a Smith
-// has many candidates of that family name.
+// namesFit scores the names without transposing them. It starts with the given names, because most candidates share the
+// family name.
 func (m *matcher) namesFit(d index.Document) (family, given float64, extra int) {
 	for f, v := range d.All() {
 		if f == fieldGiven || f == fieldPastGiven {
@@ -178,8 +176,7 @@ func (m *matcher) namesFit(d index.Document) (family, given float64, extra int) 
 	return family, given, extra
 }
 
-// familyNear compares the asked family name with a recorded one. It remembers the last, which the next
-// candidate often has too.
+// familyNear scores a recorded family name. It caches the last result, which the next candidate often shares.
 func (m *matcher) familyNear(name string) float64 {
 	if last := m.lastFamily.Load(); last != nil && last.name == name {
 		return last.fit
@@ -190,14 +187,13 @@ func (m *matcher) familyNear(name string) float64 {
 	return fit
 }
 
-// fitted is a recorded name and how well it fits the asked one.
+// fitted is a recorded name and its score.
 type fitted struct {
 	name string
 	fit  float64
 }
 
-// givenFit compares the asked given names with those of one name; extra is how many
-// recorded ones were not asked for.
+// givenFit scores the given names of one recorded name. extra counts those that the search omits.
 func (m *matcher) givenFit(names string) (fit float64, extra int) {
 	if len(m.fuzzyGiven) == 0 {
 		return 0, 0
@@ -232,8 +228,8 @@ func (m *matcher) givenFit(names string) (fit float64, extra int) {
 // recordedWord is a word of a recorded given name.
 type recordedWord struct{ plain, fold string }
 
-// firstGivenFit compares the first asked given name with the first recorded one, with
-// later ones for less, and the first two run together (Anne Marie, Annemarie).
+// firstGivenFit scores the search's first given name. It also accepts a middle name, with a lower score, and two names
+// run together, such as Annemarie.
 func (m *matcher) firstGivenFit(recorded []recordedWord) float64 {
 	best := 0.0
 	for i, r := range recorded {
@@ -254,8 +250,7 @@ func (m *matcher) firstGivenFit(recorded []recordedWord) float64 {
 	return best
 }
 
-// transposedFit compares the asked family name with recorded first given names, and
-// the asked given name with recorded family names.
+// transposedFit scores the search's family name against the recorded first names, and vice versa.
 func (m *matcher) transposedFit(d index.Document) (family, given float64) {
 	for f, v := range d.All() {
 		switch f {
@@ -270,9 +265,8 @@ func (m *matcher) transposedFit(d index.Document) (family, given float64) {
 	return family, given
 }
 
-// fuzzyPlace compares the rest as a fuzzy search does. A wrong postcode only lowers
-// the score when family and given name were named; else it is what the search
-// stands on. A wrong practice and date of death lower the score (1.6.1, 1.6.3).
+// fuzzyPlace scores the postcode, practice and date of death. A mismatch only lowers the score, except that the
+// postcode must match if the search lacks a family or given name.
 func (m *matcher) fuzzyPlace(d index.Document, total *score) bool {
 	if m.postcode != "" {
 		fit := m.postcodeFit(d)

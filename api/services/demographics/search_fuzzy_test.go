@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestHundredsOfGivenNames: the first of them are compared, since a fuzzy search compares each with every name of each
-// candidate.
+// TestHundredsOfGivenNames checks that a fuzzy search compares only maxGivenWords names.
 func TestHundredsOfGivenNames(t *testing.T) {
 	words := givenWords([]string{"anne marie", strings.Repeat("j ", 50), strings.Repeat("k ", 50)})
 	if len(words) != maxGivenWords || words[0].plain != "anne" || words[1].plain != "marie" || words[maxGivenWords-1].plain != "j" {

@@ -15,12 +15,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// searchReads bounds the records that one search reads at a time from other nodes, where
-// fifty reads in turn would be fifty round trips.
+// searchReads limits a search's concurrent reads from other nodes.
 const searchReads = 16
 
-// SearchPatients implements vertebrav1.DemographicsServer. A match whose record is not there is left out: what a superseded
-// number stands for may be in another shard, which is read at its own visible index.
+// SearchPatients implements vertebrav1.DemographicsServer. It omits a match whose record is missing, which can happen
+// when the surviving number is in another shard with its own visible index.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "SearchPatients", Admit: admitting(OpSearch, "", nil)}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
@@ -52,8 +51,7 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 	})
 }
 
-// hits reads the records of all matches: where they are all on this node one after the
-// other, since to start a goroutine costs more than to read one.
+// hits reads the records of all matches. Local reads are sequential, because they cost less than starting a goroutine.
 func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []Hit, err error) {
 	hits = make([]Hit, len(found.Matches))
 	read := func(ctx context.Context, i int) (err error) {
@@ -71,9 +69,8 @@ func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []H
 	return hits, nil
 }
 
-// matched reads the record that a match stands for, whose bytes outlive the view; a hit without a
-// record when there is none. A person who was merged twice was found under a number that is
-// superseded itself, and is answered under the last.
+// matched follows merges from a match to the surviving record, whose bytes outlive the view. It returns a zero Hit if
+// there is none.
 func matched(ctx context.Context, found service.SearchResult, match index.Match) (Hit, error) {
 	for range people.MaxHops {
 		var rec record.Record
@@ -90,5 +87,5 @@ func matched(ctx context.Context, found service.SearchResult, match index.Match)
 		}
 		match.Of = string(by)
 	}
-	return Hit{}, nil // a circle: the others are found all the same
+	return Hit{}, nil // a merge cycle must not fail the whole search
 }

@@ -11,9 +11,8 @@ import (
 	"vertebra/index"
 )
 
-// The weights of the criteria in a score. They are fitted to the samples of
-// contract 1.6.3, whose algorithm is unpublished: Me* on a name of three letters
-// is 0.9259, Sm* on one of five 0.8343, DN17* on a postcode 0.965.
+// The weights of the criteria. The public API's algorithm is unpublished, so they are fitted to its examples: Me*
+// scores 0.9259 for a three-letter name, Sm* 0.8343 for a five-letter name, and the postcode DN17* 0.965.
 const (
 	weightBirth    = 8.0
 	weightFamily   = 4.0
@@ -25,15 +24,13 @@ const (
 	weightDeath    = 1.0
 )
 
-// unaskedGiven is what each recorded given name that was not asked for takes off
-// the score of a fuzzy match that is not exact anyway (0.9317 against 0.9077).
+// unaskedGiven is subtracted from an inexact fuzzy score for each recorded given name that the search omits.
 const unaskedGiven = 0.024
 
 // scoreDecimals is the reciprocal of the smallest step of a score.
 const scoreDecimals = 10000
 
-// score adds up how well the criteria that were supplied fit: each is from 0 to 1,
-// and the score is their weighted mean. It is 1 when each is 1 and only then.
+// score accumulates the weighted mean of the criteria's scores, each from 0 to 1. It is 1 only if all of them are.
 type score struct {
 	fit, weight float64
 	inexact     bool
@@ -45,7 +42,7 @@ func (s *score) add(weight, fit float64) {
 	s.inexact = s.inexact || fit < 1
 }
 
-// value rounds to four decimals within (0, 1), and to 1 for what is exact.
+// value returns 1 for an exact match, and otherwise the score rounded to four decimals within (0, 1).
 func (s *score) value(penalty float64) float64 {
 	if !s.inexact || s.weight == 0 {
 		return 1
@@ -54,26 +51,23 @@ func (s *score) value(penalty float64) float64 {
 	return min(max(v, 1.0/scoreDecimals), 1-1.0/scoreDecimals)
 }
 
-// Check decides whether a document is a match of the search, and how good a one.
-// It is exact where index.Query.Any is wide, and pure.
+// Check reports whether a candidate document matches the search, and scores it. It is pure.
 func (s Search) Check(d index.Document) (index.Match, bool) {
 	return newMatcher(s).check(d)
 }
 
-// matcher is a search with what is worked out once for all candidates.
+// matcher is a search with values precomputed for all candidates.
 type matcher struct {
 	Search
-	// asFamily and asGiven are what names are held against: as they were asked for and, where that is
-	// another, as a keyboard has them.
+	// asFamily, asPhone and asGiven hold the criteria as supplied and, if different, normalised.
 	asFamily    []string
 	asPhone     []string
 	asGiven     [][]string
 	fuzzyFamily sounded
 	fuzzyGiven  []sounded
-	// fuzzyFirst is the first given name undivided, which may be a family name such as
-	// Jones-Hill given in the wrong place.
+	// fuzzyFirst is the whole first given name, which may be a transposed family name such as Jones-Hill.
 	fuzzyFirst sounded
-	// lastFamily is of familyNear alone.
+	// lastFamily is the cache of familyNear.
 	lastFamily atomic.Pointer[fitted]
 }
 
@@ -106,7 +100,7 @@ func (m *matcher) check(d index.Document) (index.Match, bool) {
 	return m.scored(d)
 }
 
-// scored is check for a person of any confidentiality.
+// scored is like check, but ignores confidentiality.
 func (m *matcher) scored(d index.Document) (index.Match, bool) {
 	var total score
 	if !m.filters(d, &total) {
@@ -127,7 +121,7 @@ func (m *matcher) scored(d index.Document) (index.Match, bool) {
 	return index.Match{Of: d.First(fieldOf), Score: value}, true
 }
 
-// documentSecurity is the confidentiality of a document's person.
+// documentSecurity returns the confidentiality in a document.
 func documentSecurity(d index.Document) people.Security {
 	switch d.First(fieldSecurity) {
 	case "":
@@ -138,7 +132,7 @@ func documentSecurity(d index.Document) people.Security {
 	return people.VeryRestricted
 }
 
-// filters holds the criteria that exclude in every mode.
+// filters checks the criteria that must match even in a fuzzy search.
 func (m *matcher) filters(d index.Document, total *score) bool {
 	if !m.birth.holds(d.First(fieldBirth)) {
 		return false
@@ -165,7 +159,7 @@ func (m *matcher) filters(d index.Document, total *score) bool {
 	return true
 }
 
-// has reports whether a current value, or with history a past one, is one of the asked ones.
+// has reports whether a field has one of the given values. Past values count if the search includes history.
 func (m *matcher) has(d index.Document, asked []string, current, past index.Field) bool {
 	for f, v := range d.All() {
 		if m.looksAt(f, current, past) && slices.Contains(asked, v) {
@@ -179,7 +173,7 @@ func (m *matcher) looksAt(f, current, past index.Field) bool {
 	return f == current || m.history && f == past
 }
 
-// best returns the best fit of any of the values that the search may look at.
+// best returns the highest score of a field's values, including past ones if the search includes history.
 func (m *matcher) best(d index.Document, current, past index.Field, fit func(string) float64) float64 {
 	best := 0.0
 	for f, v := range d.All() {
@@ -190,9 +184,8 @@ func (m *matcher) best(d index.Document, current, past index.Field, fit func(str
 	return best
 }
 
-// exactNames compares names as a search that is not fuzzy does. Family and given
-// names may stand in different names of the person: a nickname's given name with
-// the usual family name is how people are asked for.
+// exactNames scores the names in a non-fuzzy search. The family and given names may come from different recorded names,
+// because users often combine a nickname with the usual family name.
 func (m *matcher) exactNames(d index.Document, total *score) (float64, bool) {
 	fit := m.best(d, fieldFamily, fieldPastFamily, m.familyFit)
 	if fit == 0 {
@@ -223,7 +216,7 @@ func (m *matcher) givenFitExactly(names string) float64 {
 	return best
 }
 
-// exactPlace compares what else a search that is not fuzzy may name.
+// exactPlace checks the postcode, practice and date of death in a non-fuzzy search.
 func (m *matcher) exactPlace(d index.Document, total *score) bool {
 	if m.postcode != "" {
 		fit := m.postcodeFit(d)
@@ -249,9 +242,8 @@ func (m *matcher) postcodeFit(d index.Document) float64 {
 	return m.best(d, fieldPostcode, fieldPastPostcode, func(v string) float64 { return patternFit(m.postcode, v) })
 }
 
-// givenFit compares asked given names with those of one name, in order: the first
-// with the first, each further one with a later one than the one before it.
-// Names that were not asked for may stand between (1.6.1: fewer names match).
+// givenFit scores the search's given names against one recorded name. The first names must match. The others must
+// appear in order, but may skip recorded names.
 func givenFit(asked []string, names string) float64 {
 	sum, rest, first := 0.0, names, true
 	for _, want := range asked {
@@ -273,8 +265,8 @@ func givenFit(asked []string, names string) float64 {
 	return sum / float64(len(asked))
 }
 
-// patternFit is 1 for equal values; for a pattern that fits, the part of the value
-// that the pattern spells out, always under 1; else 0.
+// patternFit returns 1 for equal values and 0 for a mismatch. For a matching wildcard pattern it returns the fraction
+// of the value that is matched literally.
 func patternFit(pattern, value string) float64 {
 	if !isWildcard(pattern) {
 		if pattern == value {
@@ -287,7 +279,7 @@ func patternFit(pattern, value string) float64 {
 	}
 	literal := float64(utf8.RuneCountInString(pattern) - strings.Count(pattern, "*"))
 	length := float64(utf8.RuneCountInString(value))
-	// A bare * would fit everything with 0, and spelling all of it out is still no equality.
+	// Keep the score above 0 for a bare *, and below 1 for a pattern that spells out the whole value.
 	return max(literal, 0.5) / max(length, literal+1)
 }
 

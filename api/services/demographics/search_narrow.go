@@ -7,13 +7,12 @@ import (
 	"vertebra/index"
 )
 
-// A search that names a day of birth and a family name has a handful of candidates, which postings
-// find. One over years, or for a day that stands for an unknown one, may have half a million:
-// everybody called Smith. The conjunctions of this file ask for all that the search names at once,
-// given name and postcode too, so that its cost is that of its answer.
+// A search by birth date and family name has a handful of candidates, which postings find. A search over years, or for
+// a placeholder date, may have half a million. The conjunctions in this file add all other criteria, so that the cost
+// depends on the size of the result.
 
-// exactNarrow returns the narrow conjunctions of a search that is not fuzzy; nil where it names nothing
-// beside the family name that narrows it.
+// exactNarrow returns the narrow conjunctions of a non-fuzzy search, or nil if it has no selective criteria beyond the
+// family name.
 func (s Search) exactNarrow() [][]index.Criterion {
 	fields := func(current, past index.Field) []index.Field {
 		if s.history {
@@ -51,7 +50,7 @@ func (s Search) exactNarrow() [][]index.Criterion {
 	return [][]index.Criterion{all}
 }
 
-// givenLike is what a given name or pattern asks of the words of a name; without values it asks nothing.
+// givenLike returns the criterion for a given name or pattern. It has no values if the pattern is not selective.
 func givenLike(pattern string, in []index.Field) index.Criterion {
 	literal, _, wild := strings.Cut(pattern, "*")
 	if !wild {
@@ -73,9 +72,8 @@ func givenLike(pattern string, in []index.Field) index.Criterion {
 	return index.Criterion{Fields: in, Op: index.Start, Values: []string{start}}
 }
 
-// fuzzyNarrow returns the narrow conjunctions of a fuzzy search: the names as they were asked for and
-// transposed, or one of them with the postcode. They hold for all whom check lets through; nil where a
-// name has nothing that could be looked up.
+// fuzzyNarrow returns the narrow conjunctions of a fuzzy search: both names, as supplied and transposed, or one name
+// with the postcode. Every document that passes check satisfies one. The result is nil if a name cannot be looked up.
 func (m *matcher) fuzzyNarrow() [][]index.Criterion {
 	born := m.bornIn()
 	at := index.Criterion{Fields: []index.Field{fieldPostcode, fieldPastPostcode}, Op: index.Equal, Values: []string{m.postcode}}
@@ -95,7 +93,7 @@ func (m *matcher) fuzzyNarrow() [][]index.Criterion {
 	)
 }
 
-// looked returns the conjunctions, or nil where one of their alternatives has nothing to look for.
+// looked returns the conjunctions, or nil if any criterion is empty.
 func looked(any ...[]index.Criterion) [][]index.Criterion {
 	for _, all := range any {
 		for _, c := range all {
@@ -107,7 +105,7 @@ func looked(any ...[]index.Criterion) [][]index.Criterion {
 	return any
 }
 
-// nameFields are the fields that a name is looked for in.
+// nameFields lists the fields in which to look up a name.
 type nameFields struct{ words, sounds []index.Field }
 
 func familyFields() nameFields {
@@ -118,7 +116,7 @@ func givenFields() nameFields {
 	return nameFields{words: []index.Field{fieldGiven, fieldPastGiven, fieldGivenWord}, sounds: []index.Field{fieldGivenSound, fieldMoreGivenSound}}
 }
 
-// nameNear holds for every name that one of the asked ones fits (sounded.fits).
+// nameNear returns a criterion that covers every name that sounded.fits accepts for one of the given names.
 func nameNear(in nameFields, asked ...sounded) index.Criterion {
 	var same, sounds []string
 	var or []index.Criterion
@@ -150,8 +148,7 @@ func nameNear(in nameFields, asked ...sounded) index.Criterion {
 	return index.Criterion{Or: or}
 }
 
-// givenNear holds for the given names that the first asked one fits (firstGivenFit): initials and names
-// run together, too.
+// givenNear returns a criterion that covers every name that firstGivenFit accepts.
 func (m *matcher) givenNear() index.Criterion {
 	first := m.fuzzyGiven[0]
 	c := nameNear(givenFields(), first)
@@ -162,7 +159,7 @@ func (m *matcher) givenNear() index.Criterion {
 	if utf8.RuneCountInString(first.fold) == 1 {
 		c.Or = append(c.Or, index.Criterion{Fields: words, Op: index.Start, Values: []string{first.fold}})
 	}
-	var parts []string // of Annemarie: Anne, for somebody with the given names Anne and Marie
+	var parts []string // prefixes, so that Annemarie finds Anne Marie
 	for i := range first.fold {
 		if i > 0 {
 			parts = append(parts, first.fold[:i])

@@ -14,7 +14,7 @@ import (
 	"vertebra/index"
 )
 
-// heldNarrowly fails unless the narrow conjunctions of a search hold for a document that it finds.
+// heldNarrowly checks that a matching document also satisfies the narrow conjunctions.
 func heldNarrowly(t interface{ Fatalf(string, ...any) }, asked any, q index.Query, d index.Document) (found bool) {
 	_, checked := q.Check(d)
 	found = checked && q.Matches(d)
@@ -25,7 +25,7 @@ func heldNarrowly(t interface{ Fatalf(string, ...any) }, asked any, q index.Quer
 	return found
 }
 
-// calledFuzzily are names that are alike in every way in which two of them fit.
+// calledFuzzily holds names that cover every kind of fuzzy match.
 var calledFuzzily = struct{ families, given []string }{
 	families: []string{"Smith", "Smyth", "Schmidt", "Smiht", "O'Neill", "ONeill", "O’Neil", "O´Neill", "Hart–Lowe", "Παππάς", "ΠΑΠΠΑΣ", "Hart-Lowe", "Hart Lowe", "Hartlowe", "Hartlow", "Van Berg", "Vanbreg",
 		"van der Berg", "Berg", "Lowe", "Lowe Hart", "St John", "Saint-John", "John", "Müller-Lowe", "Ó Súilleabháin", "Müller", "Mueller", "Muller", "Richardson", "Ricahrdsno", "Li", "Ли", "Anne", "Marie", "Jones-Hill", "Joseph", "-", "!", "'"},
@@ -33,7 +33,7 @@ var calledFuzzily = struct{ families, given []string }{
 		"Christopher", "Chrsitophre", "Smith", "Smyth", "Li", "Ли", "Л", "Jones Hill", "-", "!", "O.", "D'Arcy", "D’Arcy", "Darcy", "Γιώργος", "Anne\u00a0Marie"},
 }
 
-// TestNarrowSearchesMissNobody: whoever a search finds is found by its narrow conjunctions, exact and fuzzy.
+// TestNarrowSearchesMissNobody checks that narrowing loses no result of an exact or fuzzy search.
 func TestNarrowSearchesMissNobody(t *testing.T) {
 	found := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -67,7 +67,7 @@ func TestNarrowSearchesMissNobody(t *testing.T) {
 			maybe("_history", "true")
 			search, err := demographics.ParseSearch(asked, access.Caller{Mode: access.HealthcareWorker})
 			if err != nil {
-				continue // too little is asked
+				continue // too few criteria
 			}
 			if heldNarrowly(t, asked, search.Query(), s.Documents[patientKey(jane)]) {
 				found++
@@ -79,7 +79,7 @@ func TestNarrowSearchesMissNobody(t *testing.T) {
 	}
 }
 
-// TestGivenNamesOfOddWords: a word of given names may hold a blank of another kind, or nothing that is compared.
+// TestGivenNamesOfOddWords covers given names with unusual separators or no comparable characters.
 func TestGivenNamesOfOddWords(t *testing.T) {
 	for _, recorded := range []string{"Anne\u00a0Marie", "Anne/Marie", "Anne Marie"} {
 		s := newShelf()
@@ -97,7 +97,7 @@ func TestGivenNamesOfOddWords(t *testing.T) {
 	}
 }
 
-// TestWhatNarrows: each search over years of birth asks the engine for all that it names.
+// TestWhatNarrows checks which searches over a date range have narrow conjunctions.
 func TestWhatNarrows(t *testing.T) {
 	for asked, narrow := range map[string]bool{
 		"family=Smith": false, "family=Smith&given=Xavier": true, "family=Sm*th&given=Xav*": true, "family=Smith&given=*": false,
@@ -119,12 +119,11 @@ func TestWhatNarrows(t *testing.T) {
 	}
 }
 
-// TestPartsOfFamilyNames: whoever is known by a part of the family name is found by a fuzzy search, behind those who
-// have the whole, and not by an exact one.
+// TestPartsOfFamilyNames checks that part of a family name matches only in a fuzzy search, and with a lower score.
 func TestPartsOfFamilyNames(t *testing.T) {
 	for _, c := range []struct {
 		recorded, asked string
-		score           float64 // of the family name alone; 0: nobody
+		score           float64 // of the family name; 0 means no match
 	}{
 		{"Hart-Lowe", "Hart", 0.74}, {"Hart-Lowe", "Lowe", 0.74}, {"Hart-Lowe", "Lowe-Hart", 0.86}, {"Hart Lowe", "Löwe", 0.74}, {"Lowe", "Hart-Lowe", 0.74},
 		{"van der Berg", "Berg", 0.86}, {"García Márquez", "Marquez", 0.74}, {"de la Cruz", "Cruz", 0.86}, {"Abu Bakr", "Bakr", 0.74},

@@ -12,7 +12,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// The names of the search's parameters (contract 1.6.1).
+// The search parameters.
 const (
 	paramFamily       = "family"
 	paramGiven        = "given"
@@ -29,33 +29,32 @@ const (
 	paramExact        = "_exact-match"
 	paramHistory      = "_history"
 	paramMaxResults   = "_max-results"
-	// paramNoise is accepted and means nothing, as in the public sandbox.
+	// paramNoise is accepted and ignored, as in the public sandbox.
 	paramNoise = "history"
 )
 
 // The limits of a search.
 const (
-	// MaxResults is the largest and the default number of people that a search answers with.
+	// MaxResults is the default and maximum number of results.
 	MaxResults = 50
-	// maxFamilyCharacters is the contract's; the others are ours.
+	// Of these limits, the public API defines only maxFamilyCharacters.
 	maxFamilyCharacters    = 35
 	maxCriterionCharacters = 100
 	maxGivenValues         = 10
 )
 
-// The reasons that are part of an INVALID_SEARCH_DATA answer.
+// The reasons given in INVALID_SEARCH_DATA errors.
 const (
 	reasonMinimum      = "No searches were performed as the search criteria did not meet the minimum requirements"
 	reasonFuzzyMinimum = "A fuzzy search was requested however the data given did not meet the fuzzy search criteria"
 	reasonPostcodes    = "address-postalcode and address-postcode cannot both be supplied"
 )
 
-// Search is a valid search for people: what ParseSearch made of a request. It is
-// a value and never changes, so one may be used from any number of goroutines.
+// Search is a validated patient search. It is immutable and safe for concurrent use.
 type Search struct {
 	caller access.Caller
 
-	// Texts are as plain makes them.
+	// Strings are normalised by [plain].
 	family       string
 	given        []string
 	gender       string
@@ -69,9 +68,8 @@ type Search struct {
 	limit                 int
 }
 
-// ParseSearch returns the search that a request's parameters ask for, or the
-// *fhir.Issue of the first thing that is wrong with them, in the order of
-// contract 1.6.2. Who may search at all is looked at before what for.
+// ParseSearch authorises the caller and parses the search parameters. It returns the first error in the public API's
+// order.
 func ParseSearch(values map[string][]string, caller access.Caller) (Search, error) {
 	s := Search{caller: caller}
 	p := queryValues{values: values}
@@ -87,7 +85,7 @@ func ParseSearch(values map[string][]string, caller access.Caller) (Search, erro
 	return s, nil
 }
 
-// params reads request parameters.
+// queryValues holds the parameters of a request.
 type queryValues struct{ values map[string][]string }
 
 func (p queryValues) first(name string) string {
@@ -97,10 +95,10 @@ func (p queryValues) first(name string) string {
 	return ""
 }
 
-// plain is the parameter's first value in the form that is compared.
+// plain returns the parameter's first value, normalised.
 func (p queryValues) plain(name string) string { return plain(p.first(name)) }
 
-// parseAccess refuses patients, and applications that ask for more than one.
+// parseAccess rejects patients, and applications that request more than one result.
 func (s *Search) parseAccess(p queryValues) error {
 	if err := Allow(OpSearch, s.caller); err != nil {
 		return err
@@ -109,7 +107,7 @@ func (s *Search) parseAccess(p queryValues) error {
 	if s.caller.Mode == access.Application || s.caller.Mode == access.PrivilegedApplication {
 		s.limit = 1
 		if v, ok := p.values[paramMaxResults]; ok && !slices.Equal(v, []string{"1"}) {
-			// An INVALID_VALUE with a status, type and display of its own (contract 1.3).
+			// The public API gives this INVALID_VALUE its own status, type and display text.
 			i := issues.NewIssue(issues.CodeInvalidValue, "Your app has insufficient permissions to perform this search. Please contact support.")
 			i.Status, i.Type = 403, "token"
 			i.Coding.Display = "Cannot retrieve more than one result with " + string(s.caller.Mode) + " access token"
@@ -140,8 +138,7 @@ func checkNames(p queryValues) error {
 	return issues.AdditionalProperties(unknown...)
 }
 
-// parseDates reads both kinds of date before it misses a birth date: a malformed
-// one is reported first (1.6.2, 3 and 4).
+// parseDates parses the dates of birth and death. It reports a malformed date before a missing birth date.
 func (s *Search) parseDates(p queryValues) (err error) {
 	if s.birth, err = parseDateRange(paramBirth, p.values[paramBirth]); err != nil {
 		return err
@@ -149,15 +146,14 @@ func (s *Search) parseDates(p queryValues) (err error) {
 	if s.death, err = parseDateRange(paramDeath, p.values[paramDeath]); err != nil {
 		return err
 	}
-	// A fuzzy search has minimum combinations of its own, which checkMinimum knows, and
-	// their own answer (1.6.1): this one is for the others.
+	// For a fuzzy search, checkMinimum reports a different error.
 	if fuzzy, _ := p.boolean(paramFuzzy); !s.birth.given() && !fuzzy {
 		return issues.MissingValue("birth_date/birth_date_range_start/birth_date_range_end")
 	}
 	return nil
 }
 
-// checkMultiplicity refuses a repeated parameter that can mean one thing only.
+// checkMultiplicity rejects a parameter with too many values.
 func checkMultiplicity(p queryValues) error {
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
 		most := 1
@@ -190,7 +186,7 @@ func (s *Search) parseSwitches(p queryValues) (err error) {
 	if s.history, err = p.boolean(paramHistory); err != nil {
 		return err
 	}
-	s.history = s.history || s.fuzzy // a fuzzy search always includes history (1.6.1)
+	s.history = s.history || s.fuzzy // a fuzzy search always includes history
 	var ok bool
 	if s.limit, ok = params.Limit(p.first(paramMaxResults), s.limit, MaxResults); !ok {
 		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults)
@@ -238,8 +234,7 @@ func (s *Search) parseText(p queryValues) error {
 	return nil
 }
 
-// checkMinimum refuses a search that is not narrow enough, and a wildcard where
-// none may stand: both are answered alike (1.6.1, 1.6.2).
+// checkMinimum rejects a search with too few criteria or a misplaced wildcard. Both get the same error.
 func (s *Search) checkMinimum(queryValues) error {
 	if s.fuzzy {
 		family, given := s.family != "", len(s.given) > 0
@@ -268,7 +263,7 @@ func wildcardTooEarly(s string) bool {
 	return found && utf8.RuneCountInString(before) < start
 }
 
-// checkGender comes last of all (1.6.2).
+// checkGender runs last, as in the public API.
 func checkGender(p queryValues) error {
 	if text := p.first(paramGender); text != "" && !isGender(text) {
 		return issues.InvalidValue(text, paramGender)

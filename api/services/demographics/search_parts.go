@@ -5,19 +5,18 @@ import (
 	"strings"
 )
 
-// A family name of several words is often asked for by one of them, or by the same in another order:
-// Hart or Lowe for Hart-Lowe, Berg for van der Berg, Saint John for St John.
+// Users often search for part of a compound family name, or for a variant: Hart or Lowe for Hart-Lowe, Berg for van der
+// Berg, Saint John for St John.
 const (
-	fitReordered = 0.86 // the same words but for their order and for particles
-	fitPart      = 0.74 // a part in full
+	fitReordered = 0.86 // the same words, ignoring order and particles
+	fitPart      = 0.74 // some of the words
 )
 
-// particles are words that stand before a family name and are none by themselves here.
+// particles are prefixes of family names that do not count as a part.
 var particles = strings.Fields(`a al ap bin bint da das de del della den der des di do dos du e el ibn la las le
 	les los mac mc of ten ter und van vom von y zu zum zur`)
 
-// partsOf returns the words of a folded family name by which it may be known in part; nil for a name of
-// one word.
+// partsOf returns the significant words of a folded family name, or nil if it is a single word.
 func partsOf(folded string) []string {
 	if !strings.Contains(folded, " ") {
 		return nil
@@ -34,7 +33,7 @@ func partsOf(folded string) []string {
 	return parts
 }
 
-// partFit compares family names one of which may be a part of the other.
+// partFit scores two family names if the words of one are a subset of the other's.
 func (a *sounded) partFit(folded string) float64 {
 	recorded := partsOf(folded)
 	if len(a.parts)+len(recorded) == 0 {

@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// phones returns the phone number as it was asked for and, where that is another, as it is dialled. Search
-// records have both, and those that earlier builds made the first alone.
+// phones returns the phone number as supplied and, if different, normalised. Documents have both forms, but those from
+// earlier releases have only the first.
 func (s Search) phones() []string {
 	if number := dialled(s.phone); number != "" && number != s.phone {
 		return []string{s.phone, number}
@@ -14,18 +14,18 @@ func (s Search) phones() []string {
 	return []string{s.phone}
 }
 
-// fewestDigits is how many digits a phone number has at least: shorter ones are compared as they are written.
+// fewestDigits is the minimum length of a normalised phone number. Shorter ones are compared as written.
 const fewestDigits = 6
 
-// dialled returns the digits that are dialled for a phone number in the United Kingdom, however they are grouped:
-// 07700900123 for +44 (0)7700 900-123, and 0033 and so on for one in France. An extension, or another number
-// behind it, is left out. Without enough digits it returns "". dialled(dialled(s)) == dialled(s).
+// dialled returns the digits to dial from the United Kingdom: 07700900123 for +44 (0)7700 900-123, or 0033... for a
+// French number. It drops an extension or a second number, and returns "" if there are too few digits. It is
+// idempotent.
 func dialled(written string) string {
 	number, abroad := digitsOf(written)
 	if abroad = abroad || strings.HasPrefix(number, "00"); abroad {
 		number = strings.TrimLeft(number, "0")
 	}
-	// Numbers here begin with 0. In the query of an address + is a blank, and spreadsheets take a 0 away.
+	// UK numbers start with 0, but a query string turns + into a space, and spreadsheets drop a leading 0.
 	national, here := strings.CutPrefix(number, "44")
 	switch {
 	case here && (abroad || len(number) > nationalDigits):
@@ -41,10 +41,10 @@ func dialled(written string) string {
 	return number
 }
 
-// nationalDigits is how many digits nearly all numbers of the United Kingdom have behind the 0.
+// nationalDigits is the usual length of a UK number after the leading 0.
 const nationalDigits = 10
 
-// digitsOf returns the digits of the first number in a text, and whether a + stands before them.
+// digitsOf returns the digits of the first number in text, and whether a + precedes them.
 func digitsOf(text string) (digits string, plus bool) {
 	var b strings.Builder
 	for _, r := range text {

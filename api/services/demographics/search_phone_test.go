@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestDialledIsStable: what is dialled for a number is dialled for itself, so stored and asked values meet.
+// TestDialledIsStable checks that normalising a phone number is idempotent.
 func TestDialledIsStable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		written := rapid.StringMatching(`[+0-9 ().x-]{0,24}`).Draw(t, "number")

@@ -8,16 +8,13 @@ import (
 	"vertebra/index"
 )
 
-// maxSounds bounds the phonetic codes that one conjunction looks for: a name has at
-// most three, a name with its nicknames at most these.
+// maxSounds limits the phonetic codes for a name and its nicknames. Each name has at most three.
 const maxSounds = 24
 
-// Query returns the search as the index runs it: the conjunctions that find
-// candidates and the exact Check. Every person whom Check lets through fits some
-// conjunction, but for mistyped names as fuzzyCandidates says.
+// Query returns the index query. Its conjunctions cover every patient that Check accepts, except for some mistyped
+// names; see fuzzyCandidates.
 //
-// It finds up to MaxResults, whatever the search's own limit: Bundle counts people, who may
-// have been found by several records.
+// It ignores the search's own limit, because several records may resolve to one patient. Bundle applies the limit.
 func (s Search) Query() index.Query {
 	s.limit = MaxResults
 	return s.query()
@@ -48,8 +45,8 @@ func (s Search) query() index.Query {
 	return q
 }
 
-// exactCandidates finds by family name and birth date, current or past. What is
-// compared whole narrows it, so that the plan may take a better way.
+// exactCandidates selects candidates by birth date and current or past family name. It adds other exact criteria, so
+// that the planner can choose a better index.
 func (s Search) exactCandidates() [][]index.Criterion {
 	find := func(f index.Field) []index.Criterion {
 		return append([]index.Criterion{fitsOrEquals(f, s.families()), s.bornIn()}, s.narrowing()...)
@@ -61,8 +58,8 @@ func (s Search) exactCandidates() [][]index.Criterion {
 	return any
 }
 
-// narrowing returns the criteria beside the name that a composite may serve. With
-// history a value may be in either of two fields, which no one composite holds; of practices there is none.
+// narrowing returns the further criteria that a composite can serve. With history, a value may be in either of two
+// fields, which no composite covers; only the practice has no history.
 func (s Search) narrowing() []index.Criterion {
 	var all []index.Criterion
 	if s.practice != "" {
@@ -83,9 +80,8 @@ func (s Search) narrowing() []index.Criterion {
 	return all
 }
 
-// fuzzyCandidates finds by what sounds or starts like the family name, by the given
-// name as family name, by a given name that sounds like it beside a mistyped family
-// name, and by postcode: each with the birth date, which is never wrong (1.6.3).
+// fuzzyCandidates selects candidates by the sound or prefix of the family name, the sound of the given name in either
+// position, or the postcode. The birth date must always match.
 func (m *matcher) fuzzyCandidates() [][]index.Criterion {
 	var any [][]index.Criterion
 	born := m.bornIn()
@@ -96,8 +92,8 @@ func (m *matcher) fuzzyCandidates() [][]index.Criterion {
 	}
 	if m.family != "" {
 		m.findSounding(find)
-		// Family names that start with the first two letters of the asked one. A mistake in those two is found by its sound or by
-		// the given name's, or not at all: looking at all people of a birth date costs twenty times as many reads.
+		// Match the first two letters of the family name. A typo in those is found only phonetically, because reading
+		// all patients with the birth date costs twenty times as much.
 		var starts []string
 		for _, name := range append(m.families(), m.fuzzyFamily.fold) {
 			if letters := firstCharacters(name, start); !slices.Contains(starts, letters) {
@@ -124,8 +120,8 @@ func (m *matcher) fuzzyCandidates() [][]index.Criterion {
 	return any
 }
 
-// findSounding finds family names that sound like the asked one; one without a Latin
-// letter has no sound and is found as it is written.
+// findSounding selects similar-sounding family names. A name without Latin letters has no phonetic code, and is matched
+// as written.
 func (m *matcher) findSounding(find func(index.Criterion)) {
 	if codes := m.fuzzyFamily.sounds; len(codes) > 0 {
 		find(equals(fieldFamilySound, codes...))
@@ -135,8 +131,8 @@ func (m *matcher) findSounding(find func(index.Criterion)) {
 	find(equals(fieldPastFamily, m.families()...))
 }
 
-// families returns the family name as it was asked for and, where that is another, as a keyboard has it.
-// Search records have both, and those that earlier builds made the first alone.
+// families returns the family name as supplied and, if different, with normalised punctuation. Documents have both
+// forms, but those from earlier releases have only the first.
 func (s Search) families() []string {
 	if typed := index.Spell(s.family); typed != s.family && typed != "" {
 		return []string{s.family, typed}
@@ -159,10 +155,10 @@ func soundsOf(names []string) []string {
 	return codes
 }
 
-// bornIn is the birth date as a criterion: a day where it is one.
+// bornIn returns the criterion for the birth date.
 func (s Search) bornIn() index.Criterion { return s.birth.of(fieldBirth) }
 
-// of is the range as a criterion on a field.
+// of returns the range as a criterion on field f.
 func (r dateRange) of(f index.Field) index.Criterion {
 	if r.low == r.high {
 		return equals(f, r.low)
@@ -174,9 +170,8 @@ func equals(f index.Field, values ...string) index.Criterion {
 	return index.Criterion{Fields: []index.Field{f}, Op: index.Equal, Values: values}
 }
 
-// fitsOrEquals compares with a name or with a pattern. A question mark is none of
-// the contract's wildcards but one of the index's: of a pattern with one only the start is asked
-// for, and Check sees a few more.
+// fitsOrEquals returns the criterion for a name or pattern. The index treats ? as a wildcard and the API does not, so a
+// pattern that contains one is reduced to its prefix and left to Check.
 func fitsOrEquals(f index.Field, patterns []string) index.Criterion {
 	start, _, wild := strings.Cut(patterns[0], "*")
 	switch {

@@ -16,11 +16,11 @@ import (
 	"vertebra/index"
 )
 
-// crowd is how many people were born on the day of TestADefaultDate: more of them show what a search costs.
+// crowd is the number of patients in TestADefaultDate. Raise it to measure the cost of a search.
 var crowd = flag.Int("crowd", 1000, "people born on one day")
 
-// TestADefaultDate: among everybody who has the same date of birth, the search index finds with the narrow
-// conjunctions whom a walk through all of them finds, with the same scores.
+// TestADefaultDate checks that narrow conjunctions and a full scan give the same results and scores when all patients
+// share a birth date.
 func TestADefaultDate(t *testing.T) {
 	documents := documentsOf(t, *crowd)
 	engine, err := index.Open(index.Options{Dir: t.TempDir(), Profiles: []*index.Profile{demographics.Profile()}})
@@ -94,7 +94,7 @@ func TestADefaultDate(t *testing.T) {
 	}
 }
 
-// cpuTime is what the process has taken so far, which other work on the machine lengthens less than the clock's.
+// cpuTime returns the CPU time of the process, which other load affects less than elapsed time.
 func cpuTime(t *testing.T) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
@@ -103,7 +103,7 @@ func cpuTime(t *testing.T) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// bornAtDefault returns a search record with the date of birth of who has none. Field 2 is that date.
+// bornAtDefault returns a document with a placeholder birth date in field 2.
 func bornAtDefault(d index.Document) (at index.Document) {
 	for f, v := range d.All() {
 		if f == 2 {

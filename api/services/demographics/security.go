@@ -10,18 +10,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// The stored Patient's meta.security says how restricted a person is. A restriction ends only because a client ends it, so
-// whatever replaces the Patient passes one of these:
+// The stored Patient's meta.security alone determines its confidentiality. These rules ensure that a restriction ends
+// only when a client ends it explicitly:
 //
-//   - A load that names no confidentiality keeps the stored one (Seed.secure).
-//   - The record that stays of a merged person is at least as strict as those of the other numbers. NoteMerge raises it
-//     before the merge; a load that would lower it asks the others first (UnaskedError).
-//   - A newborn begins as the mother is (Newcomer.As).
+//   - A load that specifies no confidentiality keeps the stored one (Seed.secure).
+//   - A surviving record is at least as strict as the records merged into it. NoteMerge raises it before the merge, and
+//     a load that would lower it reads the others first (UnaskedError).
+//   - A newborn inherits the mother's confidentiality ([Newcomer.As]).
 //
-// Raising the stored record keeps reads at one lookup. A confidentiality that were put together when it is asked for
-// would cost each read a look for other numbers, which may be in other shards.
+// Raising the stored value keeps a read to one lookup. Computing it on demand would require reading the merged numbers,
+// which may be in other shards.
 
-// relabelled changes the confidentiality of a stored Patient, for rewrite.
+// relabelled returns a function for rewrite that changes the confidentiality.
 func relabelled(from, to people.Security) func(*fhir.Value, *Register) {
 	return func(patient *fhir.Value, _ *Register) {
 		if to != from {
@@ -30,7 +30,7 @@ func relabelled(from, to people.Security) func(*fhir.Value, *Register) {
 	}
 }
 
-// securityLabel is meta.security of a Patient of that confidentiality.
+// securityLabel returns the value of meta.security for a confidentiality.
 func securityLabel(s people.Security) *fhir.Value {
 	display := "very restricted"
 	switch s {
@@ -43,10 +43,9 @@ func securityLabel(s people.Security) *fhir.Value {
 		"code", string(rune(s)), "display", display))
 }
 
-// secure returns the seed with the confidentiality that the person is to have, old being the stored record: what the
-// seed says, else what is stored, and no less than that of the numbers that were merged into the person's. Those count
-// in the stored record already, so they are asked only where that is to be lowered or does not exist. The reads are
-// conditions of the load.
+// secure returns the seed with its effective confidentiality: the specified one, or else that of the stored record old,
+// and at least that of the merged numbers. The stored value already reflects those, so they are read only if it is
+// absent or would be lowered.
 func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 	var stored people.Security
 	if old.Version != 0 {
@@ -78,7 +77,7 @@ func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 	return s, err
 }
 
-// restrict gives the seed's Patient another confidentiality.
+// restrict sets the confidentiality of the seed's Patient.
 func (s *Seed) restrict(as people.Security) error {
 	patient, err := fhir.ParseJSON(s.body(1))
 	if err != nil {
@@ -90,11 +89,11 @@ func (s *Seed) restrict(as people.Security) error {
 	return nil
 }
 
-// UnaskedError is returned by Load for a person into whose number others were merged, and whose restriction would
-// end: the caller has AskMerged decided for each of the Numbers, and loads the seed that Asked returns.
+// UnaskedError means that Load needs the confidentiality of the numbers merged into the patient. The caller must run
+// AskMerged for each of Numbers, and then load the result of [Seed.Asked].
 type UnaskedError struct {
 	Numbers  []fhir.Number
-	since    uint64 // the version of the person's note of merged numbers
+	since    uint64 // the version of the list of merged numbers
 	security people.Security
 }
 
@@ -106,15 +105,15 @@ func (*UnaskedError) Error() string {
 // Is reports whether target is service.ErrAlone.
 func (*UnaskedError) Is(target error) bool { return target == service.ErrAlone }
 
-// Asked is the seed once the numbers that e names were asked; security is the strictest of their answers.
+// Asked returns the seed to load after e. security is the strictest result of AskMerged.
 func (s Seed) Asked(e *UnaskedError, security people.Security) Seed {
 	s.asked = &UnaskedError{since: e.since, security: security}
 	return s
 }
 
-// AskMerged returns the confidentiality that n adds to that of the seed's person: none where n is not merged into it.
-// It gives n's own note a new version, so that a merge of n that began before begins again. Otherwise that merge could
-// have raised the person's record before the load, and be made behind it.
+// AskMerged returns the confidentiality of n if it is merged into the seed's patient, and otherwise 0. It also rewrites
+// n's list of merged numbers, which restarts any merge of n in progress. That merge could otherwise raise the patient's
+// confidentiality before the load lowers it, and commit afterwards.
 func (s Seed) AskMerged(tx *txn.Tx, n fhir.Number) (people.Security, error) {
 	rec, _, err := tx.Get(people.Key(n))
 	if err != nil {
@@ -141,7 +140,7 @@ func restrictAgain(tx *txn.Tx, later record.Record) error {
 	return Restrict(tx, fhir.Number(later.Key.Subject), standing.Security)
 }
 
-// Restrict makes the record of n at least as strict as that. It changes nothing where it is, or where n is nobody's.
+// Restrict raises a patient's confidentiality to at least the given level. It ignores an unknown number.
 func Restrict(tx *txn.Tx, n fhir.Number, as people.Security) error {
 	rec, found, err := tx.Get(people.Key(n))
 	if err != nil || !found {

@@ -15,8 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestLoadKeepsARestriction: a load that says nothing of confidentiality keeps what is stored, in each way to say
-// nothing; one that says something is taken at its word.
+// TestLoadKeepsARestriction checks that a load changes the confidentiality only if it specifies one.
 func TestLoadKeepsARestriction(t *testing.T) {
 	as := func(security, pds string) string {
 		return resident{number: jane, names: named("usual", "Smith", "Jane"), birth: "1984-03-02", postcode: "LS1 6AE", security: security, pds: pds}.seed()
@@ -63,7 +62,8 @@ func TestLoadKeepsARestriction(t *testing.T) {
 	}
 }
 
-// TestNewcomerBeginsRestricted: a create that asks for a restriction gets it, and a newborn is at least as restricted as its mother.
+// TestNewcomerBeginsRestricted checks that a create can request a restriction, and that a newborn inherits the
+// mother's.
 func TestNewcomerBeginsRestricted(t *testing.T) {
 	for _, c := range []struct{ asked, mother, want string }{
 		{"", "", "U"}, {"U", "", "U"}, {"N", "", "U"}, {"R", "", "R"}, {"V", "", "V"},
@@ -107,8 +107,8 @@ func TestNewcomerBeginsRestricted(t *testing.T) {
 	}
 }
 
-// TestMergeBesideALoad: a person who is loaded for the first time, or as less restricted, while a restricted number is merged
-// into theirs, is looked at again. Else the load would end the restriction that the merge has just noted.
+// TestMergeBesideALoad checks that a load conflicts with a concurrent merge of a restricted number, whose restriction
+// it would otherwise end.
 func TestMergeBesideALoad(t *testing.T) {
 	parse := func(p resident) demographics.Seed {
 		p.names, p.birth = named("usual", "Smith", "Jane"), "1984-03-02"
@@ -140,9 +140,9 @@ func TestMergeBesideALoad(t *testing.T) {
 	}
 }
 
-// TestRestrictionEnded: the history of a record shows whose restriction ended, when, and whether a load said so.
+// TestRestrictionEnded checks when a restriction ended, and whether that was explicit.
 func TestRestrictionEnded(t *testing.T) {
-	for versions, want := range map[string]string{ // newest first; - says nothing
+	for versions, want := range map[string]string{ // newest first; - is unspecified
 		"U": "", "UU": "", "R": "", "RU": "", "VUR": "", "UR": "1 said", "-R": "1 silent", "U-V": "2 silent", "-UR": "2 said", "UU-": "",
 	} {
 		end, ended, err := demographics.RestrictionEnded(func(yield func(record.Record, error) bool) {

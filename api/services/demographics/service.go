@@ -50,8 +50,8 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
-			{Name: "demographics.UnnotedError", Is: service.Is[*UnnotedError], Fault: true}, // LoadMerged notes it
-			{Name: "demographics.UnaskedError", Is: service.Is[*UnaskedError], Fault: true}, // LoadMerged asks
+			{Name: "demographics.UnnotedError", Is: service.Is[*UnnotedError], Fault: true}, // LoadMerged handles it
+			{Name: "demographics.UnaskedError", Is: service.Is[*UnaskedError], Fault: true}, // LoadMerged handles it
 			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
 			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
 		}},
@@ -65,8 +65,7 @@ type server struct {
 	sandbox bool
 }
 
-// admitting is the service's admission to one operation, on the person that the path names; "" where it names none. Over gRPC
-// a body says its own content type.
+// admitting returns the admission check for an operation. number is the NHS number in the path, or "".
 func admitting(op Operation, number string, body *httpbody.HttpBody) service.Admission {
 	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		return Admit(op, Headers{
@@ -76,7 +75,7 @@ func admitting(op Operation, number string, body *httpbody.HttpBody) service.Adm
 	}
 }
 
-// typeOf is the content type of a request's body.
+// typeOf returns the content type of a request. Over gRPC, the body carries it.
 func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 	if t := body.GetContentType(); t != "" {
 		return t
@@ -103,7 +102,8 @@ func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelat
 	})
 }
 
-// asCovered is admission to Coverage. A call without a token says by the number that it asks about whose it is, in the sandbox.
+// asCovered wraps an admission check so that the sandbox treats a request without a token as coming from the patient
+// that it names.
 func (s *server) asCovered(admit service.Admission, about func() (string, error)) service.Admission {
 	if !s.sandbox {
 		return admit
@@ -115,7 +115,7 @@ func (s *server) asCovered(admit service.Admission, about func() (string, error)
 			}
 			number, err := about()
 			caller, known := access.PersonaCaller("patient-access:" + number)
-			if err != nil || !known { // the call says of nobody, which it is refused for
+			if err != nil || !known { // the handler rejects the missing number
 				caller, _ = access.PersonaCaller("patient-access")
 			}
 			return caller, nil
@@ -165,7 +165,7 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 				request.Retained = fhir.Number(tx.Subject())
 				return ReplaceCoverage(tx, request)
 			},
-			func(r record.Reader, o record.Outcome) (fhir.Answer, error) { // whatever has become of the person's number since
+			func(r record.Reader, o record.Outcome) (fhir.Answer, error) { // even if merged since
 				rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)
 				if err != nil {
 					return fhir.Answer{}, err

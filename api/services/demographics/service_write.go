@@ -32,16 +32,15 @@ func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientReq
 	})
 }
 
-// Begin returns the request with the time and the ids that its rule needs, and the number that it asks for, if the caller may.
+// Begin authorises the request, supplies its time and ID source, and returns the parsed NHS number.
 func (req PatchRequest) Begin(env *service.Env) (PatchRequest, fhir.Number, error) {
 	asked, err := Asked(OpUpdate, req.Caller, req.Number)
 	req.Requested, req.Now, req.NewID = req.Number, env.Now(), newIDs(env.Random)
 	return req, asked, err
 }
 
-// newIDs makes object ids: eight upper-case hexadecimal digits, random, since
-// ids that count would say how many there are. A source that fails repeats itself,
-// and the rules then tell the ids apart themselves.
+// newIDs returns a generator of object IDs: eight upper-case hexadecimal digits, random so that they reveal no count.
+// If the source fails, the IDs repeat, and the rules detect that.
 func newIDs(random io.Reader) func() string {
 	return func() string {
 		var bits [4]byte
@@ -73,7 +72,7 @@ func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessB
 			return fhir.Answer{}, err
 		}
 		newcomer, err := ParseBirth(body.GetData(), ignore, s.env.Now())
-		c.Audit().AddNamedPatients() // the mother too, though nothing of hers need be read
+		c.Audit().AddNamedPatients() // includes the mother, whose record may not be read
 		if err != nil {
 			return fhir.Answer{}, err
 		}
@@ -81,8 +80,8 @@ func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessB
 	})
 }
 
-// ReplayPatient answers a repeated request with the version of the Patient that
-// the first was answered with, as this caller may see it by now.
+// ReplayPatient returns the service.ReplayFunc for writes to a Patient. It responds with the version that the original
+// request wrote, redacted according to the current confidentiality.
 func ReplayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fhir.Answer, error) {
 	return func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 		key := people.Key(fhir.Number(o.Subject))
@@ -103,8 +102,7 @@ func ReplayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fh
 	}
 }
 
-// versionOf returns one version of a record. What keeps its history has it; a
-// record that does not, or was replaced by a load, is answered as it is now.
+// versionOf returns a version of a record, or the current version if that one is not retained.
 func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, error) {
 	now, ok, err := r.Get(key)
 	switch {

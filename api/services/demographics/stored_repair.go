@@ -9,22 +9,23 @@ import (
 	"vertebra/storage/record"
 )
 
-// Earlier builds stored people as the file of a load had them. Most of that is made up for by the search record
-// (Person.searched), and the Patient stays as clients have read it. But no search answer showed a name without a usual one
-// beside it, an address without a use, or a death without its day: Repair gives those the form that a load gives them now.
+// Earlier releases stored loaded patients without normalising them. Indexing compensates for most of that without
+// changing the Patient. But search results omit names without a suitable use, addresses without a use, and deaths
+// without a date, so Repair normalises those.
 
-// IsWhole reports whether a stored person has nothing that Repair would change.
+// IsWhole reports whether Repair would leave a Patient unchanged.
 func IsWhole(rec record.Record) bool {
 	patient, err := fhir.ParseJSON(rec.Body)
 	if err != nil {
-		return true // nothing can be done about it
+		return true // it cannot be repaired
 	}
 	before := patient.JSON()
 	repair(patient, nil)
 	return bytes.Equal(before, patient.JSON())
 }
 
-// Repair decides what a stored person gets, with a new version. It tells nobody, since nothing happened to the person.
+// Repair writes a normalised version of a Patient, if necessary. It emits no events, because the patient's details have
+// not changed.
 func Repair(tx *txn.Tx, n fhir.Number) error {
 	rec, found, err := tx.Get(people.Key(n))
 	if err != nil || !found || IsWhole(rec) {
@@ -36,6 +37,6 @@ func Repair(tx *txn.Tx, n fhir.Number) error {
 
 func repair(patient *fhir.Value, _ *Register) {
 	f := seedForm{Seed: &Seed{}, patient: patient}
-	_ = f.readDeath() // dates that cannot be stay as they are
+	_ = f.readDeath() // invalid dates are left unchanged
 	f.nameUses()
 }

@@ -15,7 +15,7 @@ import (
 	"vertebra/index"
 )
 
-// villager is a person in plain words, for a rule that shares no code with the search.
+// villager is a patient in a model that shares no code with the search.
 type villager struct {
 	number   string
 	families []string // the current name, then former ones
@@ -56,7 +56,7 @@ func quoted(texts []string) string {
 	return strings.Join(all, ",")
 }
 
-// request is a search in plain words.
+// request is a search in the model.
 type request struct {
 	family, first, second, low, high, gender, place, practice, phone string
 	history                                                          bool
@@ -80,7 +80,7 @@ func (r request) values() url.Values {
 	return v
 }
 
-// matches is contract 1.6 without fuzziness, said once more: case by case on the person.
+// matches is the reference implementation of a non-fuzzy search.
 func (r request) matches(v villager) bool {
 	known := func(all []string) []string {
 		if r.history {
@@ -112,7 +112,7 @@ func (r request) matches(v villager) bool {
 	return r.second == "" || r.first == "" && glob(strings.ToLower(r.second), strings.ToLower(v.given[0])) || r.first != "" && anyOf(rest, r.second)
 }
 
-// glob is the plainest wildcard match there is: try every length for a *.
+// glob is a naive backtracking wildcard matcher.
 func glob(pattern, s string) bool {
 	if pattern == "" {
 		return s == ""
@@ -151,8 +151,7 @@ func drawRequest(t *rapid.T) request {
 	return r
 }
 
-// TestSearchEqualsRule: candidates and Check together find exactly whom the plain rule
-// finds; a score is 1 without a wildcard and under 1 with one.
+// TestSearchEqualsRule compares the search with the model. A score is 1 exactly if there is no wildcard.
 func TestSearchEqualsRule(t *testing.T) {
 	numbers := []string{jane, jayne, merged, retained, hidden, joseph, anne, moved}
 	rapid.Check(t, func(t *rapid.T) {
@@ -195,7 +194,7 @@ func TestSearchEqualsRule(t *testing.T) {
 	})
 }
 
-// TestSearchesArePlanned: every search but a fuzzy one is served by postings alone.
+// TestSearchesArePlanned checks that postings alone serve every non-fuzzy search.
 func TestSearchesArePlanned(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := drawRequest(t)
@@ -210,8 +209,7 @@ func TestSearchesArePlanned(t *testing.T) {
 	})
 }
 
-// TestFuzzyRecall distorts real-looking people in the ways that contract 1.6.3 lists,
-// and counts who is still found.
+// TestFuzzyRecall distorts the names of synthetic patients, and counts how many are still found.
 func TestFuzzyRecall(t *testing.T) {
 	const n = 800
 	g, s := people.New(23), newShelf()
@@ -229,7 +227,7 @@ func TestFuzzyRecall(t *testing.T) {
 	for _, c := range []struct {
 		says    string
 		distort func(people.Person) (family, given string)
-		least   float64 // of those found
+		least   float64 // minimum recall
 	}{
 		{"nothing", func(p people.Person) (string, string) { return p.Family, p.Given[0] }, 1},
 		{"transposed", func(p people.Person) (string, string) { return p.Given[0], p.Family }, 1},
@@ -246,7 +244,7 @@ func TestFuzzyRecall(t *testing.T) {
 		found, asked := 0, 0
 		for _, p := range living[:300] {
 			if len([]rune(p.Family)) < 5 {
-				continue // a mistake in a short name makes another name
+				continue // a typo turns a short name into another name
 			}
 			family, given := c.distort(p)
 			asked++
@@ -267,7 +265,7 @@ func TestFuzzyRecall(t *testing.T) {
 	}
 }
 
-// exchanged is s with two neighbouring letters the other way round.
+// exchanged returns s with two adjacent letters swapped.
 func exchanged(s string, at int) string {
 	r := []rune(s)
 	if at+1 >= len(r) {
@@ -282,7 +280,7 @@ func leftOut(s string) string {
 	return string(r[:2]) + string(r[3:])
 }
 
-// TestFuzzyPrecision: somebody with neither name alike is nobody's match.
+// TestFuzzyPrecision checks that patients with dissimilar names do not match.
 func TestFuzzyPrecision(t *testing.T) {
 	const n = 2000
 	documents := documentsOf(t, n)
@@ -309,8 +307,7 @@ func TestFuzzyPrecision(t *testing.T) {
 	}
 }
 
-// FuzzParseSearch: whatever is sent gives a search or an issue, and a search gives
-// an answer for any document.
+// FuzzParseSearch checks that any query yields an issue, or a search that can check any document.
 func FuzzParseSearch(f *testing.F) {
 	for _, query := range []string{
 		"family=Smith&birthdate=eq2010-10-22", "family=Sm*t*&given=J*&birthdate=ge2010-01-01&birthdate=le2011-01-01&address-postalcode=LS1*",

@@ -16,7 +16,7 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// resident writes a seed. Parts are JSON members that come behind; pds stands beside.
+// resident builds a seed. more holds extra JSON fields of the Patient, and pds is the seed's pds object.
 type resident struct {
 	number, names, birth, gender, postcode, security string
 	more, pds                                        string
@@ -85,7 +85,7 @@ func TestNumbersOfTheTown(t *testing.T) {
 	}
 }
 
-// TestTrace is contract 1.6.1 and 1.6.3, line by line.
+// TestTrace covers each search parameter and matching rule.
 func TestTrace(t *testing.T) {
 	s := town(t)
 	for _, c := range []struct {
@@ -209,7 +209,7 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-// plus writes a query that is easy to read as a URL has it.
+// plus URL-encodes a readable query.
 func plus(query string) string {
 	values, rest := url.Values{}, ""
 	for part := range strings.SplitSeq(query, "&") {
@@ -227,7 +227,7 @@ func ids(bundle []byte) []string {
 	return all
 }
 
-// TestRefusals is contract 1.6.2 and 1.4: what is refused, with which words, in which order.
+// TestRefusals checks the texts and the order of search errors.
 func TestRefusals(t *testing.T) {
 	const (
 		minimum = "INVALID_SEARCH_DATA: Invalid search data provided - 'No searches were performed as the search criteria did not meet the minimum requirements'"
@@ -288,7 +288,6 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// boolToInt cuts the "=" of an empty query.
 func boolToInt(b bool) int {
 	if b {
 		return 1
@@ -308,7 +307,7 @@ func TestApplicationResultsRefusal(t *testing.T) {
 	}
 }
 
-// TestBundle is the shape of an answer (1.6.3): subset, restricted people, order, none.
+// TestBundle checks the fields and redaction of search results, and an empty result.
 func TestBundle(t *testing.T) {
 	s := town(t)
 	ask := func(query string, mode access.Mode) string {
@@ -350,7 +349,7 @@ func TestBundle(t *testing.T) {
 	}
 }
 
-// TestOrder: best first, then by number; a person who is hit twice counts once.
+// TestOrder checks that results are sorted by score and then number, with each patient once.
 func TestOrder(t *testing.T) {
 	s := town(t)
 	answer, err := s.trace(t, plus("_fuzzy-match=true&family=Smyth&given=Jane&birthdate=2010-10-22"), access.HealthcareWorker)
@@ -370,8 +369,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestRetainedRestricted: a merged record that is open must not give away that the
-// retained one, which is restricted, lives where was asked.
+// TestRetainedRestricted checks that an unrestricted merged record does not reveal a restricted patient's postcode.
 func TestRetainedRestricted(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: merged, names: named("usual", "Cuffe", "Jane"), birth: "1926-01-07", postcode: "DN20 0PQ", pds: `{"supersededBy":"` + retained + `"}`}.seed(),
@@ -386,7 +384,7 @@ func TestRetainedRestricted(t *testing.T) {
 	}
 }
 
-// TestScores holds the score to the samples of contract 1.6.3 and to its own promises.
+// TestScores compares scores with the public API's examples.
 func TestScores(t *testing.T) {
 	s := newShelf()
 	for _, p := range []resident{
@@ -437,7 +435,7 @@ func TestScores(t *testing.T) {
 	}
 }
 
-// TestLongGivenNames: five of 35 characters are found by all of them.
+// TestLongGivenNames searches by five given names of the maximum length.
 func TestLongGivenNames(t *testing.T) {
 	var given []string
 	for _, letter := range []string{"a", "e", "i", "o", "ž"} {
@@ -451,8 +449,7 @@ func TestLongGivenNames(t *testing.T) {
 	}
 }
 
-// TestDottedCapitals: the Turkish İ is one letter, also where a client sends it in two characters,
-// which its small letter is not.
+// TestDottedCapitals checks that the composed and decomposed forms of the Turkish İ match.
 func TestDottedCapitals(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "\u0130lker", "\u0130pek"), birth: "1970-01-01"}.seed())

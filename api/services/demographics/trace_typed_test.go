@@ -9,8 +9,8 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// TestNamesAsTheyAreTyped: an exact search finds a name whichever apostrophe, dash or blank it was recorded
-// with, and whichever is typed. Letters still have to be the same.
+// TestNamesAsTheyAreTyped checks that an exact search ignores variants of apostrophes, dashes and spaces, but not of
+// letters.
 func TestNamesAsTheyAreTyped(t *testing.T) {
 	for _, alike := range []struct{ families, given []string }{
 		{families: []string{"O'Leary", "O’Leary", "O‘Leary", "OʼLeary", "O`LEARY", "O´Leary", "O′Leary"}, given: []string{"Anne-Marie", "Anne‐Marie", "Anne‑Marie"}},

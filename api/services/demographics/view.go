@@ -10,41 +10,38 @@ import (
 	"vertebra/storage/record"
 )
 
-// The classes of what is in a Patient, as far as somebody may be kept from seeing
-// it. They are in stored outlines: never reused, never renumbered.
+// The classes by which the parts of a Patient are redacted. The numbers are stored in outlines, and must never change
+// or be reused.
 const (
-	// classOther: members that the contract does not name.
+	// classOther covers fields that the public API does not define.
 	classOther fhir.Class = 0
-	// classBase: resourceType, id, identifier and meta.
+	// classBase covers resourceType, id, identifier and meta.
 	classBase fhir.Class = 1
-	// className: usual, nickname and temp names; classFormerName all others.
+	// className covers usual, nickname and temp names, and classFormerName all others.
 	className       fhir.Class = 2
 	classFormerName fhir.Class = 3
 	classBirthDate  fhir.Class = 4
-	// classVital: gender, multiple birth and death.
+	// classVital covers gender, birth order and date of death.
 	classVital        fhir.Class = 5
 	classHomeAddress  fhir.Class = 6
 	classOtherAddress fhir.Class = 7
-	// classContact: telecom and emergency contacts.
-	classContact fhir.Class = 8
-	// classPractice: the general practitioner.
+	// classContact covers telecom and emergency contacts.
+	classContact  fhir.Class = 8
 	classPractice fhir.Class = 9
-	// classManaging: the managing organisation.
-	classManaging fhir.Class = 10
-	// classDeathNotification: that extension.
+	// classManaging covers the managing organisation.
+	classManaging          fhir.Class = 10
 	classDeathNotification fhir.Class = 11
-	// classPlace: extensions that say where somebody goes or comes from: pharmacies and
-	// the place of birth.
+	// classPlace covers the extensions for pharmacies and the place of birth.
 	classPlace fhir.Class = 12
-	// classConsent: for applications with access.SharingConsent only.
+	// classConsent is visible only to applications with access.SharingConsent.
 	classConsent fhir.Class = 13
-	// classExtension: all other extensions. One is a place and has no class of its own, since it is in
-	// many outlines as this: why somebody was removed from registration, such as a move to Scotland.
-	// Views that show no places leave it out when they are made.
+	// classExtension covers all other extensions. That includes the reason for removal from registration, which can
+	// reveal a move to Scotland, but already has this class in stored outlines. Views without classPlace remove it
+	// separately.
 	classExtension fhir.Class = 14
 )
 
-// classify gives a part of a Patient its class.
+// classify returns the class of a field or list item. itemised means that each item has its own class.
 func classify(member, item []byte) (class fhir.Class, itemised bool) {
 	switch string(member) {
 	case "resourceType", "id", "identifier", "meta":
@@ -95,10 +92,10 @@ func classifyItem(member string, item []byte) fhir.Class {
 	return classExtension
 }
 
-// plainView is what is seen of an unrestricted person.
+// plainView returns the visible classes of an unrestricted patient.
 func plainView() fhir.Classes { return everything &^ fhir.ClassesOf(classConsent) }
 
-// everything there may be in a Patient.
+// everything is the set of all classes.
 const everything = ^fhir.Classes(0)
 
 // plainViewOf is plainView for an application with those attributes.
@@ -109,21 +106,19 @@ func plainViewOf(told access.Attributes) fhir.Classes {
 	return plainView()
 }
 
-// restrictedView is what is seen of a restricted person: nothing that says where the
-// person is. It lists what is shown, so that a new class is hidden until somebody
-// decides; the managing organisation is hidden though contract 1.5 does not name it,
-// since it is a place. Nor is the reason for removal from registration shown, though it is of a class
-// that is: see classExtension.
+// restrictedView returns the visible classes of a restricted patient, which reveal no location. It is an allowlist, so
+// a new class is hidden by default. The managing organisation implies a location, and is hidden although the public API
+// does not require that. See also classExtension.
 func restrictedView() fhir.Classes {
 	return fhir.ClassesOf(classBase, className, classFormerName, classBirthDate, classVital,
 		classDeathNotification, classExtension)
 }
 
-// veryRestrictedView is what anybody sees of a very restricted person: that there is
-// one (contract 1.4).
+// veryRestrictedView returns the visible classes of a very restricted patient, which reveal only that the record
+// exists.
 func veryRestrictedView() fhir.Classes { return fhir.ClassesOf(classBase) }
 
-// viewOf is what the caller sees of a person of that confidentiality.
+// viewOf returns the classes that the caller may see at a confidentiality.
 func viewOf(caller access.Caller, s people.Security) fhir.Classes {
 	switch s {
 	case people.Unrestricted:
@@ -137,10 +132,9 @@ func viewOf(caller access.Caller, s people.Security) fhir.Classes {
 	return veryRestrictedView()
 }
 
-// View returns a version of a stored Patient as the caller may see it. What has been restricted
-// since is hidden: now is the newest version. Where the number stands for nobody or for somebody
-// else by now, it is seen only that there was one. The bytes are the stored ones when nothing is
-// hidden; do not change them.
+// View redacts a version of a Patient for the caller, using the stricter of its own confidentiality and that of the
+// current version, now. If the number has since been superseded or invalidated, only the identifiers and meta remain.
+// The result may alias the stored bytes, and must not be modified.
 func View(caller access.Caller, rec, now record.Record) ([]byte, error) {
 	a, err := attributesOf(rec)
 	if err != nil {
@@ -163,7 +157,7 @@ func SearchView(caller access.Caller, rec record.Record) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Restricted people are reduced for every caller; privileged applications get no address and no practice.
+	// Restricted patients are redacted for every caller. Privileged applications see no address or practice.
 	shown := fhir.ClassesOf(classBase, className, classBirthDate, classVital, classHomeAddress,
 		classContact, classPractice, classDeathNotification)
 	switch a.Security {
@@ -179,8 +173,7 @@ func SearchView(caller access.Caller, rec record.Record) ([]byte, error) {
 	return a.view(rec.Body, shown, caller.Attributes)
 }
 
-// view cuts a stored Patient down to what is shown. Who has no consent in it is shown as stored to
-// most callers.
+// view reduces a stored Patient to the given classes. It returns body itself if nothing is removed.
 func (a *attributes) view(body []byte, shown fhir.Classes, told access.Attributes) ([]byte, error) {
 	if !a.whole() || shown|fhir.ClassesOf(classConsent) != everything {
 		spliced, ok := fhir.Splice(make([]byte, 0, len(body)), body, a.Outline, shown)

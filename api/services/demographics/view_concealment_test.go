@@ -11,7 +11,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// ownRecord is a person's own record of a confidentiality, with where she lives.
+// ownRecord returns a shard with one Patient that has an address and the given confidentiality.
 func ownRecord(t *testing.T, code string) *shelf {
 	t.Helper()
 	seed, err := demographics.ParseSeed([]byte(`{"resource":{"resourceType":"Patient","id":"9990000042","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000042"}],
@@ -32,8 +32,8 @@ func ownRecord(t *testing.T, code string) *shelf {
 	return s
 }
 
-// TestCopies: what others have written about somebody says no more than the person's own record, wherever in a resource
-// it stands, and what it says of the person's care stays.
+// TestCopies checks that demographics embedded in other resources are redacted like the Patient, and that clinical data
+// remains.
 func TestCopies(t *testing.T) {
 	const copied = `{"resourceType":"Bundle","entry":[
 		{"fullUrl":"urn:p","resource":{"resourceType":"Patient","id":"p","text":{"div":"Jane May, LS1 6AE"},"birthDate":"1984-03-02","gender":"female","photo":[{"url":"me"}],"_birthDate":{"id":"time"},

@@ -11,13 +11,12 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// extensionRemoval is what the URL of a removal from registration ends in, with an older prefix too.
+// extensionRemoval is the suffix of the current and legacy URLs for a removal from registration.
 const extensionRemoval = "/Extension-PDS-RemovalFromRegistration"
 
 func isRemoval(url string) bool { return strings.HasSuffix(url, extensionRemoval) }
 
-// isInternalRemoval reports whether an extension says why a Patient was removed from
-// registration with a code that ordinary callers are not told (contract 1.8).
+// isInternalRemoval reports whether an extension has a confidential reason for removal from registration.
 func isInternalRemoval(extension []byte) bool {
 	if !isRemoval(fhir.MemberText(extension, "url")) {
 		return false
@@ -38,10 +37,9 @@ func publicRemoval(code string) bool {
 	return false
 }
 
-// withoutSecrets returns a Patient without what an application of those attributes is not told;
-// placeless also without a removal from registration, which says in which country somebody lives.
-// It is the one view that decodes: one person in thousands has such a reason for removal, few
-// applications read consents, and what is stored keeps all of it for those who may see it.
+// withoutSecrets redacts the reasons for removal and the consents that the application may not see. If placeless is
+// set, it drops the removal altogether, because it can reveal the patient's country. This is the only view that decodes
+// the JSON, and it is rarely needed.
 func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte, error) {
 	tree, err := fhir.ParseJSON(body)
 	if err != nil {
@@ -61,7 +59,7 @@ func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte
 	return tree.JSON(), nil
 }
 
-// untoldConsent: only yes and no are returned, whoever asks (contract 1.8).
+// untoldConsent reports whether e is a consent other than yes or no, which no caller may see.
 func untoldConsent(e *fhir.Value) bool {
 	if !strings.HasSuffix(e.Get("url").Str(), "/consent.html") {
 		return false

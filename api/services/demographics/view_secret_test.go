@@ -15,8 +15,8 @@ import (
 
 const consentURL = "https://hl7.org/fhir/R4/consent.html"
 
-// asked makes everybody's first extension say what they answered when asked for consent, and their
-// last, where there is one, why they were removed from registration.
+// asked returns an edit that sets a consent as the first extension, and a reason for removal from registration as the
+// last.
 func asked(consent, removal string) func(*fhir.Value) {
 	coding := func(code string) fhir.Property {
 		return fhir.Property{Name: "valueCodeableConcept", Value: fhir.NewObject(fhir.Property{Name: "coding",
@@ -35,8 +35,7 @@ func asked(consent, removal string) func(*fhir.Value) {
 	}
 }
 
-// TestAttributesTellMore: an application is told what its attributes say and nothing else
-// (contract 1.11).
+// TestAttributesTellMore checks that an application sees exactly what its attributes allow.
 func TestAttributesTellMore(t *testing.T) {
 	removals, consents := access.ConfidentialRemovals, access.SharingConsent
 	for _, c := range []struct {
@@ -70,8 +69,8 @@ func TestAttributesTellMore(t *testing.T) {
 	}
 }
 
-// TestAttributesOfWhoPatches: the client counts the extensions that it has read, and what it was
-// told of cannot be taken away.
+// TestAttributesOfWhoPatches checks that indexes include the extensions that attributes reveal, and that those cannot
+// be removed.
 func TestAttributesOfWhoPatches(t *testing.T) {
 	s := shelfWith(t, asked("1", "AFN"))
 	patch := func(operations string) (result, error) {

@@ -1,3 +1,3 @@
-// Package locator answers many reads and writes of people's records at a time, over gRPC alone, by the rules of the services that
-// hold them: service.Holder.
+// Package locator reads and writes patients' records in batches over gRPC. It has no storage of its own, and applies
+// the rules of the services that list their records in service.Hooks.Kinds.
 package locator

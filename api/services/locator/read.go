@@ -15,22 +15,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Kind is one kind of record held about a person.
+// Kind is one kind of patient record.
 type Kind struct {
 	service.Held
-	// Line is that of the operation of its service: whose tokens are for it.
+	// Line is the access rule of the equivalent operation in the owning service.
 	Line access.Line
 }
 
-// reading is a kind that is read for one call.
+// reading is the state of one kind during a request.
 type reading struct {
 	*Kind
 	service.Reading
-	// optional: the kind was not asked for by name, and is left out where it is refused.
+	// optional means that the client did not name the kind, so it is omitted if access is denied.
 	optional bool
 }
 
-// get reads what is held of a person.
+// get returns the task that reads a patient's records.
 func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) service.BatchTask {
 	number := selection.GetNhsNumber()
 	kinds, err := s.selected(caller, selection)
@@ -42,9 +42,8 @@ func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) serv
 	}
 }
 
-// selected are the kinds that a selection names. When it names none they are all that the caller may see: what is
-// refused to the caller's mode or token is then left out. Where that is everything, the refusal of the first is the
-// answer.
+// selected returns the kinds that a selection names or, by default, all that the caller may see. If the caller may see
+// none, it returns the first error.
 func (s *server) selected(caller access.Caller, selection *vertebrav1.Selection) ([]reading, error) {
 	if len(selection.GetKinds()) > len(vertebrav1.Kind_name) {
 		return nil, service.ErrNoOperation
@@ -75,8 +74,8 @@ func (s *server) selected(caller access.Caller, selection *vertebrav1.Selection)
 	return chosen, nil
 }
 
-// allowed refuses a caller who may not ask for a kind, or whose token is not for its service. A caller who may put records as they
-// are may read them so.
+// allowed checks that the caller may read a kind, and that the token covers its service. access.LoadScope covers every
+// service.
 func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
 	person := cmp.Or(k.Person, s.patients.Person)
 	if err := person.Asked(caller, number); err != nil {
@@ -88,16 +87,16 @@ func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
 	return service.ErrNoAccess
 }
 
-// read reads several kinds of one person at one position, and returns the number that they are held under. An error of any is the
-// answer.
+// read reads several kinds of record from one view, and returns the surviving NHS number. An error in any kind fails
+// the read.
 func (s *server) read(ctx context.Context, c service.Call, kinds []reading, number string) (by string, records []*vertebrav1.Record, err error) {
 	for i := range kinds {
-		// Before a shard is looked for: the number may be none.
+		// This also validates the number before it is used to find a shard.
 		if err := s.allowed(kinds[i].Kind, c.Caller(), number); err != nil {
 			return "", nil, err
 		}
 	}
-	// Begin the reading of each kind that has one, and leave out kinds that are refused unless they were asked for.
+	// Prepare each kind, omitting optional ones that reject the caller.
 	ready := kinds[:0]
 	for _, k := range kinds {
 		if k.Read != nil {
@@ -119,7 +118,7 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 			answer, err := s.answer(&kinds[i], r, caller, n)
 			if err != nil && errors.As(err, new(*people.SupersededError)) {
 				if unread := collect(r, kinds, n); unread != nil {
-					err = unread // alone: joined with the other it would be followed, and something left out
+					err = unread // not joined, or the merge would be followed with records missing
 				}
 			}
 			if err != nil {
@@ -153,7 +152,7 @@ func (s *server) answer(k *reading, r record.Reader, caller access.Caller, n fhi
 	return a, err
 }
 
-// collect has what is held under a superseded number brought along.
+// collect gathers the records stored under a superseded number.
 func collect(r record.Reader, kinds []reading, n fhir.Number) error {
 	for i := range kinds {
 		if kinds[i].Collect == nil {

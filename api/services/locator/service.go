@@ -29,8 +29,8 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// table: what is read by a batch its kind's service says, and what is written too. To put records as they are takes a permission
-// of its own.
+// table is the access policy. The owning services authorise the operations in a batch, and loading requires its own
+// scope.
 var table = access.Table{
 	batched("Get"), batched("GetMany"), batched("Write"), batched("Stream"), batched("PatchPerson"),
 	{Operation: "Leaders", Worker: access.Open, Application: access.Open, Privileged: access.Open},
@@ -45,7 +45,7 @@ type server struct {
 	vertebrav1.UnsafeLocatorServer
 	env   *service.Env
 	kinds []Kind
-	// patients are the people's own records.
+	// patients is the kind of Patient records.
 	patients *Kind
 }
 
@@ -110,7 +110,7 @@ func (s *server) Leaders(ctx context.Context, _ *vertebrav1.LeadersRequest) (*ve
 	return &vertebrav1.LeadersResponse{Leaders: leaders}, nil
 }
 
-// unknown is an operation that says nothing.
+// unknown is the task for an empty or unknown operation.
 var unknown = service.BatchTask{Name: "unknown", Refused: service.ErrNoOperation}
 
 // operation is the task for one operation of a stream.

@@ -10,7 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// put loads a resource as the service does whose type it is. What is of no other is a person.
+// put returns the task that loads a resource through the service that owns its type. Any other type is parsed as a
+// Patient.
 func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.BatchTask {
 	t := service.BatchTask{Name: "PutPerson", Writes: true}
 	if !table.Line("PutPerson").Admits(caller) {

@@ -1,8 +1,8 @@
-// Package quality knows what is wrong with each person's record, lists it for practices, and tells subscribers of serious issues
-// (contract deaths-and-data-quality.md, section 4).
+// Package quality tracks data quality issues in patients' records, lists them for practices, and notifies subscribers
+// of serious ones. See docs/quality.md.
 //
-// Beside each Patient stands a record of its issues, which is written in the same mutation. Only possible duplicates take a search,
-// and are noted afterwards. DESIGN.md has both.
+// A patient's issues are written atomically with the Patient. Possible duplicates require a search, and are updated
+// asynchronously as DESIGN.md describes.
 //
-// Everything is safe for concurrent use. An error for the client is an *fhir.Issue.
+// Client errors have the type *fhir.Issue.
 package quality

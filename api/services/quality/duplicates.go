@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// duplicateScore is from where on a person is another's possible duplicate. Scores are not symmetric, so those from
-	// candidateScore on are compared the other way round too.
+	// duplicateScore is the minimum score of a possible duplicate. Scores are not symmetric, so pairs that reach
+	// candidateScore are scored in both directions.
 	duplicateScore, candidateScore = 0.90, 0.80
-	// maxDuplicates bounds those that are noted for one person.
+	// maxDuplicates limits the duplicates stored for one patient.
 	maxDuplicates = 10
 	// A slot's queue of loaded patients gets its first turn within queueInterval. That turn checks firstBatch patients,
 	// which is all of a small load. Later turns check queueBatch patients every backlogInterval, because each turn costs
@@ -32,7 +32,7 @@ const (
 	checkCost = 700 * time.Microsecond
 )
 
-// Tasks implements service.Worker.
+// tasks returns the tasks that check one patient, process a slot's queue, and count all patients.
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{
 		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
@@ -48,24 +48,24 @@ func (s *server) tasks() map[record.Table]service.Task {
 	}
 }
 
-// ended is the timer of a job that has written its record itself, or has failed and is to be done again.
+// ended returns the timer for a job that writes its own record. An error causes a retry.
 func ended(err error) service.Timer {
 	return func(*txn.Tx, record.Key, time.Time) error { return err }
 }
 
-// detailsOf are what a person's duplicates are looked for by.
+// detailsOf returns the details by which a patient's duplicates are found.
 func detailsOf(patient []byte) matching.Details {
 	p := people.ParticularsOf(patient)
 	return matching.Details{Names: []matching.Name{{Family: p.Family, Given: p.FirstGiven()}}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
 }
 
-// check brings a person's possible duplicates up to date, and has those check theirs that are added or removed.
+// check updates a patient's possible duplicates, and schedules a check for each one added or removed.
 func (s *server) check(ctx context.Context, n fhir.Number) error {
 	if err := s.env.Scheduler.Spend(ctx, background.Quality, checkCost); err != nil {
 		return err
 	}
 	var read state
-	var own matching.Details // none for a number that is no person's own
+	var own matching.Details // empty for a superseded or invalidated number
 	err := s.env.Store.View(ctx, record.Subject(n), func(r record.Reader) error {
 		holder, err := people.HolderOf(r, n)
 		if err != nil {
@@ -92,7 +92,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 	}
 	var duplicates []fhir.Number
 	for _, other := range others {
-		// Both people's checks ask the same of the same two records, so they agree.
+		// The checks of both patients compute the same two scores, so they agree.
 		forth, err := s.matcher.Score(ctx, other, own)
 		if err != nil {
 			return err
@@ -123,10 +123,10 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 		}
 	}
 	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.hasCome(today(s.env.Now()))) {
-		return nil // as for nearly all loaded people
+		return nil // the usual case after a load
 	}
 	return s.update(ctx, n, func(mine *state) {
-		if mine.Asked != read.Asked || mine.Identity != read.Identity { // something has changed meanwhile
+		if mine.Asked != read.Asked || mine.Identity != read.Identity { // changed during the check
 			duplicates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(duplicates, mine.Duplicates))))
 			mine.Duplicates = duplicates[:min(len(duplicates), maxDuplicates)]
 			mine.ask()
@@ -137,7 +137,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 	})
 }
 
-// update changes a person's state.
+// update changes a patient's state in a transaction.
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
 	now := s.env.Now()
 	return s.env.Store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
@@ -161,24 +161,25 @@ var queueSubjects = sync.OnceValue(func() *[record.Slots]record.Subject {
 	return &all
 })
 
-// A queue is a head, which is due, and entries behind it. The body of the head says whether entries may be added without writing it.
+// A queue consists of a head record, which has the timer, and its entries. While the head is open, entries can be added
+// without writing it.
 const (
 	entryRest    = "e"
 	queueOpen    = "open"
 	queueClosing = "closing"
 )
 
-// head is the write of a queue's head.
+// head returns the write of a queue's head.
 func head(key record.Key, version uint64, body string, due time.Time) record.Write {
 	return record.Write{Key: key, Version: version, Body: []byte(body), Postings: []record.Posting{record.Due(due)}}
 }
 
-// enqueue adds a person to the queue of the person's slot. Loads into one slot do not conflict: only the first writes the head.
+// enqueue adds a patient to their slot's queue. Only the first load writes the head, so later ones do not conflict.
 func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
 	slot := person.Slot()
 	key := record.Key{Subject: queueSubjects()[slot], Table: record.QualityQueues}
 	old, _, err := tx.Get(key)
-	if string(old.Body) != queueOpen { // the slots take turns, so that their work is spread evenly
+	if string(old.Body) != queueOpen { // stagger the slots to spread the work
 		tx.Put(head(key, old.Version+1, queueOpen, now.Add(15*time.Second+queueInterval*time.Duration(slot)/record.Slots)))
 	}
 	key.Rest = entryRest
@@ -186,8 +187,8 @@ func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
 	return err
 }
 
-// workOff is the task of a queue's head. An entry may be added after a view that shows none, so an empty queue is closed in two
-// steps: once the head says closing, every load that saw it open conflicts, and the next view shows all entries.
+// workOff is the task of a queue's head. A scan cannot detect a concurrent append, so an empty queue is removed in two
+// steps. Marking the head as closing makes every load that saw it open conflict, so the next scan sees all entries.
 func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	queue, _, err := r.Get(key)
 	if err != nil {
@@ -218,7 +219,7 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 	}, nil
 }
 
-// workedOff removes some entries of a queue, and says when its next turn is.
+// workedOff returns the timer that deletes the processed entries, and reschedules or removes the queue.
 func workedOff(done []record.Write) service.Timer {
 	return func(tx *txn.Tx, key record.Key, now time.Time) error {
 		r := tx.Untracked() // a timer already depends on its own record

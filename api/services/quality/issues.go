@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/people"
 )
 
-// issue is one kind of thing that is wrong. The numbers are on disk: a new one goes at the end.
+// issue is a kind of data quality issue. The numbers are stored, so add new ones at the end.
 type issue int
 
 const (
@@ -31,13 +31,13 @@ const (
 	issueKinds
 )
 
-// codes are the issues' names in answers.
+// codes holds the names of the issues in responses.
 var codes = [issueKinds]string{
 	"no-birth-date", "default-birth-date", "placeholder-name", "no-address", "no-postcode", "pseudo-postcode", "no-mobile", "no-email",
 	"bad-phone", "no-practice", "implausible-age", "possible-duplicate", "unconfirmed",
 }
 
-// issues is a set, with a bit for each.
+// issues is a bit set.
 type issues uint32
 
 const (
@@ -47,7 +47,7 @@ const (
 
 func (s issues) has(i issue) bool { return s&(1<<i) != 0 }
 
-// with returns the set with an issue if that holds.
+// with returns s with i added if holds is true.
 func (s issues) with(i issue, holds bool) issues {
 	if holds {
 		return s | 1<<i
@@ -66,29 +66,29 @@ func (s issues) sorted() (all []issue) {
 	return all
 }
 
-// day is a date in Britain, counted from 1970; 0 is none.
+// day is a British date, in days since 1970. Zero means unset.
 type day int32
 
 const secondsOfDay = 24 * 60 * 60
 
-// dayOf is the day of a date that has no zone. Those up to 1970 are all the first.
+// dayOf converts a date without a time zone. Dates before 1970 become day 1.
 func dayOf(date time.Time) day { return day(max(1, date.Unix()/secondsOfDay)) }
 
 func today(now time.Time) day { return dayOf(fhir.BritishTime(now)) }
 
-// date is the day's midnight in UTC, by which it has begun in Britain.
+// date returns the day's midnight in UTC, by which time it has begun in Britain.
 func (d day) date() time.Time { return time.Unix(int64(d)*secondsOfDay, 0).UTC() }
 
 func (d day) String() string { return d.date().Format(time.DateOnly) }
 
-// hasCome reports whether d is a day, and not after another.
+// hasCome reports whether d is set and not after by.
 func (d day) hasCome(by day) bool { return d != 0 && d <= by }
 
-// assess returns the issues that a Patient has whatever the date, and the day from which its age is implausible.
+// assess returns the issues that do not depend on today's date, and the day on which the age becomes implausible.
 func assess(p people.Particulars) (found issues, tooOld day) {
 	birth, born := fhir.ParseDate(p.Birth)
 	if born {
-		// Of a birth date without its day the last day counts that it may mean.
+		// A partial birth date counts as its last possible day.
 		years, months, days := 115, 0, 1
 		switch birth.Precision {
 		case fhir.ToYear:
@@ -120,7 +120,8 @@ func assess(p people.Particulars) (found issues, tooOld day) {
 		with(noPractice, p.Practice == ""), tooOld
 }
 
-// isPlaceholder reports whether a name stands for one that was not known. One Chinese or Korean character is a whole name.
+// isPlaceholder reports whether a name is a placeholder or a single letter. One Chinese or Korean character is a valid
+// name.
 func isPlaceholder(name string) bool {
 	name = strings.Join(strings.Fields(name), " ")
 	if first, size := utf8.DecodeRuneInString(name); size == len(name) {

@@ -46,7 +46,7 @@ func TestAssess(t *testing.T) {
 	}
 }
 
-// FuzzQualityQuery: arguments are refused, or make a query that travels as the same again.
+// FuzzQualityQuery checks that query arguments are rejected or round-trip exactly.
 func FuzzQualityQuery(f *testing.F) {
 	for _, s := range []selection{{"A83008", serious, 20_000}, {on: 1}} {
 		q := s.query(5, lastNumber)

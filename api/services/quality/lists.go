@@ -19,19 +19,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// The fields of a state's search document. The numbers are on disk. People who are gone have no document.
+// The fields of a state's search document. The numbers are stored. Deceased, superseded and invalidated patients have
+// no document.
 const (
 	fieldNumber index.Field = 1
-	// fieldPractice is absent for restricted people, who are so in no practice's list or count.
+	// fieldPractice is absent for restricted patients, which excludes them from a practice's lists and counts.
 	fieldPractice index.Field = 2
-	// fieldIssues is the stored issues, fieldTooOld and fieldStale the days on which two more come, each as a number in base 36.
+	// fieldIssues holds the stored issues, and fieldTooOld and fieldStale the days on which the time-based ones begin.
+	// All are in base 36.
 	fieldIssues index.Field = 3
 	fieldTooOld index.Field = 4
 	fieldStale  index.Field = 5
 )
 
-// profile has one posting for a person's practice, and not one for each issue: every person pays for postings at each load, and a
-// practice has few enough patients to look at them all.
+// profile indexes by practice and not by issue. Every posting slows down loads, and a practice is small enough to scan.
 var profile = sync.OnceValue(func() *index.Profile {
 	return &index.Profile{Number: 110, Name: "quality", Composites: []index.Composite{
 		{Number: 11000, Parts: []index.Part{{Field: fieldPractice}, {Field: fieldNumber}}, Covers: true},
@@ -54,19 +55,20 @@ func (s state) document() index.Document {
 
 const (
 	queryName = "quality/1"
-	// foundAtOnce bounds one search. lastNumber is above every NHS number.
+	// foundAtOnce limits one search. lastNumber is the largest ten-digit number.
 	foundAtOnce = 5000
 	lastNumber  = 9_999_999_999
 )
 
-// selection is the people of a practice, or all where that is empty, who on a day have one of some issues, or all where that is none.
+// selection filters patients by practice, and by having any of some issues on a day. An empty practice or set matches
+// all.
 type selection struct {
 	practice string
 	having   issues
 	on       day
 }
 
-// query asks for those with numbers from low to high. A match is the number and the issues behind it; issuesOf reads it.
+// query selects the NHS numbers from low to high. issuesOf decodes its matches.
 func (s selection) query(low, high int64) *index.Query {
 	all := []index.Criterion{{Fields: []index.Field{fieldNumber}, Op: index.Range, Values: []string{fmt.Sprintf("%010d", low), fmt.Sprintf("%010d", high)}}}
 	if s.practice != "" {
@@ -110,13 +112,13 @@ type tally struct {
 	People int             `json:"people"`
 	Issues [issueKinds]int `json:"issues"`
 	AsOf   time.Time       `json:"asOf"`
-	// Partial: some people had no state yet, or the count has not ended.
+	// Partial means that the backfill had not finished when the count began.
 	Partial bool `json:"partial,omitempty"`
 	// Next is the first number that is not counted.
 	Next int64 `json:"next"`
 }
 
-// begin returns a tally of nothing, as of now.
+// begin returns an empty tally as of now.
 func (s *server) begin(ctx context.Context) (tally, error) {
 	whole := s.backfilled.Load()
 	if !whole {
@@ -129,7 +131,7 @@ func (s *server) begin(ctx context.Context) (tally, error) {
 	return tally{AsOf: s.env.Now().UTC().Truncate(time.Second), Partial: !whole}, nil
 }
 
-// add goes on counting the people of a practice, or all, to the last number or for about a time.
+// add continues counting the patients of a practice, or of all practices, until it finishes or has run for about most.
 func (t *tally) add(ctx context.Context, env *service.Env, practice string, most time.Duration) error {
 	began := time.Now()
 	return service.Sweep(ctx, env.Store, 0, t.Next, lastNumber, selection{practice: practice, on: today(t.AsOf)}.query, func(found []index.Match, upTo int64) bool {
@@ -146,7 +148,7 @@ func (t *tally) add(ctx context.Context, env *service.Env, practice string, most
 	})
 }
 
-// summary is a tally as it is answered.
+// summary is the response form of a tally.
 type summary struct {
 	Practice string             `json:"practice,omitempty"`
 	People   int                `json:"people"`
@@ -175,11 +177,11 @@ type census struct {
 
 var censuses = txn.Table[census]{ID: record.QualitySummaries}
 
-// countTime is how long the count of all people goes on at a time, and how long it rests then.
+// countTime is both the time slice of the count of all patients and the pause between slices.
 const countTime = 2 * time.Second
 
-// count returns the last count of all people, or before the first has ended what it has so far. The first question begins counting.
-// From then on the record's timer does, with goOn set: once a day, and every ten minutes while people lack their states.
+// count returns the latest complete count of all patients, or the first one's progress. The first request starts the
+// count, and the timer continues it with goOn set. It is repeated daily, or every ten minutes during the backfill.
 func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 	c, err := job.Load(ctx, s.env.Store, censuses, censuses.Key("quality/summary", ""))
 	if err != nil {

@@ -51,7 +51,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// table is who may do what. Lists and counts are for the practice's own users and the back office.
+// table is the access policy. Lists and counts are limited to the practice's users and the back office.
 var table = access.Table{
 	{Operation: "ReadIssues", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
 	{Operation: "ConfirmRecord", Worker: access.Open, Patient: access.Own, APIs: apis},
@@ -79,7 +79,7 @@ type server struct {
 	backfilled atomic.Bool
 }
 
-// personAsked returns the number in a call's path, if the caller may ask about it.
+// personAsked parses the NHS number in a path, and checks that the caller may access it.
 func personAsked(caller access.Caller, text string) (fhir.Number, error) {
 	n, valid := fhir.ReadNumber(text)
 	switch {
@@ -91,7 +91,7 @@ func personAsked(caller access.Caller, text string) (fhir.Number, error) {
 	return n, nil
 }
 
-// own is current for the rule of a call: it leads on from a superseded number, and refuses one that no person has.
+// own is like [current], but returns an error for a superseded, invalidated or unknown number.
 func own(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	holder, err := people.HolderOf(r, n)
 	switch {
@@ -169,7 +169,7 @@ func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityR
 	})
 }
 
-// practiceAsked returns the practice that a query names, if the caller may ask about it. It is empty for all people.
+// practiceAsked returns the practice in a query, or "" for all patients, and checks that the caller may access it.
 func practiceAsked(caller access.Caller, query map[string]string) (string, error) {
 	text, named := query["practice"]
 	practice := strings.ToUpper(text)
@@ -182,7 +182,7 @@ func practiceAsked(caller access.Caller, query map[string]string) (string, error
 	return practice, nil
 }
 
-// listedAtOnce bounds the people of a page that are read at a time.
+// listedAtOnce limits the concurrent reads for a page.
 const listedAtOnce = 16
 
 // ListIssues implements vertebrav1.QualityServer.
@@ -193,7 +193,7 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			return fhir.Answer{}, err
 		}
 		var found []index.Match
-		if asked.on = today(s.env.Now()); asked.having != 0 { // none: the code is not of the severity
+		if asked.on = today(s.env.Now()); asked.having != 0 { // 0 if the code and severity contradict each other
 			err = service.Sweep(ctx, s.env.Store, 0, from, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
 				found = append(found, more...)
 				return len(found) <= limit
@@ -216,7 +216,7 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			last, _ := issuesOf(found[limit-1])
 			page.Next = cursor(last)
 		}
-		// Whether a person may be listed is asked of the Patient itself, which also puts the access into the person's log.
+		// Recheck confidentiality on the Patient. The read also adds the patient to the audit entry.
 		steps := c.Store()
 		err = service.Parallel(ctx, len(page.People), listedAtOnce, func(ctx context.Context, i int) error {
 			number, has := issuesOf(found[i])
@@ -239,13 +239,13 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 	})
 }
 
-// cursor is where a page ends. It goes into URLs, so it is not written as an NHS number.
+// cursor encodes the end of a page. It appears in URLs, so it is not formatted as an NHS number.
 func cursor(number string) string {
 	n, _ := strconv.ParseInt(number, 10, 64)
 	return "p" + strconv.FormatInt(n, 36)
 }
 
-// parseList reads the query of a list. from is its lowest number.
+// parseList parses the parameters of a list. from is the lowest NHS number of the page.
 func parseList(parameters map[string][]string, caller access.Caller) (asked selection, from int64, limit int, err error) {
 	query, err := service.Query(parameters, "practice", "code", "severity", "limit", "after")
 	if err != nil {

@@ -16,34 +16,33 @@ import (
 	"vertebra/storage/record"
 )
 
-// state is what is stored beside a Patient. There is one for every person, so its members have short names.
+// state is the quality record of a patient. Every patient has one, so the JSON names are short.
 type state struct {
-	// Since has the day on which each issue came up, by its number; 0 for one that the person does not have. Issues that come
-	// with time alone may be missing: issuesOn adds them.
+	// Since holds the day on which each issue began, or 0. Time-based issues may be missing; issuesOn adds them.
 	Since     [issueKinds]day `json:"s"`
 	TooOld    day             `json:"o,omitempty"`
 	Changed   day             `json:"c"`
 	Confirmed day             `json:"f,omitempty"`
 	Practice  string          `json:"p,omitempty"`
-	// Gone: the person is dead, or the number superseded or invalidated. There are no issues then.
+	// Gone marks a deceased, superseded or invalidated patient, who has no issues.
 	Gone       bool `json:"g,omitempty"`
 	Restricted bool `json:"r,omitempty"`
 	// Serious is whether there was a serious issue when the state was written.
 	Serious bool `json:"x,omitempty"`
-	// Identity is a hash of what duplicates are found by, and Duplicates are those that were found.
+	// Identity is a hash of the details used to find Duplicates.
 	Identity   uint32        `json:"i"`
 	Duplicates []fhir.Number `json:"d,omitempty"`
-	// Asked, unless it is 0, is the version of the record that last asked for duplicates to be looked for.
+	// Asked is the version of this record that requested the pending duplicate check, or 0.
 	Asked uint64 `json:"a,omitempty"`
 
-	// stored is the record as it was read. It has its key also where there was none.
+	// stored is the record as it was read. Its key is set even if it did not exist.
 	stored record.Record
-	// later puts the check that was asked for off until the next round.
+	// later postpones the pending check to the next round.
 	later bool
 }
 
-// checkRound is how often changed people are checked for duplicates. The checks of a round share log entries, and a person who is
-// changed several times in one is checked once.
+// checkRound is the interval between duplicate checks of changed patients. The checks in a round share log entries, and
+// several changes to a patient need only one.
 const checkRound = 10 * time.Second
 
 func readState(r record.Reader, person record.Subject) (s state, err error) {
@@ -56,10 +55,10 @@ func readState(r record.Reader, person record.Subject) (s state, err error) {
 	return s, err
 }
 
-// stale is the day from which the record counts as unconfirmed.
+// stale returns the day on which the record becomes unconfirmed.
 func (s state) stale() day { return dayOf(max(s.Changed, s.Confirmed).date().AddDate(3, 0, 0)) }
 
-// issuesOn returns the person's issues on a day, and since when each is there.
+// issuesOn returns the patient's issues on a day, and when each began.
 func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 	if s.Gone {
 		return 0, since
@@ -77,7 +76,7 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 	return all, since
 }
 
-// after returns the state once a version of the Patient is written on a day.
+// after returns the state that results from writing a Patient on the given day.
 func (s state) after(patient record.Record, on day) (state, error) {
 	standing, err := people.StandingOf(patient)
 	if err != nil {
@@ -104,7 +103,7 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	return s, nil
 }
 
-// isPractice reports whether a text can be an ODS code in upper case.
+// isPractice reports whether code has the form of an upper-case ODS code.
 func isPractice(code string) bool {
 	return code != "" && len(code) <= 20 && !strings.ContainsFunc(code, func(r rune) bool { return (r < 'A' || r > 'Z') && (r < '0' || r > '9') })
 }
@@ -119,11 +118,11 @@ func (s *state) setDuplicates(numbers []fhir.Number, on day) {
 	}
 }
 
-// ask has the person's shard look for duplicates as soon as the state is written.
+// ask requests a duplicate check, which runs after the state is written.
 func (s *state) ask() { s.Asked = s.stored.Version + 1 }
 
-// write adds the state to a mutation, unless it is stored just so. With tell set, subscribers hear of a first serious issue, or that
-// the last has gone. version is the Patient's.
+// write stores the state if it has changed. If tell is set, it emits an event when the first serious issue appears or
+// the last one is resolved. version is the Patient's.
 func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error {
 	all, since := s.issuesOn(today(now))
 	s.Since[implausibleAge] = since[implausibleAge]
@@ -153,8 +152,9 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 	return nil
 }
 
-// follow keeps the state in step with a Patient that a mutation writes. A client's change is told, and duplicates are looked for in
-// the next round, for a new person at once. A load, which has neither a request id nor events, is not told, and waits in its slot's queue.
+// follow updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
+// checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID or
+// events, emits nothing and joins its slot's queue.
 func follow(tx *txn.Tx, now time.Time) error {
 	m := tx.Pending()
 	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
@@ -185,8 +185,8 @@ func follow(tx *txn.Tx, now time.Time) error {
 	return s.write(tx, now, !loaded, w.Version)
 }
 
-// current returns a person's state and Patient, with the condition that the Patient stays. The state of a person whom the backfill
-// has not reached is worked out. Without a Patient its version is 0.
+// current returns a patient's state and Patient record, whose version is 0 if it does not exist. It computes the state
+// if the backfill has not yet stored one.
 func current(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	patient, found, err := r.Get(people.Key(n))
 	if err != nil || !found {
@@ -201,7 +201,7 @@ func current(r record.Reader, n fhir.Number) (s state, patient record.Record, er
 	return s, patient, err
 }
 
-// backfill gives a person whom an earlier build stored a state, as a load would have on that day.
+// backfill creates the state of a patient stored by an earlier release, as a load would have done at the time.
 func backfill(of record.Record) (record.Subject, txn.Func) {
 	n := fhir.Number(of.Key.Subject)
 	return of.Key.Subject, func(tx *txn.Tx) error {

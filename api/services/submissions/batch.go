@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// A batch ends at batchLines lines or behind batchBytes. A name that may be searched for counts as nameCost lines more. A batch
-	// that is repeated must have the same lines, so a change of these needs a new cluster version.
+	// A batch ends on reaching batchLines or batchBytes. Each name to search for counts as nameCost extra lines. A
+	// repeated batch must have the same lines, so changing these requires a new cluster version.
 	batchLines, batchBytes, nameCost = 1024, 1 << 20, 1
-	// readers hides the round trips to shards that other nodes hold.
+	// readers is the number of concurrent reads, to hide the latency of remote shards.
 	readers = 16
-	// decisionBytes bounds the lines of one mutation: redirected references can make a resource twice as long as its line. stepBytes
-	// stands for the keys and conditions beside one.
+	// decisionBytes limits the input of one transaction, allowing for rewritten references to double its size.
+	// stepBytes estimates the keys and preconditions of one line.
 	decisionBytes, stepBytes = 192 << 10, 512
 )
 
@@ -55,8 +55,8 @@ func readBatch(ctx context.Context, w *background.Worker, f *file, organisation 
 	return lines, false, nil
 }
 
-// storeBatch gives the lines their verdicts, and returns when what they store is visible. People are read as they were at most age
-// ago. With errOvertaken it returns the stamp that was in the way.
+// storeBatch stores the lines and sets their results, and returns when the writes are visible. Matching reads data up
+// to age old. With job.ErrSuperseded, it returns the newer stamp that it found.
 func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, from sender, age time.Duration) (ahead uint64, err error) {
 	err = s.inStripes(ctx, len(lines), func(ctx context.Context, i int) error {
 		if l := lines[i]; l.id != "" && !l.deletes {
@@ -132,13 +132,13 @@ func holder(ctx context.Context, in people.ViewFunc, n fhir.Number) (matching.Re
 	return matching.Result{Outcome: matching.Matched, Step: matching.CrossCheck, Person: matching.Candidate{Number: h.Number}}, err
 }
 
-// settle makes the people's records say what the owners of claims do, after it has noted the people in the audit log.
+// settle writes the audit entry, and then updates the patients' records to match the owners.
 func (s *server) settle(ctx context.Context, claims []*claim, from sender) error {
 	var removals, stores []placement
 	for _, c := range claims {
 		removals, stores = c.placements(removals, stores)
 	}
-	// A decision that changes nothing is taken alone where this node does not lead, so those are left out beforehand.
+	// Filter out placements that change nothing, because a follower cannot batch empty transactions.
 	all, now, stale := slices.Concat(removals, stores), s.env.Now(), s.env.Store.Within(time.Second)
 	err := s.inStripes(ctx, len(all), func(ctx context.Context, i int) error {
 		p := &all[i]
@@ -178,7 +178,7 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 	return nil
 }
 
-// decisions makes one rule of all the steps that are about a subject, or several where they write much.
+// decisions groups steps into one transaction per subject, or several if they are large.
 type decisions struct {
 	rules []service.Update
 	open  map[record.Subject]*decision
@@ -189,7 +189,7 @@ type decision struct {
 	bytes int
 }
 
-// add adds a step that writes a line of so many bytes.
+// add adds a step that writes about the given number of bytes.
 func (all *decisions) add(subject record.Subject, bytes int, step txn.Func) {
 	d := all.open[subject]
 	if d == nil || d.bytes > decisionBytes {
@@ -207,7 +207,7 @@ func (all *decisions) add(subject record.Subject, bytes int, step txn.Func) {
 	d.steps, d.bytes = append(d.steps, step), d.bytes+bytes+stepBytes
 }
 
-// inStripes is Each with a goroutine for many calls: a read costs less than a goroutine's stack takes to grow.
+// inStripes is like service.Parallel, but reuses goroutines, because a read costs less than growing a new stack.
 func (s *server) inStripes(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
 	return service.Parallel(ctx, min(n, readers), readers, func(ctx context.Context, first int) (err error) {
 		for i := first; i < n && err == nil; i += readers {

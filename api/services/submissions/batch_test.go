@@ -25,7 +25,7 @@ import (
 
 var errLost = errors.New("the leader is lost")
 
-// unreliable is a cluster that now and then loses the answer to a decision, and makes the mutation later if its conditions hold.
+// unreliable is a store that sometimes loses a proposal, and applies it later if its preconditions still hold.
 type unreliable struct {
 	service.Store
 	service.Server
@@ -47,7 +47,7 @@ func (u *unreliable) UpdateMany(_ context.Context, changes []service.Update) (fa
 	for _, c := range changes {
 		if len(u.late) > 0 && u.dice.IntN(8) == 0 {
 			i := u.dice.IntN(len(u.late))
-			_ = u.shelf.Apply(u.late[i]) // its conditions may not hold
+			_ = u.shelf.Apply(u.late[i]) // its preconditions may fail
 			u.late = slices.Delete(u.late, i, i+1)
 			u.after()
 		}
@@ -65,10 +65,10 @@ func (u *unreliable) UpdateMany(_ context.Context, changes []service.Update) (fa
 	return failed
 }
 
-// TestBatchesAgainstAModel: batches are repeated until they succeed, earlier ones run again, and lost proposals arrive late. Each
-// line still has the verdict that it has in a map, and no resource is ever with two people.
+// TestBatchesAgainstAModel retries batches, replays old ones and delays proposals. Each line must have the model's
+// result, and no resource may ever belong to two patients.
 func TestBatchesAgainstAModel(t *testing.T) {
-	numbers := []string{"9995939339", "9993997404", "9000000009"} // the last is no person's
+	numbers := []string{"9995939339", "9993997404", "9000000009"} // the last is unknown
 	for seed := range uint64(150) {
 		u := &unreliable{shelf: recordtest.New(), dice: rand.New(rand.NewPCG(seed, 30))}
 		for _, n := range numbers[:2] {
@@ -132,7 +132,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 				if err != nil && !errors.Is(err, errLost) {
 					t.Fatalf("seed %d: %v", seed, err)
 				}
-				_, _ = run(u.dice.IntN(i + 1)) // by a node that has lost the file
+				_, _ = run(u.dice.IntN(i + 1)) // as a deposed leader would
 				lines, err = run(i)
 			}
 			for j, l := range lines {

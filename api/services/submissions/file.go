@@ -8,11 +8,11 @@ import (
 	"vertebra/api/framework/textlines"
 )
 
-// The limits of a file, once it is unpacked.
+// Limits on a file after decompression.
 const (
 	maxLines     = 10_000_000
 	maxFileBytes = 10 << 30
-	// maxLayers of gzip: a client may pack a message whose file is packed already.
+	// maxLayers limits nested gzip. A client may compress a message whose file is already compressed.
 	maxLayers = 2
 )
 

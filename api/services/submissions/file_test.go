@@ -18,7 +18,7 @@ import (
 	"vertebra/api/framework/textlines"
 )
 
-// zipped is gzip with a member for every so many bytes.
+// zipped compresses text into gzip members of the given size.
 func zipped(text []byte, level, member int) []byte {
 	var out bytes.Buffer
 	for part := range slices.Chunk(text, member) {
@@ -30,7 +30,7 @@ func zipped(text []byte, level, member int) []byte {
 	return out.Bytes()
 }
 
-// counted is a message that counts what is read of it.
+// counted is a message body that counts the bytes read.
 type counted struct {
 	bytes []byte
 	read  int
@@ -42,7 +42,7 @@ func (c *counted) stored(offset int64) io.Reader {
 	return io.TeeReader(bytes.NewReader(c.bytes[offset:]), c)
 }
 
-// linesOf reads a file in turns of so many calls of next, and keeps nothing between two turns but the place as JSON.
+// linesOf reads a file, resuming from a JSON-encoded position after every turn lines.
 func linesOf(t testing.TB, c *counted, turn int) (lines []string, err error) {
 	at, err := beginning(c.stored)
 	for err == nil {
@@ -185,7 +185,7 @@ func TestAFileIsRefusedAsAWhole(t *testing.T) {
 	}
 }
 
-// FuzzSubmittedFile: however a file is cut into turns it has the same lines, and what is stored of one is one line of JSON.
+// FuzzSubmittedFile checks that resuming never changes the lines, and that each stored resource is one line of JSON.
 func FuzzSubmittedFile(f *testing.F) {
 	for _, text := range []string{visit("1", `"9995939339"`, ""), "\xff\xfe{\x00}\x00\n\x00", traced} {
 		f.Add([]byte(text))

@@ -15,18 +15,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// line is a line of a file, as far as it has come.
+// line is a line of a file and its processing state.
 type line struct {
 	number int64
 	text   []byte
-	// id stands for the organisation and the identifier. A line that is refused has none.
+	// id is a hash of the organisation and the identifier. It is empty for a rejected line.
 	id      string
 	owner   record.Key
 	deletes bool
 	// resource has no subject, no id and no contained Patient, and content is its type and hash.
 	resource *fhir.Value
 	content  content
-	// details are the subject's. byNumber: they have an NHS number but no birth date. local is how the resource referred to its Patient.
+	// details describe the patient. byNumber means that they have an NHS number but no birth date. local is the
+	// reference to the contained Patient.
 	details  matching.Details
 	byNumber bool
 	local    string
@@ -39,13 +40,13 @@ type line struct {
 	retried bool
 }
 
-// content tells resources apart.
+// content is the fingerprint of a resource.
 type content struct {
 	kind string
 	hash [16]byte
 }
 
-// datesOf returns the members of a type that are dates or periods; nil for a type that is not taken.
+// datesOf returns the date and period fields of a resource type, or nil if the type is unsupported.
 func datesOf(kind string) []string {
 	switch kind {
 	case "Encounter":
@@ -109,10 +110,10 @@ func (l *line) parse(organisation string) reason {
 	return 0
 }
 
-// identify returns the id of a resource and the key of its owner. Both are on disk.
+// identify returns a resource's ID and the key of its owner. Both are stored, so the derivation must not change.
 //
-// An organisation's owners have 64 subjects, so that a batch takes few decisions. Within one they stand in the order of their
-// identifiers, which providers mostly count up: a seek near the last one costs a fraction of one at random.
+// An organisation's owners share 64 subjects, so that a batch needs few transactions. Within a subject they are sorted
+// by identifier, because providers mostly number sequentially and nearby seeks are much cheaper.
 func identify(organisation, system, value string) (id string, owner record.Key) {
 	const subjects, orderedBytes = 64, 40
 	var room [192]byte
@@ -124,7 +125,7 @@ func identify(organisation, system, value string) (id string, owner record.Key) 
 	}
 }
 
-// isEnteredInError looks at verificationStatus too: a Condition has no status.
+// isEnteredInError reports whether a resource is a deletion. A Condition says so in verificationStatus.
 func isEnteredInError(v *fhir.Value) bool {
 	is := func(code *fhir.Value) bool {
 		return strings.EqualFold(strings.TrimSpace(code.Str()), "entered-in-error")
@@ -154,7 +155,7 @@ func checkDate(name string, v *fhir.Value) reason {
 	return 0
 }
 
-// takeSubject moves what a resource says of its person into the line's details.
+// takeSubject removes the subject and the contained Patients from a resource, and extracts the details for matching.
 func (l *line) takeSubject(v *fhir.Value) reason {
 	subject := v.Get("subject")
 	reference := strings.TrimSpace(subject.Get("reference").Str())
@@ -180,7 +181,7 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 	if v.Delete("contained"); len(others) > 0 {
 		v.Set("contained", fhir.NewArray(others...))
 	}
-	// subject.reference is not read for a number: a provider's own ids of ten digits would pass the check one time in eleven.
+	// Ignore any number in subject.reference: one in eleven local ten-digit IDs would pass as an NHS number.
 	number, valid := fhir.ReadNumber(written)
 	switch {
 	case patient == nil && written == "":
@@ -202,13 +203,13 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 	return 0
 }
 
-// nhsNumberIn returns the value of an identifier that names the system of NHS numbers, or none.
+// nhsNumberIn returns an identifier's value if its system is absent or that of NHS numbers, and otherwise "".
 func nhsNumberIn(identifier *fhir.Value) string {
 	value := identifier.Get("value")
 	if system := strings.TrimSpace(identifier.Get("system").Str()); value == nil || value.Kind == fhir.KindNull || system != "" && !strings.EqualFold(system, people.NumberSystem) {
 		return ""
 	}
-	return strings.TrimSpace(value.Text) // also of a JSON number
+	return strings.TrimSpace(value.Text) // may be a JSON number
 }
 
 func detailsOf(patient *fhir.Value) matching.Details {
@@ -218,7 +219,7 @@ func detailsOf(patient *fhir.Value) matching.Details {
 			d.Number = n
 		}
 	}
-	// Matching takes the first name and the postcode for the current ones.
+	// Matching treats the first name in the list, and the postcode, as current.
 	var former []matching.Name
 	for _, name := range patient.Get("name").List() {
 		n := matching.Name{Family: clip(name.Get("family").Str()), Given: clip(name.Get("given").At(0).Str())}
@@ -240,7 +241,7 @@ func detailsOf(patient *fhir.Value) matching.Details {
 	return d
 }
 
-// clip bounds what is searched for, as the batch trace does.
+// clip trims a search value and truncates it, with the same limit as the batch trace.
 func clip(text string) string {
 	const most = 100
 	if text = strings.TrimSpace(text); len(text) <= most {
@@ -250,7 +251,7 @@ func clip(text string) string {
 	return string(runes[:min(len(runes), most)])
 }
 
-// body is the resource as it is stored with a person.
+// body returns the resource to store for a patient.
 func (l *line) body(person fhir.Number, now time.Time) []byte {
 	reference := "Patient/" + string(person)
 	resource := l.resource
@@ -278,7 +279,7 @@ func (l *line) body(person fhir.Number, now time.Time) []byte {
 	return append(b, `"}}}`...)
 }
 
-// redirect has all references to the contained Patient lead to the person, and drops the names beside them.
+// redirect replaces references to the contained Patient, and drops their display text.
 func redirect(v *fhir.Value, from, to string) {
 	if v.Get("reference").Str() == from {
 		v.Properties = []fhir.Property{{Name: "reference", Value: fhir.NewString(to)}}

@@ -68,7 +68,7 @@ func TestWhatIsStoredOfALine(t *testing.T) {
 	if l.owner.Subject != "activity/RR8/26" || !strings.HasPrefix(l.owner.Rest, "o-1\x00") {
 		t.Errorf("the owner is %s, %q", string(l.owner.Subject), l.owner.Rest)
 	}
-	// The id is on disk: another way to make it would store each resource a second time.
+	// Changing how the ID is derived would duplicate every stored resource.
 	want := `{"resourceType":"Observation","id":"07baa4e60f26ee5b532c6253ee55fe5a","meta":{"lastUpdated":"2026-11-04T12:00:00.000Z","source":"lab"},"identifier":[{"value":"o-1"}],"status":"final","code":{"text":"Weight"},` +
 		`"performer":[{"reference":"Patient/9993997404"}],"contained":[{"resourceType":"Device","id":"d"}],` +
 		`"subject":{"reference":"Patient/9993997404","identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9993997404"}}}`

@@ -12,25 +12,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxDepartures bounds those that an owner remembers. All but the last were carried out, unless files were given up half way.
+// maxDepartures limits the departures in an owner. All but the last are complete, unless a file was abandoned.
 const maxDepartures = 8
 
-// owner says what an organisation has under one identifier, and with whom.
+// owner records which resource an organisation has stored under an identifier, and for which patient.
 type owner struct {
-	// stamp is that of the last batch that had the identifier, and verdicts are those of its lines.
+	// stamp identifies the last batch with this identifier, and verdicts holds the results of its lines.
 	stamp    uint64
 	verdicts []verdict
-	// state numbers the changes. person is empty where nothing is stored.
+	// state counts the changes. person is empty if no resource is stored.
 	state   uint64
 	person  fhir.Number
 	content content
-	// departures are the people that the resource has left, the latest last.
+	// departures lists the patients from whom the resource was removed, oldest first.
 	departures []departure
-	// waits: a line was kept to be matched later. It may have expired.
+	// waits means that an unmatched line was kept for retries. It may have expired since.
 	waits bool
 }
 
-// departure says that a person has no resource of an earlier state.
+// departure records that a patient must not have any earlier state of the resource.
 type departure struct {
 	person fhir.Number
 	state  uint64
@@ -79,8 +79,8 @@ func encodeOwner(o owner, w *record.Write) error {
 	return nil
 }
 
-// become moves on to the next state, if it is another, and reports whether it is. A resource that changes its type is deleted
-// first: to readers it is another resource.
+// become sets the patient and content, and reports whether they changed. A resource whose type changes is removed
+// first, because readers see it as a different resource.
 func (o *owner) become(person fhir.Number, c content) bool {
 	if person == o.person && c == o.content {
 		return false
@@ -94,15 +94,16 @@ func (o *owner) become(person fhir.Number, c content) bool {
 	return true
 }
 
-// claim is the lines of a batch that have one identifier, in their order.
+// claim holds the lines of a batch that share an identifier, in order.
 type claim struct {
 	lines []*line
-	// owner is as the decision has left it. changed: the decision gave it a new state, which no person has yet.
+	// owner is the result of the transaction. changed means that it has a new state, which no patient's records reflect
+	// yet.
 	owner   owner
 	changed bool
 }
 
-// decide gives each line its verdict, and adds to a mutation the state that the last one leaves.
+// decide computes the result of each line, and writes the owner's final state.
 func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (err error) {
 	key, o := c.lines[0].owner, &c.owner
 	c.changed = false
@@ -112,7 +113,7 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 	case o.stamp > stamp:
 		return job.ErrSuperseded
 	case o.stamp == stamp && len(o.verdicts) == len(c.lines):
-		owners.Put(tx, key, *o) // again, since a follower proves a mutation sooner than a read
+		owners.Put(tx, key, *o) // unchanged, but a follower confirms a write faster than a read
 		return nil
 	}
 	var before record.Record
@@ -129,7 +130,7 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 		case v.outcome == unmatched:
 		case l.deletes && (person != "" || waits):
 			v.outcome = deleted
-		case l.person == person && l.content == held: // also the deletion of nothing
+		case l.person == person && l.content == held: // includes deleting an absent resource
 			v.outcome = unchanged
 		case person != "":
 			v.outcome = replaced
@@ -149,17 +150,18 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 	return nil
 }
 
-// placement brings a person's records up to a state of an owner: it stores a line, or without one removes the resource.
+// placement applies an owner's state to a patient. It stores line or, if that is nil, removes the resource.
 type placement struct {
 	person fhir.Number
 	id     string
 	state  uint64
 	line   *line
-	// needed: it is known not to have been made yet.
+	// needed means that the placement is known not to have been applied.
 	needed bool
 }
 
-// placements returns what follows from the owner's state. There is nothing to store where that is none of the claim's lines.
+// placements appends the removals and the store that the owner's state requires. It adds no store if the content comes
+// from an earlier batch.
 func (c *claim) placements(removals, stores []placement) (_, _ []placement) {
 	o, id := &c.owner, c.lines[0].id
 	for _, d := range o.departures {
@@ -178,8 +180,8 @@ func (p placement) bytes() int {
 	return len(p.line.text)
 }
 
-// add adds the placement to a mutation, unless the person has that state or a later one. Once it adds nothing it never will, so
-// a view of any age can tell.
+// add applies the placement, unless the patient has that state or a later one. That condition is permanent, so a stale
+// view can establish it.
 func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	key := record.Key{Subject: record.Subject(p.person), Table: record.Activities, Rest: p.id}
 	fenceKey := record.Key{Subject: key.Subject, Table: record.ActivityOwners, Rest: p.id}

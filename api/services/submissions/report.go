@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// reason is why a line is not stored; 0 for none. The numbers are on disk.
+// reason is why a line was not stored, or 0. The numbers are stored.
 type reason uint8
 
 const (
@@ -32,7 +32,7 @@ const (
 	badContent
 )
 
-// words returns the code and the text of the report. A text repeats nothing that was sent.
+// words returns the code and the text for the report. The text never quotes the input.
 func (r reason) words() (code, text string) {
 	const kept = " The line is kept for 30 days and tried again each night."
 	switch r {
@@ -72,7 +72,7 @@ func (r reason) words() (code, text string) {
 	return "json", "The line is not one JSON object in UTF-8, or has a member twice."
 }
 
-// outcome is what became of a line. The numbers are on disk.
+// outcome is the effect of a line. The numbers are stored.
 type outcome uint8
 
 const (
@@ -90,22 +90,22 @@ func (o outcome) String() string {
 	return [...]string{"stored", "replaced", "unchanged", "deleted", "refused", "unmatched"}[o]
 }
 
-// verdict is what the report says of a line.
+// verdict is the result of a line.
 type verdict struct {
 	outcome outcome
 	reason  reason
-	// step found the person; 0 for none.
+	// step is the matching step that found the patient, or 0.
 	step matching.Step
 }
 
-// maxListed is how many lines a report names.
+// maxListed limits the lines listed in a report.
 const maxListed = 10_000
 
 // report counts the lines of a file.
 type report struct {
 	Counts [outcomes]int64                 `json:"counts"`
 	ByStep [matching.Algorithmic + 1]int64 `json:"steps"`
-	// Faults has a line's number and its reason, as varints, for each of the Listed.
+	// Faults holds Listed pairs of a line number and a reason, as varints.
 	Listed int    `json:"listed,omitempty"`
 	Faults []byte `json:"faults,omitempty"`
 	Notes  notes  `json:"notes,omitzero"`

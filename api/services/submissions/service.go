@@ -18,7 +18,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// The mailbox that is read, and the workflows of a file and its report.
+// The service's mailbox, and the workflows of a file and its report.
 const (
 	mailbox        = "X26HC038"
 	fileWorkflow   = "DSP_SUBMISSION"
@@ -26,9 +26,9 @@ const (
 )
 
 const (
-	// turnTime is after how long a turn begins nothing further: it has half a minute in all.
+	// turnTime is the time slice for starting new steps. The whole turn times out after 30 seconds.
 	turnTime = 10 * time.Second
-	// surveyBytes is how much of a file is surveyed between two saves.
+	// surveyBytes is how much of a file is validated between checkpoints.
 	surveyBytes = 64 << 20
 	// lineCost estimates the CPU time to store one line after it has been parsed.
 	lineCost = 50 * time.Microsecond
@@ -72,7 +72,7 @@ func (c Config) New(env *service.Env) service.Module {
 type server struct {
 	env   *service.Env
 	index matching.Index
-	// storing is full while a batch is stored. Files take turns at it.
+	// storing is a semaphore that lets one batch run at a time.
 	storing               chan struct{}
 	lines, files, retries *prometheus.CounterVec
 }
@@ -91,20 +91,20 @@ func (s *server) receive(ctx context.Context, l service.Letter) error {
 	return err
 }
 
-// The phases of a file. The words are on disk.
+// The phases of a file. The values are stored.
 const (
 	surveying = "surveying"
 	storing   = "storing"
 	reporting = "reporting"
 )
 
-// progress is how far an organisation's file has come. The record stays when the file is done, for its Stamp.
+// progress is the state of an organisation's current file. It outlives the file, to preserve Stamp.
 type progress struct {
-	// Message is the file's id.
+	// Message is the message ID of the file.
 	Message string `json:"message"`
 	Phase   string `json:"phase"`
 	At      place  `json:"at"`
-	// Stamp is that of the next batch.
+	// Stamp is the sequence number of the next batch.
 	Stamp uint64 `json:"stamp"`
 	// Surveyed counts the lines that are not blank.
 	Surveyed int64  `json:"surveyed,omitempty"`
@@ -114,7 +114,7 @@ type progress struct {
 // progresses holds one checkpoint for each organisation.
 var progresses = txn.Table[progress]{ID: record.Submissions}
 
-// turn goes on with the steps in the package's comment.
+// turn continues the steps in the package comment for one time slice.
 func (s *server) turn(ctx context.Context, l service.Letter) error {
 	began := time.Now()
 	patience := min(s.env.Now().Sub(l.Arrived).Abs()/8, time.Second)
@@ -128,7 +128,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	}
 	p := &c.State
 	if p.Message != l.ID {
-		// Asked after the progress was read, so that a turn which comes too late cannot begin its file again.
+		// Check the queue after loading the checkpoint, so that a delayed turn cannot restart a finished file.
 		ahead, err := l.Ahead(ctx, p.Message)
 		if err != nil || ahead > 0 {
 			l.Later(time.Duration(ahead)*time.Second/20 + patience)
@@ -160,7 +160,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	return err
 }
 
-// survey reads on in a file of which nothing is stored yet.
+// survey validates the next part of the file, and saves the checkpoint.
 func (s *server) survey(ctx context.Context, l service.Letter, c *job.Checkpoint[progress]) error {
 	p := &c.State
 	why, err := p.survey(l.Stored)
@@ -177,7 +177,8 @@ func (s *server) survey(ctx context.Context, l service.Letter, c *job.Checkpoint
 	return err
 }
 
-// survey reads surveyBytes, and returns why the file is refused as a whole. At its end the phase is storing.
+// survey reads up to surveyBytes, and returns any reason to reject the whole file. At the end of the file it starts the
+// storing phase.
 func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) {
 	if p.At.Offset == 0 {
 		p.At, err = beginning(stored)
@@ -208,7 +209,7 @@ func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) 
 	return 0, err
 }
 
-// storeNext stores the next batch, unless other files hold it up until the turn is over.
+// storeNext stores the next batch, unless the time slice ends while it waits for other files.
 func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, c *job.Checkpoint[progress], began time.Time) error {
 	p := &c.State
 	over := time.NewTimer(turnTime - time.Since(began) + time.Millisecond)
@@ -226,10 +227,10 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, c *jo
 	if err != nil {
 		return err
 	}
-	// Views that are no older than the turn show all that was acknowledged before the file was sent.
+	// A view no older than this turn includes every write acknowledged before the file was sent.
 	ahead, err := s.storeBatch(ctx, lines, p.Stamp, from, min(time.Since(began), time.Second))
 	if errors.Is(err, job.ErrSuperseded) {
-		// If the progress is still this turn's, the stamp is left from a batch that ran while a sandbox was reset.
+		// If the save succeeds, no other turn is ahead, and the stamp is left over from a sandbox reset.
 		p.Stamp = ahead + 1
 		return errors.Join(err, c.Save(ctx, s.env.Store, nil))
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	day      = 24 * time.Hour
 	keepTime = 30 * day
-	// The night is from nightBegins UTC on. Lines are spread over it by their keys.
+	// The nightly retry window, in UTC. Lines are spread over it by key.
 	nightBegins, nightLasts = time.Hour, 4 * time.Hour
 )
 
@@ -30,16 +30,16 @@ func (s sender) caller() access.Caller {
 	return access.Caller{Mode: "mailbox", Application: s.mailbox, Organisation: s.organisation}
 }
 
-// kept is an unmatched line. It lies beside its owner, and changes with it.
+// kept is an unmatched line. It has the same subject as its owner, and is written with it.
 type kept struct {
-	// stamp is that of its batch.
+	// stamp identifies the line's batch.
 	stamp uint64
 	until time.Time
 	from  sender
 	text  []byte
 }
 
-// keptKey is given the key of an owner, or of a kept line.
+// keptKey returns the key of an owner's unmatched line.
 func keptKey(of record.Key) record.Key {
 	return record.Key{Subject: of.Subject, Table: record.Unmatched, Rest: of.Rest}
 }
@@ -62,7 +62,7 @@ func decodeKept(rec record.Record) (k kept, err error) {
 	return k, err
 }
 
-// write keeps the line until the next night, or its end.
+// put stores the line, with a timer for the next retry or its expiry.
 func (k kept) put(tx *txn.Tx, of record.Key, now time.Time) {
 	due := now.Truncate(day).Add(nightBegins + time.Duration(xxhash.Sum64String(of.Rest)%uint64(nightLasts)).Truncate(time.Second))
 	if !due.After(now) {
@@ -74,7 +74,7 @@ func (k kept) put(tx *txn.Tx, of record.Key, now time.Time) {
 	keptLines.Put(tx, keptKey(of), k, record.Due(due))
 }
 
-// Tasks implements service.Worker: an unmatched line is tried again.
+// tasks returns the task that retries an unmatched line.
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 		tried, _, err := keptLines.Get(r, key)
@@ -107,12 +107,12 @@ func (s *server) tasks() map[record.Table]service.Task {
 	}}
 }
 
-// retry matches a kept line, stores it if it has a person now, and reports whether it is done with. The line stays until then: if
-// its owner does not wait any more, an earlier try has matched it and may not have stored it.
+// retry matches a line again, stores it on success, and reports whether it can be deleted. If the owner is no longer
+// waiting, an earlier attempt matched the line but may not have stored it, so that step is repeated.
 func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
 	l := &line{text: k.text, retried: true}
 	if l.parse(k.from.organisation) != 0 {
-		return false, nil // a later build may refuse what an earlier one kept
+		return false, nil // this release may reject what an earlier one accepted
 	}
 	if err := s.match(ctx, l, time.Second); err != nil {
 		return false, err

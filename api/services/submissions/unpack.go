@@ -12,23 +12,23 @@ import (
 	"github.com/klauspost/compress/flate"
 )
 
-// errDamaged: the file begins as gzip does and cannot be unpacked to its end. Trying again would not help.
+// errDamaged means that a gzip file is truncated or corrupt. A retry would not help.
 var errDamaged = errors.New("submissions: damaged gzip")
 
 const (
-	// checkpointBytes is how much is unpacked between two checkpoints, and so about how much a turn unpacks a second time.
+	// checkpointBytes is the decompressed distance between checkpoints, and roughly the work that resuming repeats.
 	checkpointBytes = 256 << 10
-	// maxStretch bounds what is read and unpacked without a checkpoint, which can only be taken where a deflate block ends. A block
-	// counts blockCost more, since its end copies the window.
+	// maxStretch limits the bytes read and produced without a checkpoint, which is possible only at the end of a
+	// deflate block. Each block counts as blockCost extra bytes, because its end copies the window.
 	maxStretch, blockCost = 256 << 20, 1 << 10
 )
 
-// checkpoint is a point from which a gzip stream can be unpacked. The zero one is its beginning.
+// checkpoint is a position from which decompression can resume. The zero value is the start.
 type checkpoint struct {
-	// In and Out are the offsets in the packed and the unpacked bytes.
+	// In and Out are the compressed and decompressed offsets.
 	In  int64 `json:"in,omitempty"`
 	Out int64 `json:"out,omitempty"`
-	// Inside: it is between two blocks of a member, and not in front of one. CRC and Size are the member's so far.
+	// Inside means that the position is within a gzip member, whose running totals are CRC and Size.
 	Inside bool   `json:"inside,omitempty"`
 	Bit    uint8  `json:"bit,omitempty"`
 	Window []byte `json:"window,omitempty"`
@@ -36,14 +36,15 @@ type checkpoint struct {
 	Size   uint32 `json:"size,omitempty"`
 }
 
-// stream is the bytes of a file, under any number of layers of gzip.
+// stream reads a file through any number of gzip layers.
 type stream interface {
 	io.Reader
-	// checkpoints returns what openStream needs to begin at an offset that has been read. Offsets do not fall from call to call.
+	// checkpoints returns what openStream needs to resume at an offset already read. Offsets must not decrease between
+	// calls.
 	checkpoints(offset int64) []checkpoint
 }
 
-// openStream begins at an offset of the unpacked file. from has a checkpoint for each layer, the innermost first.
+// openStream opens a file at a decompressed offset. from has a checkpoint for each layer, innermost first.
 func openStream(stored func(offset int64) io.Reader, from []checkpoint, offset int64) (stream, error) {
 	if len(from) == 0 {
 		return plain{stored(offset)}, nil
@@ -68,7 +69,7 @@ type plain struct{ io.Reader }
 
 func (plain) checkpoints(int64) []checkpoint { return nil }
 
-// packed counts what a gunzip reads, and keeps the error that is not the fault of the bytes.
+// packed counts the compressed input, and records I/O errors to distinguish them from corruption.
 type packed struct {
 	stream
 	offset int64
@@ -90,7 +91,7 @@ func (p *packed) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// gunzip unpacks the members of a gzip stream, one after the other. It exists because gzip.Reader cannot begin in the middle.
+// gunzip decompresses a multi-member gzip stream. Unlike gzip.Reader, it can resume from a checkpoint.
 type gunzip struct {
 	packed packed
 	in     *bufio.Reader
@@ -99,7 +100,8 @@ type gunzip struct {
 	member    io.Reader
 	out       int64
 	crc, size uint32
-	// taken are the checkpoints, in their order. pending lacks its CRC: a block ends before its last bytes are read.
+	// taken holds the checkpoints in order. pending still lacks its CRC, because a block ends before its last bytes are
+	// read.
 	taken   []checkpoint
 	pending *checkpoint
 	err     error
@@ -135,7 +137,7 @@ func (g *gunzip) isDue(out int64) bool {
 	return g.pending == nil && out-g.taken[len(g.taken)-1].Out >= checkpointBytes
 }
 
-// beginMember returns io.EOF where no member follows.
+// beginMember starts the next member, or returns io.EOF.
 func (g *gunzip) beginMember() error {
 	if _, err := g.in.Peek(1); err != nil {
 		return err
@@ -154,7 +156,8 @@ func (g *gunzip) beginMember() error {
 
 func (g *gunzip) inflate(at checkpoint) {
 	from := flate.InflateCheckpoint{CompressedOffset: at.In, UncompressedOffset: at.Out, BitOffset: at.Bit, Window: at.Window}
-	// flate counts a byte twice that it has read ahead of a stored block. At the end of such a block it holds none, so the excess shows.
+	// flate counts a byte twice if it read it ahead of a stored block. Nothing is buffered at the end of such a block,
+	// so the excess can be measured there.
 	var excess int64
 	g.member = flate.NewReaderOpts(g.in, flate.WithResumeFrom(from), flate.WithEobCallback(func(end flate.InflateCheckpoint) {
 		excess = max(excess, end.CompressedOffset-g.position())
@@ -164,7 +167,7 @@ func (g *gunzip) inflate(at checkpoint) {
 	}))
 }
 
-// sum takes note of unpacked bytes.
+// sum adds decompressed bytes to the checksum, and completes a pending checkpoint.
 func (g *gunzip) sum(b []byte) {
 	if p := g.pending; p != nil && p.Out <= g.out+int64(len(b)) {
 		before := b[:p.Out-g.out]
