@@ -2,9 +2,7 @@ package events
 
 import "vertebra/api/framework/access"
 
-// table is who may do what: whoever has the permission, but a patient (contract 3.1 and 3.2). Which
-// scope messages need their interaction says, which event types may be published the
-// permission.
+// table is the access policy. Patients have no access. CheckHeaders and MayPublish check the scopes.
 var table = access.Table{
 	asked("CreateSubscription"), asked("ReadSubscription"), asked("DeleteSubscription"), asked("PublishMessage"), asked("PublishSignal"),
 	{Operation: "ListEventTypes", Worker: access.Open, Application: access.Open, Privileged: access.Open},
@@ -19,5 +17,5 @@ func subscriber(operation string) access.Line {
 	return access.Line{Operation: operation, Worker: access.Open, Application: access.Open, Privileged: access.Open, Needs: []string{SubscribeScope}}
 }
 
-// Rules is the table of who may do what.
+// Rules returns the access policy of both services.
 func Rules() access.Table { return table }

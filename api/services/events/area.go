@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Area is where a postcode, or a practice, lies.
+// Area identifies the administrative areas of a postcode or practice.
 type Area struct {
 	// Authority is the code of the local authority, CCG that of the commissioning group.
 	Authority string `json:"authority,omitempty"`
@@ -18,7 +18,7 @@ type Area struct {
 	Country string `json:"country,omitempty"`
 }
 
-// The codes of the countries (contract 3.1).
+// The ONS country codes.
 const (
 	england        = "E92000001"
 	wales          = "W92000004"
@@ -28,8 +28,8 @@ const (
 	isleOfMan      = "M83000003"
 )
 
-// countryOf is the country of a postcode by the letters that it begins with, "" where it is in none of
-// them. Postcodes of a border are told apart by the Areas that an operator loads.
+// countryOf infers the country from a postcode's leading letters, or returns "". Postcodes near a border need areas
+// that an operator has loaded.
 func countryOf(p postcode) string {
 	switch p.outward[:len(p.outward)-len(strings.TrimLeft(p.outward, letters))] {
 	case "":
@@ -67,9 +67,8 @@ func countryOf(p postcode) string {
 	return england
 }
 
-// postcode is a postcode, or the start of one, in its two parts: E1 and 7AA. The inward part of a whole one
-// is its last three characters, so that E1 7AA lies in E1 whether or not it is written with its blank, and
-// never in E17.
+// postcode is a full or partial postcode, split into parts such as E1 and 7AA. The inward part of a full postcode is
+// its last three characters, so E17AA is in E1 and not in E17.
 type postcode struct{ outward, inward string }
 
 const inwardLength = 3 // a digit and two letters
@@ -86,8 +85,8 @@ func parsePostcode(text string) postcode {
 	return postcode{outward: plain}
 }
 
-// key is the postcode's name in the table: without its blank, but where a sector such as E1 7 would
-// read as the district E17.
+// key returns the postcode's key in the table. It omits the space, unless a sector such as E1 7 would then look like
+// the district E17.
 func (p postcode) key() string {
 	if len(p.inward) == 1 && len(strings.TrimLeft(p.outward, letters)) == 1 {
 		return p.outward + " " + p.inward
@@ -95,8 +94,8 @@ func (p postcode) key() string {
 	return p.outward + p.inward
 }
 
-// starts are the keys of all areas that a postcode may lie in, the smallest first: itself, its sector, its
-// district, the districts that this one is a part of (EC1 of EC1A), and its letters.
+// starts yields the keys of the areas that contain a postcode, smallest first: itself, its sector, its district, the
+// enclosing district (EC1 for EC1A) and its letters.
 func (p postcode) starts(yield func(key string) bool) {
 	for ; p.inward != ""; p.inward = p.inward[:len(p.inward)-1] {
 		if !yield(p.key()) {
@@ -154,16 +153,15 @@ func (a *Areas) Put(key record.Key, body []byte) {
 	}
 }
 
-// practicePrefix tells practices from postcodes in the table.
+// practicePrefix starts the keys of practices.
 const practicePrefix = "practice/"
 
-// AreasSubject is whose all records of the table are.
+// AreasSubject is the subject of all area records.
 const AreasSubject = record.ControlPrefix + "areas"
 
 var areaTable = txn.Table[Area]{ID: record.Areas}
 
-// SetArea decides where a postcode or the start of one lies; practice is set instead for
-// a practice. A zero area takes the record away.
+// SetArea sets the area of a practice or, if that is empty, of a full or partial postcode. A zero area deletes it.
 func SetArea(tx *txn.Tx, postcode, practice string, area Area) error {
 	key := record.Key{Subject: AreasSubject, Table: record.Areas, Rest: parsePostcode(postcode).key()}
 	if practice != "" {
@@ -198,7 +196,7 @@ func (a *Areas) OfPostcode(text string) Area {
 	return Area{Country: countryOf(p)}
 }
 
-// ofPractice is the commissioning group of a practice.
+// ofPractice returns the commissioning group of a practice.
 func (a *Areas) ofPractice(practice string) string {
 	a.mu.RLock()
 	defer a.mu.RUnlock()

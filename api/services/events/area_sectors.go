@@ -143,8 +143,8 @@ func decodeSector(body []byte) (*unitAreas, error) {
 	return units, nil
 }
 
-// LoadSectors returns the mutation that adds the postcodes of the sectors to the table of areas. Postcodes that are
-// stored and not listed keep their areas, and a sector that does not change is not written.
+// LoadSectors adds the sectors' postcodes to the table of areas. Other stored postcodes keep their areas, and an
+// unchanged sector is not written.
 func LoadSectors(tx *txn.Tx, sectors []Sector) error {
 	if len(sectors) > MaxSectors {
 		return fmt.Errorf("%w: a request may have at most %d sectors", ErrInvalidSector, MaxSectors)

@@ -7,8 +7,7 @@ import (
 	"vertebra/api/services/events"
 )
 
-// TestWhereAPostcodeLies: the smallest area that has the postcode counts, and one that only begins with the
-// same characters does not have it.
+// The smallest enclosing area wins. Sharing a prefix with an area is not enough.
 func TestWhereAPostcodeLies(t *testing.T) {
 	set := map[string]string{
 		"E1": "Tower Hamlets", "E17": "Waltham Forest", "LS1": "Leeds", "LS16": "Adel", "LS1 5": "a sector", "LS1 4AP": "a postcode",
@@ -34,7 +33,7 @@ func TestWhereAPostcodeLies(t *testing.T) {
 	}
 }
 
-// TestCountryOfAPostcode: pseudo-postcodes stand for a country, or for none of ours.
+// A pseudo-postcode stands for a UK country or for none.
 func TestCountryOfAPostcode(t *testing.T) {
 	const england, wales, scotland, ulster, islands, man = "E92000001", "W92000004", "S92000003", "N92000002", "L93000001", "M83000003"
 	for postcode, want := range map[string]string{

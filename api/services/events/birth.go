@@ -7,13 +7,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// A birth is told to those who asked about the mother, and to organisations. What is
-// known of the mother, and who asked about her, is in her shard, which need not be the
-// newborn's. So where the notification names her the newborn's shard tells hers, and
-// she decides on all of it: then a mailbox that is due the birth for both reasons gets
-// one copy. Without her number it reaches organisations only (contract 3.1).
+// A birth is sent to the mother's subscribers and to generic subscriptions. If the notification names the mother, the
+// baby's shard relays the event to hers, which matches both kinds, so that a mailbox with both gets one copy. Otherwise
+// only generic subscriptions match.
 
-// birthDetail is what the mother's shard is told.
+// birthDetail is the payload that is relayed to the mother's shard.
 type birthDetail struct {
 	ID           string            `json:"id"`
 	Number       string            `json:"number"`
@@ -43,7 +41,7 @@ func (o *occasion) describeBirth() bool {
 	return true
 }
 
-// describeRelayed is a birth in the mother's shard.
+// describeRelayed decodes a birth in the mother's shard.
 func (o *occasion) describeRelayed() bool {
 	var d birthDetail
 	if err := json.Unmarshal(o.fact.Detail, &d); err != nil {

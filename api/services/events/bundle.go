@@ -22,7 +22,7 @@ const (
 	nationalBody   = directoryPrefix + "X26"
 )
 
-// bundle is a message Bundle in the making.
+// bundle builds a message Bundle.
 type bundle struct {
 	o       *occasion
 	event   string
@@ -30,14 +30,13 @@ type bundle struct {
 	entries []*fhir.Value
 }
 
-// bundle is the message that tells of a fact of our own under the name of an event:
-// the resources that the public examples have (contract 3.1). All ids in it follow from
-// the event's, so that a copy that is sent again is the same copy.
+// bundle renders a demographic event as a message, with the resources of the published examples. All IDs derive from
+// the event's ID, so rendering it again gives the same bytes.
 func (o *occasion) bundle(event string) *fhir.Value {
 	b := &bundle{o: o, event: event}
 	id := b.uuid()
 	header := b.uuid()
-	b.entries = append(b.entries, nil) // the header, which names the focus
+	b.entries = append(b.entries, nil) // reserved for the header, which needs the focus
 	focus := b.resources()
 	b.entries[0] = entry(header, b.header(header, focus))
 	return fhir.Object("resourceType", "Bundle", "id", id,
@@ -54,7 +53,7 @@ func entry(id string, resource *fhir.Value) *fhir.Value {
 	return fhir.Object("fullUrl", "urn:uuid:"+id, "resource", resource)
 }
 
-// add puts a resource into the bundle: its type, then members. It returns its id.
+// add appends a resource with the given field names and values, and returns its ID.
 func (b *bundle) add(id, kind string, members ...any) string {
 	v := fhir.Object("resourceType", kind, "id", id, "meta", profile(careConnect+kind+"-1"))
 	v.Properties = append(v.Properties, fhir.Object(members...).Properties...)
@@ -80,7 +79,7 @@ func concept(codings ...*fhir.Value) *fhir.Value {
 	return fhir.Object("coding", fhir.NewArray(codings...))
 }
 
-// header is the MessageHeader.
+// header returns the MessageHeader.
 func (b *bundle) header(id, focus string) *fhir.Value {
 	o := b.o
 	about := o.people.after
@@ -102,7 +101,7 @@ func (b *bundle) header(id, focus string) *fhir.Value {
 		"focus", fhir.NewArray(reference(focus)))
 }
 
-// routing is by whom and when born a receiver files the message.
+// routing returns the extension by which a receiver identifies the patient.
 func routing(p person) *fhir.Value {
 	parts := fhir.NewArray(
 		fhir.Object("url", "nhsNumber", "valueIdentifier", fhir.Object("system", numberSystem, "value", p.number)))
@@ -115,7 +114,7 @@ func routing(p person) *fhir.Value {
 	return fhir.Object("url", spineExtension+"RoutingDemographics-1", "extension", parts)
 }
 
-// humanName is the usual name as STU3 messages have it.
+// humanName returns the patient's usual name in STU3 form, or nil.
 func humanName(p person) *fhir.Value {
 	var chosen gjson.Result
 	gjson.GetBytes(p.body, "name").ForEach(func(_, n gjson.Result) bool {
@@ -131,7 +130,7 @@ func humanName(p person) *fhir.Value {
 		"given", parsed(chosen.Get("given")), "prefix", parsed(chosen.Get("prefix")))
 }
 
-// parsed is a part of a stored Patient as a Value; nil when it is not there.
+// parsed converts a field of a stored Patient. It returns nil if the field is absent.
 func parsed(r gjson.Result) *fhir.Value {
 	if !r.Exists() {
 		return nil
@@ -143,7 +142,7 @@ func parsed(r gjson.Result) *fhir.Value {
 	return v
 }
 
-// resources adds what stands behind the header and returns the id of the focus.
+// resources adds the resources after the header, and returns the ID of the focus.
 func (b *bundle) resources() (focus string) {
 	switch b.o.family {
 	case fact.GPChange:
@@ -152,7 +151,7 @@ func (b *bundle) resources() (focus string) {
 		b.service(nationalBody)
 		patient := b.uuid()
 		focus = b.communication(b.o.people.after, patient)
-		// The address that was left, and the one that was moved to.
+		// The old address comes first.
 		list := fhir.Array(
 			address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
 			address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
@@ -167,7 +166,7 @@ func (b *bundle) resources() (focus string) {
 	return b.recordChange()
 }
 
-// service is that of demographics, provided by an organisation.
+// service adds the HealthcareService that represents the demographics service.
 func (b *bundle) service(provider string) {
 	const types = spineCodes + "EMS-HealthcareServiceType-1"
 	b.add(b.uuid(), "HealthcareService",
@@ -176,7 +175,7 @@ func (b *bundle) service(provider string) {
 		"type", fhir.NewArray(concept(coding(types, "PDS", "Personal Demographics Service"))))
 }
 
-// communication is the focus: that a Patient of the bundle is told of.
+// communication adds the Communication that is the message's focus.
 func (b *bundle) communication(p person, patient string) string {
 	about := reference(patient)
 	// FAMILY, Given.
@@ -186,8 +185,7 @@ func (b *bundle) communication(p person, patient string) string {
 		"payload", fhir.NewArray(fhir.Object("contentReference", about)))
 }
 
-// patient adds a Patient: identifier, name, gender and birth date, and what more the
-// event says.
+// patient adds a Patient with its identifier, name, gender, birth date and any further fields.
 func (b *bundle) patient(id string, p person, members ...any) string {
 	pairs := []any{"identifier", fhir.NewArray(fhir.Object("extension", fhir.NewArray(fhir.Object("url", careExtension+"NHSNumberVerificationStatus-1",
 		"valueCodeableConcept", concept(coding("https://fhir.hl7.org.uk/STU3/CareConnect-NHSNumberVerificationStatus-1", "01", "Number present and verified")))),
@@ -200,7 +198,6 @@ func (b *bundle) patient(id string, p person, members ...any) string {
 	return b.add(id, "Patient", append(pairs, members...)...)
 }
 
-// organisation adds one by its code.
 func (b *bundle) organisation(id, ods, name string) string {
 	members := []any{"identifier", fhir.NewArray(fhir.Object("system", odsSystem, "value", ods))}
 	if name != "" {
@@ -209,7 +206,7 @@ func (b *bundle) organisation(id, ods, name string) string {
 	return b.add(id, "Organization", members...)
 }
 
-// changeOfGP: the Patient with the practice, and the registration that has ended.
+// changeOfGP adds the Patient, the new practice and the registration that has ended.
 func (b *bundle) changeOfGP() (focus string) {
 	now, before := b.o.people.after, b.o.people.before
 	b.service(nationalBody)
@@ -235,7 +232,7 @@ func (b *bundle) changeOfGP() (focus string) {
 	return focus
 }
 
-// home is the address at which the person lives.
+// home returns an array with the patient's home address, or nil.
 func (b *bundle) home(p person) *fhir.Value {
 	if a := address(homeAddress(gjson.GetBytes(p.body, "address")), "home"); a != nil {
 		return fhir.NewArray(a)
@@ -251,7 +248,7 @@ func address(a gjson.Result, use string) *fhir.Value {
 		"postalCode", parsed(a.Get("postalCode")), "period", parsed(a.Get("period")))
 }
 
-// death: informal (1), formal (2) or removed (U).
+// death adds the resources of a death notification.
 func (b *bundle) death() (focus string) {
 	p := b.o.people.after
 	patient, body := b.uuid(), b.uuid()
@@ -268,7 +265,7 @@ func (b *bundle) death() (focus string) {
 	return focus
 }
 
-// deathStatus is the code of a death notification; U when it was taken back.
+// deathStatus returns 1 for an informal notification, 2 for a formal one, or U if it was removed.
 func deathStatus(p person) (code string) {
 	gjson.GetBytes(p.body, "extension").ForEach(func(_, e gjson.Result) bool {
 		if strings.HasSuffix(e.Get("url").Str, "DeathNotificationStatus") {
@@ -282,7 +279,7 @@ func deathStatus(p person) (code string) {
 	return code
 }
 
-// recordChange: who it is, and who changed it. Of a superseded number it is that one.
+// recordChange adds the Patient and a Provenance. For a merge, the Patient has the superseded number.
 func (b *bundle) recordChange() (focus string) {
 	focus = b.uuid()
 	b.patient(focus, b.o.people.after)

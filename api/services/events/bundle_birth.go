@@ -8,8 +8,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// birth: the newborn, the mother where her number is known, what was measured, where,
-// and who told (contract 3.1).
+// birth adds the baby, the mother if she is known, the measurements, the place and the notifier.
 func (b *bundle) birth() (focus string) {
 	baby, mother, n := b.o.people.after, b.o.mother, b.o.notification
 	child, woman, relation, authority := b.uuid(), b.uuid(), b.uuid(), b.uuid()
@@ -49,7 +48,7 @@ func (b *bundle) birth() (focus string) {
 	return focus
 }
 
-// babyExtensions are the place of birth and the ethnic category.
+// babyExtensions returns the place of birth and the ethnic category, or nil.
 func (b *bundle) babyExtensions() *fhir.Value {
 	list := fhir.NewArray()
 	gjson.GetBytes(b.o.people.after.body, "extension").ForEach(func(_, e gjson.Result) bool {
@@ -70,7 +69,7 @@ func (b *bundle) babyExtensions() *fhir.Value {
 	return list
 }
 
-// episode adds a part of an organisation in the birth, and the organisation.
+// episode adds an organisation, and an EpisodeOfCare for its role in the birth.
 func (b *bundle) episode(child, code, display, organisation, ods, name string) {
 	if ods == "" {
 		return
@@ -81,7 +80,7 @@ func (b *bundle) episode(child, code, display, organisation, ods, name string) {
 	b.organisation(organisation, ods, name)
 }
 
-// measured is the value of an observation: the member's name and what it is.
+// measured is the value[x] field of an Observation.
 type measured struct {
 	member string
 	value  *fhir.Value

@@ -6,38 +6,37 @@ import (
 	"unicode"
 )
 
-// Lifecycle is how far an event type is on its way out.
+// Lifecycle is the support stage of an event type.
 type Lifecycle string
 
-// The stages of an event type's life (contract 3.1). What is not said to be otherwise is Active.
+// The stages. The default is Active.
 const (
 	Active Lifecycle = ""
-	// Deprecated: a new subscription is accepted with a warning.
+	// Deprecated means that new subscriptions get a warning.
 	Deprecated Lifecycle = "deprecated"
-	// NoLongerSupported: a new subscription is refused, what there is goes on.
+	// NoLongerSupported means that new subscriptions are rejected, but existing ones continue.
 	NoLongerSupported Lifecycle = "no-longer-supported"
-	// Withdrawn: nothing is told any more.
+	// Withdrawn means that the event is no longer delivered.
 	Withdrawn Lifecycle = "withdrawn"
 )
 
-// Known reports whether it is one of the stages.
+// Known reports whether l is a valid stage.
 func (l Lifecycle) Known() bool {
 	return slices.Contains([]Lifecycle{Active, Deprecated, NoLongerSupported, Withdrawn}, l)
 }
 
-// MessageType is what the catalogue says of a family of messages. The number behind
-// the name is data: pds-birth-notification-2 is told as -1 is.
+// MessageType describes a family of messages. All versions, such as pds-birth-notification-1 and -2, render alike.
 type MessageType struct {
 	Family, Display string
-	// Workflow is that of its messages without the number.
+	// Workflow is the mailbox workflow, without the version.
 	Workflow string
-	// Own: made from changes of demographics, so that nobody may publish one.
+	// Own marks an event that the demographics service generates. Clients may not publish it.
 	Own bool
-	// Resources are the types that may stand behind the header.
+	// Resources lists the resource types that may follow the header.
 	Resources []string
 }
 
-// messageTypes is the catalogue of contract 3.1.
+// messageTypes returns the catalogue of messages.
 func messageTypes() []MessageType {
 	return []MessageType{
 		{Family: "pds-birth-notification", Display: "PDS Birth Notification", Workflow: "BIRTHNOTIFICATION", Own: true},
@@ -74,7 +73,7 @@ func messageType(event string) (MessageType, bool) {
 	return MessageType{}, false
 }
 
-// IsMessage reports whether the catalogue has messages of an event's name.
+// IsMessage reports whether an event is in the catalogue of messages.
 func IsMessage(event string) bool {
 	_, ok := messageType(event)
 	return ok
@@ -83,7 +82,7 @@ func IsMessage(event string) bool {
 // maxEventBytes bounds the name of an event type.
 const maxEventBytes = 100
 
-// familyOf is the name of an event type without its version.
+// familyOf returns an event's name without its version, and reports whether the name is valid.
 func familyOf(event string) (string, bool) {
 	at := strings.LastIndexByte(event, '-')
 	if at <= 0 || len(event) > maxEventBytes || !digits(event[at+1:]) || strings.ContainsFunc(event, notInName) {
@@ -100,7 +99,7 @@ func digits(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-// signalNames are the signals that there are (contract 3.2), beside those that operators have named: Stages.
+// signalNames returns the built-in signal types. Operators can add others; see Stages.
 func signalNames() []string {
 	return append(firstSignals(),
 		"pds-change-of-gp-2", "pds-death-notification-2", "pds-record-change-2", "nhs-number-change-2", "patientflags-change-1", "data-quality-change-1",
@@ -109,8 +108,7 @@ func signalNames() []string {
 		"pathology-laboratory-reporting-test-result-stored-1", "pdm-resource-change-1", "mns-test-signal-1", "mns-test-signal-2")
 }
 
-// signalTypes are the signals that are made here, by the kind of fact that makes them
-// (contract 3.2). What others publish is told under the name that they give it.
+// signalTypes returns the signals that a kind of fact generates.
 func signalTypes(kind string) []string {
 	switch kind {
 	case "pds-change-of-gp", "pds-death-notification", "pds-record-change", "nhs-number-change":

@@ -11,30 +11,30 @@ import (
 	"vertebra/storage/record"
 )
 
-// Rule is how a generic subscription chooses people.
+// Rule determines which patients a generic subscription covers.
 type Rule string
 
-// The rules of generic subscriptions (contract 3.1).
+// The rules of generic subscriptions.
 const (
-	// ByPractice: registered with the practice.
+	// ByPractice selects the patients of a practice.
 	ByPractice Rule = "GP_GP_GP"
-	// ByAuthority: lives in the local authority.
+	// ByAuthority selects the residents of a local authority.
 	ByAuthority Rule = "UHV_POSTCODE_LACODE"
-	// ByPracticeCCG: registered with a practice of the commissioning group.
+	// ByPracticeCCG selects the patients of a commissioning group's practices.
 	ByPracticeCCG Rule = "CHO_GP_CCG"
-	// ByPostcodeCCG: lives in the area of the commissioning group.
+	// ByPostcodeCCG selects the residents of a commissioning group's area.
 	ByPostcodeCCG Rule = "CHO_POSTCODE_CCG"
-	// ByCountry: lives in the country.
+	// ByCountry selects the residents of a country.
 	ByCountry Rule = "COUNTRYCODE"
 )
 
-// criteriaStart is what every criteria begins with.
+// criteriaStart is the required prefix of the criteria.
 const criteriaStart = "/Bundle?type=message"
 
 // numberParameter is the value of Patient.identifier before the number.
 const numberParameter = "http://fhir.nhs.net/Id/nhs-number|"
 
-// Bounds of a criteria.
+// Limits of the criteria.
 const (
 	maxCriteriaBytes = 4096
 	maxEvents        = 100
@@ -42,8 +42,8 @@ const (
 	maxTagBytes      = 100
 )
 
-// Criteria is what a subscription to messages asks for: about one person (explicit) or
-// about those whom a rule chooses (generic).
+// Criteria selects the events of a message subscription. An explicit subscription names one patient, and a generic one
+// has a Rule.
 type Criteria struct {
 	// Service is the optional serviceType. It does not affect which events match.
 	Service string
@@ -52,22 +52,22 @@ type Criteria struct {
 	// Rule and Organisation are set in a generic subscription only.
 	Rule         Rule
 	Organisation string
-	// Events are the names asked for; exactly one in a generic subscription.
+	// Events lists the event types. A generic subscription has exactly one.
 	Events []string
 	Ages   []Age
-	// Registered: nil for everybody.
+	// If set, Registered selects patients with or without a practice.
 	Registered *bool
 	Tag        string
 }
 
-// Age is a bound of a person's age in whole years.
+// Age is an exclusive bound on a patient's age in whole years.
 type Age struct {
-	// Below: younger than Years; otherwise older.
+	// Below makes it an upper bound.
 	Below bool
 	Years int
 }
 
-// Holds reports whether somebody of that age is within the bound.
+// Holds reports whether an age is within the bound.
 func (a Age) Holds(years int) bool {
 	if a.Below {
 		return years < a.Years
@@ -75,10 +75,10 @@ func (a Age) Holds(years int) bool {
 	return years > a.Years
 }
 
-// Explicit reports whether the criteria names a person.
+// Explicit reports whether the criteria name a patient.
 func (c Criteria) Explicit() bool { return c.Person != "" }
 
-// ParseCriteria reads a criteria. The error is an *fhir.Issue that names the parameter.
+// ParseCriteria parses Subscription.criteria. The error is an *fhir.Issue that names the invalid parameter.
 func ParseCriteria(s string) (Criteria, error) {
 	rest, ok := strings.CutPrefix(s, criteriaStart)
 	if !ok || len(s) > maxCriteriaBytes || rest == "" || rest[0] != '&' {
@@ -87,7 +87,7 @@ func ParseCriteria(s string) (Criteria, error) {
 	p := criteriaParser{}
 	for part := range strings.SplitSeq(rest[1:], "&") {
 		name, value, ok := strings.Cut(part, "=")
-		value, malformed := url.PathUnescape(value) // a criteria is a query, and may be written as one
+		value, malformed := url.PathUnescape(value) // values may be percent-encoded
 		if !ok || value == "" || malformed != nil {
 			return Criteria{}, badCriteria("criteria parameter without a value: " + fhir.Shortened(name))
 		}
@@ -179,7 +179,7 @@ func (p *criteriaParser) person(value string) error {
 	return nil
 }
 
-// organisation takes a code, bare or behind its system.
+// organisation parses a code with an optional system.
 func (p *criteriaParser) organisation(value string) error {
 	p.orgs++
 	_, value, _ = params.Token(value)
@@ -228,8 +228,7 @@ func notInTag(r rune) bool {
 	return r != '-' && r != '_' && r != '|' && r != ',' && (r < '0' || r > '9') && (r < 'A' || r > 'Z') && (r < 'a' || r > 'z')
 }
 
-// whole checks what only the whole criteria shows: how often each parameter came, and
-// that it is explicit or generic.
+// whole checks the number and combination of the parameters.
 func (p *criteriaParser) whole() error {
 	explicit, generic := p.people > 0, p.rules > 0 || p.orgs > 0
 	switch {
@@ -264,5 +263,5 @@ func (p *criteriaParser) whole() error {
 	return nil
 }
 
-// subject is the person of an explicit criteria.
+// subject returns the patient of an explicit subscription, or "".
 func (c Criteria) subject() record.Subject { return record.Subject(c.Person) }

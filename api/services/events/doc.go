@@ -1,9 +1,7 @@
-// Package events is the rules of both services that tell others what happened: the
-// older one of messages (NEMS, FHIR STU3) and the newer one of signals (MNS, R4). Who
-// may subscribe and publish, what a subscription may say, which subscriptions an event
-// is for, and what they are sent (contract services.md, section 3).
+// Package events implements the rules of the two notification services: event messages (NEMS, FHIR STU3) and signals
+// (MNS, FHIR R4). It validates subscriptions and publications, matches events to subscriptions, and renders the
+// notifications. See docs/services/subscriptions.md and docs/events.md.
 //
-// It is rules over values: it knows neither a cluster nor HTTP. A rule reads through
-// Reader and returns a mutation. Values are not changed after they are made, but for
-// Index, which locks itself; everything may be used by several goroutines.
+// Package operations serves the APIs, and api/server/delivery delivers the notifications. The in-memory mirrors of the
+// control group, such as [Index], are safe for concurrent use.
 package events

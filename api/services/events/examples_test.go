@@ -13,7 +13,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestPublicMessagesArrive: each public message that others may publish arrives in a mailbox with all that it says.
+// Every published example that clients may send is delivered intact.
 func TestPublicMessagesArrive(t *testing.T) {
 	folder := testenv.External(t, "examples", "services", "nems")
 	arrive := 0

@@ -5,17 +5,16 @@ import (
 	"strings"
 )
 
-// Filter is the criteria of a subscription to signals: a type, and values that the
-// event must have: eventType='pds-change-of-gp-2' AND gpcode='A83008'.
+// Filter selects the events of a signal subscription, as in eventType='pds-change-of-gp-2' AND gpcode='A83008'.
 type Filter struct {
 	Type  string
 	Terms []Term
 }
 
-// Term is one further condition.
+// Term requires an attribute to have a value.
 type Term struct{ Attribute, Value string }
 
-// The parts of a criteria (contract 3.2): the value of the type is quoted or bare.
+// The syntax of a filter. Quotes are optional.
 var (
 	filterStart = regexp.MustCompile(`^eventType=(?:'([^']+)'|"([^"]+)"|([^'"\s]+))`)
 	filterTerm  = regexp.MustCompile(`^ AND ([A-Za-z][\w.-]*)=(?:'([^']*)'|"([^"]*)"|([^'"\s]+))`)
@@ -24,7 +23,7 @@ var (
 // maxTerms bounds the conditions of a filter.
 const maxTerms = 10
 
-// ParseFilter reads a criteria; false when it is none.
+// ParseFilter parses a signal subscription's criteria, and reports whether they are valid.
 func ParseFilter(s string) (f Filter, ok bool) {
 	start := filterStart.FindStringSubmatch(s)
 	if start == nil || len(s) > maxCriteriaBytes {

@@ -8,17 +8,16 @@ import (
 	"vertebra/api/fhir/xml"
 )
 
-// The service of messages reads and answers FHIR STU3 in both of its forms. Everything here works on what JSON says, and
-// everything is kept as JSON, which nodes of older builds can read; XML is made of it where it leaves.
+// The message service accepts and returns both JSON and XML. Internally it uses only JSON, which older releases can
+// read, and converts to XML on output.
 
-// The content types of the two forms.
+// The content types of the two formats.
 const (
 	FormJSON = payloadBundle
 	FormXML  = "application/fhir+xml"
 )
 
-// FormNamed returns the form that a content type stands for, without its parameters; "" for none of the two. A name
-// from before FHIR's types were registered is as good.
+// FormNamed returns the format of a content type, or "". It ignores parameters, and accepts the legacy FHIR types.
 func FormNamed(contentType string) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	switch strings.ToLower(strings.TrimSpace(kind)) {
@@ -30,7 +29,7 @@ func FormNamed(contentType string) string {
 	return ""
 }
 
-// FormOf returns the form of a body. Production clients send XML without saying so.
+// FormOf detects the format of a body, because some clients send XML without a content type.
 func FormOf(body []byte) string {
 	if body = bytes.TrimLeft(body, " \t\r\n"); len(body) > 0 && body[0] == '{' {
 		return FormJSON
@@ -38,8 +37,8 @@ func FormOf(body []byte) string {
 	return FormXML
 }
 
-// InForm returns a resource of this service, which is JSON, in a form, and the form that it is in: JSON where XML cannot
-// say it, as what older builds have kept without looking.
+// InForm converts a JSON resource to a format, and returns the format that it used. It falls back to JSON for a
+// resource that XML cannot represent, which older releases may have stored.
 func InForm(form string, json []byte) (body []byte, in string) {
 	if form != FormXML {
 		return json, FormJSON
@@ -65,7 +64,7 @@ func inForm(form string, resource *fhir.Value) (body []byte, in string) {
 	return resource.JSON(), FormJSON
 }
 
-// readForm reads a resource in either form.
+// readForm parses a resource in either format.
 func readForm(body []byte) (*fhir.Value, error) {
 	if FormOf(body) == FormXML {
 		v, err := xml.STU3.Parse(body)

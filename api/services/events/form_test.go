@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// asXML is a resource in its other form.
+// asXML converts a JSON resource to XML.
 func asXML(t testing.TB, json string) []byte {
 	t.Helper()
 	v, err := fhir.ParseJSON([]byte(json))
@@ -29,7 +29,7 @@ func asXML(t testing.TB, json string) []byte {
 	return written
 }
 
-// published publishes a message and returns what is told of it.
+// published publishes a message and returns its notifications.
 func (s *shelf) published(t testing.TB, body []byte) []events.Notice {
 	t.Helper()
 	p, err := events.ParseMessage(body, caller)
@@ -44,7 +44,7 @@ func (s *shelf) published(t testing.TB, body []byte) []events.Notice {
 	return s.told(t, 1)
 }
 
-// arrived is the body of a notice and what it is in.
+// arrived returns a notification's body and content type.
 func arrived(t testing.TB, s *shelf, n events.Notice) (body, kind string) {
 	t.Helper()
 	switch {
@@ -68,7 +68,7 @@ func arrived(t testing.TB, s *shelf, n events.Notice) (body, kind string) {
 	return string(n.Body), n.ContentType
 }
 
-// TestFormOfMessages: however a message was published, small or in parts, each mailbox gets it in the form that it asked for.
+// Each mailbox gets the format that it requested, regardless of the published format and size.
 func TestFormOfMessages(t *testing.T) {
 	random := make([]byte, 60<<10)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
@@ -99,7 +99,7 @@ func TestFormOfMessages(t *testing.T) {
 	}
 }
 
-// TestOlderSubscriptionsGetJSON: their mailboxes are read by programs that expect it, until the newest subscription says otherwise.
+// Subscriptions from older releases get JSON, until a newer one for the mailbox requests XML.
 func TestOlderSubscriptionsGetJSON(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
@@ -122,7 +122,6 @@ func TestOlderSubscriptionsGetJSON(t *testing.T) {
 	}
 }
 
-// TestRefusedMessages: what is wrong is named.
 func TestRefusedMessages(t *testing.T) {
 	number := `{"url":"name","valueHumanName":{"family":"Q"}},{"url":"birthDateTime","valueDateTime":"1980-02-03"}`
 	for _, c := range []struct{ name, body, want string }{
@@ -142,7 +141,7 @@ func TestRefusedMessages(t *testing.T) {
 	}
 }
 
-// TestSubscriptionInXML: it is kept as the same in JSON is, with its profile; the version is the server's.
+// An XML subscription is stored like its JSON equivalent, with its profile and the server's version.
 func TestSubscriptionInXML(t *testing.T) {
 	plain := string(subscription(strings.ReplaceAll(explicit, "&", `\u0026`)+"pds-change-of-gp-1", "M"))
 	profiled := strings.Replace(plain, `"status"`, `"meta":{"profile":["p"]},"status"`, 1)

@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// known fails for an error that no client should see.
+// known fails the test unless err is nil or a client error.
 func known(t *testing.T, err error) {
 	t.Helper()
 	var issue *fhir.Issue
@@ -23,7 +23,7 @@ func known(t *testing.T, err error) {
 	}
 }
 
-// FuzzCriteria: any text is a criteria or an issue, and what is read is within its bounds.
+// Criteria are either rejected with an issue, or within their limits.
 func FuzzCriteria(f *testing.F) {
 	f.Add(explicit + "pds-change-of-gp-1&Patient.age=lt5&tag=a")
 	f.Add(generic("COUNTRYCODE", "E92000001", "pds-death-notification-1"))
@@ -37,7 +37,6 @@ func FuzzCriteria(f *testing.F) {
 	})
 }
 
-// FuzzFilter: any text is a filter or none.
 func FuzzFilter(f *testing.F) {
 	f.Add("eventType='pds-change-of-gp-2' AND gpcode='A'")
 	f.Fuzz(func(t *testing.T, s string) {
@@ -47,7 +46,7 @@ func FuzzFilter(f *testing.F) {
 	})
 }
 
-// FuzzBodies: no body makes any parser panic or answer with an error of its own.
+// No body causes a panic or an internal error.
 func FuzzBodies(f *testing.F) {
 	f.Add(subscription(explicit+"pds-change-of-gp-1", "A"))
 	f.Add([]byte(`{"specversion":"1.0","id":"1","source":"a","type":"b","time":"2020-06-01T13:00:00Z","filtering":{"a":"b"}}`))
@@ -71,7 +70,7 @@ func FuzzBodies(f *testing.F) {
 	})
 }
 
-// FuzzFact: what is not a fact is said to be none, and a fact survives.
+// A fact is either rejected or survives a round trip.
 func FuzzFact(f *testing.F) {
 	f.Add([]byte{1, 2, 0})
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -83,12 +82,12 @@ func FuzzFact(f *testing.F) {
 			t.Fatal(again, err)
 		}
 		if m, err := events.OpenMessage(e.Detail); err == nil {
-			_, _ = events.Unpack(m.Packed) // an error or not: no panic
+			_, _ = events.Unpack(m.Packed) // must not panic
 		}
 	})
 }
 
-// FuzzPlace: any text lies somewhere or nowhere, and a postcode where it lies however it is typed.
+// A postcode's area does not depend on its case or spacing.
 func FuzzPlace(f *testing.F) {
 	areas := events.NewAreas()
 	for _, postcode := range []string{"E1", "E17", "E1 7", "EC1A 1BB", "LS"} {

@@ -8,17 +8,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// A notice is judged when it is made, and most are given at once. One that has to wait, for days or until an
-// operator sends it again, is judged again when it is given. So is any of a number that was merged: whether the person is
-// hidden the record of the retained number says.
+// Restrictions are checked when a notification is created. They are checked again at delivery if it was delayed or
+// resent, or if it concerns a merged number, whose surviving record is in another shard.
 
-// judgedAgain notes in notices whom they tell of. That somebody sensitive has other flags is told for that very reason.
+// judgedAgain records the patients to check at delivery. It exempts the flags-change signal of a restricted patient,
+// which is sent because of the restriction.
 func (o *occasion) judgedAgain(notices []Notice) []Notice {
 	if o.about(person.sensitive) {
 		return notices
 	}
 	var about []string
-	for _, number := range [...]string{string(o.fact.Of), o.people.after.number} { // a birth is of the mother, and about the child
+	for _, number := range [...]string{string(o.fact.Of), o.people.after.number} { // mother and baby differ in a birth
 		if _, ok := fhir.ParseNumber(number); ok && !slices.Contains(about, number) {
 			about = append(about, number)
 		}
@@ -32,11 +32,11 @@ func (o *occasion) judgedAgain(notices []Notice) []Notice {
 	return notices
 }
 
-// Hidden reports whether anybody whom the notice tells of has become sensitive or withdrawn since it was made, under
-// the number that theirs was merged into too. get reads a record as it is now: a zero one where there is none.
+// Hidden reports whether any of the notification's patients is now restricted or invalidated, following merges. get
+// returns the current record, or the zero record if there is none.
 func (n Notice) Hidden(get func(record.Key) (record.Record, error)) (bool, error) {
 	for _, number := range n.About {
-		for range people.MaxMerged + 1 { // a circle hides nobody
+		for range people.MaxMerged + 1 { // bounded in case of a cycle
 			rec, err := get(record.Key{Subject: record.Subject(number), Table: record.Demographics})
 			if err != nil {
 				return false, err

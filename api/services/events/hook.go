@@ -15,16 +15,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Webhooks are this system's own addition: signals to a URL, signed as
-// https://www.standardwebhooks.com has it. No public channel leads to them; operators
-// make them. What waits for a URL is in the shard of its subscription, in order, and one
-// request at a time is on its way.
+// Webhooks deliver signals to a URL, signed as https://www.standardwebhooks.com specifies. They are not part of the
+// national API, and only operators can create them. Each has an ordered queue, with one request in flight at a time.
 
 const (
-	// hookFirst and hookMost are the waits after a URL failed; hookPatience is for how long
-	// a signal waits, be the URL down or only slow, and givenUpBytes how much is given up at a time.
-	// hookPause without a try is no fault of the URL's: it is tried at least every hookMost.
-	// hookCount and hookBytes bound what is sent before it is written down that it was.
+	// hookFirst and hookMost bound the backoff after a failure. A signal is dead-lettered after hookPatience, in
+	// batches of givenUpBytes. A gap of hookPause between attempts means that delivery itself was stopped. hookCount
+	// and hookBytes limit the signals sent before progress is stored.
 	hookFirst    = time.Second
 	hookMost     = time.Hour
 	hookPatience = 3 * 24 * time.Hour
@@ -32,28 +29,28 @@ const (
 	givenUpBytes = 256 << 10
 	hookCount    = 64
 	hookBytes    = 256 << 10
-	// secretBytes is the length of a key, and secretPrefix how it is written.
+	// The length of a signing key, and the prefix of its text form.
 	secretBytes  = 24
 	secretPrefix = "whsec_"
 )
 
-// NewSecret draws a key and its written form.
+// NewSecret generates a signing key and its text form.
 func NewSecret() (key []byte, written string) {
 	key = make([]byte, secretBytes)
 	_, _ = rand.Read(key) // never fails
 	return key, secretPrefix + base64.StdEncoding.EncodeToString(key)
 }
 
-// hookOwner is whose all webhooks are.
+// hookOwner is the owner of all webhooks.
 const hookOwner = "operator"
 
-// ListHooks returns the webhooks behind an id, in the order of their ids: PageSize at most.
+// ListHooks returns up to PageSize webhooks after an ID, in order.
 func ListHooks(r record.Reader, behind string) ([]Subscription, error) {
 	page, _, err := ownedBy(r, Hooks, hookOwner, behind)
 	return page, err
 }
 
-// NewHook decides a subscription to signals that are sent to a URL.
+// NewHook creates a webhook.
 func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
 	filter, ok := ParseFilter(criteria)
 	if !ok {
@@ -67,10 +64,10 @@ func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time)
 	return startTestSignals(tx, filter, now)
 }
 
-// ErrBadHook: a webhook that an operator cannot have.
+// ErrBadHook means that a webhook is invalid or does not exist.
 var ErrBadHook = errors.New("events: bad webhook")
 
-// EndHook decides that a webhook is no more.
+// EndHook deletes a webhook.
 func EndHook(tx *txn.Tx, id string) error {
 	h, found, err := findHook(tx, id)
 	if err != nil {
@@ -89,7 +86,7 @@ func FindHook(r record.Reader, id string) (Subscription, bool, error) {
 	return h.Subscription, found, err
 }
 
-// findHook is find for webhooks. None is about a person: those would be in other shards.
+// findHook is like find, for webhooks. It does not look up a patient's subscription, which is in another shard.
 func findHook(r record.Reader, id string) (h held, found bool, err error) {
 	if Personal(id) {
 		return held{}, false, nil
@@ -98,8 +95,7 @@ func findHook(r record.Reader, id string) (h held, found bool, err error) {
 	return h, found && h.Service == Hooks, err
 }
 
-// SignHook is the headers of a webhook: its id, when it is sent, and the signature over
-// both and the body.
+// SignHook returns the headers of a webhook request: the ID, the timestamp, and a signature of both and the body.
 func SignHook(key []byte, id string, at time.Time, body []byte) map[string]string {
 	stamp := strconv.FormatInt(at.Unix(), 10)
 	mac := hmac.New(sha256.New, key)
@@ -111,24 +107,23 @@ func SignHook(key []byte, id string, at time.Time, body []byte) map[string]strin
 	}
 }
 
-// hookState is how sending to a URL stands: record.Hooks. While signals wait it comes due,
-// and who adds one leaves it alone: then a try that is under way is not disturbed by
-// what happens meanwhile, nor a rest after a failure made longer.
+// hookState is the delivery state of a webhook. Adding to a waiting queue does not modify it, so new signals neither
+// conflict with a running attempt nor change the backoff. Times are in Unix microseconds.
 type hookState struct {
 	Hook string `json:"hook"`
-	// Waiting: it comes due, and who adds a signal need not see to that.
+	// Waiting reports that signals are queued and the task is scheduled.
 	Waiting bool `json:"waiting,omitempty"`
-	// Failures since the last success, and since when the first that waits does.
+	// Failures counts consecutive failures. Since is when the oldest signal was queued.
 	Failures int   `json:"failures,omitempty"`
 	Since    int64 `json:"since,omitempty"`
-	// Failing is since when the URL has taken nothing, and Why the reason that it last had.
+	// Failing is the time of the first of those failures, and Why the reason for the last.
 	Failing int64  `json:"failing,omitempty"`
 	Why     string `json:"why,omitempty"`
-	// Over: others have waited for too long. They are given up before anything is sent: each try may
-	// take longer than as many come.
+	// Over reports that more expired signals remain. They are removed before the next request, because signals could
+	// otherwise expire faster than they are removed.
 	Over bool `json:"over,omitempty"`
-	// Tried is when it was last written down what came of sending, or the first of a queue was added. Resumed
-	// is when that went on after a pause, as of a cluster that stood still: what waited has waited since then.
+	// Tried is when progress was last stored, or the queue became non-empty. Resumed is when delivery resumed after a
+	// pause; the age of earlier signals counts from then.
 	Tried   int64 `json:"tried,omitempty"`
 	Resumed int64 `json:"resumed,omitempty"`
 }
@@ -139,8 +134,7 @@ func hookKey(subject record.Subject) record.Key {
 	return record.Key{Subject: subject, Table: record.Hooks}
 }
 
-// QueueHook adds a notice, encoded, to what waits for its URL. m may hold earlier ones
-// of the same batch.
+// QueueHook appends an encoded notification to its webhook's queue. One transaction may queue several for a webhook.
 func QueueHook(tx *txn.Tx, n Notice, encoded []byte, now time.Time) error {
 	key := hookKey(HookSubject(n.Hook))
 	tx.Append(record.Key{Subject: key.Subject, Table: record.HookQueues}, encoded)
@@ -159,7 +153,7 @@ func QueueHook(tx *txn.Tx, n Notice, encoded []byte, now time.Time) error {
 	return nil
 }
 
-// hookWait is how long a URL is left alone after so many failures.
+// hookWait returns the backoff after a number of failures.
 func hookWait(failures int) time.Duration {
 	wait := hookFirst
 	for range min(failures-1, 20) {
@@ -170,8 +164,8 @@ func hookWait(failures int) time.Duration {
 	return wait
 }
 
-// FirstOfHook is what is to be sent next, in order; several, since what came of them is one decision. What
-// cannot be read is a zero Notice. There is nothing while some are yet to be given up.
+// FirstOfHook returns the next batch to send, in which a corrupt entry is a zero Notice. The batch is empty while
+// expired signals are being removed.
 func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
 	s, _, err := hookTable.Get(r, key)
 	if err != nil || s.Over {
@@ -194,8 +188,7 @@ func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
 	return first, nil
 }
 
-// HookWaits returns the webhook of a queue, and since when the first of it waits: the zero time when
-// none is known to.
+// HookWaits returns a queue's webhook, and the time of its oldest signal, which is zero for an idle queue.
 func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, err error) {
 	s, _, err := hookTable.Get(r, key)
 	if err != nil || !s.Waiting {
@@ -204,8 +197,7 @@ func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, e
 	return s.Hook, time.UnixMicro(s.Since), nil
 }
 
-// HookFails returns since when the URL of a webhook has taken nothing, and why: the zero time where it has, or
-// where nobody has noted it.
+// HookFails returns when a webhook started failing, and the last reason. The time is zero if no failure is recorded.
 func HookFails(r record.Reader, id string) (since time.Time, why string, err error) {
 	s, _, err := hookTable.Get(r, hookKey(HookSubject(id)))
 	if err != nil || s.Failing == 0 {
@@ -214,25 +206,25 @@ func HookFails(r record.Reader, id string) (since time.Time, why string, err err
 	return time.UnixMicro(s.Failing), s.Why, nil
 }
 
-// Sent is what came of sending the first.
+// Sent is the result of sending a batch.
 type Sent struct {
-	// Taken is how many the URL took. Failed: it did not take the next.
+	// Taken counts the accepted signals. Failed reports that the next one failed.
 	Taken  int
 	Failed bool
-	// Why is the reason of the failure; "" where none is to be noted.
+	// If set, Why is the failure reason to store.
 	Why string
-	// Rest is for how long the URL is left alone though it has not failed: it is slow.
+	// Rest is the delay before the next batch for a slow endpoint.
 	Rest time.Duration
 }
 
-// HookSent decides what came of sending the first: those that were taken go. The others are sent later
-// but for those that have waited for days, which are given up.
+// HookSent stores the result of a batch. It removes the accepted signals, dead-letters the expired ones, and schedules
+// the next attempt.
 func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 	s, _, err := hookTable.Get(tx, key)
 	if err != nil {
 		return err
 	}
-	if !s.Over { // or else nothing was sent, and it is as bad as it was
+	if !s.Over { // otherwise nothing was sent
 		if sent.Taken > 0 || !sent.Failed {
 			s.Failures, s.Failing, s.Why = 0, 0, ""
 		}
@@ -272,8 +264,7 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 			due = now.Add(max(hookWait(s.Failures), sent.Rest))
 		}
 	}
-	// A queue that was emptied is looked at once more: what was added while this was decided left
-	// the state alone, and from now on it does not.
+	// Check a newly emptied queue once more: a concurrent QueueHook still saw Waiting, and scheduled nothing.
 	if !s.Waiting && removed == 0 {
 		hookTable.Put(tx, key, s)
 	} else {
@@ -282,11 +273,10 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 	return nil
 }
 
-// GivenUp is the type of an event that makes a dead letter: its body is a notice that the
-// outbox had delivered, and that then came to nothing.
+// GivenUp is the type of the event that dead-letters a notification that failed after it left the outbox.
 const GivenUp = "given-up"
 
-// givenUp is the event of a notice; none where that cannot be read.
+// givenUp returns the dead-letter event for a notification, or nothing if it is corrupt.
 func givenUp(to record.Subject, encoded []byte, reason string) []record.Event {
 	n, err := DecodeNotice(encoded)
 	if err != nil {
@@ -299,21 +289,21 @@ func givenUp(to record.Subject, encoded []byte, reason string) []record.Event {
 	return []record.Event{{Type: GivenUp, Subject: to, Body: encoded}}
 }
 
-// A transfer is a published message too large for a delivery, on its way into a mailbox:
-// a record in the mailbox's shard, which names the parts in the person's.
+// A transfer copies a message that is too large for the outbox into a mailbox. Its record is in the mailbox's shard,
+// and refers to parts in the patient's shard.
 
-// transferPrefix begins the Rest of transfers among record.Hooks.
+// transferPrefix starts the keys of transfers in record.Hooks.
 const transferPrefix = "transfer/"
 
-// IsTransfer reports whether a due record is one, or else a webhook's.
+// IsTransfer reports whether a key in record.Hooks belongs to a transfer and not to a webhook.
 func IsTransfer(key record.Key) bool { return len(key.Rest) > len(transferPrefix) }
 
-// transferKey names the transfer of a notice. A line has one at a time.
+// transferKey returns the key of a notification's transfer. Each ordering group has one transfer at a time.
 func transferKey(to record.Subject, n Notice) record.Key {
 	return record.Key{Subject: to, Table: record.Hooks, Rest: transferPrefix + cmp.Or(n.Line, n.ID)}
 }
 
-// Overtakes reports whether a notice would arrive before a large message of its line that is still on its way.
+// Overtakes reports whether a notification must wait for a transfer in its ordering group.
 func Overtakes(r record.Reader, to record.Subject, n Notice) (bool, error) {
 	if n.Line == "" {
 		return false, nil
@@ -322,20 +312,20 @@ func Overtakes(r record.Reader, to record.Subject, n Notice) (bool, error) {
 	return found, err
 }
 
-// BeginTransfer adds a transfer to what a mailbox's shard does.
+// BeginTransfer schedules a transfer in a mailbox's shard.
 func BeginTransfer(tx *txn.Tx, to record.Subject, n Notice, now time.Time) error {
 	encoded, err := n.Encode()
 	if err != nil {
 		return err
 	}
 	key := transferKey(to, n)
-	// The transfers of a line share a key. With the same version, a late end of one would end the next.
+	// Successive transfers share a key. Their versions must differ, or a late completion could delete the next one.
 	version := max(tx.Version(key)+1, uint64(now.UnixMicro()))
 	tx.Put(record.Write{Key: key, Version: version, Body: encoded, Postings: []record.Posting{record.Due(now)}})
 	return nil
 }
 
-// Transfer reads one.
+// Transfer returns the notification of a transfer.
 func Transfer(r record.Reader, key record.Key) (Notice, error) {
 	rec, _, err := r.Get(key)
 	if err != nil {
@@ -344,8 +334,7 @@ func Transfer(r record.Reader, key record.Key) (Notice, error) {
 	return DecodeNotice(rec.Body)
 }
 
-// EndTransfer decides that a transfer has ended. One that is lost, since the parts of its
-// message are gone, is given up.
+// EndTransfer deletes a transfer. If lost is set, its parts have expired and it becomes a dead letter.
 func EndTransfer(tx *txn.Tx, key record.Key, lost bool) error {
 	tx.BlindDelete(key)
 	if !lost {

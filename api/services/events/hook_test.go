@@ -14,8 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestHook: the signature is that of the published test vector, and what waits for a URL
-// is sent in order, tried again later, and given up after days.
+// TestHook checks the signature, and that queued signals are sent in order, retried and eventually dead-lettered.
 func TestHook(t *testing.T) {
 	key := []byte{0x30, 0x82, 0x1f}
 	signed := events.SignHook(key, "msg_1", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`))
@@ -76,7 +75,7 @@ func TestHook(t *testing.T) {
 	}
 }
 
-// controlGroup is a shelf of which only the control group can be read.
+// controlGroup is a view that rejects reads outside the control group.
 type controlGroup struct{ *shelf }
 
 func (c controlGroup) Get(k record.Key) (record.Record, bool, error) {
@@ -86,7 +85,7 @@ func (c controlGroup) Get(k record.Key) (record.Record, bool, error) {
 	return c.shelf.Get(k)
 }
 
-// TestEndOfNoHook: an operator who names something else is told that it is no webhook.
+// EndHook rejects the IDs of other subscriptions.
 func TestEndOfNoHook(t *testing.T) {
 	s := newShelf()
 	about, of := s.subscribe(t, explicit+"pds-change-of-gp-1", "A"), s.subscribe(t, generic("COUNTRYCODE", "E92000001", "pds-change-of-gp-1"), "A")
@@ -97,7 +96,6 @@ func TestEndOfNoHook(t *testing.T) {
 	}
 }
 
-// TestHooksAreListed: page by page.
 func TestHooksAreListed(t *testing.T) {
 	s := newShelf()
 	for i := range events.PageSize + 1 {
@@ -116,8 +114,7 @@ func TestHooksAreListed(t *testing.T) {
 	}
 }
 
-// TestHookIsNotPutOff: what comes while a URL rests after a failure, or while a try is
-// under way, changes nothing about when it is tried.
+// Queueing a signal does not change the time of the next attempt.
 func TestHookIsNotPutOff(t *testing.T) {
 	s := newShelf()
 	queue := func() record.Mutation {
@@ -144,8 +141,7 @@ func TestHookIsNotPutOff(t *testing.T) {
 	}
 }
 
-// TestHookIsToldOfWhatComesMeanwhile: a signal that is added while it is decided that none
-// is left is sent.
+// A signal is sent even if it is queued concurrently with the transaction that empties the queue.
 func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
@@ -168,7 +164,7 @@ func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
 	}
 }
 
-// TestHookTakesSome: what a URL took before it failed goes, and its wait begins anew.
+// A partial success removes the accepted signals and resets the backoff.
 func TestHookTakesSome(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
@@ -189,7 +185,7 @@ func TestHookTakesSome(t *testing.T) {
 		s.apply(t, m)
 	}
 	first, err := events.FirstOfHook(s, key)
-	if err != nil || len(first) != 31 { // and not more than 256 KiB
+	if err != nil || len(first) != 31 { // limited to 256 KiB
 		t.Fatal(len(first), err)
 	}
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 30, Failed: true}, s.time) })
@@ -206,7 +202,7 @@ func TestHookTakesSome(t *testing.T) {
 	}
 }
 
-// refuse lets time pass in which the URL is tried every hour and takes nothing.
+// refuse simulates one failed attempt per hour.
 func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
 	t.Helper()
 	for range hours {
@@ -219,8 +215,7 @@ func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
 	}
 }
 
-// TestHookAfterAPause: what waited for days because the cluster stood still is sent. A URL that
-// does not take it then has three days.
+// Signals do not expire while the cluster is stopped. Their three days start again when it resumes.
 func TestHookAfterAPause(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
@@ -258,8 +253,7 @@ func TestHookAfterAPause(t *testing.T) {
 	}
 }
 
-// TestHookGivesUp: a URL that takes nothing loses what has waited for three days, and no
-// more; each is an event, so that it becomes a dead letter.
+// Only signals older than three days are dead-lettered.
 func TestHookGivesUp(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
@@ -287,8 +281,7 @@ func TestHookGivesUp(t *testing.T) {
 	}
 }
 
-// TestHookThatDoesNotKeepUp: what waits for a URL that takes less than comes is bounded, whether that fails or
-// not; and what has waited too long is not waited for with a request each time.
+// The queue of a slow or failing endpoint stays bounded, and no request delays the removal of expired signals.
 func TestHookThatDoesNotKeepUp(t *testing.T) {
 	for _, taken := range []int{0, 1} {
 		s := newShelf()
@@ -339,7 +332,7 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 	}
 }
 
-// TestTransferIsGivenUp: a large message whose parts are gone is no success.
+// A transfer whose parts have expired becomes a dead letter.
 func TestTransferIsGivenUp(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		s := newShelf()
@@ -360,8 +353,7 @@ func TestTransferIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestLargeMessagesCanBeSentAgain: the parts of one are there for weeks after it became a dead letter, even if a
-// replay of the last day that its event is kept made it one.
+// A large message's parts outlast the latest possible replay, its retries and its dead letter.
 func TestLargeMessagesCanBeSentAgain(t *testing.T) {
 	s := newShelf()
 	random := make([]byte, 60<<10)

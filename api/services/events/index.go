@@ -10,28 +10,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// compiled is a subscription that is ready to be compared with events.
+// compiled is a subscription with its parsed criteria.
 type compiled struct {
 	Subscription
 	criteria Criteria // Messages
 	filter   Filter   // Signals, Hooks
-	// keys are where it stands in the index.
+	// keys lists its entries in the index.
 	keys []indexKey
 }
 
-// indexKey is what an event must have for a subscription to be looked at: the event's
-// type, and either a rule with the value by which it chooses people, or an attribute
-// with its value. Few subscriptions share one, so an event looks at few.
+// indexKey is an event type with the value of one rule or attribute. Few subscriptions share a key.
 type indexKey struct{ event, by, value string }
 
-// Index is the organisations' subscriptions of the control group, ready for matching:
-// a follower of their table. It locks itself.
+// Index mirrors the control group's subscriptions for matching. It is safe for concurrent use.
 type Index struct {
 	mu    sync.RWMutex
 	byID  map[string]*compiled
-	byKey map[indexKey][]*compiled // in the order of their ids
-	// uses are the rules and attributes by which subscriptions of a type choose, with how
-	// many do.
+	byKey map[indexKey][]*compiled // sorted by ID
+	// uses counts the subscriptions by event type, and then by rule or attribute.
 	uses map[string]map[string]int
 }
 
@@ -49,8 +45,7 @@ func (x *Index) Reset() {
 	x.byID, x.byKey, x.uses = map[string]*compiled{}, map[indexKey][]*compiled{}, map[string]map[string]int{}
 }
 
-// Put takes in a record of the control group's subscriptions as it is written; no body:
-// as it is deleted. What cannot be read is not matched.
+// Put applies a write to the table. A nil or corrupt body removes the subscription.
 func (x *Index) Put(key record.Key, body []byte) {
 	if key.Table != record.Subscriptions || key.Subject != Register {
 		return
@@ -72,8 +67,7 @@ func (x *Index) Put(key record.Key, body []byte) {
 	}
 }
 
-// compile prepares a subscription; false for one whose criteria nobody understands any
-// more.
+// compile parses a subscription's criteria, and reports whether they are valid.
 func compile(s Subscription) (c *compiled, ok bool) {
 	c = &compiled{Subscription: s}
 	if s.Service == Messages {
@@ -98,7 +92,7 @@ func compile(s Subscription) (c *compiled, ok bool) {
 	return c, true
 }
 
-// attributePrefix tells attributes from rules in an indexKey.
+// attributePrefix distinguishes attributes from rules in an indexKey.
 const attributePrefix = "attribute:"
 
 func (x *Index) drop(id string) {
@@ -115,7 +109,7 @@ func (x *Index) drop(id string) {
 	}
 }
 
-// count keeps the attributes and rules in use for an event type.
+// count updates x.uses.
 func (x *Index) count(key indexKey, by int) {
 	uses := x.uses[key.event]
 	if uses == nil {
@@ -130,16 +124,15 @@ func (x *Index) count(key indexKey, by int) {
 	}
 }
 
-// wanted reports whether any subscription is for the event type at all.
+// wanted reports whether an event type has any subscription.
 func (x *Index) wanted(event string) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return len(x.uses[event]) > 0
 }
 
-// candidates yields the subscriptions that an event with these values has to be compared
-// with, in an order that is the same on every node. values says what the event has of a rule or
-// an attribute.
+// candidates yields the subscriptions that may match an event, in the same order on every node. values returns the
+// event's values for a rule or attribute.
 func (x *Index) candidates(event string, values func(by string) []string) iter.Seq[*compiled] {
 	return func(yield func(*compiled) bool) {
 		x.mu.RLock()
@@ -167,7 +160,7 @@ func (x *Index) Get(id string) (Subscription, bool) {
 	return c.Subscription, true
 }
 
-// Len is how many subscriptions the index holds.
+// Len returns the number of subscriptions.
 func (x *Index) Len() int {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -4,10 +4,10 @@ import (
 	"vertebra/api/fhir"
 )
 
-// words are the refusals that all STU3 services share.
+// words returns the error codes of STU3 services.
 func words() fhir.Words { return fhir.SpineWordsSTU3 }
 
-// invalid is 400: a resource or a header that cannot be.
+// invalid returns the 400 error for an invalid resource.
 func invalid(diagnostics string) error {
 	return words().Coded(400, "value", "INVALID_RESOURCE", "Resource is invalid", diagnostics)
 }
@@ -16,10 +16,9 @@ func badCriteria(diagnostics string) error {
 	return words().Coded(400, "value", "INVALID_VALUE", "Invalid value", diagnostics)
 }
 
-// TooLarge is 413: a message over its limit.
+// TooLarge returns the 413 error for a body that exceeds a limit.
 func TooLarge(most string) error {
 	return words().Coded(413, "too-long", "INVALID_RESOURCE", "Resource is invalid", "The body is larger than "+most)
 }
 
-// noSubscription is 404.
 func noSubscription() error { return words().NotFound("No subscription has that id") }

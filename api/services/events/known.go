@@ -8,10 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A subscription to an event that there is not would be silent for ever, so its name is refused, with those that were
-// perhaps meant.
-
-// checkSignal refuses the type of a subscription to signals that nobody has named.
+// checkSignal rejects an unknown signal type, because a subscription to it would never receive anything.
 func checkSignal(r record.Reader, event string) error {
 	if slices.Contains(signalNames(), event) {
 		return nil
@@ -28,7 +25,7 @@ func checkSignal(r record.Reader, event string) error {
 	return f.refusal()
 }
 
-// unknownEvent says that there is no such event, and which there are.
+// unknownEvent returns an error text that suggests the nearest known events.
 func unknownEvent(event string, known []string) string {
 	text := "there is no event type " + fhir.Shortened(event)
 	if near := fhir.Nearest(event, known); len(near) > 0 {
@@ -38,7 +35,7 @@ func unknownEvent(event string, known []string) string {
 	return text + ", there are " + strings.Join(known, ", ")
 }
 
-// messageNames are the messages of the catalogue, each in its first version.
+// messageNames returns the first version of each message in the catalogue.
 func messageNames() (names []string) {
 	for _, t := range messageTypes() {
 		names = append(names, t.Family+"-1")

@@ -12,23 +12,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// Book is what organisations have asked for, where places lie, and which events are told
-// at all. It is brought up to date as the control group changes.
+// Book holds the mirrors of the control group that matching needs.
 type Book struct {
 	Index *Index
 	Areas *Areas
 	Lives *Lives
-	// Links is what the addresses of this cluster's services begin with, such as https://spine.example.
+	// Links is the cluster's base URL, such as https://spine.example.
 	Links string
 }
 
-// createdSlack is how far apart the clocks of two nodes may be: a subscription that was
-// acknowledged before a change must get it, though its stamp be later. What is told in
-// return is at most this much of the past.
+// createdSlack allows for clock skew. A subscription that was acknowledged before a change must receive it, even if its
+// timestamp is later. In return, it may receive events from this long before its creation.
 const createdSlack = time.Second
 
-// Notice is one delivery: a message to a mailbox, something for a URL, or a fact that
-// another shard is told.
+// Notice is one notification: a message for a mailbox, a signal for a webhook, or a fact to relay to another shard.
 type Notice struct {
 	// ID is the same for the same event and destination.
 	ID string `json:"id"`
@@ -36,37 +33,36 @@ type Notice struct {
 	Mailbox  string `json:"mailbox,omitempty"`
 	Workflow string `json:"workflow,omitempty"`
 	Partner  string `json:"partner,omitempty"`
-	// LocalID and Subject are a message's headers of these names.
+	// LocalID and Subject set the message headers of the same names.
 	LocalID string `json:"localId,omitempty"`
 	Subject string `json:"subject,omitempty"`
-	// Line, where it is not empty, is shared by messages to a mailbox that must not overtake each other, though some be in parts.
+	// If set, [Line] names an ordering group: messages to a mailbox that stay in order even if some need a transfer.
 	Line string `json:"line,omitempty"`
-	// Hook is the subscription that is sent to a URL.
+	// Hook is the ID of a webhook.
 	Hook string `json:"hook,omitempty"`
 	// Queue is an SQS queue's ARN.
 	Queue string `json:"queue,omitempty"`
-	// ContentType of Body.
+	// ContentType is the media type of Body.
 	ContentType string `json:"contentType,omitempty"`
-	// Form is that in which the parts are wanted, which are JSON; "" for that. Builds that do not know it deliver what they read.
+	// If set, Form is the format to convert the JSON parts to. Older releases ignore it and deliver JSON.
 	Form string `json:"form,omitempty"`
-	// Packed: Body is compressed. Parts says where it is when it is not here.
+	// Packed reports that Body is compressed. If set, Parts replaces Body.
 	Packed bool   `json:"packed,omitempty"`
 	Parts  *Parts `json:"parts,omitempty"`
 	Body   []byte `json:"-"`
-	// GivenUp is why the notice came to nothing after it was delivered.
+	// GivenUp is the reason why the notification failed after it left the outbox.
 	GivenUp string `json:"givenUp,omitempty"`
-	// About are whom it tells of, for Hidden.
+	// About lists the patients that [Hidden] checks.
 	About []string `json:"about,omitempty"`
-	// Of are all whom it tells of, for the audit log of who fetches it.
+	// Of lists the patients for the audit entry of a download.
 	Of []string `json:"of,omitempty"`
-	// Elsewhere: what decides whether somebody is hidden is in another shard, so that Match has not seen it.
+	// Elsewhere reports that Match could not check the restriction, because the surviving record is in another shard.
 	Elsewhere bool `json:"-"`
 	// Relay is the fact for another shard.
 	Relay *fact.Fact `json:"-"`
 }
 
-// Match says which deliveries an event makes, on a view of its shard that shows it. It
-// changes nothing. An error is one of reading.
+// Match returns the notifications for an event, given a view of its shard. It fails only if a read fails.
 func (b *Book) Match(r record.Reader, e Event) ([]Notice, error) {
 	merged, err := people.NoteOf(r, fhir.Number(e.Subject))
 	if err != nil {
@@ -96,8 +92,8 @@ func (b *Book) Match(r record.Reader, e Event) ([]Notice, error) {
 	return o.judgedAgain(slices.Concat(messages, b.signals(&o), further)), err
 }
 
-// relevant reports whether anybody but one who asked about the person can want the
-// event: most changes of most people are nobody's, and nothing is read for them.
+// relevant reports whether anything but an explicit subscription may match. It lets Match skip most events without
+// reading the patient.
 func (b *Book) relevant(e Event) bool {
 	switch e.Type {
 	case fact.Birth, fact.BirthToMother, fact.Message, fact.Signal:
@@ -116,12 +112,10 @@ func anyPersonal(r record.Reader, subject record.Subject) (bool, error) {
 	return false, nil
 }
 
-// messageEvent is what subscriptions to messages of a family stand under in the Index:
-// any version of the family, since a fact of our own is told to all.
+// messageEvent returns the index key for all versions of a message family.
 func messageEvent(family string) string { return "message:" + family }
 
-// messages are the copies for mailboxes: one for each mailbox and version of the event,
-// whatever number of subscriptions it is for.
+// messages returns one notification for each mailbox and event version that has a matching subscription.
 func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
 	if o.family == "" {
 		return nil, nil
@@ -130,7 +124,7 @@ func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.fromRetained() { // organisations are told there
+	if o.fromRetained() { // the surviving number's shard matches generic subscriptions
 		return b.copies(o, matching), nil
 	}
 	for c := range b.Index.candidates(messageEvent(o.family), func(by string) []string { return b.values(o, Rule(by)) }) {
@@ -141,7 +135,7 @@ func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
 	return b.copies(o, matching), nil
 }
 
-// values are what an event has of a rule: of where people live the old and the new.
+// values returns the codes that an event matches under a rule.
 func (b *Book) values(o *occasion, rule Rule) []string {
 	var values []string
 	add := func(v string) {
@@ -156,7 +150,7 @@ func (b *Book) values(o *occasion, rule Rule) []string {
 	case ByPracticeCCG:
 		add(b.Areas.ofPractice(practice))
 	case ByAuthority, ByPostcodeCCG, ByCountry:
-		// Where the person lives, and of a change of address also where the person lived.
+		// A change of address also matches the old address.
 		for _, p := range [...]person{o.people.after, o.people.before} {
 			if p.postcode != "" {
 				add(b.Areas.OfPostcode(p.postcode).by(rule))
@@ -179,8 +173,8 @@ func (a Area) by(rule Rule) string {
 	return a.Country
 }
 
-// personal are the subscriptions about the person whom the event names: for a birth that
-// is the mother. They are in the event's shard.
+// personal returns the matching explicit subscriptions, which are in the event's shard. For a birth, they are the
+// mother's.
 func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
 	if o.fact.Kind == fact.Birth {
 		return nil, nil
@@ -192,7 +186,7 @@ func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
 		}
 		s, err := subscriptionTable.Value(rec)
 		if err != nil || rec.Index > o.event.Index || s.over(o.event.Time) {
-			continue // made after the event, turned off, or by a build that knows more than this one
+			continue // unreadable, newer than the event, or ended
 		}
 		if c, ok := compile(s); ok && o.meets(c.criteria) {
 			matching = append(matching, c)
@@ -201,13 +195,12 @@ func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
 	return matching, nil
 }
 
-// since reports whether a subscription was there when the event happened.
+// since reports whether a subscription existed when the event happened.
 func (o *occasion) since(created int64) bool {
 	return created <= o.event.Time+createdSlack.Microseconds()
 }
 
-// meets reports whether the event is one that the criteria asks for. By which rule the
-// person is chosen is the Index's affair.
+// meets reports whether the event satisfies the criteria, apart from the Rule, which the Index applies.
 func (o *occasion) meets(c Criteria) bool {
 	if !slices.ContainsFunc(c.Events, o.named) {
 		return false
@@ -222,7 +215,7 @@ func (o *occasion) meets(c Criteria) bool {
 	return known && !slices.ContainsFunc(c.Ages, func(a Age) bool { return !a.Holds(age) })
 }
 
-// named reports whether the event is told under a name.
+// named reports whether the event is delivered under a name.
 func (o *occasion) named(name string) bool {
 	if o.published != "" {
 		return name == o.published
@@ -231,8 +224,8 @@ func (o *occasion) named(name string) bool {
 	return ok && family == o.family
 }
 
-// copies are the messages for the mailboxes of the subscriptions: none of an event that is
-// withdrawn, whoever asked for it while it was not.
+// copies groups the subscriptions by mailbox and event, and renders a message for each group. It skips withdrawn
+// events.
 func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
 	type copyOf struct{ mailbox, event string }
 	subscriptions := map[copyOf][]*compiled{}
@@ -257,7 +250,7 @@ func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
 		workflow := t.Workflow + "_" + of.event[strings.LastIndexByte(of.event, '-')+1:] // CHANGEOFGP_1
 		n := Notice{ID: uuidOf(o.event.ID, of.mailbox, of.event), Mailbox: of.mailbox, Workflow: workflow,
 			Partner: partner(subscriptions[of]), ContentType: FormJSON}
-		// The one copy for a mailbox has the form that its newest subscription asks for.
+		// The newest subscription determines the format.
 		newest := slices.MaxFunc(subscriptions[of], func(a, b *compiled) int { return cmp.Compare(a.Created, b.Created) })
 		o.tell(&n, of.event, newest.Payload)
 		notices = append(notices, n)
@@ -265,14 +258,14 @@ func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
 	return notices
 }
 
-// rendering is a message as mailboxes get it.
+// rendering is an encoded message.
 type rendering struct {
 	body   []byte
 	form   string
 	packed bool
 }
 
-// tell puts the message into the notice.
+// tell sets the content of a notification.
 func (o *occasion) tell(n *Notice, event, form string) {
 	if o.message != nil && o.message.Parts != nil {
 		if n.Parts = o.message.Parts; form == FormXML {
@@ -282,7 +275,7 @@ func (o *occasion) tell(n *Notice, event, form string) {
 	}
 	key := event + " " + form
 	told, done := o.rendered[key]
-	if !done { // it is the same for every mailbox
+	if !done { // render once for all mailboxes
 		if o.rendered == nil {
 			o.rendered = map[string]rendering{}
 		}
@@ -292,7 +285,7 @@ func (o *occasion) tell(n *Notice, event, form string) {
 	n.Body, n.ContentType, n.Packed = told.body, told.form, told.packed
 }
 
-// render makes the message that tells of the event, compressed where it is large.
+// render encodes the event's message, and compresses it if it is large.
 func (o *occasion) render(event, form string) rendering {
 	if o.message != nil {
 		published := rendering{o.message.Packed, FormJSON, true}
@@ -320,7 +313,7 @@ func compressed(body []byte, form string) rendering {
 	return rendering{packed, form, true}
 }
 
-// Open returns a message whose packed parts were put together, and the form that it is in.
+// Open decodes the concatenated parts of a message, and returns its body and content type.
 func (n Notice) Open(packed []byte) (body []byte, form string, err error) {
 	if n.Parts != nil && n.Parts.Table != 0 {
 		return packed, n.ContentType, nil
@@ -336,8 +329,8 @@ func (n Notice) Open(packed []byte) (body []byte, form string, err error) {
 // maxPartnerBytes bounds the header that names the subscriptions.
 const maxPartnerBytes = 8 << 10
 
-// partner names the subscription that a copy is for: subId|tag. Of several it names those that have a tag:
-// subId|tag~~~subId2|tag2.
+// partner returns the Mex-PartnerID header, id|tag. For several subscriptions it lists only those with a tag, separated
+// by "~~~".
 func partner(subscriptions []*compiled) string {
 	var b strings.Builder
 	for _, c := range subscriptions {
@@ -357,7 +350,7 @@ func partner(subscriptions []*compiled) string {
 	return b.String()
 }
 
-// signals are the copies for each subscription to signals.
+// signals returns a notification for each matching signal subscription.
 func (b *Book) signals(o *occasion) []Notice {
 	var notices []Notice
 	for _, e := range o.signals {
@@ -380,7 +373,7 @@ func (b *Book) signals(o *occasion) []Notice {
 	return notices
 }
 
-// holds reports whether the event has all that the filter asks for.
+// holds reports whether an event matches the filter.
 func (f Filter) holds(e CloudEvent) bool {
 	return e.Type == f.Type && !slices.ContainsFunc(f.Terms, func(t Term) bool {
 		v, ok := e.value(t.Attribute)
@@ -388,12 +381,11 @@ func (f Filter) holds(e CloudEvent) bool {
 	})
 }
 
-// signalNotice is the event for one subscription. The same event for the same
-// subscription has the same id, whoever publishes it again.
+// signalNotice renders a signal for one subscription. Republishing the signal gives the same notification ID.
 func signalNotice(e CloudEvent, c *compiled, links string) Notice {
 	n := Notice{ID: uuidOf(e.Source, e.ID, c.ID), ContentType: c.Payload, Body: e.JSON()}
 	switch {
-	case e.first: // told as it was published, in whatever form others are wanted
+	case e.first: // version 1 is always delivered unchanged
 		n.ContentType = payloadEvent
 	case c.Payload == payloadBundle:
 		n.Body = e.Bundle(links, c.ID)

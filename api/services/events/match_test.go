@@ -20,8 +20,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestAddressOldAndNew: a rule by place chooses by where somebody lived as by where
-// somebody lives, and by nothing else.
+// A change of address matches the old and the new area, and no other.
 func TestAddressOldAndNew(t *testing.T) {
 	s := newShelf()
 	for postcode, area := range map[string]events.Area{"LS1": {Authority: "E08000035", CCG: "15F"}, "LS": {Authority: "E08"}, "CF10": {Authority: "W06000015"}} {
@@ -51,7 +50,7 @@ func TestAddressOldAndNew(t *testing.T) {
 	}
 }
 
-// TestCriteriaAsQuery: a criteria whose values are written as in a URL is the same one.
+// Percent-encoding does not change the criteria.
 func TestCriteriaAsQuery(t *testing.T) {
 	criteria := explicit + "pds-change-of-gp-1&tag=a|b"
 	plain, err := events.ParseCriteria(criteria)
@@ -61,7 +60,7 @@ func TestCriteriaAsQuery(t *testing.T) {
 	}
 }
 
-// TestOneCopyForEachMailbox: the header names the one subscription that the copy is for, and of several each that has a tag.
+// Mex-PartnerID names a single subscription or, of several, those with a tag.
 func TestOneCopyForEachMailbox(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS1 6AE", "Y12345", "U"))
@@ -90,7 +89,6 @@ func TestOneCopyForEachMailbox(t *testing.T) {
 	}
 }
 
-// TestSelection: who is told nothing, and of what.
 func TestSelection(t *testing.T) {
 	for _, c := range []struct {
 		name, criteria, pds string
@@ -118,8 +116,7 @@ func TestSelection(t *testing.T) {
 	}
 }
 
-// TestWhereSomebodyWasHidden: who is sensitive no more, and moved with it, is told of without where
-// that was.
+// If a patient moves as their restriction is lifted, the old address is not disclosed.
 func TestWhereSomebodyWasHidden(t *testing.T) {
 	for before, hidden := range map[string]bool{"U": false, "R": true, "V": true} {
 		s := newShelf()
@@ -139,8 +136,7 @@ func TestWhereSomebodyWasHidden(t *testing.T) {
 	}
 }
 
-// TestToldLate: an event that is matched long after it happened, as for an operator's replay, does
-// not tell of somebody who is sensitive or withdrawn by now.
+// A replayed event is suppressed if the patient has since been restricted or invalidated.
 func TestToldLate(t *testing.T) {
 	for _, now := range []struct{ security, pds, want string }{{"U", "", "A A"}, {"R", "", ""}, {"U", `,"invalidated":true`, ""}} {
 		s := newShelf()
@@ -157,8 +153,7 @@ func TestToldLate(t *testing.T) {
 	}
 }
 
-// TestFlagsAreSignalled: a signal that flags changed is the only thing that is told of
-// somebody who is sensitive.
+// The flags-change signal is the only notification about a restricted patient.
 func TestFlagsAreSignalled(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS9 9AA", "Y12345", "U"))
@@ -171,8 +166,7 @@ func TestFlagsAreSignalled(t *testing.T) {
 	}
 }
 
-// TestTestSignalsBegin: whoever asks for test signals, and however, is told every quarter of
-// an hour.
+// Every way of subscribing to test signals starts their timer.
 func TestTestSignalsBegin(t *testing.T) {
 	const criteria, endpoint = "eventType=mns-test-signal-1", "mesh://A?workflow_id=W"
 	for name, ask := range map[string]func(s *shelf) (record.Mutation, error){
@@ -232,8 +226,7 @@ func (s *shelf) subscribeSignals(t testing.TB, criteria, endpoint string) string
 	return id
 }
 
-// TestNoHistory: what was asked for after the event is not told of it, and what was
-// acknowledged before it is, however the clocks of two nodes differ.
+// A subscription gets no earlier events, and gets all later ones despite clock skew.
 func TestNoHistory(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS9 9AA", "Y1", "U"))
@@ -251,8 +244,7 @@ func TestNoHistory(t *testing.T) {
 	}
 }
 
-// TestEnd: a subscription to messages is off from its end on, one about a person as an
-// organisation's.
+// Explicit and generic subscriptions stop matching at their end.
 func TestEnd(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
@@ -279,7 +271,7 @@ func TestEnd(t *testing.T) {
 	}
 }
 
-// TestEndOf1970: the first of all moments is one, and not for ever.
+// An end at the Unix epoch is not mistaken for no end.
 func TestEndOf1970(t *testing.T) {
 	s := newShelf()
 	id := s.keep(t, bytes.Replace(subscription(explicit+"pds-change-of-gp-1", "A"), []byte(`"reason"`), []byte(`"end":"1970-01-01T00:00:00Z","reason"`), 1))
@@ -288,8 +280,8 @@ func TestEndOf1970(t *testing.T) {
 	}
 }
 
-// TestBirth: with the mother's number her shard is told, which tells those who asked
-// about her and organisations, a mailbox once; without it organisations alone are told.
+// A birth is relayed to the mother's shard, and each mailbox gets one copy. Without her NHS number, only generic
+// subscriptions match.
 func TestBirth(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS9 9AA", "Y1", "U"))
@@ -333,7 +325,7 @@ func TestBirth(t *testing.T) {
 	}
 }
 
-// jsonOf is what a message in XML says.
+// jsonOf converts an XML notification to JSON.
 func jsonOf(t *testing.T, n events.Notice) []byte {
 	t.Helper()
 	message, err := xml.STU3.Parse(n.Body)
@@ -383,7 +375,7 @@ func references(v gjson.Result) (all []string) {
 	return all
 }
 
-// TestMessages: the resources of each event, as the public examples have them.
+// Each message has the resources of its published example.
 func TestMessages(t *testing.T) {
 	for event, c := range map[string]struct{ changed, workflow, want string }{
 		"pds-change-of-gp-1":      {patient(number, "LS1 6AE", "Y2", "U"), "CHANGEOFGP_1", "MessageHeader HealthcareService Communication Patient Organization EpisodeOfCare Organization"},
@@ -410,8 +402,7 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestIndexAgainstAll: what the index finds is what comparing with every subscription
-// finds, while subscriptions come and go; and another node tells it in the same order.
+// The index agrees with a linear search as subscriptions change, and its order is the same on every node.
 func TestIndexAgainstAll(t *testing.T) {
 	s := newShelf()
 	var ids []string
@@ -464,7 +455,7 @@ func TestIndexAgainstAll(t *testing.T) {
 	}
 }
 
-// TestPersonalID: the id leads to the person's shard and is of the right kind.
+// An explicit subscription's ID is marked as such, and hashes to the patient's slot.
 func TestPersonalID(t *testing.T) {
 	s := newShelf()
 	for range 20 {
@@ -481,8 +472,7 @@ func TestPersonalID(t *testing.T) {
 	}
 }
 
-// BenchmarkMatch: an event against 28,000 organisations' subscriptions, of which as many
-// as said match, and for a person who has a personal one.
+// BenchmarkMatch matches an event against 28,000 generic subscriptions and an explicit one.
 func BenchmarkMatch(b *testing.B) {
 	for _, matching := range []int{0, 1, 10} {
 		b.Run(fmt.Sprintf("of=28000/matching=%d", matching), func(b *testing.B) {
@@ -512,8 +502,7 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// TestWithdrawnIsToldToNobody: nor to those who asked before; what is no longer
-// supported goes on, and so do the other versions.
+// Withdrawing an event stops delivery to existing subscriptions. Other stages and versions are unaffected.
 func TestWithdrawnIsToldToNobody(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
@@ -536,7 +525,7 @@ func TestWithdrawnIsToldToNobody(t *testing.T) {
 	}
 }
 
-// TestOwner: the mailbox is there, and its owner is the contact.
+// The mailbox must exist and belong to the contact.
 func TestOwner(t *testing.T) {
 	q, err := events.ParseRequest(subscription(explicit+"pds-change-of-gp-1", "A83008OT001"), caller)
 	if err != nil || q.Mailbox() != "A83008OT001" {
@@ -553,13 +542,12 @@ func TestOwner(t *testing.T) {
 	}
 }
 
-// hearing is a message that others publish.
+// hearing is a valid message to publish.
 const hearing = `{"resourceType":"Bundle","type":"message","entry":[{"resource":{"resourceType":"MessageHeader","id":"m","meta":{"lastUpdated":"2025-01-01T00:00:00Z"},"extension":[` +
 	`{"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-RoutingDemographics-1","extension":[{"url":"nhsNumber","valueIdentifier":{"value":"` + number + `"}},{"url":"name","valueHumanName":{"family":"Q"}},{"url":"birthDateTime","valueDateTime":"1980-02-03"}]},` +
 	`{"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-MessageEventType-1","valueCodeableConcept":{"coding":[{"code":"new"}]}}],` +
 	`"event":{"code":"newborn-hearing-1"},"source":{"contact":{},"endpoint":"urn:nhs:addressing:asid:200000000115"},"responsible":{},"focus":[{}]}},{"resource":{"resourceType":"Patient"}}]}`
 
-// TestCheckInteraction: the InteractionID names the event that is published.
 func TestCheckInteraction(t *testing.T) {
 	p, err := events.ParseMessage([]byte(hearing), caller)
 	if err != nil {

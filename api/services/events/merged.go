@@ -10,13 +10,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// Who asked about a person may have done so under a number that was merged into another since, and others may
-// still name it in what they publish and in notifications of births. Each number's subscriptions are in its own
-// shard. So what others say of a merged number is told by the shard of the one that is retained, which knows whether
-// the person is sensitive; and that shard gives each message to those of the merged numbers, for who asked under them.
+// Subscriptions stay in the shard of their NHS number after a merge, and publishers may still use the old number. An
+// event for a merged number is therefore relayed to the surviving number's shard, which checks for restrictions. That
+// shard relays every message to the shards of the merged numbers, for their explicit subscriptions.
 
-// follow notes that what others say is for another shard, where its number was merged into another. It
-// reports false for a message that came for who asked under a merged number, if that merge was taken back.
+// follow sets o.relay if a published event or birth names a merged number. It reports false for a message that was
+// relayed to a merged number, if that merge has since been undone.
 func (o *occasion) follow(r record.Reader) (tell bool, err error) {
 	if o.fact.Kind != fact.Message && o.fact.Kind != fact.Signal && o.fact.Kind != fact.BirthToMother {
 		return true, nil
@@ -33,12 +32,12 @@ func (o *occasion) follow(r record.Reader) (tell bool, err error) {
 	return true, nil
 }
 
-// fromRetained reports whether the fact is a message for who asked under a merged number.
+// fromRetained reports whether the message was relayed from the surviving number.
 func (o *occasion) fromRetained() bool { return o.message != nil && o.message.Retained != "" }
 
-// forMerged is the message about an occasion, for the shards of the numbers that were merged into its own.
+// forMerged returns the notifications that relay the message to the patient's merged numbers.
 func (o *occasion) forMerged(old []fhir.Number) (notices []Notice, err error) {
-	// A merge from before an upgrade is not noted yet, and yet the fact came from there.
+	// Include the number that relayed the event, in case its merge has not been backfilled yet.
 	if i := strings.LastIndexByte(o.fact.Related, '/'); i >= 0 && !slices.Contains(old, fhir.Number(o.fact.Related[i+1:])) {
 		old = append(old, fhir.Number(o.fact.Related[i+1:]))
 	}

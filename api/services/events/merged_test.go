@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// merge loads a person as merged into another, noted as the edge notes it, or as somebody for themselves again.
+// merge merges one patient into another, or undoes the merge if into is empty.
 func (s *shelf) merge(t *testing.T, number, into string) {
 	t.Helper()
 	pds := ""
@@ -41,7 +41,7 @@ func (s *shelf) merge(t *testing.T, number, into string) {
 	s.apply(t, loaded)
 }
 
-// publish publishes vaccinations of somebody.
+// publish publishes a vaccination message.
 func (s *shelf) publish(t *testing.T, number string) {
 	const head = `{"event":"vaccinations-1","id":"d1"}`
 	about := record.Subject(number)
@@ -49,7 +49,7 @@ func (s *shelf) publish(t *testing.T, number string) {
 		Detail: append(binary.AppendUvarint(nil, uint64(len(head))), head...)}.Event()}})
 }
 
-// birth has a child born to somebody.
+// birth records a birth to a mother.
 func (s *shelf) birth(t *testing.T, mother string) {
 	t.Helper()
 	const child = "9990000042"
@@ -57,13 +57,13 @@ func (s *shelf) birth(t *testing.T, mother string) {
 	s.apply(t, record.Mutation{Subject: child, Events: []record.Event{fact.Fact{Kind: fact.Birth, Of: child, Version: 1, Related: mother, Detail: []byte("{}")}.Event()}})
 }
 
-// arrivals are the mailboxes of all copies of the events behind the first n, and of what other shards are told.
+// arrivals returns the mailboxes of the result of notices.
 func (s *shelf) arrivals(t *testing.T, n int) string {
 	t.Helper()
 	return mailboxes(s.notices(t, n))
 }
 
-// notices are the copies of the events behind the first n, and of what other shards are told.
+// notices returns the notifications of all events after the first n, following relays.
 func (s *shelf) notices(t *testing.T, n int) (arrived []events.Notice) {
 	t.Helper()
 	for ; n < len(s.events); n++ {
@@ -79,7 +79,7 @@ func (s *shelf) notices(t *testing.T, n int) (arrived []events.Notice) {
 				arrived = append(arrived, notice)
 				continue
 			}
-			body, err := notice.Encode() // as it travels
+			body, err := notice.Encode() // as the outbox does
 			if err == nil {
 				notice, err = events.DecodeNotice(body)
 			}
@@ -92,8 +92,8 @@ func (s *shelf) notices(t *testing.T, n int) (arrived []events.Notice) {
 	return arrived
 }
 
-// TestToldUnderEveryNumber: who asked about a person under any of the numbers is told, once, and so are organisations.
-// Numbers are a, b and c; a>b merges a into b, a-b does so without a note, a> takes it back, bR makes b sensitive.
+// Subscribers under any of a patient's numbers get one copy. In the cases, a>b merges a into b, a-b does so without
+// listing a as merged, a> undoes the merge, and bR restricts b.
 func TestToldUnderEveryNumber(t *testing.T) {
 	numbers := map[string]string{"a": number, "b": otherNumber, "c": "9000000009"}
 	for _, c := range []struct{ what, merges, moves, published string }{

@@ -8,10 +8,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// PageSize is how many subscriptions a page of a list has.
+// PageSize is the number of subscriptions on a page.
 const PageSize = 100
 
-// Continue reads continue_from: the id behind which the page begins; "" for the first.
+// Continue parses continue_from, the ID after which a page starts. It returns "" for the first page.
 func Continue(values []string) (string, error) {
 	if len(values) == 0 || values[0] == "" {
 		return "", nil
@@ -24,8 +24,8 @@ func Continue(values []string) (string, error) {
 	return strings.ToLower(values[0]), nil
 }
 
-// List answers GET /subscriptions with those of the application whose ids come behind
-// from, in the order of their ids. base is the path of the service.
+// List handles GET /subscriptions, returning the application's subscriptions after the ID from. base is the service's
+// path.
 func List(r record.Reader, application, from, base string) (fhir.Answer, error) {
 	page, more, err := ownedBy(r, Signals, application, from)
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// endpointForm is what a public endpoint looks like (contract 3.2).
+// endpointForm matches the endpoints that clients may use: a mailbox or an SQS queue.
 var endpointForm = regexp.MustCompile(`^(mesh://[\w]*\?workflow_id=[\w_.-]+|arn:aws:sqs:eu-west-2:\d{0,12}:[\w_.-]*)$`)
 
-// SubscribeScope lets an application have subscriptions to signals.
+// SubscribeScope is the scope for managing signal subscriptions.
 const SubscribeScope = "mns:subscribe"
 
-// MaySubscribe reports, as an error, that a caller may not have subscriptions to signals.
+// MaySubscribe checks that a caller may manage signal subscriptions.
 func MaySubscribe(caller access.Caller) error {
 	if table.Line("ListSignals").Admits(caller) {
 		return nil
@@ -27,14 +27,13 @@ func MaySubscribe(caller access.Caller) error {
 	return notOwner()
 }
 
-// SignalRequest is a subscription to signals that was found right.
+// SignalRequest is a validated request for a signal subscription.
 type SignalRequest struct {
 	resource *fhir.Value
 	filter   Filter
 }
 
-// ParseSignalRequest reads the body of POST (create) or PUT /subscriptions. What is wrong
-// is said of all fields at once.
+// ParseSignalRequest parses the body of POST (create) or PUT /subscriptions. The error lists all invalid fields.
 func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 	v, err := parseJSON(body)
 	if err != nil {
@@ -64,7 +63,7 @@ func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 	return q, f.refusal()
 }
 
-// parseJSON reads a body of the service of signals.
+// parseJSON parses a request body of the signal service.
 func parseJSON(body []byte) (*fhir.Value, error) {
 	if len(body) > MaxSubscriptionBytes {
 		return nil, TooLarge("64 KiB")
@@ -94,7 +93,7 @@ func checkSignalChannel(f *faults, c *fhir.Value) {
 	f.check(payload == payloadEvent || payload == payloadBundle, "channel.payload", "Please provide a valid payload")
 }
 
-// The content types in which a signal can be had.
+// The content types in which signals are delivered.
 const (
 	payloadEvent  = contentTypeJSON
 	payloadBundle = "application/fhir+json"
@@ -102,7 +101,7 @@ const (
 
 func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString }
 
-// subscription is the request as it is kept.
+// subscription returns the stored form of the request.
 func (q SignalRequest) subscription(id, owner string, created int64) Subscription {
 	v, channel := q.resource.Clone(), q.resource.Get("channel")
 	v.Set("status", fhir.NewString("active"))
@@ -115,7 +114,7 @@ func (q SignalRequest) subscription(id, owner string, created int64) Subscriptio
 		Payload: channel.Get("payload").Str(), Resource: v.JSON()}
 }
 
-// queueKey is what makes a queue's use for an event type unique. Mailboxes may repeat.
+// queueKey returns the key that limits a queue to one subscription per event type. It reports false for a mailbox.
 func (q SignalRequest) queueKey() (record.Key, bool) {
 	return queueKey(q.resource.Get("channel").Get("endpoint").Str(), q.filter.Type)
 }
@@ -126,7 +125,7 @@ func queueKey(endpoint, eventType string) (record.Key, bool) {
 		strings.HasPrefix(endpoint, "arn:")
 }
 
-// takeQueue has the queue be used by id, or refuses.
+// takeQueue reserves the queue for a subscription, or returns a 409 error.
 func (q SignalRequest) takeQueue(tx *txn.Tx, id string) error {
 	key, ok := q.queueKey()
 	if !ok {
@@ -151,7 +150,7 @@ func (h held) leaveQueue(tx *txn.Tx) {
 	}
 }
 
-// SubscribeSignals decides POST /subscriptions: 201 {"id"}.
+// SubscribeSignals handles POST /subscriptions.
 func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
 	if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
 		return fhir.Answer{}, err
@@ -167,13 +166,12 @@ func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Call
 	return identified(201, id), nil
 }
 
-// identified is {"id": id}.
+// identified returns a response with the body {"id": id}.
 func identified(status int, id string) fhir.Answer {
 	return fhir.Answer{Status: status, ContentType: contentTypeJSON, Body: fhir.Object("id", id).JSON()}
 }
 
-// ReplaySignals is the answer to a repeated change of subscriptions to signals, or to a
-// repeated publish.
+// ReplaySignals returns the response to a retry of any write in the signal service.
 func ReplaySignals(o record.Outcome) fhir.Answer {
 	if len(o.Note) == 0 {
 		return fhir.Answer{Status: int(o.Status)}
@@ -181,13 +179,13 @@ func ReplaySignals(o record.Outcome) fhir.Answer {
 	return identified(int(o.Status), string(o.Note))
 }
 
-// ReplaceSignals decides PUT /subscriptions/{id}: 204.
+// ReplaceSignals handles PUT /subscriptions/{id}.
 func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
 	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
 		return fhir.Answer{}, err
 	}
-	if before, _ := ParseFilter(h.Criteria); before.Type != q.filter.Type { // one that is silent may be changed otherwise
+	if before, _ := ParseFilter(h.Criteria); before.Type != q.filter.Type { // an unknown type may be kept
 		if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
 			return fhir.Answer{}, err
 		}
@@ -202,7 +200,7 @@ func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller
 	return changed(tx, request), nil
 }
 
-// moveQueue frees the old queue and takes the new one, where they differ.
+// moveQueue releases the old queue and reserves the new one, if they differ.
 func (h held) moveQueue(tx *txn.Tx, q SignalRequest) error {
 	f, _ := ParseFilter(h.Criteria)
 	before, _ := queueKey(h.Endpoint, f.Type)
@@ -213,7 +211,7 @@ func (h held) moveQueue(tx *txn.Tx, q SignalRequest) error {
 	return q.takeQueue(tx, h.ID)
 }
 
-// UnsubscribeSignals decides DELETE /subscriptions/{id}: 204.
+// UnsubscribeSignals handles DELETE /subscriptions/{id}.
 func UnsubscribeSignals(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
 	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
@@ -229,7 +227,7 @@ func changed(tx *txn.Tx, request record.RequestID) fhir.Answer {
 	return fhir.Answer{Status: 204}
 }
 
-// CheckSignalsID refuses what is no id, before anything is read.
+// CheckSignalsID rejects a malformed subscription ID.
 func CheckSignalsID(id string) error {
 	if !isUUID4(id) {
 		return NewRefusal(400, "Please provide a valid subscription ID in UUID4 format")
@@ -237,7 +235,7 @@ func CheckSignalsID(id string) error {
 	return nil
 }
 
-// ReadSignals answers GET /subscriptions/{id}.
+// ReadSignals handles GET /subscriptions/{id}.
 func ReadSignals(r record.Reader, id string, caller access.Caller) (fhir.Answer, error) {
 	h, err := ownedSignals(r, id, caller)
 	if err != nil {
@@ -250,7 +248,7 @@ func ownedSignals(r record.Reader, id string, caller access.Caller) (held, error
 	if err := CheckSignalsID(id); err != nil {
 		return held{}, err
 	}
-	if Personal(id) { // none of this service is
+	if Personal(id) { // only message subscriptions have such IDs
 		return held{}, notFound()
 	}
 	h, found, err := find(r, strings.ToLower(id))

@@ -17,12 +17,11 @@ import (
 // MaxSubscriptionBytes bounds the body of a subscription of either service.
 const MaxSubscriptionBytes = 64 << 10
 
-// directoryPrefix is what names an organisation in a contact.
+// directoryPrefix precedes the ODS code in a contact's URL.
 const directoryPrefix = "https://directory.spineservices.nhs.uk/STU3/Organization/"
 
-// Request is a subscription to messages that was found right, and is not kept yet.
+// Request is a validated request for a message subscription.
 type Request struct {
-	// Criteria is what is asked for.
 	Criteria Criteria
 	resource *fhir.Value
 	owner    string
@@ -32,7 +31,7 @@ type Request struct {
 	warning *fhir.Issue
 }
 
-// ParseRequest reads the body of POST /Subscription (contract 3.1).
+// ParseRequest parses the body of POST /Subscription.
 func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	if len(body) > MaxSubscriptionBytes {
 		return Request{}, TooLarge("64 KiB")
@@ -47,7 +46,7 @@ func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	if err := checkRequest(v); err != nil {
 		return Request{}, err
 	}
-	var end int64 // none means for ever, and so 1970 is a moment later
+	var end int64 // 0 means no end, so the epoch is stored as 1
 	if given := v.Get("end"); given != nil {
 		at, err := time.Parse(time.RFC3339, given.Str())
 		if err != nil {
@@ -59,7 +58,7 @@ func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	return Request{Criteria: criteria, resource: v, owner: caller.Organisation, end: end}, err
 }
 
-// checkRequest looks at everything but the criteria.
+// checkRequest validates the fields other than criteria and end.
 func checkRequest(v *fhir.Value) error {
 	switch {
 	case v.Get("resourceType").Str() != "Subscription":
@@ -103,12 +102,11 @@ func checkContact(contacts *fhir.Value) error {
 	return nil
 }
 
-// Mailbox is where the messages go.
+// Mailbox returns the destination of the messages.
 func (q Request) Mailbox() string { return q.resource.Get("channel").Get("endpoint").Str() }
 
-// CheckOwner holds the contact against the owner of the mailbox, an ODS code; "" is of a
-// mailbox that there is not. The contact need not be the caller: a supplier asks for whom
-// it serves. But nobody is sent anything without being named.
+// CheckOwner checks that the contact owns the mailbox. owner is an ODS code, or "" for an unregistered mailbox. The
+// contact need not be the caller, because suppliers subscribe for their customers.
 func (q Request) CheckOwner(owner string) error {
 	ods := strings.TrimPrefix(q.resource.Get("contact").At(0).Get("value").Str(), directoryPrefix)
 	switch owner {
@@ -120,7 +118,7 @@ func (q Request) CheckOwner(owner string) error {
 	return invalid("contact must be the organisation that owns the mailbox of channel.endpoint")
 }
 
-// Draw draws the id under which the request is kept.
+// Draw generates the subscription's ID.
 func (q Request) Draw(random io.Reader) (string, error) {
 	if q.Criteria.Explicit() {
 		return NewPersonalID(random, q.Criteria.subject())
@@ -128,7 +126,7 @@ func (q Request) Draw(random io.Reader) (string, error) {
 	return NewOrganisationID(random)
 }
 
-// Place is where the request is decided: about a person in the person's shard.
+// Place returns the subject of the transaction: the patient for an explicit subscription, or else the control group's.
 func (q Request) Place() record.Subject {
 	if q.Criteria.Explicit() {
 		return q.Criteria.subject()
@@ -136,8 +134,7 @@ func (q Request) Place() record.Subject {
 	return Register
 }
 
-// Subscribe decides POST /Subscription: 201 with a Location beneath base and an empty
-// body, or the warning of a deprecated event. stages are of the event types.
+// Subscribe handles POST /Subscription. The response has a Location under base, and a body only for warnings.
 func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Answer, error) {
 	warning, err := q.allowed(stages)
 	if err != nil {
@@ -154,7 +151,7 @@ func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID,
 	return subscribed(base, id, warning), nil
 }
 
-// ReplaySubscribe is the answer to a repeated Subscribe.
+// ReplaySubscribe returns the response to a retry of Subscribe.
 func ReplaySubscribe(o record.Outcome, base string) fhir.Answer {
 	const idBytes = 36
 	if len(o.Note) < idBytes {
@@ -192,12 +189,12 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 	return fhir.OutcomesJSON(warnings...), nil
 }
 
-// kept is the resource as it is read back.
+// kept returns the resource to store.
 func (q Request) kept(id string, now time.Time) []byte {
 	v := q.resource.Clone()
 	v.Set("status", fhir.NewString("active"))
 	meta := fhir.Object("versionId", "1", "lastUpdated", instant(now))
-	if given := v.Get("meta"); given != nil { // a profile
+	if given := v.Get("meta"); given != nil { // such as a profile
 		meta.Properties = append(meta.Properties, given.Properties...)
 	}
 	v.Delete("meta")
@@ -210,7 +207,7 @@ func (q Request) kept(id string, now time.Time) []byte {
 
 func instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05+00:00") }
 
-// ReadSubscription answers GET /Subscription/{id}. One whose end has come is off.
+// ReadSubscription handles GET /Subscription/{id}. A subscription that has ended has the status "off".
 func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time) (fhir.Answer, error) {
 	h, err := owned(r, id, caller)
 	if err != nil {
@@ -228,7 +225,7 @@ func ReadSubscription(r record.Reader, id string, caller access.Caller, now time
 	return fhir.Answer{Status: 200, Version: 1, Body: body}, nil
 }
 
-// Unsubscribe decides DELETE /Subscription/{id}: 200.
+// Unsubscribe handles DELETE /Subscription/{id}.
 func Unsubscribe(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
 	h, err := owned(tx, id, caller)
 	if err != nil {
@@ -239,8 +236,7 @@ func Unsubscribe(tx *txn.Tx, id string, caller access.Caller, request record.Req
 	return fhir.Answer{Status: 200}, nil
 }
 
-// owned finds a subscription to messages and sees that it is the caller's. Of another's
-// nothing is told but that it is.
+// owned returns a message subscription, and checks that it belongs to the caller's organisation.
 func owned(r record.Reader, id string, caller access.Caller) (held, error) {
 	if !isUUID4(id) {
 		return held{}, noSubscription()
@@ -257,15 +253,15 @@ func owned(r record.Reader, id string, caller access.Caller) (held, error) {
 	return h, nil
 }
 
-// Interaction is what the headers of a call of the service of messages must say.
+// Interaction holds the header and scope requirements of an operation of the message service.
 type Interaction struct {
-	// ID is the InteractionID; a publish has any event's in its place of Event.
+	// ID is the required InteractionID, in which "*" matches an event's name.
 	ID string
-	// Scopes are those of which the token must have one; none for any.
+	// The token needs one of Scopes or, if that is empty, any patient scope.
 	Scopes []string
 }
 
-// subscriptionScopes open all that is done with subscriptions: the subscriber in production reads with the scope to write.
+// subscriptionScopes each allow every subscription operation, because existing clients read with the write scope.
 var subscriptionScopes = []string{ScopeRead, ScopeWrite, "patient/Subscription.*"}
 
 // The interactions of the service.
@@ -282,7 +278,7 @@ const (
 	ScopeWrite = "patient/Subscription.write"
 )
 
-// CheckHeaders looks at who calls for what. organisation says whose system an ASID is.
+// CheckHeaders checks a request's scope, ASIDs and InteractionID. organisation returns the owner of an ASID.
 func CheckHeaders(i Interaction, header func(name string) string, caller access.Caller, organisation func(asid string) (string, error)) error {
 	if caller.Organisation == "" || !i.permitted(caller) {
 		return words().Forbidden("The token does not have the scope of this interaction")
@@ -326,5 +322,5 @@ func (i Interaction) is(id string) bool {
 	return ok && ends && event != "" && len(event) <= maxEventBytes && url.PathEscape(event) == event
 }
 
-// IsASID reports whether s can be a system's number: twelve digits.
+// IsASID reports whether s is an accredited system ID, which has twelve digits.
 func IsASID(s string) bool { return len(s) == 12 && digits(s) }

@@ -8,11 +8,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// HookSubject stands for a subscription that is sent to a URL: what waits for it is in
-// its own shard.
+// HookSubject returns the subject of a webhook's queue.
 func HookSubject(subscription string) record.Subject { return record.Subject("hook/" + subscription) }
 
-// Encode is the notice as a delivery carries it.
+// Encode returns the notification as a length-prefixed JSON header followed by the body.
 func (n Notice) Encode() ([]byte, error) {
 	stored := storedNotice{Notice: n}
 	if n.Relay != nil {
@@ -33,7 +32,7 @@ type storedNotice struct {
 	RelayOf   string `json:"relayOf,omitempty"`
 }
 
-// DecodeNotice reads what Encode wrote.
+// DecodeNotice reverses Encode.
 func DecodeNotice(b []byte) (Notice, error) {
 	head, rest, ok := cutHead(b)
 	var stored storedNotice

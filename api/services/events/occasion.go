@@ -8,64 +8,61 @@ import (
 	"vertebra/storage/record"
 )
 
-// Event is a fact as the outbox hands it over.
+// Event is an event from the outbox.
 type Event struct {
 	record.Event
-	// ID is unique to it and the same whenever it is handed over.
+	// ID is unique, and is the same on every attempt.
 	ID string
-	// Index is the log index of the change in its shard; Time is when it was made, in
-	// microseconds of cluster time.
+	// Index is the log index of the change, and Time its cluster time in Unix microseconds.
 	Index uint64
 	Time  int64
 }
 
-// occasion is an event with what is known of those whom it is about, ready to be
-// compared with subscriptions and to be told.
+// occasion is a decoded event, with the patient data needed to match and render it.
 type occasion struct {
 	event Event
 	fact  fact.Fact
 	at    time.Time
-	// family of the messages that tell of it; "" when none do. published is its name where
-	// others published it: then only that version of the family is told.
+	// family is the event's message family, if any. published is the exact name of a message from a client, which
+	// matches only that version.
 	family, published string
-	// signals that tell of it.
+	// signals lists the signals that the event generates.
 	signals []CloudEvent
-	// people is whom it is about, before and after.
+	// people holds the patient's versions around the change.
 	people history
-	// mother of a newborn, and what the notification says.
+	// mother and notification are set for a birth.
 	mother       person
 	notification fact.Notification
-	// relay is the fact that the mother's shard is told.
+	// If set, relay is passed to another shard instead of matching the event here.
 	relay *fact.Fact
-	// message is what others published; rendered are our own by the event's name.
+	// message is set for a published message. rendered caches the encodings by event name and format.
 	message  *Message
 	rendered map[string]rendering
 	// links is Book.Links.
 	links string
 }
 
-// sourceName is who our own signals come from.
+// sourceName is the source of the signals that Vertebra generates.
 const sourceName = "https://fhir.nhs.uk/Id/nhsSpineASID/" + ownASID
 
-// ownASID is the system as whose our own events come.
+// ownASID identifies Vertebra in the events that it generates.
 const ownASID = "477121000324"
 
-// newOccasion reads what an event is about. Not all events are facts of this package's:
-// then ok is false.
+// newOccasion decodes an event and reads its patient. ok is false for a corrupt event, or one of another service.
 func newOccasion(r record.Reader, e Event, links string) (o occasion, ok bool, err error) {
 	o = occasion{event: e, at: time.UnixMicro(e.Time).UTC(), links: links}
 	if !isFact(e.Type) {
 		return o, false, nil
 	}
 	if o.fact, err = fact.Parse(e.Event); err != nil {
-		return o, false, nil // nobody can be told of it: the outbox must go on
+		return o, false, nil // an error would block the outbox
 	}
-	// A newborn whose mother has a number is told of in the mother's shard, and comes with the fact.
+	// For a relayed birth this reads the mother. The baby's record is in the fact.
 	if o.fact.Kind != fact.TestSignal {
 		o.people, err = readHistory(r, o.fact.Of, o.fact.Version)
 	}
 	if o.people.before.sensitive() {
-		o.people.before = person{} // where a person was hidden is never told afterwards
+		o.people.before = person{} // never disclose details from a restricted version
 	}
 	if err != nil {
 		return o, false, err
@@ -82,7 +79,7 @@ func isFact(kind string) bool {
 	return false
 }
 
-// describe says how the fact is told.
+// describe determines the fact's messages and signals. It reports false if the fact is corrupt.
 func (o *occasion) describe() bool {
 	switch o.fact.Kind {
 	case fact.Message:
@@ -112,7 +109,7 @@ func (o *occasion) describe() bool {
 				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
 			}
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
-			if !o.about(person.sensitive) { // or who asks for one practice's learns that the person is there
+			if !o.about(person.sensitive) { // a matching filter would reveal the practice
 				e.Filtering = map[string]string{"gpcode": o.people.after.practice}
 			}
 		}
@@ -121,18 +118,17 @@ func (o *occasion) describe() bool {
 	return true
 }
 
-// patientPath is where a person is read.
+// patientPath precedes the NHS number in a Patient's URL.
 const patientPath = "/personal-demographics/FHIR/R4/Patient/"
 
-// silent reports whether nothing may be told: nothing of people who were S-flagged or I-flagged
-// then (contract 3.1), or are by now, since an event may be told days later. That flags changed
-// is told as a signal all the same, or else nobody would learn that what they keep must not be
-// shown any more: the signal says no more than the number, and so does who gets it (describe).
+// silent reports whether the event must be suppressed, because a patient was restricted or invalidated at the time, or
+// is now. A restricted patient's change of flags is still signalled, with only the NHS number, so that subscribers know
+// to hide their copies.
 func (o *occasion) silent() bool {
 	return o.about(person.withdrawn) || o.about(person.sensitive) && o.fact.Kind != fact.FlagsChange
 }
 
-// about reports whether any of those whom it is about was such then, or is now.
+// about reports whether the predicate holds for the patient, then or now, or for the mother.
 func (o *occasion) about(such func(person) bool) bool {
 	return such(o.people.after) || such(o.people.now) || such(o.mother)
 }

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// person is what of one version of a Patient decides who is told, and what is told.
+// person holds one version of a Patient, with the fields that matching uses.
 type person struct {
 	number     string
 	attributes []byte
@@ -35,7 +35,7 @@ func newPerson(rec record.Record) (person, error) {
 	}, nil
 }
 
-// homeAddress is the address at which somebody lives: that of use home, else the first.
+// homeAddress returns the address whose use is "home", or else the first.
 func homeAddress(addresses gjson.Result) (home gjson.Result) {
 	first := true
 	addresses.ForEach(func(_, a gjson.Result) bool {
@@ -47,20 +47,19 @@ func homeAddress(addresses gjson.Result) (home gjson.Result) {
 	return home
 }
 
-// withdrawn (I-flagged) is somebody whose number is nobody's any more. What was merged is
-// not withdrawn: that it was merged is told.
+// withdrawn reports whether the NHS number is invalidated (I-flagged). A merged number is not.
 func (p person) withdrawn() bool {
 	return p.known() && p.standing.Status.State == people.Invalidated
 }
 
-// sensitive (S-flagged) is somebody whose whereabouts are kept secret.
+// sensitive reports whether the patient is restricted (S-flagged).
 func (p person) sensitive() bool {
 	return p.known() && p.standing.Security != people.Unrestricted
 }
 
-// age is the person's age in whole years; false when it is not known.
+// age returns the patient's age in whole years, if it is known.
 func (p person) age(at time.Time) (int, bool) {
-	const first = "0000-01-01" // what an incomplete date is filled up with
+	const first = "0000-01-01" // completes a partial date
 	born, err := time.Parse(time.DateOnly, p.birth+first[min(len(p.birth), len(first)):])
 	if err != nil {
 		return 0, false
@@ -74,12 +73,11 @@ func (p person) age(at time.Time) (int, bool) {
 
 func (p person) known() bool { return p.version != 0 }
 
-// history is the two versions of a person between which a change lies, and the newest.
+// history holds the versions of a patient before and after a change, and the current one.
 type history struct{ before, after, now person }
 
-// readHistory reads a person as a change made it, and as it was before. A version that
-// is kept no more is answered as the next one that is; there is none of a person who
-// is not known. Without a version it is the newest.
+// readHistory reads the versions around a change. If that version has been pruned, it uses the next newer one, and for
+// version 0 the current one. An unknown patient has the zero history.
 func readHistory(r record.Reader, subject record.Subject, version uint64) (h history, err error) {
 	key := record.Key{Subject: subject, Table: record.Demographics}
 	for rec, err := range r.History(key) {

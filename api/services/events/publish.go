@@ -22,51 +22,49 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxMessageBytes bounds a published message (contract 3.1).
+// MaxMessageBytes limits a published message.
 const MaxMessageBytes = 3 << 20
 
-// inlineBytes is the most, compressed, that a message may be to travel with its event;
-// inlineRaw the most that it may be unpacked. What is larger is kept in parts.
+// A message is stored in its event if it has at most inlineBytes compressed and inlineRaw uncompressed. A larger one is
+// stored in parts.
 const (
 	inlineBytes = 40 << 10
 	inlineRaw   = 240 << 10
 	partBytes   = 200 << 10
 )
 
-// Message is a published message on its way.
+// Message is a published message in the outbox.
 type Message struct {
-	// Event is the name of its type; DeliveryID makes each publish another event, since what
-	// is published again is told again.
+	// Event is the event type. DeliveryID is unique to each publication, so a republished message is delivered again.
 	Event      string `json:"event"`
 	DeliveryID string `json:"id"`
 	Parts      *Parts `json:"parts,omitempty"`
-	// Retained is set where the message is for who asked about a person under a number that was
-	// merged into this one.
+	// Retained is the surviving NHS number, in a message that is relayed to a merged number.
 	Retained string `json:"retained,omitempty"`
-	// Packed is the Bundle as JSON, compressed; nil where it is in parts.
+	// Packed is the compressed JSON of the Bundle, unless Parts is set.
 	Packed []byte `json:"-"`
 }
 
-// Parts says where the pieces of a large message are.
+// Parts locates the pieces of a large message.
 type Parts struct {
 	Of    string `json:"of"`
 	ID    string `json:"id"`
 	Count int    `json:"count"`
-	// Table is 0 for a published message. Another service keeps its parts in a table of its own, and not packed.
+	// Table is 0 for a published message. Other services store uncompressed parts in their own tables.
 	Table record.Table `json:"table,omitempty"`
 }
 
-// Publication is a message that was found right.
+// Publication is a parsed message from a publisher.
 type Publication struct {
-	// Person is whom it is about.
+	// Person is the patient's NHS number.
 	Person fhir.Number
-	// Event is the name of its type. Withdraws: it takes another back.
+	// Event is the event type. Withdraws marks a message that retracts an earlier one.
 	Event     string
 	Withdraws bool
-	// Bundle is the message as it was read.
+	// Bundle is the parsed body.
 	Bundle *fhir.Value
 	packed []byte
-	// size is the most that it may be unpacked, in either form.
+	// size is the larger of the JSON and XML sizes.
 	size int
 }
 
@@ -97,7 +95,6 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 	if header.Get("resourceType").Str() != "MessageHeader" {
 		return Publication{}, invalid("The first entry must be the MessageHeader")
 	}
-	// Events that are made here may not be published.
 	event := header.Get("event").Get("code").Str()
 	t, ok := messageType(event)
 	switch {
@@ -119,7 +116,7 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 	if FormOf(body) == FormXML {
 		json = v.JSON()
 	}
-	// It must have a form in XML, which most subscribers get.
+	// The message must be convertible to XML, which is the default format for subscribers.
 	asXML, err := xml.STU3.Write(v)
 	if err != nil {
 		return Publication{}, invalid("The message is not a resource of FHIR STU3: " + err.Error())
@@ -129,10 +126,8 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 	return Publication{number, event, withdraws, v, packed, max(len(json), len(asXML))}, err
 }
 
-// CheckInteraction holds the InteractionID of a publish against its message: it names the
-// event's type. Public material writes it as words and without the number
-// (NewbornHearing), so that case and hyphens are not compared, nor a number that is left
-// out.
+// CheckInteraction checks that the InteractionID names the message's event. Published examples use forms such as
+// NewbornHearing, so case and hyphens are ignored and the version is optional.
 func (p Publication) CheckInteraction(id string) error {
 	before, after, _ := strings.Cut(PublishInteraction.ID, "*")
 	named := plainName(strings.TrimSuffix(strings.TrimPrefix(id, before), after))
@@ -151,14 +146,14 @@ const (
 	typeExtension    = spineExtension + "MessageEventType-1"
 )
 
-// withdrawal is the kind of message that takes another back.
+// withdrawal is the message event type that retracts an earlier message.
 const withdrawal = "delete"
 
 func kindOf(header *fhir.Value) string {
 	return extension(header, typeExtension).Get("valueCodeableConcept").Get("coding").At(0).Get("code").Str()
 }
 
-// checkHeader looks at what receivers and routing rely on, and says whom it is about.
+// checkHeader validates the MessageHeader, and returns the patient's NHS number.
 func checkHeader(h *fhir.Value) (fhir.Number, error) {
 	_, unknown := time.Parse(time.RFC3339, h.Get("meta").Get("lastUpdated").Str())
 	asid, addressed := strings.CutPrefix(h.Get("source").Get("endpoint").Str(), "urn:nhs:addressing:asid:")
@@ -181,7 +176,7 @@ func checkHeader(h *fhir.Value) (fhir.Number, error) {
 	return checkRouting(extension(h, routingExtension), kindOf(h))
 }
 
-// checkRouting looks at by whom receivers file the message. One that takes another back need only have the number.
+// checkRouting validates the routing demographics. A withdrawal needs only the NHS number.
 func checkRouting(routing *fhir.Value, kind string) (fhir.Number, error) {
 	parts := map[string]*fhir.Value{}
 	for _, part := range routing.Get("extension").List() {
@@ -212,8 +207,7 @@ func extension(v *fhir.Value, url string) *fhir.Value {
 	return nil
 }
 
-// checkResources: only what the catalogue has for the event, and the Patient among it. One
-// that takes another back need not repeat whom that was about: the header says so.
+// checkResources checks the resource types against the catalogue, and requires a Patient except in a withdrawal.
 func checkResources(t MessageType, kind string, entries []*fhir.Value) error {
 	patient := kind == withdrawal
 	for _, e := range entries {
@@ -229,8 +223,7 @@ func checkResources(t MessageType, kind string, entries []*fhir.Value) error {
 	return nil
 }
 
-// pack compresses. A coder is made for each: publishing is rare, and a global one would
-// be shared state.
+// pack compresses with zstd. Publishing is too rare to justify pooling the encoder.
 func pack(b []byte) ([]byte, error) {
 	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	if err != nil {
@@ -239,7 +232,7 @@ func pack(b []byte) ([]byte, error) {
 	return w.EncodeAll(b, nil), w.Close()
 }
 
-// Unpack is the opposite of what a packed Notice went through.
+// Unpack decompresses the body of a notification.
 func Unpack(b []byte) ([]byte, error) {
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(2*MaxMessageBytes))
 	if err != nil {
@@ -253,7 +246,7 @@ func Unpack(b []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// UnpackedSize is how much Unpack makes of b; 0 where b does not say so.
+// UnpackedSize returns the decompressed size of b, or 0 if its header does not state it.
 func UnpackedSize(b []byte) int {
 	var h zstd.Header
 	if h.Decode(b) != nil {
@@ -262,11 +255,11 @@ func UnpackedSize(b []byte) int {
 	return int(h.FrameContentSize)
 }
 
-// ErrCorruptMessage is returned for a stored message that this package did not write.
+// ErrCorruptMessage means that a stored message cannot be decoded, or that one of its parts is missing.
 var ErrCorruptMessage = errors.New("events: corrupt message")
 
-// Pieces are the parts in which a large message is kept, each a decision in the shard of
-// the person, before Publish; none for one that travels with its event.
+// Pieces returns the writes that store a large message, or nil for a small one. Each needs its own transaction on the
+// patient's shard, before Publish.
 func (p Publication) Pieces(id string, now time.Time) (pieces []record.Write) {
 	if p.small() {
 		return nil
@@ -279,11 +272,10 @@ func (p Publication) Pieces(id string, now time.Time) (pieces []record.Write) {
 	return pieces
 }
 
-// partsKept is how long a part is there to be delivered, by an operator who sends a dead letter again too:
-// as long as a mailbox keeps a message.
+// partsKept is the lifetime of a part. It leaves time for an operator to resend a dead letter.
 const partsKept = 30 * 24 * time.Hour
 
-// DuePart ends a part whose time has come.
+// DuePart is the timer that deletes an expired part.
 func DuePart(tx *txn.Tx, key record.Key, _ time.Time) error {
 	tx.BlindDelete(key)
 	return nil
@@ -291,15 +283,15 @@ func DuePart(tx *txn.Tx, key record.Key, _ time.Time) error {
 
 func (p Publication) small() bool { return len(p.packed) <= inlineBytes && p.size <= inlineRaw }
 
-// Key is where one part is kept.
+// Key returns the key of part n.
 func (p Parts) Key(n int) record.Key {
 	return service.Parts{Table: cmp.Or(p.Table, record.EventParts), ID: p.ID}.Key(p.Subject(), n)
 }
 
-// Subject is in whose shard the parts are.
+// Subject returns the subject of the parts.
 func (p Parts) Subject() record.Subject { return record.Subject(p.Of) }
 
-// Read puts the parts together.
+// Read returns the concatenated parts.
 func (p Parts) Read(r record.Reader) ([]byte, error) {
 	var packed []byte
 	for n := range p.Count {
@@ -315,7 +307,7 @@ func (p Parts) Read(r record.Reader) ([]byte, error) {
 	return packed, nil
 }
 
-// Publish decides $process-message: 202. id is of this publish.
+// Publish handles $process-message. id must be unique to this publication.
 func Publish(tx *txn.Tx, p Publication, id string, request record.RequestID) fhir.Answer {
 	m := Message{Event: p.Event, DeliveryID: id, Packed: p.packed}
 	if !p.small() {
@@ -329,17 +321,17 @@ func Publish(tx *txn.Tx, p Publication, id string, request record.RequestID) fhi
 	return fhir.Answer{Status: 202}
 }
 
-// encode is the length of the head, the head, and the packed Bundle.
+// encode returns a length-prefixed JSON header, followed by the compressed Bundle.
 func (m Message) encode() []byte {
 	head, err := json.Marshal(m)
-	if err != nil { // strings and numbers only
+	if err != nil { // impossible for strings and numbers
 		return nil
 	}
 	b := binary.AppendUvarint(nil, uint64(len(head)))
 	return append(append(b, head...), m.Packed...)
 }
 
-// OpenMessage reads what a fact has of a published message.
+// OpenMessage decodes the published message in a fact.
 func OpenMessage(b []byte) (Message, error) {
 	head, rest, ok := cutHead(b)
 	var m Message
@@ -358,7 +350,7 @@ func cutHead(b []byte) (head, rest []byte, ok bool) {
 	return b[n : n+int(length)], b[n+int(length):], true
 }
 
-// PublishSignal decides POST /events: 200 {"id"}.
+// PublishSignal handles POST /events.
 func PublishSignal(tx *txn.Tx, e CloudEvent, request record.RequestID) fhir.Answer {
 	subject := SignalSubject(e)
 	f := fact.Fact{Kind: fact.Signal, Of: subject, Detail: e.JSON()}
@@ -367,11 +359,11 @@ func PublishSignal(tx *txn.Tx, e CloudEvent, request record.RequestID) fhir.Answ
 	return identified(200, e.ID)
 }
 
-// namedPatient is how a reference names somebody.
+// namedPatient matches the NHS number in a reference.
 var namedPatient = regexp.MustCompile(`(?:^|/)Patient/(\d{10})\b|nhs-number(?:\||%7[Cc])(\d{10})\b`)
 
-// SignalSubject is whose a signal is: the person's whom it is about, or its own. A publisher may leave
-// out the subject, and who is sensitive must be known all the same.
+// SignalSubject returns the patient that a signal concerns, or else a subject derived from its ID. It also searches
+// dataref, so that restrictions apply even if the publisher omits the subject.
 func SignalSubject(e CloudEvent) record.Subject {
 	if number, ok := fhir.ParseNumber(e.Subject); ok {
 		return record.Subject(number)

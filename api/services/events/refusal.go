@@ -6,26 +6,25 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Refusal is an error of the service of signals, which answers in JSON of its own and
-// not in OperationOutcomes (contract 3.2).
+// Refusal is a client error of the signal service, which uses plain JSON instead of OperationOutcome.
 type Refusal struct {
 	// Status is the HTTP status.
 	Status int
 	body   *fhir.Value
 }
 
-// Error implements error without what was sent.
+// Error returns a fixed text, so it is safe to log.
 func (r *Refusal) Error() string { return "events: request refused" }
 
-// ContentType is what JSON is in.
+// ContentType returns the media type of the response.
 func (r *Refusal) ContentType() string { return contentTypeJSON }
 
-// JSON is the body that is answered.
+// JSON returns the response body.
 func (r *Refusal) JSON() []byte { return r.body.JSON() }
 
 const contentTypeJSON = "application/json"
 
-// Reason is what was wrong, in words: of several fields the first.
+// Reason returns the first message in the body.
 func (r *Refusal) Reason() string {
 	reason := r.body
 	for len(reason.Properties) > 0 {
@@ -34,30 +33,29 @@ func (r *Refusal) Reason() string {
 	return reason.Str()
 }
 
-// NewRefusal is {"errors": text}.
+// NewRefusal returns an error with the body {"errors": text}.
 func NewRefusal(status int, text string) *Refusal {
 	return &Refusal{status, fhir.NewObject(fhir.Property{Name: "errors", Value: fhir.NewString(text)})}
 }
 
-// InvalidToken is the refusal of a caller who is nobody: a fault of the gateway.
+// InvalidToken returns the 401 error, in the format of the national gateway.
 func InvalidToken() *Refusal {
 	return &Refusal{401, fhir.Object("fault", fhir.Object(
 		"faultstring", fhir.NewString("Invalid Access Token"),
 		"detail", fhir.Object("errorcode", fhir.NewString("oauth.v2.InvalidAccessToken"))))}
 }
 
-// The refusals that contract 3.2 quotes.
 func notOwner() error { return NewRefusal(403, "Unauthorised") }
 func notFound() error { return NewRefusal(404, "Not found") }
 
-// BadHeader refuses a call whose header of that name is missing or no UUID.
+// BadHeader returns the error for a header that is missing or not a UUID.
 func BadHeader(name string) error {
 	f := faults{}
 	f.add(name, "Please provide a valid "+name)
 	return f.refusal()
 }
 
-// faults are the fields of a body that are wrong, all of them.
+// faults collects the invalid fields of a body.
 type faults struct{ fields []fhir.Property }
 
 func (f *faults) add(field, text string) {
@@ -66,14 +64,14 @@ func (f *faults) add(field, text string) {
 	}
 }
 
-// check adds a fault unless the field is right.
+// check records a fault unless the condition holds.
 func (f *faults) check(right bool, field, text string) {
 	if !right {
 		f.add(field, text)
 	}
 }
 
-// refusal is nil when nothing was wrong.
+// refusal returns the faults as an error, or nil if there are none.
 func (f *faults) refusal() error {
 	if len(f.fields) == 0 {
 		return nil

@@ -8,8 +8,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestNoFilterFindsTheSensitive: whether a signal is sent tells nobody where somebody sensitive is
-// registered, nor was, nor when it is told late.
+// Filters never reveal a restricted patient's current or former practice, even for a delayed event.
 func TestNoFilterFindsTheSensitive(t *testing.T) {
 	for _, c := range []struct{ name, before, after, now, want string }{
 		{"flagged", "U", "R", "R", "ALL"},
@@ -33,8 +32,7 @@ func TestNoFilterFindsTheSensitive(t *testing.T) {
 	}
 }
 
-// TestPublishedOfTheSensitive: what others publish of somebody sensitive is told to nobody, however it
-// says whom it is about.
+// A published signal about a restricted patient is suppressed, whichever field names the patient.
 func TestPublishedOfTheSensitive(t *testing.T) {
 	const patients = "https://api.service.nhs.uk/personal-demographics/FHIR/R4/Patient/"
 	for about, want := range map[string]string{
@@ -61,8 +59,8 @@ func TestPublishedOfTheSensitive(t *testing.T) {
 	}
 }
 
-// TestHiddenSince: what was told of somebody who became sensitive, or nobody, while it waited is not given, and all
-// else is: of mother and child, and under every number.
+// A delayed notification is withheld only if the patient, mother or baby has since been restricted or invalidated,
+// under any number.
 func TestHiddenSince(t *testing.T) {
 	const child = "9990000042"
 	kept := func(*testing.T, *shelf) {}
@@ -123,8 +121,7 @@ func TestHiddenSince(t *testing.T) {
 	}
 }
 
-// TestMergedIntoTheHidden: that somebody was merged is judged by the record of the retained number, at once as well as
-// later: what else is told of a person is judged where it happens.
+// The surviving record determines whether the notification of a merge is withheld, even without a delay.
 func TestMergedIntoTheHidden(t *testing.T) {
 	for _, c := range []struct{ name, pds, code string }{
 		{"merged into somebody sensitive", `,"supersededBy":"` + otherNumber + `"`, "R"},

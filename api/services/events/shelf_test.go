@@ -17,7 +17,7 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// shelf is a shard whose followers are told of what is written, and that keeps the events.
+// shelf is a fake shard that updates the mirrors and collects events.
 type shelf struct {
 	*recordtest.Shelf
 	events []events.Event
@@ -32,7 +32,7 @@ func newShelf() *shelf {
 		drawn: rand.NewChaCha8([32]byte{})}
 }
 
-// apply makes a mutation and tells the followers.
+// apply applies a mutation and updates the mirrors.
 func (s *shelf) apply(t testing.TB, m record.Mutation) {
 	t.Helper()
 	m.Time = s.time.UnixMicro()
@@ -56,7 +56,7 @@ func (s *shelf) apply(t testing.TB, m record.Mutation) {
 	}
 }
 
-// told returns the notices of the last n events.
+// told returns the notifications of the last n events.
 func (s *shelf) told(t testing.TB, n int) (all []events.Notice) {
 	t.Helper()
 	for _, e := range s.events[len(s.events)-n:] {
@@ -69,7 +69,7 @@ func (s *shelf) told(t testing.TB, n int) (all []events.Notice) {
 	return all
 }
 
-// load stores a person over another, announced.
+// load replaces a patient and emits the resulting events.
 func (s *shelf) load(t testing.TB, pds, patient string) {
 	t.Helper()
 	seed, err := demographics.ParseSeed([]byte(`{"resource":` + patient + `,"pds":{"announce":true` + pds + `}}`))
@@ -104,7 +104,7 @@ func subscription(criteria, mailbox string) []byte {
 		`"reason":"Direct care","criteria":"` + criteria + `","channel":{"type":"message","endpoint":"` + mailbox + `"}}`)
 }
 
-// subscribe keeps a subscription to messages and returns its id.
+// subscribe creates a message subscription and returns its ID.
 func (s *shelf) subscribe(t testing.TB, criteria, mailbox string) string {
 	t.Helper()
 	return s.keep(t, subscription(criteria, mailbox))

@@ -10,16 +10,15 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// CloudEvent is one signal: a reference to what happened, never the record itself
-// (contract 3.2).
+// CloudEvent is a signal. It refers to a changed record without containing it.
 type CloudEvent struct {
 	ID, Source, Type, Subject, DataRef, VersionID string
 	Time                                          time.Time
-	// Filtering are the values by which subscriptions choose.
+	// Filtering holds the attributes that filters can match.
 	Filtering map[string]string
 	// raw is the event as it was published.
 	raw *fhir.Value
-	// first: it has the form of version 1.
+	// first marks a version 1 signal.
 	first bool
 }
 
@@ -30,8 +29,7 @@ const (
 	maxTextBytes   = 2048
 )
 
-// ParseCloudEvent reads the body of POST /events. What is wrong is said of all fields at
-// once.
+// ParseCloudEvent parses the body of POST /events. The error lists all invalid fields.
 func ParseCloudEvent(body []byte) (CloudEvent, error) {
 	if len(body) > maxSignalBytes {
 		return CloudEvent{}, TooLarge("32 KiB")
@@ -63,7 +61,7 @@ func ParseCloudEvent(body []byte) (CloudEvent, error) {
 	return e, f.refusal()
 }
 
-// isWord reports whether s is a text that a header or a filter may hold.
+// isWord reports whether s is non-empty, short enough and free of control characters.
 func isWord(s string) bool {
 	return s != "" && len(s) <= maxTextBytes && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
@@ -73,7 +71,7 @@ func isReference(s string) bool {
 	return err == nil && isWord(s) && u.Scheme != ""
 }
 
-// filteringOf reads an object of texts.
+// filteringOf parses an object of scalar values.
 func filteringOf(v *fhir.Value) (map[string]string, bool) {
 	if v == nil {
 		return nil, true
@@ -91,11 +89,10 @@ func filteringOf(v *fhir.Value) (map[string]string, bool) {
 	return values, true
 }
 
-// PublishPermission is what a scope that lets an application publish begins with; the
-// event type follows, or its beginning and *.
+// PublishPermission is the prefix of a publisher's scope. An event type follows, which may end in "*".
 const PublishPermission = "events:create:"
 
-// MayPublish reports, as an error, that a caller may not publish events of the type.
+// MayPublish checks that a caller may publish an event type.
 func MayPublish(caller access.Caller, eventType string) error {
 	permits := func(scope string) bool {
 		permitted, ok := strings.CutPrefix(scope, PublishPermission)
@@ -108,7 +105,7 @@ func MayPublish(caller access.Caller, eventType string) error {
 	return NewRefusal(403, "User is not authorized to handle the requested event type")
 }
 
-// value is what the event has of an attribute that subscriptions choose by.
+// value returns an attribute for filtering.
 func (e CloudEvent) value(attribute string) (string, bool) {
 	switch attribute {
 	case "id":
@@ -124,7 +121,7 @@ func (e CloudEvent) value(attribute string) (string, bool) {
 	return v, ok
 }
 
-// JSON is the event as a CloudEvent.
+// JSON encodes the signal.
 func (e CloudEvent) JSON() []byte {
 	if e.raw != nil {
 		return e.raw.JSON()
@@ -141,11 +138,11 @@ func (e CloudEvent) JSON() []byte {
 	return v.JSON()
 }
 
-// subscriptionsPath is where subscriptions are read.
+// subscriptionsPath precedes the ID in a subscription's URL.
 const subscriptionsPath = "/multicast-notification-service/subscriptions/"
 
-// Bundle is the event as a Bundle of type history: a notification of the backport of
-// topic-based subscriptions (contract 3.2). subscription is the id it is sent for; links is Book.Links.
+// Bundle encodes the signal for one subscription, as a notification in the format of the FHIR Subscriptions R5
+// Backport. links is the cluster's base URL.
 func (e CloudEvent) Bundle(links, subscription string) []byte {
 	id := uuidOf("bundle", e.ID, subscription)
 	at := instant(e.Time)

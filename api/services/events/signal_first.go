@@ -9,15 +9,15 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Signals of version 1 are deprecated and still published (contract 3.2). They are no CloudEvents: they name the person,
-// the system and what has changed. Subscriptions that name their type get them as they are.
+// Version 1 signals are deprecated, but clients still publish them. They predate CloudEvents, and are delivered
+// unchanged.
 
-// firstSignals are the types of version 1.
+// firstSignals returns the version 1 signal types.
 func firstSignals() []string {
 	return []string{"pds-change-of-gp-1", "pds-death-notification-1", "nhs-number-change-1"}
 }
 
-// AboutSignal is what a subscriber to a type may not expect of it; "" for nothing.
+// AboutSignal returns a warning if the criteria select a version 1 signal, or "".
 func AboutSignal(criteria string) string {
 	filter, _ := ParseFilter(criteria)
 	if !slices.Contains(firstSignals(), filter.Type) {
@@ -30,7 +30,7 @@ const asidSystem = "https://fhir.nhs.uk/Id/nhsSpineASID"
 
 var firstVersion = regexp.MustCompile(`^W/"\d{1,18}"$`)
 
-// ParseFirstSignal reads the body of POST /events in version 1. What is wrong is said of all fields at once.
+// ParseFirstSignal parses a version 1 signal. The error lists all invalid fields.
 func ParseFirstSignal(body []byte) (CloudEvent, error) {
 	if len(body) > maxSignalBytes {
 		return CloudEvent{}, TooLarge("32 KiB")
@@ -55,13 +55,13 @@ func ParseFirstSignal(body []byte) (CloudEvent, error) {
 	return e, f.refusal()
 }
 
-// isFirstSource reports whether somebody is named by the number of a system; the name may be empty.
+// isFirstSource reports whether a source has an ASID and a valid, optional name.
 func isFirstSource(s *fhir.Value) bool {
 	name, of := s.Get("name"), s.Get("identifier")
 	return (name == nil || isString(name) && len(name.Text) <= maxTextBytes) && of.Get("system").Str() == asidSystem && isWord(of.Get("value").Str())
 }
 
-// isFirstData looks at what is said of the change.
+// isFirstData reports whether the data field is valid.
 func isFirstData(d *fhir.Value) bool {
 	if d.Kind != fhir.KindObject {
 		return false
@@ -89,7 +89,7 @@ func isFirstData(d *fhir.Value) bool {
 	return true
 }
 
-// parseStoredSignal reads a signal as a fact has it, of either version.
+// parseStoredSignal decodes a stored signal of either version.
 func parseStoredSignal(body []byte) (CloudEvent, error) {
 	v, err := fhir.ParseJSON(body)
 	if err == nil && v.Get("specversion") == nil {

@@ -19,7 +19,7 @@ const first = `{"id":"s1","type":"pds-death-notification-1","subject":{"nhsNumbe
 	`"source":{"name":"Calder Records","identifier":{"system":"https://fhir.nhs.uk/Id/nhsSpineASID","value":"200000000115"}},"time":"2026-06-01T07:30:00.000Z",` +
 	`"data":{"versionId":"W/\"4\"","fullUrl":"https://a/Patient/1","provenance":{"name":"","identifier":{"system":"https://fhir.nhs.uk/Id/nhsSpineASID","value":"1"}},"deathNotificationStatus":"2"}}`
 
-// TestFirstSignals: what is wrong is said of the member at the top.
+// Errors name the top-level field.
 func TestFirstSignals(t *testing.T) {
 	for _, c := range []struct{ old, new, want string }{
 		{"", "", ""},
@@ -54,7 +54,7 @@ func TestFirstSignals(t *testing.T) {
 	}
 }
 
-// signals subscribes to signals of a type, in a payload.
+// signals creates a signal subscription.
 func (s *shelf) signals(t testing.TB, event, mailbox, payload string) error {
 	t.Helper()
 	q, err := events.ParseSignalRequest([]byte(`{"resourceType":"Subscription","status":"requested","reason":"","criteria":"eventType='`+event+`'",`+
@@ -75,7 +75,7 @@ func (s *shelf) signals(t testing.TB, event, mailbox, payload string) error {
 	return err
 }
 
-// TestFirstSignalsAreToldAsTheyAre: to the subscriptions that name their type, whatever payload those want, and of nobody hidden.
+// Version 1 signals are delivered unchanged for any payload type, unless the patient is restricted.
 func TestFirstSignalsAreToldAsTheyAre(t *testing.T) {
 	s := newShelf()
 	for mailbox, of := range map[string][2]string{
@@ -109,7 +109,7 @@ func TestFirstSignalsAreToldAsTheyAre(t *testing.T) {
 	}
 }
 
-// TestNoSilentSubscriptions: what nobody will ever tell cannot be asked for, unless an operator has named it.
+// A subscription to an unknown type is rejected until an operator adds the type.
 func TestNoSilentSubscriptions(t *testing.T) {
 	s := newShelf()
 	for event, want := range map[string]string{
@@ -155,7 +155,7 @@ func TestNoSilentSubscriptions(t *testing.T) {
 	}
 }
 
-// TestLinksLeadHere: what a signal refers to is read at this cluster.
+// A signal's links use the cluster's base URL.
 func TestLinksLeadHere(t *testing.T) {
 	s := newShelf()
 	s.book.Links = "https://spine.example"
@@ -177,7 +177,6 @@ func TestLinksLeadHere(t *testing.T) {
 	}
 }
 
-// TestDocumentListsEveryEvent holds the page that says what can be subscribed to against what can.
 func TestDocumentListsEveryEvent(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/events.md")
 	if err != nil {

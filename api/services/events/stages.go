@@ -11,13 +11,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Stages are the lives of event types, as operators have set them.
+// Stages holds the stages that operators have set, by event type.
 type Stages map[string]Lifecycle
 
-// Of is the stage of an event type.
+// Of returns the stage of an event type.
 func (s Stages) Of(event string) Lifecycle { return s[event] }
 
-// named are the signals that operators have named and the catalogue has not: they can be subscribed to.
+// named returns the custom signal types that operators have added.
 func (s Stages) named() (names []string) {
 	for event := range s {
 		if !IsMessage(event) {
@@ -31,24 +31,22 @@ var stageTable = txn.Table[Stages]{ID: record.EventStages}
 
 func stagesKey() record.Key { return stageTable.Key(Register, "") }
 
-// ReadStages reads them in the control group.
+// ReadStages reads the stages from a view of the control group.
 func ReadStages(r record.Reader) (Stages, error) {
 	s, _, err := stageTable.Get(r, stagesKey())
 	return s, err
 }
 
-// Lives are the Stages as every node has them at hand: a follower of the control group's
-// table. It locks itself.
+// Lives mirrors the control group's Stages. It is safe for concurrent use.
 type Lives struct {
 	mu     sync.RWMutex
 	stages Stages
 }
 
-// Reset forgets them: all are Active.
+// Reset makes all event types Active.
 func (l *Lives) Reset() { l.set(nil) }
 
-// Put takes in the record of the table as it is written; no body: as it is deleted. One
-// that cannot be read says of no event that it is withdrawn.
+// Put applies a write to the table. A nil or corrupt body makes all event types Active.
 func (l *Lives) Put(key record.Key, body []byte) {
 	if key != stagesKey() {
 		return
@@ -72,8 +70,7 @@ func (l *Lives) withdrawn(event string) bool {
 	return l.stages.Of(event) == Withdrawn
 }
 
-// CheckStage refuses what SetStage cannot decide. Of an event that the catalogue of messages does not have, which is a
-// signal of others, it can only be said that there is one, and that there is none any more.
+// CheckStage validates the arguments of SetStage. A custom signal type can only be Active or Withdrawn.
 func CheckStage(event string, stage Lifecycle) error {
 	switch _, named := familyOf(event); {
 	case !named || !stage.Known() || slices.Contains(signalNames(), event):
@@ -86,13 +83,13 @@ func CheckStage(event string, stage Lifecycle) error {
 	family, _ := familyOf(event)
 	names := append(signalNames(), messageNames()...)
 	later := slices.ContainsFunc(names, func(name string) bool { known, _ := familyOf(name); return known == family })
-	if !later && len(fhir.Nearest(event, names)) > 0 { // a slip of the pen
+	if !later && len(fhir.Nearest(event, names)) > 0 { // probably a typo
 		return errors.New(unknownEvent(event, names))
 	}
 	return nil
 }
 
-// SetStage decides that an event type is at a stage of its life.
+// SetStage sets the stage of an event type. For a custom signal type, Active adds it and Withdrawn removes it.
 func SetStage(tx *txn.Tx, event string, stage Lifecycle) error {
 	s, err := ReadStages(tx)
 	if err != nil {
@@ -104,7 +101,7 @@ func SetStage(tx *txn.Tx, event string, stage Lifecycle) error {
 	if _, named := s[event]; !named && !IsMessage(event) && stage == Withdrawn {
 		return NewRefusal(400, unknownEvent(event, append(signalNames(), s.named()...)))
 	}
-	if s[event] = stage; IsMessage(event) == (stage == Active) { // what is said of others is that they are there
+	if s[event] = stage; IsMessage(event) == (stage == Active) { // do not store the default
 		delete(s, event)
 	}
 	stageTable.Put(tx, stagesKey(), s)

@@ -13,41 +13,41 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service says in which form a subscription is told.
+// Service is the kind of a subscription.
 type Service string
 
-// The services whose subscriptions are kept here.
+// The kinds of subscription.
 const (
-	// Messages: FHIR message Bundles to a mailbox (NEMS).
+	// Messages sends FHIR message Bundles to a mailbox (NEMS).
 	Messages Service = "nems"
-	// Signals: references to a mailbox or a queue (MNS).
+	// Signals sends references to a mailbox or queue (MNS).
 	Signals Service = "mns"
-	// Hooks: signals to a URL, made by operators: no public channel has them.
+	// Hooks sends signals to a URL. Only operators can create these.
 	Hooks Service = "hook"
 )
 
-// Subscription is a standing request.
+// Subscription is a stored subscription of any kind.
 type Subscription struct {
 	ID      string  `json:"id"`
 	Service Service `json:"service"`
-	// Owner is the organisation (Messages) or the application (Signals) whose it is.
+	// Owner is an organisation for Messages, and an application for Signals.
 	Owner string `json:"owner"`
-	// Created is cluster time in microseconds since 1970: what happened before is not told.
+	// Created is the cluster time in Unix microseconds. Earlier events do not match.
 	Created int64 `json:"created"`
-	// End is when it is turned off (Messages), in the same; 0 for never.
+	// If set, End is when a message subscription stops matching.
 	End      int64  `json:"end,omitempty"`
 	Criteria string `json:"criteria"`
 	// Endpoint is a mailbox (Messages), a mesh: or arn: endpoint (Signals) or a URL (Hooks).
 	Endpoint string `json:"endpoint"`
-	// Payload is the content type of what is sent. A subscription to messages that an older build kept has none and gets JSON.
+	// Payload is the content type to deliver. Message subscriptions from older releases have none, and get JSON.
 	Payload string `json:"payload,omitempty"`
-	// Secret signs what goes to a URL.
+	// Secret is a webhook's signing key.
 	Secret []byte `json:"secret,omitempty"`
-	// Resource is what is read back, ready to send.
+	// Resource is the response body of a read.
 	Resource json.RawMessage `json:"resource,omitempty"`
 }
 
-// over reports whether the subscription was turned off at a time.
+// over reports whether the subscription had ended at a time.
 func (s Subscription) over(at int64) bool { return s.End != 0 && at >= s.End }
 
 var subscriptionTable = txn.Table[Subscription]{
@@ -62,11 +62,10 @@ var subscriptionTable = txn.Table[Subscription]{
 	},
 }
 
-// Register is the subject of every organisation's subscription, and of the decisions on
-// them. It is in the control group: every node has them all (Index).
+// Register is the subject of all subscriptions except explicit ones. It is in the control group.
 const Register record.Subject = record.ControlPrefix + "subscriptions"
 
-// keyOf is where a subscription is kept. person is empty for an organisation's.
+// keyOf returns the key of a subscription. person is empty unless it is explicit.
 func keyOf(id string, person record.Subject) record.Key {
 	if person == "" {
 		person = Register
@@ -78,7 +77,7 @@ func aliasKey(id string) record.Key {
 	return record.Key{Subject: aliasSubject(id), Table: record.SubscriptionAliases}
 }
 
-// Place is where the subscription of an id is decided and looked for.
+// Place returns the subject at which a subscription is read or changed.
 func Place(id string) record.Subject {
 	if Personal(id) {
 		return aliasSubject(id)
@@ -86,13 +85,13 @@ func Place(id string) record.Subject {
 	return Register
 }
 
-// held is a subscription with what a change of it has to mention.
+// held is a subscription with its key.
 type held struct {
 	Subscription
 	key record.Key
 }
 
-// find reads the subscription of an id; false when there is none.
+// find reads a subscription, if it exists.
 func find(r record.Reader, id string) (h held, found bool, err error) {
 	var person record.Subject
 	if Personal(id) {
@@ -108,7 +107,7 @@ func find(r record.Reader, id string) (h held, found bool, err error) {
 	return h, version != 0, err
 }
 
-// create writes a new subscription: about a person, or of an organisation.
+// create stores a new subscription, with an alias if it is explicit, or else an entry in its owner's list.
 func create(tx *txn.Tx, s Subscription, person record.Subject) {
 	key, lookup := keyOf(s.ID, person), aliasKey(s.ID)
 	if person == "" {
@@ -120,12 +119,12 @@ func create(tx *txn.Tx, s Subscription, person record.Subject) {
 	tx.Put(record.Write{Key: lookup, Body: []byte(person)})
 }
 
-// ownerKey is what an owner's subscriptions are listed by.
+// ownerKey returns the key of a subscription's entry in its owner's list.
 func ownerKey(s Subscription) record.Key {
 	return record.Key{Subject: ownerSubject(s.Service, s.Owner), Table: record.SubscriptionOwners, Rest: s.ID}
 }
 
-// ownerSubject stands for an owner. It is a hash: an application's name may be long.
+// ownerSubject returns the subject of an owner's list. It is a hash, because an application's name can be long.
 func ownerSubject(service Service, owner string) record.Subject {
 	sum := sha256.Sum256([]byte(string(service) + "\x00" + owner))
 	return record.Subject(record.ControlPrefix + "subscribers/" + hex.EncodeToString(sum[:16]))
@@ -141,13 +140,12 @@ func remove(tx *txn.Tx, h held) {
 	}
 }
 
-// microseconds is cluster time as records have it.
 func microseconds(t time.Time) int64 { return t.UnixMicro() }
 
 // maxAbout bounds a list of one person's subscriptions.
 const maxAbout = 100
 
-// SubscriptionsAbout lists the first subscriptions that name a number, unless its person is restricted or it was merged.
+// SubscriptionsAbout lists up to maxAbout explicit subscriptions for an NHS number, unless its record is redacted.
 func SubscriptionsAbout(r record.Reader, n fhir.Number) (all []Subscription, restricted bool, err error) {
 	holder, err := people.HolderOf(r, n)
 	if err != nil || holder.Concealed != nil {

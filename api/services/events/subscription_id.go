@@ -9,15 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// An id is a random UUID that leads to its subscription without saying whose it is:
-// its own subject falls into the person's slot, so that the record which leads from
-// the id to the person is in the person's shard, and both are one mutation. Whether it
-// is about a person or of an organisation is in the variant's free bit.
+// A subscription's ID is a random UUID. For an explicit subscription it hashes to the patient's slot, so that one
+// transaction writes both the subscription and its alias. A spare bit after the UUID's variant marks such IDs.
 
-// maxDraws bounds the drawing of an id: one in record.Slots fits.
+// maxDraws limits the search for an ID. One candidate in record.Slots fits.
 const maxDraws = 64 * record.Slots
 
-// NewPersonalID draws an id of a subscription about a person.
+// NewPersonalID generates the ID of an explicit subscription.
 func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 	var bits [16]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
@@ -27,7 +25,7 @@ func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 		if id := formatUUID(bits, 0xa0); aliasSubject(id).Slot() == person.Slot() {
 			return id, nil
 		}
-		// Count on in the bits that are no mark of the format: random bits for each try would cost more than all the rest.
+		// Incrementing the last seven bytes is much cheaper than reading new random ones.
 		for i := 15; i > 8; i-- {
 			if bits[i]++; bits[i] != 0 {
 				break
@@ -37,7 +35,7 @@ func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 	return "", fmt.Errorf("events: no id in the person's slot in %d draws", maxDraws)
 }
 
-// NewOrganisationID draws an id of an organisation's subscription.
+// NewOrganisationID generates the ID of any other subscription.
 func NewOrganisationID(random io.Reader) (string, error) {
 	var bits [16]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
@@ -46,7 +44,7 @@ func NewOrganisationID(random io.Reader) (string, error) {
 	return formatUUID(bits, 0x80), nil
 }
 
-// formatUUID is a UUID of version 4. variant is 0x80 or 0xa0.
+// formatUUID formats a version 4 UUID. variant is 0x80 or 0xa0.
 func formatUUID(b [16]byte, variant byte) string {
 	b[6] = b[6]&0x0f | 0x40
 	b[8] = b[8]&0x1f | variant
@@ -81,10 +79,10 @@ func isUUID4(id string) bool {
 	return false
 }
 
-// Personal reports whether the id is of a subscription about a person.
+// Personal reports whether an ID is that of an explicit subscription.
 func Personal(id string) bool { return isUUID4(id) && strings.IndexByte("abAB", id[19]) >= 0 }
 
-// aliasSubject is what stands for the id of a personal subscription, in whichever case.
+// aliasSubject returns the subject of an explicit subscription's alias, ignoring the ID's case.
 func aliasSubject(id string) record.Subject {
 	return record.Subject("subscription/" + strings.ToLower(id))
 }

@@ -7,33 +7,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// A system is known by its ASID: which organisation's it is, operators say. They say
-// too which mailbox belongs to a local authority.
+// Operators register the organisation of each system (ASID), and the mailbox of each local authority.
 
-// SystemKey is where the organisation of a system is kept.
+// SystemKey returns the key of an ASID's registration.
 func SystemKey(asid string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "system/" + asid), Table: record.Systems}
 }
 
-// authorityRest marks the records that name the mailbox of a local authority; the
-// code stands behind it.
+// authorityRest precedes a local authority's code in its key.
 const authorityRest = "authority/"
 
-// Organisation reads whose system an ASID is: "" for one that nobody has.
+// Organisation returns the ODS code of an ASID's owner, or "".
 func Organisation(r record.Reader, asid string) (string, error) {
 	rec, _, err := r.Get(SystemKey(asid))
 	return string(rec.Body), err
 }
 
-// SetSystem decides whose system an ASID is.
+// SetSystem sets the owner of an ASID.
 func SetSystem(tx *txn.Tx, asid, ods string) error {
 	return setSystem(tx, SystemKey(asid), ods)
 }
 
-// AuthoritySubject is what SetAuthority is decided on.
+// AuthoritySubject is the subject of SetAuthority.
 const AuthoritySubject record.Subject = record.ControlPrefix + "authorities"
 
-// SetAuthority decides to which mailbox the notices for a local authority go.
+// SetAuthority sets the mailbox that receives a local authority's notifications.
 func SetAuthority(tx *txn.Tx, code, mailbox string) error {
 	return setSystem(tx, record.Key{Subject: AuthoritySubject, Table: record.Systems, Rest: authorityRest + code}, mailbox)
 }
@@ -47,8 +45,7 @@ func setSystem(tx *txn.Tx, key record.Key, value string) error {
 	return nil
 }
 
-// Authorities are the mailboxes of local authorities: a follower of the control group's
-// table. It locks itself.
+// Authorities mirrors the mailboxes of local authorities from the control group. It is safe for concurrent use.
 type Authorities struct {
 	mu        sync.RWMutex
 	mailboxes map[string]string
@@ -64,7 +61,7 @@ func (a *Authorities) Reset() {
 	a.mailboxes = map[string]string{}
 }
 
-// Put takes in a record of the table as it is written; no body: as it is deleted.
+// Put applies a write to the table. A nil body deletes the record.
 func (a *Authorities) Put(key record.Key, body []byte) {
 	if key.Subject != AuthoritySubject {
 		return
@@ -76,7 +73,7 @@ func (a *Authorities) Put(key record.Key, body []byte) {
 	}
 }
 
-// Mailbox is where the notices for a local authority go; "" where nobody said.
+// Mailbox returns a local authority's mailbox, or "".
 func (a *Authorities) Mailbox(code string) string {
 	a.mu.RLock()
 	defer a.mu.RUnlock()

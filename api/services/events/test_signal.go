@@ -9,27 +9,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// testSignalEvery is how often there is a test signal (contract 3.2), so that a
-// subscriber sees that it is heard.
+// testSignalEvery is the interval of the test signal, with which subscribers can verify delivery.
 const testSignalEvery = 15 * time.Minute
 
-// testSignalBehind bounds how many are made up for when time jumps.
+// testSignalBehind limits how far the timer catches up after a gap.
 const testSignalBehind = 7 * 24 * time.Hour
 
-// testSignalKey is the record that comes due. It is made with the first subscription to
-// test signals: without one there is nobody to hear them.
+// testSignalKey returns the key of the timer, which the first subscription to test signals creates.
 func testSignalKey() record.Key {
 	return record.Key{Subject: Register, Table: record.EventStages, Rest: "test-signal"}
 }
 
-// testSignalWrite has the next signal come due.
+// testSignalWrite returns the write that schedules the next signal.
 func testSignalWrite(due time.Time) record.Write {
 	return record.Write{Key: testSignalKey(),
 		Body:     binary.BigEndian.AppendUint64(nil, uint64(due.UnixMicro())),
 		Postings: []record.Posting{record.Due(due)}}
 }
 
-// startTestSignals adds the timer to the first subscription that hears it.
+// startTestSignals creates the timer if the filter selects test signals and it does not exist.
 func startTestSignals(tx *txn.Tx, f Filter, now time.Time) error {
 	if family, ok := familyOf(f.Type); !ok || family != fact.TestSignal {
 		return nil
@@ -42,7 +40,7 @@ func startTestSignals(tx *txn.Tx, f Filter, now time.Time) error {
 	return nil
 }
 
-// DueTestSignal decides the signal whose time has come, and the next.
+// DueTestSignal is the timer that emits a test signal and schedules the next.
 func DueTestSignal(tx *txn.Tx, key record.Key, now time.Time) error {
 	rec, found, err := tx.Get(key)
 	if err != nil || !found || len(rec.Body) != 8 {

@@ -2,7 +2,7 @@ package events
 
 import "crypto/sha256"
 
-// uuidOf is a UUID that follows from the parts: what is sent again is the same again.
+// uuidOf derives a UUID from its arguments, so that a redelivery has the same ID.
 func uuidOf(parts ...string) string {
 	h := sha256.New()
 	for _, p := range parts {

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Authorization is what a request is signed with:
+// Authorization is the parsed signature of a request:
 //
 //	NHSMESH mailbox:nonce:count:yyyyMMddHHmm:hex(HMAC-SHA256(shared key, "mailbox:nonce:count:password:yyyyMMddHHmm"))
 //
-// A nonce with its count is good for one request.
+// Each combination of nonce and count is valid for one request.
 type Authorization struct {
 	Mailbox, Nonce, Count string
-	// stamp is the client's time as it was sent, sum the HMAC.
+	// stamp is the client's timestamp, and sum is the HMAC.
 	stamp string
 	sum   []byte
 }
 
-// The form of an Authorization.
+// The syntax of the Authorization header.
 const (
 	authScheme  = "NHSMESH "
 	stampLayout = "200601021504"
@@ -31,7 +31,7 @@ const (
 // authWindow is how far a client's clock may be from the cluster's.
 const authWindow = 2 * time.Hour
 
-// ParseAuthorization reads the header of that name; false when it is not of the form.
+// ParseAuthorization parses an Authorization header, and reports whether it is well formed.
 func ParseAuthorization(header string) (a Authorization, ok bool) {
 	fields, ok := strings.CutPrefix(header, authScheme)
 	if !ok {
@@ -51,7 +51,7 @@ func ParseAuthorization(header string) (a Authorization, ok bool) {
 	return a, IsID(a.Mailbox) && isNonce && isCount && len(a.stamp) == len(stampLayout)
 }
 
-// Sign makes the header's value for a request of a mailbox's owner.
+// Sign returns the Authorization header for a request from a mailbox.
 func Sign(m Mailbox, nonce, count string, now time.Time) string {
 	stamp := now.UTC().Format(stampLayout)
 	sum := hex.EncodeToString(m.sum(nonce, count, stamp))
@@ -64,8 +64,7 @@ func (m Mailbox) sum(nonce, count, stamp string) []byte {
 	return mac.Sum(nil)
 }
 
-// Verify refuses an authorization that the mailbox's owner did not sign, or long ago.
-// Whether its nonce was used is UseNonce's to say.
+// Verify checks the signature and the timestamp. UseNonce checks for replays.
 func (a Authorization) Verify(m Mailbox, now time.Time) error {
 	stamp, err := time.ParseInLocation(stampLayout, a.stamp, time.UTC)
 	signed := hmac.Equal(a.sum, m.sum(a.Nonce, a.Count, a.stamp))

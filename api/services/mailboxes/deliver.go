@@ -14,13 +14,10 @@ type Draft struct {
 	Body []byte
 }
 
-// Deliver puts messages into one mailbox, in their order, each once: those that are there
-// already are left out, but for those that came to nothing (SentAgain).
-// Their IDs are made by MessageID; what else the rules keep in a Message (times, state,
-// sizes) need not be set. An empty mutation means that all of them are there. Its subject
-// is the mailbox's.
+// Deliver adds messages to one mailbox, in order. It skips any that exist, unless they expired; see SentAgain. The IDs
+// must come from MessageID. Deliver sets the times, state and sizes.
 //
-// Whether the mailbox is registered is not looked at: that is known elsewhere.
+// The transaction must be on the mailbox's subject. The caller must check that the mailbox is registered.
 func Deliver(tx *txn.Tx, now time.Time, drafts ...Draft) error {
 	for i, d := range drafts {
 		h, found, err := current(tx, d.ID)

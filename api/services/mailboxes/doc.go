@@ -1,13 +1,9 @@
-// Package mailboxes is the rules of message exchange between organisations: a mailbox
-// is sent messages, lists what waits, downloads it and acknowledges it; who sent a
-// message can follow it and is told by a report when nobody fetched it.
+// Package mailboxes implements the rules of message exchange between organisations; see docs/services/mailboxes.md. A
+// recipient lists, downloads and acknowledges messages. A sender can track a message, and receives a report if it is
+// not collected.
 //
-// Everything in a mailbox is of one subject or of its slot, and so in one shard: that a
-// message has arrived, its place in the inbox and the event of it are one mutation.
-// Content over MaxInline is kept in pieces, written beforehand and invisible until the
-// last chunk is there; see DESIGN.md.
+// All of a mailbox's messages are in one slot, so one transaction stores a message and adds it to the inbox. Content
+// larger than MaxInline is written beforehand in pieces; see DESIGN.md.
 //
-// The package imports neither the cluster nor net/http: it is rules over values. They
-// have no clock and no randomness of their own, are safe for concurrent use, and
-// refuse with *Issue.
+// The rules are pure functions, and return client errors as *[Issue]. Package operations serves them over HTTP.
 package mailboxes

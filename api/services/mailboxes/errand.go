@@ -8,14 +8,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// Errand is what is to be done about a message beyond its shard, once it has come to
-// that: its sender is told that nobody fetched it, or the service that reads the mailbox
-// is handed it. The note of it is written in the same mutation as what caused it and due
-// at once, so it is done whatever happens in between.
+// Errand is follow-up work outside a message's shard: sending a non-delivery report, or passing the message to the
+// service that reads the mailbox. It is stored in the transaction that causes it, so it runs at least once.
 type Errand struct {
-	// Message is as it was then.
+	// Message is a copy from when the task was created.
 	Message Message
-	// Report is what the sender is to be sent; nil for an errand to a service.
+	// Report is the non-delivery report, or nil if the message is for a service.
 	Report *Draft
 }
 
@@ -23,18 +21,18 @@ func errandKey(id string) record.Key {
 	return record.Key{Subject: Whose(id, ""), Table: record.MailboxErrands, Rest: id}
 }
 
-// run adds the note of an errand to a mutation.
+// run schedules the message's follow-up task.
 func (h held) run(tx *txn.Tx, now time.Time) {
 	taskTable.BlindPut(tx, errandKey(h.ID), 1, h.Message, record.Due(now))
 }
 
-// FindErrand reads the note of an errand.
+// FindErrand reads a follow-up task.
 func FindErrand(v record.Reader, key record.Key) (e Errand, err error) {
 	if e.Message, _, err = taskTable.Get(v, key); err != nil {
 		return Errand{}, err
 	}
 	if e.Message.State == Undeliverable {
-		// The sender is told by an empty message, which still names the intended receiver (contract 4.3).
+		// A report has no content, and its To field names the original recipient.
 		m := e.Message
 		e.Report = &Draft{Message: Message{
 			ID: MessageID(m.From, "report:"+m.ID), From: m.From, To: m.To, Workflow: m.Workflow, Type: Report,
@@ -45,8 +43,7 @@ func FindErrand(v record.Reader, key record.Key) (e Errand, err error) {
 	return e, nil
 }
 
-// FinishErrand takes an errand that is done off the list. A message that a service was
-// handed is acknowledged with it.
+// FinishErrand deletes a completed task. If that passed a message to a service, it also acknowledges the message.
 func FinishErrand(tx *txn.Tx, key record.Key, now time.Time) error {
 	note, found, err := tx.Get(key)
 	if err != nil || !found {
@@ -65,7 +62,7 @@ func FinishErrand(tx *txn.Tx, key record.Key, now time.Time) error {
 	return nil
 }
 
-// PostponeErrand has an errand done again at a time.
+// PostponeErrand reschedules a task.
 func PostponeErrand(tx *txn.Tx, key record.Key, until time.Time) (err error) {
 	note, found, err := tx.Get(key)
 	if err == nil && found {

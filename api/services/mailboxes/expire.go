@@ -9,15 +9,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// atOnce is how soon a timer runs again that has more to do: it must be later than now.
+// atOnce is the delay of a timer that has more work. It must be positive.
 const atOnce = time.Microsecond
 
 // cleanedAtOnce is about how many records one run of a timer deletes.
 const cleanedAtOnce = 1000
 
-// MessageDue is the timer of table Messages. What nobody acknowledged in time leaves the
-// inbox and is reported to its sender, what nobody finished sending is given up; then the
-// content goes, and at last the message.
+// MessageDue is the timer of a message. It expires an incomplete upload, or an uncollected message, whose sender gets a
+// report. Later runs delete the content, and finally the message.
 func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 	h, found, err := find(tx, key.Rest)
 	if err != nil || !found {
@@ -40,8 +39,7 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 	return err
 }
 
-// clean deletes what is left of a message that has come to its end: some of its chunks,
-// or the message itself when there are none and it can no longer be followed.
+// clean deletes some chunks of a finished message. When none remain and tracking has ended, it deletes the message.
 func (h *held) clean(tx *txn.Tx, now time.Time) error {
 	if h.Content == "" {
 		if until := h.until(); now.Before(until) {
@@ -78,10 +76,10 @@ func (h *held) clean(tx *txn.Tx, now time.Time) error {
 	return nil
 }
 
-// until is how long the message can be followed.
+// until returns the end of the message's tracking period.
 func (h *held) until() time.Time { return time.UnixMicro(max(h.Sent, h.Arrived)).Add(KeepTime) }
 
-// SentDue is the timer of table SentMessages: the sender can no longer follow the message.
+// SentDue is the timer that deletes the sender's tracking record.
 func SentDue(tx *txn.Tx, key record.Key, _ time.Time) error {
 	m, version, err := sentTable.Get(tx, key)
 	if err != nil || version == 0 {

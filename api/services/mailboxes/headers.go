@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// The names of headers, as net/http spells them.
+// Header names, in the canonical form of net/http.
 const (
 	HeaderTo         = "Mex-To"
 	HeaderFrom       = "Mex-From"
@@ -30,7 +30,7 @@ const (
 // maxHeader bounds one header of a message.
 const maxHeader = 1000
 
-// Headers are a request's headers by the names of net/http.
+// Headers holds a request's headers by canonical name.
 type Headers map[string][]string
 
 func (h Headers) get(name string) string {
@@ -40,8 +40,8 @@ func (h Headers) get(name string) string {
 	return ""
 }
 
-// CheckHeaders refuses headers of the exchange that would do harm where they are read, and
-// any that comes twice: of two recipients one would wait in vain.
+// CheckHeaders rejects Mex- headers that are too long, or contain control characters or links. It also rejects repeated
+// ones, because a second recipient would silently get nothing.
 func CheckHeaders(h Headers) error {
 	for name, values := range h {
 		if !strings.HasPrefix(name, headerPrefix) {
@@ -51,7 +51,7 @@ func CheckHeaders(h Headers) error {
 			return malformedControl(strings.ToLower(name))
 		}
 		for _, value := range values {
-			isLink := strings.Contains(value, "://") || strings.Contains(strings.ToLower(value), "www.") // which a reader might follow
+			isLink := strings.Contains(value, "://") || strings.Contains(strings.ToLower(value), "www.")
 			if len(value) > maxHeader || !utf8.ValidString(value) || strings.IndexFunc(value, unicode.IsControl) >= 0 || isLink {
 				return malformedControl(strings.ToLower(name))
 			}
@@ -60,8 +60,7 @@ func CheckHeaders(h Headers) error {
 	return nil
 }
 
-// ParseSend makes a message of the headers that it is sent with, all but its ID. The
-// recipient is yet to be looked up.
+// ParseSend builds a message without an ID from the request's headers. It does not look up the recipient.
 func ParseSend(sender string, h Headers) (Message, error) {
 	if err := CheckHeaders(h); err != nil {
 		return Message{}, err
@@ -99,7 +98,7 @@ func ParseSend(sender string, h Headers) (Message, error) {
 		}
 		m.Chunks = all
 	}
-	// Of a message in one chunk the type of the whole is the type of what is sent.
+	// A message with one chunk has only one content type.
 	if whole := h.get(HeaderWholeType); whole != "" && m.Chunks == 1 {
 		m.ContentType = whole
 	} else {
@@ -108,16 +107,16 @@ func ParseSend(sender string, h Headers) (Message, error) {
 	return m, nil
 }
 
-// OfOneType is the message as a node keeps it that does not know WholeType.
+// OfOneType folds WholeType into ContentType, for clusters with nodes that do not support it.
 func (m Message) OfOneType() Message {
 	m.ContentType, m.WholeType = cmp.Or(m.WholeType, m.ContentType), ""
 	return m
 }
 
-// isNoChecksum finds what no checksum has, whatever the sender made it with.
+// isNoChecksum reports whether a character is invalid in a checksum.
 func isNoChecksum(r rune) bool { return isNoAlphanumeric(r) && !strings.ContainsRune(" :-/", r) }
 
-// ParseEncoding reports whether content is compressed. It refuses every encoding but gzip.
+// ParseEncoding reports whether the content is compressed with gzip, and rejects other encodings.
 func ParseEncoding(h Headers) (gzip bool, err error) {
 	switch encoding := h.get("Content-Encoding"); {
 	case encoding == "" || strings.EqualFold(encoding, "identity"):
@@ -128,12 +127,12 @@ func ParseEncoding(h Headers) (gzip bool, err error) {
 	return false, BadEncoding()
 }
 
-// IsGzip reports whether content begins as gzip does.
+// IsGzip reports whether content starts with a gzip header.
 func IsGzip(begin []byte) bool {
 	return len(begin) >= 3 && begin[0] == 0x1f && begin[1] == 0x8b && begin[2] == 8
 }
 
-// ParseChunkRange reads "n:m": chunk n of m.
+// ParseChunkRange parses "n:m", which means chunk n of m.
 func ParseChunkRange(s string) (n, of int, err error) {
 	first, last, ok := strings.Cut(s, ":")
 	n, fine := parseChunk(strings.TrimSpace(first))
@@ -144,7 +143,7 @@ func ParseChunkRange(s string) (n, of int, err error) {
 	return n, of, nil
 }
 
-// parseChunk reads a number of a chunk: digits only, 1 to MaxChunks.
+// parseChunk parses a chunk number from 1 to MaxChunks.
 func parseChunk(s string) (int, bool) {
 	if s == "" || len(s) > 4 || strings.Trim(s, "0123456789") != "" {
 		return 0, false
@@ -153,11 +152,10 @@ func parseChunk(s string) (int, bool) {
 	return n, err == nil && n >= 1 && n <= MaxChunks
 }
 
-// ParseChunk reads the number of a chunk in a path; false when there can be none of it.
+// ParseChunk parses the chunk number in a path, and reports whether it is valid.
 func ParseChunk(s string) (int, bool) { return parseChunk(s) }
 
-// CheckChunk refuses a chunk whose range is not the path's number of the message's
-// chunks.
+// CheckChunk checks that the range header matches chunk n of the message.
 func CheckChunk(m Message, n int, h Headers) error {
 	of, all, err := ParseChunkRange(h.get(HeaderChunkRange))
 	if err != nil || of != n || all != m.Chunks {
@@ -166,20 +164,18 @@ func CheckChunk(m Message, n int, h Headers) error {
 	return nil
 }
 
-// What the exchange says of every message.
+// Fields that have the same value for every message.
 const (
 	addressType    = "ALL"
 	controlVersion = "1.0"
 )
 
-// httpTime is how HTTP writes a time.
 const httpTime = "Mon, 02 Jan 2006 15:04:05 GMT"
 
-// fileName is the name that the sender gave the content, or one of ours.
+// fileName returns the sender's file name, or a default.
 func (m Message) fileName() string { return cmp.Or(m.FileName, m.ID+".dat") }
 
-// DownloadHeaders are the headers that a message is given back with, by the names of the
-// contract. n is the chunk, counted from 1.
+// DownloadHeaders returns the response headers for chunk n of a message, counting from 1.
 func DownloadHeaders(m Message, n int) map[string]string {
 	all := map[string]string{
 		HeaderFrom: m.From, HeaderTo: m.To, HeaderWorkflow: m.Workflow, "Mex-Messageid": m.ID, HeaderType: string(m.Type),

@@ -10,28 +10,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// The limits of a list (contract 4.3).
+// Limits of an inbox listing.
 const (
 	leastResults    = 10
 	mostResults     = 5000
 	standardResults = 500
-	// mostLooked bounds how many messages a filter looks at for one answer. Whoever wants
-	// more goes on where the answer ends.
+	// mostLooked limits the messages that a filter examines for one page.
 	mostLooked = 100_000
 )
 
-// Listing asks for a page of an inbox.
+// Listing is a request for a page of an inbox.
 type Listing struct {
-	// Most is how many messages a page has at most.
-	Most int
-	// filter is as it was asked for.
+	// Most is the page size.
+	Most   int
 	filter filter
-	// from is the place where the page begins. behind is the id of the message in front of it, when
-	// the client names that instead.
+	// The page starts at the inbox position from or, if behind is set, after the message with that ID.
 	from, behind string
 }
 
-// ParseListing reads the parameters of a list; each may be empty.
+// ParseListing parses the parameters of a listing, all of which are optional.
 func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, error) {
 	f := filter{all: workflowFilter == ""}
 	f.text, f.not = strings.CutPrefix(workflowFilter, "!")
@@ -56,15 +53,15 @@ func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, err
 
 // Page is a page of an inbox.
 type Page struct {
-	// IDs are messages in the order of their arrival.
+	// IDs lists the messages in order of arrival.
 	IDs []string
-	// Next is where the next page begins; empty when this is the last.
+	// Next is the token of the next page, or "" on the last page.
 	Next string
-	// Whole: nothing waits but what is on this page.
+	// Whole reports that the page contains the entire inbox.
 	Whole bool
 }
 
-// List returns a page of a mailbox's inbox. Its view is of the mailbox's subject.
+// List returns a page of an inbox. v must be a view of the mailbox.
 func List(v record.Reader, mailbox string, l Listing) (Page, error) {
 	page, looked := Page{IDs: []string{}}, 0
 	from, err := l.begin(v, mailbox)
@@ -89,15 +86,14 @@ func List(v record.Reader, mailbox string, l Listing) (Page, error) {
 	return page, nil
 }
 
-// begin is the place where the page begins. What is not known of a message that has left is where
-// it was when it expired, or when a node of an older build took the acknowledgement: then the
-// oldest message begins the page, and none is missed.
+// begin returns the position at which the page starts. A message's position is unknown if it expired, or was
+// acknowledged under an older release. The page then starts at the oldest message, so that none is skipped.
 func (l Listing) begin(v record.Reader, mailbox string) (string, error) {
 	if l.behind == "" {
 		return l.from, nil
 	}
 	if of, _ := recipientOf(l.behind); of != mailbox {
-		return "", nil // the view may not have the other mailbox
+		return "", nil // the view may not cover that mailbox
 	}
 	h, found, err := find(v, l.behind)
 	if err != nil || !found {
@@ -119,13 +115,13 @@ func (l Listing) begin(v record.Reader, mailbox string) (string, error) {
 	return at + "\x00", nil
 }
 
-// The most messages that are counted: for a client that asks, and beside each page (Tallies).
+// The limits of an explicit count, and of the estimate that accompanies a page.
 const (
 	MostCounted       = mostLooked
 	MostCountedBeside = mostResults
 )
 
-// Count returns how many messages wait in a mailbox, up to most; all says that there are no more.
+// Count returns the number of messages in an inbox, up to most, and whether that is all of them.
 func Count(v record.Reader, mailbox string, most int) (n int, all bool, err error) {
 	for _, err := range v.Scan(Subject(mailbox), record.Inboxes) {
 		if err != nil || n == most {
@@ -136,8 +132,8 @@ func Count(v record.Reader, mailbox string, most int) (n int, all bool, err erro
 	return n, true, nil
 }
 
-// Ahead counts the messages in an inbox that m has to wait for: earlier ones of its sender, and the one with the id running. It looks
-// at the first mostAhead; a message behind them waits for all of those.
+// Ahead counts the messages that m must wait for: its sender's earlier messages, and the one with the ID running. If m
+// is not among the first mostAhead of the inbox, it returns mostAhead.
 func Ahead(v record.Reader, m Message, running string) (n int, err error) {
 	const mostAhead = 512
 	if h, found, err := find(v, m.ID); err != nil {
@@ -170,10 +166,10 @@ func Ahead(v record.Reader, m Message, running string) (n int, err error) {
 	return n, nil
 }
 
-// filter is a condition on a workflow: X, X*, *X or *X*, or the opposite behind a "!".
+// filter matches a workflow against X, X*, *X or *X*. A leading "!" negates it.
 type filter struct {
 	all, not      bool
-	ahead, behind bool // anything may stand ahead of the text, behind it
+	ahead, behind bool // leading and trailing wildcards
 	text          string
 }
 
@@ -195,9 +191,8 @@ func (f filter) fits(workflow string) bool {
 	return is != f.not
 }
 
-// Acknowledge takes a message out of its inbox: the recipient has it. Doing so again
-// changes nothing. It is decided under the mailbox's subject. places says that all nodes know
-// cluster.VersionMessagePlaces.
+// Acknowledge removes a message from its inbox. It is idempotent. The transaction must be on the mailbox's subject.
+// places reports whether all nodes support cluster.VersionMessagePlaces.
 func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) error {
 	h, found, err := find(tx, id)
 	switch {

@@ -1,27 +1,27 @@
 package mailboxes
 
-// Issue is a refusal, as the interface words it.
+// Issue is a client error of the mailbox API.
 type Issue struct {
 	// Status is the HTTP status.
 	Status int
-	// Event is what was being done and Code the catalogue's number; both may be empty.
+	// Event names the failed activity, and Code is the API's error number. Both are optional.
 	Event, Code string
-	// Text says what is wrong, without naming anybody.
+	// Text describes the error. It contains no personal data.
 	Text string
-	// MessageID is the message that it is about, if any.
+	// MessageID identifies the affected message, if any.
 	MessageID string
 }
 
 // Error implements error.
 func (i *Issue) Error() string { return "mailboxes: " + i.Text }
 
-// of names the message that the issue is about.
+// of sets MessageID and returns i.
 func (i *Issue) of(id string) *Issue {
 	i.MessageID = id
 	return i
 }
 
-// The events that refusals name.
+// The values of Issue.Event.
 const (
 	eventSend     = "SEND"
 	eventReceive  = "RECEIVE"
@@ -30,10 +30,7 @@ const (
 	eventAccess   = "AUTHENTICATION"
 )
 
-// The catalogue (contract 4.3).
-
-// Forbidden is the answer to a request whose Authorization does not hold. What of it is
-// wrong is not said.
+// Forbidden returns the error for failed authentication. It deliberately gives no reason.
 func Forbidden() *Issue {
 	return &Issue{Status: 403, Event: eventAccess, Text: "Authentication failed"}
 }
@@ -42,27 +39,27 @@ func notYours(id string) *Issue {
 	return (&Issue{Status: 403, Event: eventReceive, Text: "The message is not for this mailbox"}).of(id)
 }
 
-// MissingHeader refuses a handshake without a header that it needs.
+// MissingHeader returns the error for a handshake that lacks a required header.
 func MissingHeader(name string) *Issue {
 	return &Issue{Status: 400, Event: eventTransfer, Text: "Missing header " + name}
 }
 
-// BadHeader refuses a header that is not one of a message.
+// BadHeader returns the error for an invalid header that is not part of a message.
 func BadHeader(name string) *Issue {
 	return &Issue{Status: 400, Event: eventTransfer, Text: "Invalid value of header " + name}
 }
 
-// NoSuchPath is the answer where the interface has nothing.
+// NoSuchPath returns the error for a path that has no route.
 func NoSuchPath() *Issue {
 	return &Issue{Status: 404, Event: eventTransfer, Text: "There is nothing at this path"}
 }
 
-// WrongMethod refuses a method that the path does not have.
+// WrongMethod returns the error for an unsupported method.
 func WrongMethod() *Issue {
 	return &Issue{Status: 405, Event: eventTransfer, Text: "The path does not have this method"}
 }
 
-// BadParameter refuses a query parameter.
+// BadParameter returns the error for an invalid query parameter.
 func BadParameter(name string) *Issue {
 	return &Issue{Status: 400, Event: eventTransfer, Text: "Invalid value of parameter " + name}
 }
@@ -87,43 +84,42 @@ func wrongType() *Issue {
 	return &Issue{Status: 400, Event: eventSend, Code: "11", Text: "Invalid message type: only DATA can be sent"}
 }
 
-// UnknownRecipient refuses a message to a mailbox that nobody has.
+// UnknownRecipient returns the error for a message to an unregistered mailbox.
 func UnknownRecipient() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Code: "12", Text: "Unregistered to address"}
 }
 
-// EmptyBody refuses a message or chunk without content.
+// EmptyBody returns the error for a message or chunk without content.
 func EmptyBody() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Code: "02", Text: "Data file is missing, inaccessible or empty"}
 }
 
-// BadChunkRange refuses a chunk that is not of its message, or no chunk at all.
+// BadChunkRange returns the error for a chunk range that is malformed or does not match its message.
 func BadChunkRange() *Issue {
 	return &Issue{Status: 417, Event: eventSend, Text: "Invalid chunk range"}
 }
 
-// BadEncoding refuses content that is not plain and not compressed by gzip.
+// BadEncoding returns the error for an unsupported or incorrect content encoding.
 func BadEncoding() *Issue {
 	return &Issue{Status: 422, Event: eventSend, Text: "The content encoding is not gzip"}
 }
 
-// TooLarge refuses content over a limit.
+// TooLarge returns the error for content that exceeds a limit.
 func TooLarge() *Issue {
 	return &Issue{Status: 413, Event: eventSend, Text: "The message or chunk is too large"}
 }
 
-// TooManyUploads asks a client to come back: the node, or a chunk, has as many uploads as
-// it takes at once.
+// TooManyUploads returns the error for too many concurrent uploads.
 func TooManyUploads() *Issue {
 	return &Issue{Status: 429, Event: eventTransfer, Text: "Too many transfers at once"}
 }
 
-// NoSuchMessage is the answer where there is no message of the id.
+// NoSuchMessage returns the error for an unknown message ID.
 func NoSuchMessage(id string) *Issue {
 	return (&Issue{Status: 404, Event: eventReceive, Code: "20", Text: "Message does not exist"}).of(id)
 }
 
-// Gone is the answer where a message is not there yet or no more.
+// Gone returns the error for a message that is incomplete, acknowledged or expired.
 func Gone(id string) *Issue {
 	return (&Issue{Status: 410, Event: eventReceive, Text: "Message no longer available for download"}).of(id)
 }

@@ -19,24 +19,22 @@ type Mailbox struct {
 	ODS           string `json:"ods_code"`
 	Organisation  string `json:"org_code,omitempty"`
 	BillingEntity string `json:"billing_entity,omitempty"`
-	// Password and SharedKey are what its owner signs requests with. They leave this package
-	// only for the control group's own records.
+	// Password and SharedKey sign the owner's requests. They must never appear in a response.
 	Password  string `json:"password"`
 	SharedKey string `json:"shared_key,omitempty"`
-	// Receives are the workflows under which the mailbox is found by look-up; "*" is any.
+	// Receives lists the workflows for which lookups return the mailbox. "*" matches any.
 	Receives []string `json:"receives,omitempty"`
 	// Sends are the workflows that it may send when it is Strict.
 	Sends []string `json:"sends,omitempty"`
-	// Strict: it sends and receives only the workflows listed; otherwise all.
+	// Strict limits the mailbox to the listed workflows.
 	Strict bool `json:"strict,omitempty"`
-	// Service: a service of ours reads it.
+	// Service marks a mailbox that one of Vertebra's services reads.
 	Service bool `json:"service,omitempty"`
-	// Renamed says, when a mailbox is registered again, that its organisation has another code
-	// now. It is not kept.
+	// Renamed allows a new registration to change the ODS code. It is not stored.
 	Renamed bool `json:"renamed,omitempty"`
 }
 
-// Address is what others may know of a mailbox.
+// Address is the public part of a mailbox's registration.
 type Address struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name,omitempty"`
@@ -44,7 +42,7 @@ type Address struct {
 	Receives []string `json:"receives,omitempty"`
 }
 
-// ReadAddress reads from a registration's record what others may know of it.
+// ReadAddress decodes the public part of a stored registration.
 func ReadAddress(body []byte) (Address, error) {
 	m, err := mailboxTable.Value(record.Record{Body: body})
 	return m.address(), err
@@ -54,18 +52,18 @@ func (m Mailbox) address() Address {
 	return Address{ID: m.ID, Name: m.Name, ODS: m.ODS, Receives: m.Receives}
 }
 
-// WithSecretsOf is the mailbox with the password and key of a later registration: those before may have become known.
+// WithSecretsOf returns m with the secrets of a later registration, so that a restore does not revive leaked ones.
 func (m Mailbox) WithSecretsOf(later Mailbox) (Mailbox, bool) {
 	m.Password, m.SharedKey = later.Password, later.SharedKey
 	return m, true
 }
 
-// Takes reports whether the mailbox is found by look-up under a workflow.
+// Takes reports whether the mailbox receives a workflow.
 func (a Address) Takes(workflow string) bool {
 	return slices.Contains(a.Receives, workflow) || slices.Contains(a.Receives, "*")
 }
 
-// ErrBadMailbox: a mailbox that cannot be registered. What it wraps says why.
+// ErrBadMailbox is wrapped by the errors for an invalid registration.
 var ErrBadMailbox = errors.New("mailboxes: no such mailbox can be registered")
 
 // The limits of a mailbox's registration.
@@ -75,8 +73,7 @@ const (
 	maxWorkflows = 1000
 )
 
-// IsID reports whether s can be a mailbox's id: letters and digits. It goes into keys,
-// paths and message ids, so nothing else does.
+// IsID reports whether s is a valid mailbox ID. IDs appear in keys, paths and message IDs, so they are alphanumeric.
 func IsID(s string) bool {
 	return s != "" && len(s) <= maxMailboxID && strings.IndexFunc(s, isNoAlphanumeric) < 0
 }
@@ -85,7 +82,7 @@ func isNoAlphanumeric(r rune) bool {
 	return !('0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z')
 }
 
-// Check says why a mailbox cannot be registered, or nothing.
+// Check validates a registration.
 func (m Mailbox) Check() error {
 	reason := ""
 	switch {
@@ -111,8 +108,7 @@ func (m Mailbox) Check() error {
 	return fmt.Errorf("%w: %s", ErrBadMailbox, reason)
 }
 
-// RegistrySubject is whom a mailbox's registration is about: it belongs to the control
-// group, which every node follows.
+// RegistrySubject returns the subject of a mailbox's registration, which is in the control group.
 func RegistrySubject(id string) record.Subject {
 	return record.Subject(record.ControlPrefix + "mailbox/" + id)
 }
@@ -121,14 +117,14 @@ func registryKey(id string) record.Key {
 	return record.Key{Subject: RegistrySubject(id), Table: record.Mailboxes}
 }
 
-// AddressesSubject is whom the list of all mailboxes is about.
+// AddressesSubject is the subject of the directory of all mailboxes.
 const AddressesSubject = record.Subject(record.ControlPrefix + "mailboxes")
 
 func addressKey(ods, id string) record.Key {
 	return record.Key{Subject: AddressesSubject, Table: record.MailboxAddresses, Rest: ods + "/" + id}
 }
 
-// Find returns a registered mailbox, false when there is none of that id.
+// Find returns a mailbox's registration, if it has one.
 func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
 	if !IsID(id) {
 		return Mailbox{}, false, nil
@@ -137,7 +133,7 @@ func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
 	return m, version != 0, err
 }
 
-// Owner returns the ODS code of a mailbox's owner, "" where no mailbox has that id.
+// Owner returns the ODS code of a mailbox's owner, or "" if it is not registered.
 func Owner(ctx context.Context, in people.ViewFunc, id string) (ods string, err error) {
 	err = in(ctx, RegistrySubject(id), func(r record.Reader) error {
 		m, _, err := Find(r, id)
@@ -147,9 +143,8 @@ func Owner(ctx context.Context, in people.ViewFunc, id string) (ods string, err 
 	return ods, err
 }
 
-// Register makes or replaces a mailbox. Its subject is RegistrySubject; it refuses with
-// ErrBadMailbox. One organisation's mailbox never becomes another's: what waits in it, and what
-// was subscribed to with it, is about people whom the other may not know of.
+// Register creates or replaces a mailbox, in a transaction on its RegistrySubject. A mailbox cannot pass to another
+// organisation, which would gain access to its messages and subscriptions.
 func Register(tx *txn.Tx, m Mailbox) error {
 	if err := m.Check(); err != nil {
 		return err
@@ -169,14 +164,13 @@ func Register(tx *txn.Tx, m Mailbox) error {
 	return nil
 }
 
-// maxFound bounds a look-up's answer, maxListed a list of mailboxes.
+// maxFound limits the results of a lookup, and maxListed a page of the directory.
 const (
 	maxFound  = 500
 	maxListed = 10_000
 )
 
-// Lookup returns the mailboxes of an organisation that receive a workflow. Its view is
-// of AddressesSubject.
+// Lookup returns an organisation's mailboxes that receive a workflow. v must be a view of AddressesSubject.
 func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 	var found []Address
 	prefix := ods + "/"
@@ -198,8 +192,7 @@ func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 	return found, nil
 }
 
-// Search returns the mailboxes that receive a workflow, of all organisations. Its view is of
-// AddressesSubject.
+// Search is like Lookup, for all organisations.
 func Search(v record.Reader, workflow string) ([]Address, error) {
 	var found []Address
 	for held, err := range v.Scan(AddressesSubject, record.MailboxAddresses) {
@@ -220,9 +213,8 @@ func Search(v record.Reader, workflow string) ([]Address, error) {
 	return found, nil
 }
 
-// Addresses returns up to 10,000 registered mailboxes behind one of the list, in the
-// order of organisation and id; the zero Address is in front of all. Its view is of
-// AddressesSubject.
+// Addresses returns up to 10,000 mailboxes after the given one, ordered by organisation and ID. The zero Address starts
+// at the beginning. v must be a view of AddressesSubject.
 func Addresses(v record.Reader, behind Address) ([]Address, error) {
 	var all []Address
 	from := ""
@@ -244,7 +236,7 @@ func Addresses(v record.Reader, behind Address) ([]Address, error) {
 	return all, nil
 }
 
-// MayTravel says why a message of a workflow may not go from one mailbox to another.
+// MayTravel checks that the sender may send a workflow and that the recipient may receive it.
 func MayTravel(workflow string, from, to Mailbox) error {
 	switch {
 	case to.Strict && !slices.Contains(to.Receives, workflow) && !slices.Contains(to.Receives, "*"):

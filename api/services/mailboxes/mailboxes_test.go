@@ -31,8 +31,7 @@ func list(t *testing.T, v record.Reader, mailbox, filter string) []string {
 	return page.IDs
 }
 
-// TestDeliver: a message is there once, in order, until it is acknowledged; again changes
-// nothing, in the same batch neither.
+// Messages are listed in order until they are acknowledged. Duplicates are skipped, also within a batch.
 func TestDeliver(t *testing.T) {
 	s := newStore(t)
 	one, two := sample("X26ABC2", "1"), sample("X26ABC2", "2")
@@ -76,8 +75,7 @@ func TestDeliver(t *testing.T) {
 	}
 }
 
-// TestExpiry: five days after delivery a message leaves the inbox and its sender is told;
-// thirty days after it nothing is left.
+// An uncollected message is reported to its sender after five days, and deleted after thirty.
 func TestExpiry(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
@@ -117,13 +115,13 @@ func TestExpiry(t *testing.T) {
 	if now, err := Follow(s, sent); err != nil || now.State != Undeliverable {
 		t.Fatal(now.State, err)
 	}
-	s.run(start.Add(3 * KeepTime)) // a report that nobody fetched makes no report
+	s.run(start.Add(3 * KeepTime)) // an expired report causes no further report
 	if len(s.Records) != 0 {
 		t.Fatalf("%d records are left", len(s.Records))
 	}
 }
 
-// TestDeliveredAgainForNothing: an event that is published again when nobody fetched it the first time is there again, once.
+// A message that has expired can be delivered again, once.
 func TestDeliveredAgainForNothing(t *testing.T) {
 	s, event := newStore(t), Draft{sample("X26ABC2", "1"), []byte("a")}
 	for days := range 3 {
@@ -137,8 +135,7 @@ func TestDeliveredAgainForNothing(t *testing.T) {
 	}
 }
 
-// TestNonces: a nonce with its count is good once, also across the hour, and is forgotten
-// when nobody can use it.
+// A nonce is valid once, also across the hour, and is deleted when it can no longer be replayed.
 func TestNonces(t *testing.T) {
 	box := Mailbox{ID: "X26ABC1", ODS: "X26", Password: "password", SharedKey: "TestKey"}
 	s := newStore(t)
@@ -166,7 +163,7 @@ func TestNonces(t *testing.T) {
 	if n := s.count(record.MailboxNonces); n != 0 {
 		t.Fatalf("%d are left", n)
 	}
-	for n := range 3 * sweptAtOnce { // more than one sweep takes
+	for n := range 3 * sweptAtOnce { // more than one batch
 		c := Authorization{Mailbox: "X26ABC1", Nonce: fmt.Sprint(n), Count: "1"}
 		if c.NonceSubject() == a.NonceSubject() {
 			s.update(func(tx *txn.Tx) error { return UseNonce(tx, c, NonceUse{1}, now) })
@@ -222,7 +219,7 @@ func TestListing(t *testing.T) {
 	if !slices.Equal(got, all) {
 		t.Fatal("pages differ from the whole")
 	}
-	for n, id := range all { // a client may name the last message that it has
+	for n, id := range all { // a message ID also works as a page token
 		l, err := ParseListing("10", id, "")
 		if err != nil {
 			t.Fatal(err)
@@ -244,7 +241,7 @@ func TestListing(t *testing.T) {
 	}
 }
 
-// A client takes a page, acknowledges what is in it, and goes on behind its last message.
+// A listing can continue after a message that has been acknowledged.
 func TestPagesBehindWhatHasLeft(t *testing.T) {
 	s := newStore(t)
 	one, two, three := sample("X26ABC2", "1"), sample("X26ABC2", "2"), sample("X26ABC2", "3")
@@ -264,7 +261,7 @@ func TestPagesBehindWhatHasLeft(t *testing.T) {
 	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
 	behind(two.ID, three.ID)
 	behind(three.ID)
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", three.ID, start, false) }) // while a node has an older build
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", three.ID, start, false) }) // during an upgrade
 	behind(three.ID, one.ID)
 	behind(MessageID("X26ABC2", "unknown"), one.ID)
 	behind(MessageID("X26ABC1", "another's"), one.ID)
@@ -279,7 +276,7 @@ func TestPagesBehindWhatHasLeft(t *testing.T) {
 	behind(one.ID)
 }
 
-// The sender may ask about a message at any time, the recipient once it is there, others never.
+// The sender can always see a message, the recipient once it has arrived, and other mailboxes never.
 func TestFindHead(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
@@ -416,7 +413,7 @@ func TestRegistry(t *testing.T) {
 		t.Errorf("another organisation gets a mailbox with what is in it: %v", err)
 	}
 	m.Renamed = true
-	s.update(func(tx *txn.Tx) error { return Register(tx, m) }) // it moves
+	s.update(func(tx *txn.Tx) error { return Register(tx, m) }) // changes the ODS code
 	if kept, _, err := Find(s, m.ID); err != nil || kept.Renamed {
 		t.Errorf("an order is kept: %v", err)
 	}
@@ -547,7 +544,7 @@ func FuzzParseListing(f *testing.F) {
 	})
 }
 
-// FuzzRecords: no bytes in a record make a rule panic.
+// A corrupt record never causes a panic.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte(`{"id":"x","state":"accepted"}`))
 	f.Add([]byte(`{"open":[1,2],"pieces":-1,"content":"x","state":"acknowledged"}`))

@@ -14,58 +14,57 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxInline is the most content that is kept in the message's own record; more is kept
-// in pieces of this size. It is small enough that nobody waits long for its turn in the
-// log, and a call between nodes holds it.
+// MaxInline limits the content stored in a message's own record. Larger content is stored in pieces of this size, which
+// fit in a request between nodes and do not hold up the log.
 const MaxInline = 256 << 10
 
-// The lives of messages (contract 4.3).
+// The lifetimes of messages.
 const (
 	// CollectTime is how long a message waits to be acknowledged.
 	CollectTime = 5 * 24 * time.Hour
-	// KeepTime is how long it can be followed.
+	// KeepTime is how long a message can be tracked.
 	KeepTime = 30 * 24 * time.Hour
 	// UploadTime is how long a message waits for its next chunk.
 	UploadTime = 24 * time.Hour
 )
 
-// Type says what a message is.
+// Type is the kind of a message.
 type Type string
 
 // The types of messages.
 const (
-	// Data is a message that somebody sent; the empty Type means it too.
+	// Data is an ordinary message. It is the default.
 	Data Type = "DATA"
-	// Report tells a sender what became of a message.
+	// Report notifies a sender that a message was not collected.
 	Report Type = "REPORT"
 )
 
-// State says where a message stands.
+// State is the delivery state of a message.
 type State string
 
 // The states of messages.
 const (
-	// Uploading: chunks are missing; nobody but the sender knows of it.
+	// Uploading means that chunks are missing. Only the sender can see the message.
 	Uploading State = "uploading"
-	// Accepted: it is in the recipient's inbox.
+	// Accepted means that the message is in the recipient's inbox.
 	Accepted State = "accepted"
-	// Acknowledged: the recipient has it.
+	// Acknowledged means that the recipient has collected it.
 	Acknowledged State = "acknowledged"
-	// Undeliverable: nobody acknowledged it in CollectTime, or nobody finished sending it.
+	// Undeliverable means that it was not acknowledged or not fully uploaded in time.
 	Undeliverable State = "undeliverable"
 )
 
-// Message is a message without its content.
+// Message holds the metadata of a message.
 type Message struct {
-	// ID is made by MessageID, which puts To into it.
+	// ID comes from MessageID, and contains the mailbox that stores the message.
 	ID string `json:"id"`
-	// From and To are mailboxes. From may be a name that no mailbox has: of a service.
+	// From and To are mailbox IDs. From may also be Notifier.
 	From     string `json:"from,omitempty"`
 	To       string `json:"to"`
 	Workflow string `json:"workflow"`
 	Type     Type   `json:"type,omitempty"`
 
-	// What the sender said of it, given back as it is.
+	// The sender's headers, which the recipient gets unchanged.
 	LocalID     string `json:"local,omitempty"`
 	Subject     string `json:"subject,omitempty"`
 	FileName    string `json:"file,omitempty"`
@@ -74,70 +73,63 @@ type Message struct {
 	Encrypted   string `json:"encrypted,omitempty"`
 	Compressed  string `json:"compressed,omitempty"`
 	ContentType string `json:"contentType,omitempty"`
-	// WholeType is what the chunks make together, where that is said apart from the type of a
-	// chunk. Since cluster.VersionMessagePlaces.
+	// WholeType is the content type of the reassembled chunks. It requires cluster.VersionMessagePlaces.
 	WholeType string `json:"wholeType,omitempty"`
-	// Gzip: each chunk is compressed by itself.
+	// Gzip reports that each chunk is compressed separately.
 	Gzip bool `json:"gzip,omitempty"`
 
-	// Linked, StatusCode and StatusText are a report's: the message that it is about and
-	// what became of it.
+	// In a report, Linked is the original message's ID, and StatusCode and StatusText describe the failure.
 	Linked     string `json:"linked,omitempty"`
 	StatusCode string `json:"code,omitempty"`
 	StatusText string `json:"text,omitempty"`
 
-	// Times of the cluster's clock, in microseconds since 1970; 0 when it has not happened.
+	// Cluster times in Unix microseconds, or 0 for what has not happened yet.
 	Sent    int64 `json:"sent,omitempty"`
 	Arrived int64 `json:"arrived,omitempty"`
 	Ended   int64 `json:"ended,omitempty"`
 
 	State State `json:"state,omitempty"`
-	// Chunks is in how many parts it is sent, Here how many of them are there, Size the
-	// bytes of those.
+	// Chunks is the total number of chunks. [Here] and Size are the number and bytes of those received.
 	Chunks int   `json:"chunks,omitempty"`
 	Here   int   `json:"here,omitempty"`
 	Size   int64 `json:"size,omitempty"`
-	// Content finds the subject of its chunks; empty when the content is in the record.
+	// Content determines the subject of the chunks. It is empty for inline content.
 	Content string `json:"content,omitempty"`
-	// About are the people whom a message of the services tells of: who fetches it has an access to each.
+	// About lists the patients that a service's message concerns. A download is audited as an access to each.
 	About []string `json:"about,omitempty"`
-	// Notify: a service of ours is handed it when it arrives.
+	// Notify marks a message that is passed to a service on arrival.
 	Notify bool `json:"notify,omitempty"`
-	// InboxPlace is where in the inbox it was, as Page.Next has it, once it was acknowledged: a client
-	// may go on from there. Since cluster.VersionMessagePlaces.
+	// InboxPlace is the former inbox position of an acknowledged message, so that a listing can continue from it. It
+	// requires cluster.VersionMessagePlaces.
 	InboxPlace string `json:"place,omitempty"`
 }
 
-// Sum is the SHA-256 of what one request brought.
+// Sum is the SHA-256 hash of a request body.
 type Sum [sha256.Size]byte
 
-// Subject is whom everything in a mailbox is about.
+// Subject returns the subject of a mailbox's messages.
 func Subject(mailbox string) record.Subject { return record.Subject("mailbox/" + mailbox) }
 
-// MessageID makes the id of a message to a mailbox. Equal seeds give equal ids, which
-// is how a message that is sent again is recognised. The id names the mailbox, so that
-// it can be told whose message it is.
+// MessageID derives the ID of a message from a seed, so that a retry gets the same ID. The ID ends with the mailbox.
 func MessageID(to, seed string) string {
 	sum := sha256.Sum256([]byte(to + "\x00" + seed))
 	return fmt.Sprintf("%X_%s", sum[:16], to)
 }
 
-// Seed is the seed of a message that was sent under a request id, whose ID is not made yet:
-// equal for what is sent again, and no other message's. Clients may well use a request id
-// for more than one message. sum is the hash of the whole body.
+// Seed returns the seed for the ID of a client's message. It covers the headers and the body's hash as well as the
+// request ID, because clients may reuse that for different messages.
 func (m Message) Seed(request string, sum Sum) string {
 	fields, _ := json.Marshal(m) // strings and numbers cannot fail
 	return fmt.Sprintf("request:%s:%x:%s", strings.ToLower(request), sum, fields)
 }
 
-// recipientOf is the mailbox that a message id names, false when it is no such id.
+// recipientOf returns the mailbox in a message ID, and reports whether the ID is well formed.
 func recipientOf(id string) (mailbox string, ok bool) {
 	sum, mailbox, ok := strings.Cut(id, "_")
 	return mailbox, ok && len(sum) == 32 && IsID(sum) && IsID(mailbox)
 }
 
-// mailbox is whose inbox the message is for: a report's is the sender's, whereas its To
-// names the intended receiver of the message that it is about.
+// mailbox returns the mailbox that stores the message. For a report, that differs from To.
 func (m Message) mailbox() string {
 	mailbox, _ := recipientOf(m.ID)
 	return mailbox
@@ -148,15 +140,13 @@ func messageKey(id string) (record.Key, bool) {
 	return record.Key{Subject: Subject(to), Table: record.Messages, Rest: id}, ok
 }
 
-// ContentSubject is whom the chunks of a message are about: a subject in the mailbox's
-// slot, and so always in its shard, whose decisions do not wait for the mailbox's. The
-// message's Content must have been set by Place.
+// ContentSubject returns the subject of a message's chunks, once [Place] has chosen it. It is in the mailbox's slot,
+// but has its own transaction queue.
 func (m Message) ContentSubject() record.Subject {
 	return record.Subject("mailbox-content/" + m.Content)
 }
 
-// Place looks for a Content for the message: some thousand hashes, which is nothing
-// beside what is about to be uploaded.
+// Place sets Content so that the chunks are in the mailbox's slot. That takes a few thousand hashes.
 func (m Message) Place() Message {
 	slot := Subject(m.mailbox()).Slot()
 	for salt := 0; ; salt++ {
@@ -167,13 +157,13 @@ func (m Message) Place() Message {
 	}
 }
 
-// held is a message's record as it was read, and what it says.
+// held is a message with its record.
 type held struct {
 	record.Record
 	Message
 }
 
-// find returns the message of an id, whoever's it is.
+// find reads a message without checking who may see it. It sets the key even if the message is absent.
 func find(v record.Reader, id string) (h held, found bool, err error) {
 	key, ok := messageKey(id)
 	if !ok {
@@ -184,12 +174,10 @@ func find(v record.Reader, id string) (h held, found bool, err error) {
 	return h, version != 0, err
 }
 
-// Notifier is the sender of notices that services send. No mailbox has that id.
+// Notifier is the sender of the services' notifications. It is not a registered mailbox.
 const Notifier = "SPINE"
 
-// FindMessage returns a message of a mailbox as its owner may see it, with the content
-// that stands in its record: not one of others', not one that is not all there. Its view
-// is of the mailbox's subject.
+// FindMessage returns a message in a mailbox's inbox, with its inline content. v must be a view of the message.
 func FindMessage(v record.Reader, mailbox, id string) (Message, []byte, error) {
 	h, found, err := find(v, id)
 	switch {
@@ -205,8 +193,8 @@ func FindMessage(v record.Reader, mailbox, id string) (Message, []byte, error) {
 	return h.Message, h.Body, nil
 }
 
-// FindHead returns a message as its sender and its recipient may ask about it: the sender always,
-// the recipient once it has arrived. To others it does not exist. Its view is of the subject Whose.
+// FindHead returns a message's metadata to its sender, or to its recipient once it has arrived. Other mailboxes get a
+// 404 error. v must be a view of the message.
 func FindHead(v record.Reader, mailbox, id string) (Message, error) {
 	h, found, err := find(v, id)
 	switch {
@@ -220,8 +208,7 @@ func FindHead(v record.Reader, mailbox, id string) (Message, error) {
 	return h.Message, nil
 }
 
-// Whose is the subject at which a message of an id can be looked for: its recipient's, or
-// the given mailbox's for what is no id of ours.
+// Whose returns the subject of a message, or that of the given mailbox if the ID is malformed.
 func Whose(id, mailbox string) record.Subject {
 	if to, ok := recipientOf(id); ok {
 		return Subject(to)
@@ -229,8 +216,8 @@ func Whose(id, mailbox string) record.Subject {
 	return Subject(mailbox)
 }
 
-// current is find for a message that is sent: what came to nothing is not there, and to take the same for a repetition would
-// be to lose it. So then it is another, and always the same other.
+// current is like find, for a message that is being sent. Treating it as a duplicate of an expired message would lose
+// it, so current moves on to an ID derived from the expired one's.
 func current(v record.Reader, id string) (h held, found bool, err error) {
 	for {
 		if h, found, err = find(v, id); err != nil || !found || h.State != Undeliverable {
@@ -240,36 +227,36 @@ func current(v record.Reader, id string) (h held, found bool, err error) {
 	}
 }
 
-// FindOwn returns a message that a service has sent, or has begun to, under an id.
+// FindOwn returns the message that a service has sent or started to send under an ID.
 func FindOwn(v record.Reader, id string) (Message, bool, error) {
 	h, found, err := current(v, id)
 	return h.Message, found, err
 }
 
-// SentAgain is the id under which Deliver and Commit keep a message of an id: that one, unless what had it came to nothing.
+// SentAgain returns the ID under which Deliver and Commit store a message. It differs from id if that one has expired.
 func SentAgain(v record.Reader, id string) (string, error) {
 	h, _, err := current(v, id)
 	return h.Key.Rest, err
 }
 
-// write adds the message's next version to a mutation, with its timer.
+// write stores the message and sets its timer.
 func (h held) write(tx *txn.Tx, body []byte, due time.Time) {
 	h.Body = body
 	messageTable.Put(tx, h.Key, h, record.Due(due))
 }
 
-// rename gives the message another id, which no message has.
+// rename moves the message to an unused ID. The caller must then write it.
 func (h *held) rename(tx *txn.Tx, id string) {
 	if id == h.ID {
 		return
 	}
 	tx.Delete(h.Key)
 	h.ID = id
-	key, _ := messageKey(id) // of the same mailbox
+	key, _ := messageKey(id)
 	h.Record = record.Record{Key: key}
 }
 
-// arrive makes the message visible.
+// arrive stores the message and adds it to the inbox.
 func (h *held) arrive(tx *txn.Tx, body []byte, now time.Time) {
 	h.State, h.Arrived = Accepted, now.UnixMicro()
 	h.write(tx, body, now.Add(CollectTime))
@@ -279,7 +266,7 @@ func (h *held) arrive(tx *txn.Tx, body []byte, now time.Time) {
 	}
 }
 
-// listing finds the message's place in the inbox: it was written by the same entry.
+// listing finds the message's inbox entry, which has the same log index as the message's record.
 func (h held) listing(v record.Reader) (record.Record, bool, error) {
 	at := string(binary.BigEndian.AppendUint64(nil, h.Index))
 	for place, err := range v.ScanFrom(h.Key.Subject, record.Inboxes, at) {
@@ -293,7 +280,7 @@ func (h held) listing(v record.Reader) (record.Record, bool, error) {
 	return record.Record{}, false, nil
 }
 
-// leave takes the message out of the inbox, for good. With places it says where it was.
+// leave removes the message from the inbox and drops its content. If places is set, it records the position.
 func (h *held) leave(tx *txn.Tx, state State, now time.Time, places bool) error {
 	place, found, err := h.listing(tx.Untracked())
 	if err != nil {
@@ -309,11 +296,11 @@ func (h *held) leave(tx *txn.Tx, state State, now time.Time, places bool) error 
 	h.State, h.Ended = state, now.UnixMicro()
 	due := time.UnixMicro(h.Sent).Add(KeepTime)
 	if h.Content != "" {
-		due = now // its chunks go first
+		due = now // delete the chunks first
 	}
 	h.write(tx, nil, due)
 	return nil
 }
 
-// token is a place in an inbox as it is handed out, and back.
+// token encodes an inbox position for clients.
 func token(rest string) string { return hex.EncodeToString([]byte(rest)) }

@@ -11,31 +11,26 @@ import (
 	"vertebra/storage/record"
 )
 
-// A used nonce is remembered for as long as its Authorization could be sent again: an
-// hour's nonces stand together in front of the next hour's, so that the oldest are found
-// without a look at the others. Nonces do not wait for the mailbox's subject: they have
-// subjects of their own, several for each mailbox.
+// A used nonce is stored for as long as its Authorization header could be replayed. The keys start with the hour, so
+// expired nonces are at the start of a scan.
 
-// nonceLanes is how many subjects the nonces of one mailbox are spread over: decisions on
-// one subject are taken one after the other.
+// nonceLanes is the number of subjects for one mailbox's nonces. Transactions on a single subject would be serialised.
 const nonceLanes = 16
 
-// nonceHours is for how many hours back a nonce is looked for: a time may be two hours
-// ahead when it is used first and two hours old when it is used last.
+// nonceHours is the number of hours to check. A timestamp is valid for four hours, which can span five clock hours.
 const nonceHours = 5
 
-// The sweeper of a lane comes once an hour and takes so many at a time.
+// The interval and batch size of a lane's cleanup timer.
 const (
 	sweepEvery  = time.Hour
 	sweptAtOnce = 1000
 )
 
-// hash stands for the nonce and its count.
 func (a Authorization) hash() [sha256.Size]byte {
 	return sha256.Sum256([]byte(a.Mailbox + ":" + a.Nonce + ":" + a.Count))
 }
 
-// NonceSubject is whom the use of the nonce is about.
+// NonceSubject returns the subject of the nonce's lane.
 func (a Authorization) NonceSubject() record.Subject {
 	sum := a.hash()
 	return record.Subject(fmt.Sprintf("mailbox-nonces/%s/%x", a.Mailbox, sum[0]%nonceLanes))
@@ -49,11 +44,11 @@ func (a Authorization) nonceKey(hour int64) record.Key {
 
 func hourOf(t time.Time) int64 { return t.Unix() / int64(time.Hour/time.Second) }
 
-// NonceUse tells the request that uses a nonce from every other; it is random.
+// NonceUse is a random value that identifies the request that uses a nonce.
 type NonceUse [16]byte
 
-// UseNonce notes that the nonce is used, and refuses one that another request used. The
-// mutation is empty when this one did: its outcome was lost, and it is decided again.
+// UseNonce records a nonce, and rejects one that another request has used. It is idempotent for the same use, so it can
+// be retried after an unknown outcome.
 func UseNonce(tx *txn.Tx, a Authorization, use NonceUse, now time.Time) error {
 	for back := range int64(nonceHours) {
 		key := a.nonceKey(hourOf(now) - back)
@@ -79,8 +74,7 @@ func sweep(sweeper record.Key, now time.Time) record.Write {
 	return record.Write{Key: sweeper, Postings: []record.Posting{record.Due(now.Add(sweepEvery))}}
 }
 
-// NonceDue is the timer of table MailboxNonces: it deletes nonces that nobody can use
-// again, and ends when a lane is empty.
+// NonceDue is the timer that deletes a lane's expired nonces. It stops when the lane is empty.
 func NonceDue(tx *txn.Tx, sweeper record.Key, now time.Time) error {
 	oldest := string(binary.BigEndian.AppendUint64(nil, uint64(max(hourOf(now)-nonceHours+1, 1))))
 	left := false

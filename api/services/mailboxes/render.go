@@ -8,29 +8,27 @@ import (
 	"time"
 )
 
-// The words that stand in a path where a mailbox's id would: of look-ups by organisation, and by
-// workflow alone.
+// The first path segments of the two lookups, which therefore cannot be mailbox IDs.
 const (
 	LookupWord = "endpointlookup"
 	SearchWord = "workflowsearch"
 )
 
-// Format is a version of the interface's JSON. Clients rely on the names of its members, so what an
-// earlier release named otherwise has both names.
+// Format is a version of the API's JSON. A field that an earlier release named differently appears under both names.
 type Format uint8
 
 // The formats.
 const (
-	// FormatV1 names members in camel case. It is what a client that asks for nothing gets.
+	// FormatV1 uses camel case, and is the default.
 	FormatV1 Format = 1
-	// FormatV2 names members in snake case.
+	// FormatV2 uses snake case.
 	FormatV2 Format = 2
 )
 
-// contentTypeV2 is what a client accepts that wants FormatV2.
+// contentTypeV2 is the media type that selects FormatV2.
 const contentTypeV2 = "application/vnd.mesh.v2+json"
 
-// ParseAccept reads which format a client wants, out of its Accept header.
+// ParseAccept returns the format that an Accept header selects.
 func ParseAccept(accept string) Format {
 	if strings.Contains(strings.ToLower(accept), contentTypeV2) {
 		return FormatV2
@@ -38,7 +36,7 @@ func ParseAccept(accept string) Format {
 	return FormatV1
 }
 
-// ContentType is the media type of answers.
+// ContentType returns the media type of responses.
 func (f Format) ContentType() string {
 	if f == FormatV2 {
 		return contentTypeV2
@@ -46,18 +44,18 @@ func (f Format) ContentType() string {
 	return "application/json"
 }
 
-// members are those of a JSON object.
+// members is a JSON object.
 type members map[string]any
 
 func (m members) json() []byte {
 	body, err := json.Marshal(m)
-	if err != nil { // texts and numbers only
+	if err != nil { // impossible for strings and numbers
 		return []byte("{}")
 	}
 	return body
 }
 
-// Refusal renders one. internalID finds its log line.
+// Refusal renders an error. internalID identifies it in the log.
 func (f Format) Refusal(i *Issue, internalID string) []byte {
 	if f == FormatV1 {
 		return members{"messageID": i.MessageID, "errorEvent": i.Event, "errorCode": i.Code, "errorDescription": i.Text}.json()
@@ -66,7 +64,7 @@ func (f Format) Refusal(i *Issue, internalID string) []byte {
 	return members{"message_id": i.MessageID, "internal_id": internalID, "detail": []any{detail}}.json()
 }
 
-// Handshake renders that the mailbox is there; FormatV2 has nothing to say.
+// Handshake renders the response to a handshake, which is empty in FormatV2.
 func (f Format) Handshake(mailbox string) []byte {
 	if f == FormatV2 {
 		return nil
@@ -74,7 +72,7 @@ func (f Format) Handshake(mailbox string) []byte {
 	return members{"mailboxId": mailbox, "mailboxID": mailbox}.json()
 }
 
-// Acknowledged renders that a message was; FormatV2 has nothing to say.
+// Acknowledged renders the response to an acknowledgement, which is empty in FormatV2.
 func (f Format) Acknowledged(id string) []byte {
 	if f == FormatV2 {
 		return nil
@@ -82,7 +80,7 @@ func (f Format) Acknowledged(id string) []byte {
 	return members{"messageId": id, "messageID": id}.json()
 }
 
-// Sent renders that a message, or its first chunk, was taken.
+// Sent renders the response to a message or its first chunk.
 func (f Format) Sent(id string) []byte {
 	if f == FormatV2 {
 		return members{"message_id": id}.json()
@@ -90,7 +88,7 @@ func (f Format) Sent(id string) []byte {
 	return members{"messageID": id}.json()
 }
 
-// SentChunk renders that a further chunk was taken.
+// SentChunk renders the response to a later chunk.
 func (f Format) SentChunk(id string, n int) []byte {
 	if f == FormatV2 {
 		return f.Sent(id)
@@ -98,8 +96,7 @@ func (f Format) SentChunk(id string, n int) []byte {
 	return members{"messageID": id, "blockID": n}.json()
 }
 
-// Inbox renders a page of an inbox. path is the inbox's own, query what it was asked with, count
-// about how many messages wait in all.
+// Inbox renders a page of an inbox. count estimates the inbox's size, and path and query are those of the request.
 func (f Format) Inbox(p Page, count int, path string, query url.Values) []byte {
 	links := map[string]string{"self": withQuery(path, query)}
 	if p.Next != "" {
@@ -126,7 +123,7 @@ func withQuery(path string, query url.Values) string {
 	return path + "?" + query.Encode()
 }
 
-// Count renders how many messages wait; all says that none was left out.
+// Count renders the size of an inbox. all reports that the count is complete.
 func (f Format) Count(n int, all bool, internalID string) []byte {
 	if f == FormatV2 {
 		return members{"count": n}.json()
@@ -134,7 +131,7 @@ func (f Format) Count(n int, all bool, internalID string) []byte {
 	return members{"count": n, "internalID": internalID, "allResultsIncluded": all}.json()
 }
 
-// Addresses renders what a look-up found.
+// Addresses renders the results of a lookup.
 func (f Format) Addresses(found []Address, queryID string) []byte {
 	results := make([]members, len(found))
 	for i, a := range found {
@@ -152,8 +149,7 @@ func (f Format) Addresses(found []Address, queryID string) []byte {
 	return all.json()
 }
 
-// Tracking renders how a message stands, as its sender may know it. from is the sender's mailbox, to
-// the recipient's.
+// Tracking renders a message's delivery status for its sender.
 func (f Format) Tracking(m Message, from, to Mailbox) []byte {
 	s := m.standing()
 	encoding := ""
@@ -172,7 +168,7 @@ func (f Format) Tracking(m Message, from, to Mailbox) []byte {
 		for name, at := range map[string]int64{
 			"upload_timestamp": m.Sent, "expiry_time": s.expires, "status_timestamp": s.since, "download_timestamp": s.taken,
 		} {
-			if at != 0 { // no text is no time
+			if at != 0 {
 				all[name] = time.UnixMicro(at).UTC().Format(time.RFC3339)
 			}
 		}
@@ -196,12 +192,11 @@ func (f Format) Tracking(m Message, from, to Mailbox) []byte {
 	}.json()
 }
 
-// standing is what has become of a message. Times are as in Message.
+// standing is the delivery status of a message. Times are in Unix microseconds.
 type standing struct {
 	success    bool
 	code, text string
-	// since is when it came to its state, taken when the recipient had it, expires when it leaves
-	// the inbox unless it is taken.
+	// since is the time of the last state change, and taken that of the acknowledgement.
 	since, taken, expires int64
 }
 
@@ -209,7 +204,7 @@ func (m Message) standing() standing {
 	s := standing{success: true, code: "00", text: "Transferred to recipient mailbox"}
 	switch m.State {
 	case Uploading:
-		return standing{success: true} // nothing has become of it yet
+		return standing{success: true}
 	case Accepted:
 		s.since, s.expires = m.Arrived, m.Arrived+CollectTime.Microseconds()
 	case Acknowledged:
@@ -220,7 +215,7 @@ func (m Message) standing() standing {
 	return s
 }
 
-// titled is a lower-case word as FormatV1 spells it.
+// titled capitalises a word.
 func titled(word string) string {
 	if word == "" {
 		return ""
@@ -228,7 +223,7 @@ func titled(word string) string {
 	return strings.ToUpper(word[:1]) + word[1:]
 }
 
-// stamp is a time as FormatV1 and headers write it; empty for none.
+// stamp formats a time for FormatV1 and headers. It returns "" for 0.
 func stamp(micros int64) string {
 	if micros == 0 {
 		return ""

@@ -9,8 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// followTime is how long a sender's record of a message stays: for as long as its
-// recipient's does, or a little longer.
+// followTime is the lifetime of the sender's tracking record, which must outlast the recipient's record.
 const followTime = KeepTime + CollectTime
 
 func sentKey(sender, id string) record.Key {
@@ -26,9 +25,8 @@ func localIDKey(sender record.Subject, localID, id string) record.Key {
 	return record.Key{Subject: sender, Table: record.SentLocalIDs, Rest: localIDPrefix(localID) + id}
 }
 
-// Note keeps what a sender needs to follow a message, unless it is kept. It is decided
-// under the sender's subject, after the recipient's record was made: a message that is
-// sent again repairs what was lost in between.
+// Note stores the sender's tracking record, unless it exists. It runs on the sender's subject after the message has
+// been stored, so a retry repairs a failure between the two.
 func Note(tx *txn.Tx, m Message, now time.Time) error {
 	if tx.Version(sentKey(m.From, m.ID)) != 0 {
 		return nil
@@ -41,8 +39,7 @@ func Note(tx *txn.Tx, m Message, now time.Time) error {
 	return nil
 }
 
-// FindSent returns a message that a mailbox sent, as it was noted. Its view is of the
-// sender's subject.
+// FindSent returns the tracking record of a message. v must be a view of the sender.
 func FindSent(v record.Reader, sender, id string) (m Message, err error) {
 	m, version, err := sentTable.Get(v, sentKey(sender, id))
 	if err == nil && version == 0 {
@@ -51,8 +48,7 @@ func FindSent(v record.Reader, sender, id string) (m Message, err error) {
 	return m, err
 }
 
-// FindSentLocal is FindSent by the sender's own id. It refuses when several messages have
-// it.
+// FindSentLocal is like FindSent, but takes the sender's local ID. It fails if that is ambiguous.
 func FindSentLocal(v record.Reader, sender, localID string) (Message, error) {
 	prefix, id := localIDPrefix(localID), ""
 	for place, err := range v.ScanFrom(Subject(sender), record.SentLocalIDs, prefix) {
@@ -74,11 +70,10 @@ func FindSentLocal(v record.Reader, sender, localID string) (Message, error) {
 	return FindSent(v, sender, id)
 }
 
-// Follow returns how a message that was sent stands now. Its view is of the recipient's
-// subject.
+// Follow returns the current state of a sent message. v must be a view of the recipient.
 func Follow(v record.Reader, sent Message) (Message, error) {
 	h, found, err := find(v, sent.ID)
-	if err == nil && !found { // its time is over
+	if err == nil && !found { // its tracking period has ended
 		err = notSent(sent.ID)
 	}
 	return h.Message, err

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// store is a shard that mailboxes are in.
+// store is a fake shard.
 type store struct {
 	*recordtest.Shelf
 	t *testing.T
@@ -18,7 +18,7 @@ type store struct {
 
 func newStore(t *testing.T) *store { return &store{recordtest.New(), t} }
 
-// apply makes a mutation, whose conditions have to hold.
+// apply applies a mutation, whose preconditions must hold.
 func (s *store) apply(m record.Mutation, err error) {
 	s.t.Helper()
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *store) apply(m record.Mutation, err error) {
 	s.Put(s.t, m)
 }
 
-// run runs the timers that are due by a time, in their order, as the cluster does.
+// run runs the timers that are due, in order.
 func (s *store) run(now time.Time) {
 	s.t.Helper()
 	for range 1000 {
@@ -65,7 +65,7 @@ func (s *store) count(tables ...record.Table) (n int) {
 	return n
 }
 
-// refused asserts a refusal.
+// refused checks the status and code of a client error.
 func refused(t *testing.T, err error, status int, code string) {
 	t.Helper()
 	issue, ok := err.(*Issue)

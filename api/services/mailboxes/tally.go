@@ -8,39 +8,36 @@ import (
 )
 
 const (
-	// countedAnew is how many messages are counted for each page: up to there the answer is exact.
+	// countedAnew is the number of messages that are counted for every page. Up to it, the count is exact.
 	countedAnew = 100
-	// stretchLength is at most countedAnew, so that this count includes all of the first stretch.
+	// stretchLength must not exceed countedAnew, so that the first segment is always counted in full.
 	stretchLength = 50
-	// mostTallies bounds the memory: some 4 KiB each.
+	// mostTallies limits the cached mailboxes, which take about 4 KiB each.
 	mostTallies = 10_000
 )
 
-// Tallies remember how many messages wait in the mailboxes that a node is asked about, so that a
-// page need not count them all again. Nothing of it is on disk: after a start each mailbox is
-// counted once, up to MostCountedBeside. The zero value is ready.
+// Tallies caches the sizes of inboxes in memory, so that a listing need not count all messages. The zero value is ready
+// to use, and is safe for concurrent use.
 type Tallies struct {
 	mu sync.Mutex
 	of map[string]tally
 }
 
-// tally is what was counted of a mailbox, in stretches from the oldest message on. A place in an
-// inbox is never taken again, and what arrives stands behind all others. So a stretch only loses
-// messages: mostly from the front, which each count sees. For the others, one stretch is counted
-// again each time. A tally is replaced, never changed.
+// tally holds the counts of consecutive segments of an inbox. New messages are only appended, so a segment can only
+// shrink. Most messages leave from the first segment, which is recounted every time, with one other in rotation. A
+// cached value is never modified.
 type tally struct {
 	stretches []stretch
-	again     int // the stretch that was counted again last
+	again     int // the segment that was recounted last
 }
 
-// stretch is the part of an inbox behind the stretch before it, up to the place last.
+// stretch is a segment of an inbox, which ends at the position last.
 type stretch struct {
 	last  string
 	waits int
 }
 
-// Count returns about how many messages wait in a mailbox, up to MostCountedBeside; up to
-// countedAnew it is exact. Its cost does not depend on how many there are.
+// Count estimates the size of an inbox, up to MostCountedBeside. Once cached, its cost is independent of that size.
 func (t *Tallies) Count(v record.Reader, mailbox string) (int, error) {
 	t.mu.Lock()
 	known := t.of[mailbox]
@@ -59,7 +56,7 @@ func (t *Tallies) Count(v record.Reader, mailbox string) (int, error) {
 		t.of = map[string]tally{}
 	}
 	if _, has := t.of[mailbox]; !has && len(t.of) == mostTallies {
-		for other := range t.of { // any
+		for other := range t.of { // evict an arbitrary entry
 			delete(t.of, other)
 			break
 		}
@@ -99,8 +96,7 @@ func (t tally) count(v record.Reader, mailbox string) (int, tally, error) {
 	return max(n, sum), t, err
 }
 
-// recount counts the next stretch again, but for the first. What is left of it may make one with the
-// stretch before it.
+// recount counts the next segment in rotation, and merges it with its predecessor if they fit in one.
 func (t *tally) recount(v record.Reader, mailbox string) error {
 	if len(t.stretches) < 2 {
 		return nil
@@ -125,7 +121,7 @@ func (t *tally) recount(v record.Reader, mailbox string) error {
 	return nil
 }
 
-// extend counts what stands behind the last stretch, and returns the sum of all.
+// extend counts the messages after the last segment, and returns the total.
 func (t *tally) extend(v record.Reader, mailbox string) (sum int, err error) {
 	from := ""
 	for _, s := range t.stretches {

@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// places is an inbox that has nothing but places, and notes how many of them were read.
+// places is a fake inbox that counts the entries that are read.
 type places struct {
 	record.Reader
 	t       *testing.T
@@ -55,7 +55,7 @@ func (p *places) count() int {
 	return n
 }
 
-// What is counted once is not counted again, and the number is right while messages are fetched in their order.
+// The count has a constant cost, and stays exact while messages are collected in order.
 func TestTallyCostsTheSame(t *testing.T) {
 	const most = countedAnew + 2*stretchLength + 5
 	m := &places{t: t}
@@ -86,8 +86,7 @@ func TestTallyCostsTheSame(t *testing.T) {
 	}
 }
 
-// Whatever is taken out, up to a hundred are counted exactly, no count is too low, and one that is too high
-// becomes right.
+// For any order of collection, the count is exact up to 100, is never too low, and converges.
 func TestTallyOfWhatIsFetchedOutOfOrder(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))

@@ -11,30 +11,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// The limits of an upload (contract 4.3).
+// The limits of an upload.
 const (
-	// MaxChunkBytes is the most that one request may bring.
+	// MaxChunkBytes limits the body of one request.
 	MaxChunkBytes = 100 << 20
-	// MaxMessageBytes is the most that all chunks of a message may come to.
+	// MaxMessageBytes limits the total size of a message.
 	MaxMessageBytes = 100 << 30
-	// MaxChunks bounds in how many chunks a message may be sent.
+	// MaxChunks limits the chunks of a message.
 	MaxChunks = 9999
-	// maxPieces is how many pieces a chunk has at most.
+	// maxPieces limits the pieces of a chunk.
 	maxPieces = MaxChunkBytes / MaxInline
-	// maxAttempts bounds how many uploads of one chunk may be under way or have been left.
+	// maxAttempts limits the running or abandoned uploads of one chunk.
 	maxAttempts = 8
 )
 
-// ErrBadDraft: a service tried to deliver what has no id of ours or is too large to be
-// delivered at once.
+// ErrBadDraft means that a draft has a malformed ID or more than MaxInline bytes.
 var ErrBadDraft = errors.New("mailboxes: not a message that can be delivered at once")
 
-// chunk is what is known of one chunk. Each upload of it writes pieces of its own, so
-// that two of them cannot mix; the first that is whole counts.
+// chunk is the upload state of one chunk. Each attempt writes its own pieces, and the first to commit wins.
 type chunk struct {
-	// Open are the attempts that have begun and not ended.
+	// Open lists the unfinished attempts.
 	Open []uint64 `json:"open,omitempty"`
-	// Attempt has Pieces pieces and is whole; there is none while Pieces is 0.
+	// Attempt is the committed attempt, if Pieces is not 0.
 	Attempt uint64 `json:"attempt,omitempty"`
 	Pieces  int    `json:"pieces,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
@@ -52,7 +50,7 @@ func pieceKey(m Message, n int, attempt uint64, piece int) record.Key {
 	return record.Key{Subject: m.ContentSubject(), Table: record.MessagePieces, Rest: string(rest)}
 }
 
-// heldChunk is a chunk's record as it was read.
+// heldChunk is a chunk's state with its key.
 type heldChunk struct {
 	Key record.Key
 	chunk
@@ -76,9 +74,8 @@ func (h *heldChunk) end(attempt uint64) {
 	h.Open = slices.DeleteFunc(h.Open, func(a uint64) bool { return a == attempt })
 }
 
-// Begin makes the record of a message whose content is to be uploaded, unless it is
-// there. Its subject is the mailbox's. The message's ID is nobody else's: the lasting one
-// says what was sent, and Commit gives it.
+// Begin creates the record of a message to be uploaded, unless it exists. It runs on the mailbox's subject. The ID must
+// be unique and is temporary: Commit assigns the final one, which depends on the content.
 func Begin(tx *txn.Tx, m Message, now time.Time) error {
 	h, found, err := find(tx, m.ID)
 	if err != nil || found {
@@ -90,20 +87,18 @@ func Begin(tx *txn.Tx, m Message, now time.Time) error {
 	return nil
 }
 
-// Upload is one try to upload one chunk of a message: between Open and Commit its pieces
-// are written. All its rules are decided under the message's ContentSubject. Where another
-// try has the chunk done, Repeats says whether it was the same one.
+// Upload is one attempt to upload a chunk: Open, then Piece for each piece, then Commit or Discard. All of these run on
+// the message's ContentSubject.
 type Upload struct {
-	// Message is as Begin was given it, or as it was found.
+	// Message must have its ID and Content set.
 	Message Message
 	// Chunk counts from 1.
 	Chunk int
-	// Attempt tells this try from others; it is random.
+	// Attempt is a random identifier.
 	Attempt uint64
 }
 
-// open returns the message while it waits for the chunk. It is done when the chunk is
-// there already.
+// open reads the message and the chunk. done reports that the chunk is already complete.
 func (u Upload) open(v record.Reader) (h held, c heldChunk, done bool, err error) {
 	h, found, err := find(v, u.Message.ID)
 	switch {
@@ -120,7 +115,7 @@ func (u Upload) open(v record.Reader) (h held, c heldChunk, done bool, err error
 	return h, c, c.Pieces > 0, err
 }
 
-// Open begins the try. It is done when the chunk is there already.
+// Open starts the attempt. done reports that the chunk is already complete.
 func (u Upload) Open(tx *txn.Tx) (done bool, err error) {
 	_, c, done, err := u.open(tx.Untracked())
 	if done || err != nil || slices.Contains(c.Open, u.Attempt) {
@@ -134,8 +129,7 @@ func (u Upload) Open(tx *txn.Tx) (done bool, err error) {
 	return false, nil
 }
 
-// Piece writes one piece, of at most MaxInline bytes. It is done when the chunk is there
-// already, by another try.
+// Piece writes up to MaxInline bytes. done reports that another attempt has completed the chunk.
 func (u Upload) Piece(tx *txn.Tx, piece int, body []byte) (done bool, err error) {
 	c, err := findChunk(tx, u.Message, u.Chunk)
 	if err != nil || c.Pieces > 0 {
@@ -144,24 +138,22 @@ func (u Upload) Piece(tx *txn.Tx, piece int, body []byte) (done bool, err error)
 	if !slices.Contains(c.Open, u.Attempt) || piece >= maxPieces {
 		return false, Gone(u.Message.ID)
 	}
-	// On condition that the try is still known: what is written after the message was given up
-	// would stay for ever.
+	// The chunk's record is a precondition. Otherwise a piece written after the cleanup would never be deleted.
 	tx.BlindWrite(record.Write{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece), Version: 1, Body: body})
 	return false, nil
 }
 
-// Uploaded is what a try has written.
+// Uploaded summarises the pieces of an attempt.
 type Uploaded struct {
 	Pieces int
 	Bytes  int64
 	Sum    Sum
 }
 
-// Commit ends the try with all its pieces written, and returns the message as it stands
-// then. With the last of the message's chunks the message arrives.
+// Commit completes the chunk and returns the updated message, which enters the inbox with its last chunk.
 //
-// id, or what SentAgain makes of it, is the message's from here on. When there is a message of
-// that id, this was the same one sent again: it stands, and what the try has written goes.
+// The message is renamed to id; see SentAgain. If that message exists, the upload is a duplicate: Commit discards it
+// and returns the existing message.
 func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Message, err error) {
 	if id != u.Message.ID {
 		same, found, err := current(tx, id)
@@ -197,9 +189,8 @@ func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Me
 	return h.Message, nil
 }
 
-// Repeats refuses a chunk that is there already with other content: to drop it as if it
-// had been taken would lose it. Of a chunk whose message has come to its end nothing is
-// known any more.
+// Repeats rejects a duplicate chunk whose content differs, which would otherwise be lost silently. It cannot check a
+// chunk that has been deleted.
 func (u Upload) Repeats(v record.Reader, sum Sum) error {
 	c, err := findChunk(v, u.Message, u.Chunk)
 	if err != nil || len(c.Sum) == 0 || bytes.Equal(c.Sum, sum[:]) {
@@ -208,8 +199,8 @@ func (u Upload) Repeats(v record.Reader, sum Sum) error {
 	return (&Issue{Status: 409, Event: eventSend, Text: "The chunk was sent before with other content"}).of(u.Message.ID)
 }
 
-// Discard ends the try and deletes its pieces, unless they are what counts. A message of
-// which nothing else is here goes with them: nobody was told its id.
+// Discard ends an uncommitted attempt and deletes its pieces. It also deletes a message without any complete chunk,
+// whose ID no client has received.
 func (u Upload) Discard(tx *txn.Tx) (err error) {
 	c, err := findChunk(tx, u.Message, u.Chunk)
 	if err != nil || !slices.Contains(c.Open, u.Attempt) {
@@ -225,24 +216,24 @@ func (u Upload) Discard(tx *txn.Tx) (err error) {
 	return err
 }
 
-// deletePieces deletes pieces whether they are there or not: looking would read them.
+// deletePieces deletes blindly, because checking for a piece would read its content.
 func (u Upload) deletePieces(tx *txn.Tx, pieces int) {
 	for piece := range pieces {
 		tx.BlindDelete(pieceKey(u.Message, u.Chunk, u.Attempt, piece))
 	}
 }
 
-// Part is a chunk as it is read.
+// Part is a complete chunk that can be downloaded.
 type Part struct {
 	Message Message
 	Chunk   int
 	chunk
 }
 
-// Bytes is how long the chunk is as it was sent.
+// Bytes returns the size of the chunk as it was sent.
 func (p Part) Bytes() int64 { return p.chunk.Bytes }
 
-// Pieces is in how many pieces it is kept.
+// Pieces returns the number of stored pieces.
 func (p Part) Pieces() int { return p.chunk.Pieces }
 
 // FindPart returns a chunk of a message that FindMessage returned, in the same view or a
@@ -253,7 +244,7 @@ func FindPart(v record.Reader, m Message, n int) (Part, error) {
 	}
 	c, err := findChunk(v, m, n)
 	if err == nil && c.Pieces == 0 {
-		err = Gone(m.ID) // it ended meanwhile
+		err = Gone(m.ID) // acknowledged or expired in the meantime
 	}
 	return Part{Message: m, Chunk: n, chunk: c.chunk}, err
 }

@@ -10,8 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestChunks: a message in chunks is invisible until the last is there, whatever the
-// order; two tries of one chunk do not mix; the content goes with the message.
+// A message stays invisible until all chunks have arrived, in any order. Concurrent attempts do not mix, and the
+// content is deleted with the message.
 func TestChunks(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
@@ -21,7 +21,7 @@ func TestChunks(t *testing.T) {
 		t.Fatal("the content is elsewhere")
 	}
 	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
-	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) }) // again: nothing
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) }) // idempotent
 	late, other := Upload{m, 2, 7}, Upload{m, 2, 8}
 	step := func(change record.Mutation, done bool, err error) bool {
 		t.Helper()
@@ -34,7 +34,7 @@ func TestChunks(t *testing.T) {
 	step(s.piece(other, 0, []byte("oth")))
 	step(s.piece(other, 1, []byte("er")))
 	commit(s, other, m.ID, Uploaded{2, 5, Sum{2}})
-	commit(s, late, m.ID, Uploaded{2, 5, Sum{2}}) // the same one: nothing
+	commit(s, late, m.ID, Uploaded{2, 5, Sum{2}}) // a duplicate
 	_, _, err := try(s, func(tx *txn.Tx) (Message, error) { return late.Commit(tx, m.ID, Uploaded{2, 4, Sum{3}}, start) })
 	refused(t, err, 409, "")
 	if !step(s.piece(late, 1, nil)) {
@@ -92,7 +92,7 @@ func TestChunks(t *testing.T) {
 	}
 }
 
-// commit ends a try and returns the message as it stands then.
+// commit commits an attempt and returns the updated message.
 func commit(s *store, u Upload, id string, all Uploaded) Message {
 	s.t.Helper()
 	change, m, err := try(s, func(tx *txn.Tx) (Message, error) { return u.Commit(tx, id, all, start) })
@@ -100,8 +100,7 @@ func commit(s *store, u Upload, id string, all Uploaded) Message {
 	return m
 }
 
-// TestUploadNamed: a message gets its lasting id when its content is known. The same one
-// sent again, and a commit whose outcome was lost, are that message and leave nothing.
+// A message gets its final ID at commit. A duplicate upload or a repeated commit leaves no extra records.
 func TestUploadNamed(t *testing.T) {
 	s := newStore(t)
 	lasting := MessageID("X26ABC2", "what was sent")
@@ -130,8 +129,7 @@ func TestUploadNamed(t *testing.T) {
 	}
 }
 
-// TestHalfUploaded: what nobody finishes goes, tries that were left included, and can
-// be written no more.
+// An abandoned upload is deleted with all its attempts, and accepts no further pieces.
 func TestHalfUploaded(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
@@ -144,7 +142,7 @@ func TestHalfUploaded(t *testing.T) {
 	change, _, err = s.piece(u, 0, []byte("x"))
 	s.apply(change, err)
 	s.run(start.Add(UploadTime))
-	s.run(start.Add(UploadTime + time.Second)) // what is left to do comes a moment later
+	s.run(start.Add(UploadTime + time.Second)) // the cleanup is a second run of the timer
 	if n := s.count(record.MessageChunks, record.MessagePieces); n != 0 {
 		t.Fatalf("%d records of content are left", n)
 	}

@@ -2,12 +2,10 @@ package pointers
 
 import "vertebra/api/framework/access"
 
-// apis are the names under which scopes are for the service.
+// apis lists the API names that a token's scope may use for this service.
 var apis = []string{"record-locator", "national-record-locator"}
 
-// table is who may do what (contract 2.2, 2.3). Which types of pointers, and whose, is the
-// permission of the organisation through the application, which all operations ask for; a
-// patient is neither.
+// table is the access policy. Patients have no access. Every operation also checks the caller's [Permission].
 var table = access.Table{
 	line("SearchPointers"), line("SearchPointersByBody"), line("CountPointers"), line("ReadPointer"),
 	line("CreatePointer"), line("UpsertPointer"), line("UpdatePointer"), line("DeletePointer"),

@@ -9,15 +9,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// attributesFormat is the first byte of a pointer's attributes; on disk.
+// attributesFormat is the first byte of a pointer's stored attributes.
 const attributesFormat = 1
 
-// attributes are what is known of a stored pointer without decoding it: by whom it
-// may be seen, and where it stands among others. As record.Attributes: format,
-// attempt, creation in microseconds, then organisation, category and type, each
-// behind its length.
+// attributes holds the fields needed to filter and sort pointers without decoding their JSON. The encoding is the
+// format byte, the attempt, the creation time in microseconds, and the length-prefixed organisation, category and type.
 type attributes struct {
-	// attempt made the pointer: its alias names the same.
+	// attempt is the attempt that created the pointer. Its alias has the same value.
 	attempt alias.Attempt
 	created time.Time
 	// organisation is the custodian, ODS or ODS.EXT.
@@ -60,23 +58,22 @@ func decodeAttributes(b []byte) (attributes, error) {
 	return a, nil
 }
 
-// stored is a pointer as it was read.
+// stored is a pointer's record with its decoded attributes.
 type stored struct {
 	attributes
 	record record.Record
 }
 
-// alias is what the pointer's alias says of it.
+// alias returns the alias that leads to the pointer.
 func (p stored) alias() alias.Alias {
 	return alias.Alias{Attempt: p.attempt, Person: p.record.Key.Subject}
 }
 
-// pointerKey names the record of a pointer.
 func pointerKey(person record.Subject, id ID) record.Key {
 	return record.Key{Subject: person, Table: record.Pointers, Rest: string(id)}
 }
 
-// load reads a pointer of a person.
+// load reads one of a patient's pointers.
 func load(r record.Reader, person record.Subject, id ID) (p stored, found bool, err error) {
 	p.record, found, err = r.Get(pointerKey(person, id))
 	if err != nil || !found {

@@ -7,7 +7,6 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// BenchmarkNewID is what a create pays for an id that routes by itself.
 func BenchmarkNewID(b *testing.B) {
 	random := rand.NewChaCha8([32]byte{1})
 	b.ReportAllocs()
@@ -18,7 +17,6 @@ func BenchmarkNewID(b *testing.B) {
 	}
 }
 
-// BenchmarkParseCreate is what a create pays for being understood.
 func BenchmarkParseCreate(b *testing.B) {
 	body, requester := []byte(pointer(b, "Y05868", "", ada)), pointers.Requester{ODS: "Y05868", Types: pointers.KnownTypes()}
 	b.ReportAllocs()
@@ -29,8 +27,7 @@ func BenchmarkParseCreate(b *testing.B) {
 	}
 }
 
-// BenchmarkConsumerSearch finds three pointers of a person, but for reading them from
-// a store.
+// BenchmarkConsumerSearch searches three pointers in memory.
 func BenchmarkConsumerSearch(b *testing.B) {
 	s := newService()
 	for _, id := range []string{"Y05868-1", "Y05868-2", "X26-3"} {

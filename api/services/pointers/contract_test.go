@@ -13,7 +13,7 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// People and kinds of the tests. The numbers are of the range for tests.
+// Test patients and pointer types. The NHS numbers are in the test range.
 const (
 	ada   = "9990000018"
 	grace = "9990000026"
@@ -23,7 +23,7 @@ const (
 	news       = "http://snomed.info/sct|1363501000000100"
 )
 
-// headers are those of an organisation, with flags.
+// headers returns the gateway's headers for an organisation.
 func headers(organisation string, flags ...string) map[string]string {
 	ods, extension, split := strings.Cut(organisation, ".")
 	ext := "null"
@@ -57,8 +57,7 @@ func (r request) with(organisation string, flags ...string) request {
 	return r
 }
 
-// pointer is a valid pointer of an organisation, with members set to JSON, or
-// removed by "": "type.coding.0.code", `"736253002"`.
+// pointer returns a valid pointer. changes are pairs of a dotted path and its JSON value, or "" to delete the field.
 func pointer(t failing, organisation, id, person string, changes ...string) string {
 	t.Helper()
 	v := parse(t, fmt.Sprintf(`{"resourceType":"DocumentReference","id":%q,"status":"current",
@@ -145,7 +144,6 @@ func (a answer) succeeded(t *testing.T, status int, code string) {
 	}
 }
 
-// TestHeaders is contract 2.2, in its order.
 func TestHeaders(t *testing.T) {
 	const contact = "Unable to parse metadata about the requesting application. Contact the onboarding team."
 	unreadable := expect{401, "invalid", "MISSING_OR_INVALID_HEADER", contact, ""}
@@ -188,7 +186,6 @@ func TestHeaders(t *testing.T) {
 	})
 }
 
-// TestPermissions is contract 2.3: what is granted, to whom.
 func TestPermissions(t *testing.T) {
 	s := newService()
 	s.grant(t, "app", "RX898", crisisPlan)
@@ -213,7 +210,6 @@ func TestPermissions(t *testing.T) {
 	s.call(t, other).refused(t, expect{403, "forbidden", "ACCESS DENIED", "Your organisation 'RX898' does not have permission to access this resource. Contact the onboarding team.", ""})
 }
 
-// TestIDs is contract 2.4.
 func TestIDs(t *testing.T) {
 	for id, want := range map[string]bool{
 		"A-1": true, "RX898.001-a_b-c": true, "ODS-" + strings.Repeat("x", 60): true, "a.b-0": true,
@@ -244,9 +240,8 @@ func TestIDs(t *testing.T) {
 	}
 }
 
-// TestServerIDs: the id that a body has does not count, and what is made can be found
-// by its Location at once. That pointer and alias are one mutation of one slot is
-// what service.apply holds every mutation to.
+// A create request ignores the ID in its body, and its Location is readable at once. The fake shard checks that each
+// mutation stays in one slot.
 func TestServerIDs(t *testing.T) {
 	s := newService()
 	seen := map[string]bool{}
@@ -269,8 +264,7 @@ func TestServerIDs(t *testing.T) {
 	}
 }
 
-// TestServerIDsAreNobodys: an id that was drawn and is somebody's already, even if only
-// half made, is not taken from them.
+// A generated ID is not used if it already has an alias, even one without a pointer.
 func TestServerIDsAreNobodys(t *testing.T) {
 	s := newService()
 	requester := pointers.Requester{ODS: "Y05868", Types: pointers.KnownTypes()}
@@ -287,7 +281,7 @@ func TestServerIDsAreNobodys(t *testing.T) {
 		t.Fatal(err)
 	}
 	step, _ := placement.Next(s.now)
-	placement.Heard(s.decide(step)) // has its alias
+	placement.Heard(s.decide(step)) // claims the alias
 	d, err := pointers.ParseCreate([]byte(pointer(t, "Y05868", "", ada)), requester)
 	if err != nil {
 		t.Fatal(err)
@@ -304,7 +298,7 @@ func TestServerIDsAreNobodys(t *testing.T) {
 	}
 }
 
-// sameBytes is a source that always gives the same.
+// sameBytes is a random source with constant output.
 type sameBytes struct{}
 
 func (sameBytes) Read(b []byte) (int, error) {
@@ -314,7 +308,7 @@ func (sameBytes) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestStored is contract 2.6: what the server sets, and what is kept of the rest.
+// The server sets the timestamps and preserves the other known fields.
 func TestStored(t *testing.T) {
 	s := newService()
 	body := pointer(t, "Y05868", "Y05868-1", ada, "date", `"2020-01-02T03:04:05Z"`, "meta", `{"versionId":"7","lastUpdated":"2020-01-02T03:04:05Z"}`,
@@ -337,8 +331,7 @@ func TestStored(t *testing.T) {
 	s.call(t, producing("Y05868", "PUT", "/DocumentReference", pointer(t, "Y05868", "Y05868-1", grace))).refused(t, expect{409, "conflict", "DUPLICATE_REJECTED", "", ""})
 }
 
-// TestRetries: the same request id has the first answer again and changes nothing,
-// whatever happened since.
+// A retry gets the original response and changes nothing, regardless of later changes.
 func TestRetries(t *testing.T) {
 	s := newService()
 	again := func(r request) request { r.header["X-Request-Id"] = "26C061CF-30B8-5662-91E0-4E2798BF889B"; return r }
@@ -356,8 +349,7 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// TestHeldID: an id whose pointer is on its way is waited for, and taken over once
-// that has taken too long.
+// A request waits for an ID that another holds, and takes it over when the hold expires.
 func TestHeldID(t *testing.T) {
 	s := newService()
 	body := pointer(t, "Y05868", "Y05868-1", ada)
@@ -375,7 +367,7 @@ func TestHeldID(t *testing.T) {
 	}
 	half := placement(grace)
 	step, _ := half.Next(s.now)
-	half.Heard(s.decide(step)) // has its alias, and stops
+	half.Heard(s.decide(step)) // claims the alias, then stalls
 	before := s.now
 	s.call(t, producing("Y05868", "GET", "/DocumentReference/Y05868-1", "")).refused(t,
 		expect{404, "not-found", "NO_RECORD_FOUND", "The requested DocumentReference could not be found", ""})
@@ -388,7 +380,7 @@ func TestHeldID(t *testing.T) {
 		if !more {
 			break
 		}
-		half.Heard(s.decide(step)) // goes on: refused, and then a duplicate
+		half.Heard(s.decide(step)) // resumes, is fenced off, and finds a duplicate
 	}
 	if _, err := half.Answer(); err == nil || err.Error() != "DUPLICATE_REJECTED" {
 		t.Errorf("the one that was taken over: %v", err)

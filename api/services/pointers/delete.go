@@ -8,26 +8,24 @@ import (
 	"vertebra/storage/record"
 )
 
-// Deletion deletes a pointer. It is a Procedure.
+// Deletion is the Procedure that deletes a pointer.
 //
-// It begins where the alias is, under the request's id: a retry finds there that the
-// alias is gone because of itself. A pointer whose alias is in the same slot goes
-// with it in one mutation; any other goes first, and its alias after it.
+// It starts in the alias's shard and stores its outcome there, so that a retry is recognised after the alias is gone.
+// If the pointer and its alias share a slot, one transaction deletes both. Otherwise the pointer is deleted first.
 type Deletion struct {
 	ending
 	id      ID
 	request record.RequestID
-	// found is the alias; looked says that it was read and that the pointer is elsewhere.
+	// found is the alias. looked is set once it has been read and the pointer is in another slot.
 	found  alias.Alias
 	looked bool
-	// gone is the pointer that was deleted, absent when there was none.
+	// gone is the deleted pointer. absent is set if there was none.
 	gone   stored
 	absent bool
 }
 
-// NewDeletion returns the procedure that deletes the pointer of that id. Whose it is
-// has been looked at: ProducerPath. The request is zero where the client cannot be
-// told from others.
+// NewDeletion returns the procedure that deletes a pointer. The caller must have checked ownership with ProducerPath. A
+// zero request disables deduplication.
 func NewDeletion(id ID, request record.RequestID) *Deletion {
 	return &Deletion{id: id, request: request}
 }
@@ -43,7 +41,7 @@ func (d *Deletion) Next(now time.Time) (Step, bool) {
 	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: d.look}, true
 }
 
-// look reads the alias, and deletes it with its pointer where both are in one shard.
+// look reads the alias. If the pointer is in the same slot, it deletes both.
 func (d *Deletion) look(tx *txn.Tx) (err error) {
 	var found bool
 	d.found, found, err = alias.Locate(tx, d.id.name())
@@ -58,8 +56,7 @@ func (d *Deletion) look(tx *txn.Tx) (err error) {
 	return d.delete(tx)
 }
 
-// delete decides the deletion; the outcome is kept with the subject. A pointer that is
-// not there ends it too, but what promised it is put in order first: see Heard.
+// delete deletes the pointer and stores the outcome. If the pointer is absent, the dangling alias is removed later.
 func (d *Deletion) delete(tx *txn.Tx) (err error) {
 	var found bool
 	d.gone, found, err = load(tx, d.found.Person, d.id)
@@ -70,7 +67,6 @@ func (d *Deletion) delete(tx *txn.Tx) (err error) {
 	return remove(tx, d.gone)
 }
 
-// outcome is what is kept of the request.
 func (d *Deletion) outcome() record.Outcome { return outcome(deleted, d.found.Person, d.id) }
 
 // Heard implements Procedure.
@@ -82,13 +78,13 @@ func (d *Deletion) Heard(replay *record.Outcome, err error) {
 	case replay != nil:
 		d.end(replayed(replay))
 		if d.looked {
-			// Its alias may have been left behind, or be another's that has its pointer.
+			// The first request may have left its alias behind. An alias that has a pointer is kept.
 			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists).Remembering(d.request, d.outcome()))
 		}
 	case err != nil:
 		d.end(deleted.answer(d.id), err)
 	case d.absent:
-		// A half-made id: refused and forgotten, unless its pointer may still come.
+		// Remove the dangling alias, unless its pointer may still be created.
 		d.end(deleted.answer(d.id), notFound())
 		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists))
 	case d.looked || atHome:

@@ -10,19 +10,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxBytes bounds a pointer: it says where a record is, and is not the record.
+// MaxBytes limits the size of a pointer.
 const MaxBytes = 64 << 10
 
-// maxRelations bounds the entries of relatesTo: each is looked up, and those that
-// are replaced are deleted in the one mutation.
+// maxRelations limits the entries of relatesTo, because one transaction reads all of them and may delete them.
 const maxRelations = 100
 
-// Draft is a pointer that a client sent: its shape and content are right. Drafts
-// are not changed once they are made.
+// Draft is a validated pointer that has not been stored yet.
 type Draft struct {
-	// ID is empty where the server chooses it.
+	// ID is empty if the server assigns it.
 	ID ID
-	// Person is whom the pointer is about.
+	// Person is the patient's NHS number.
 	Person record.Subject
 
 	document       *fhir.Value
@@ -34,7 +32,7 @@ type Draft struct {
 // relation is an entry of relatesTo.
 type relation struct{ code, target string }
 
-// ParseCreate reads the body of a create. The id in it, if any, does not count.
+// ParseCreate parses the body of a create request, ignoring any ID in it.
 func ParseCreate(body []byte, q Requester) (Draft, error) {
 	document, sent, err := parseDocument(body)
 	if err != nil {
@@ -49,7 +47,7 @@ func ParseCreate(body []byte, q Requester) (Draft, error) {
 	return d, d.authorise(q)
 }
 
-// ParseUpsert reads the body of a create with an id of the client's.
+// ParseUpsert parses the body of a create request in which the client chooses the ID.
 func ParseUpsert(body []byte, q Requester) (Draft, error) {
 	document, sent, err := parseDocument(body)
 	if err != nil {
@@ -141,13 +139,13 @@ func newDraft(document, sent *fhir.Value, except []string) (Draft, error) {
 	return d, nil
 }
 
-// codingKey is a concept's first coding as system|code.
+// codingKey returns a concept's first coding as system|code.
 func codingKey(concept *fhir.Value) string {
 	coding := concept.Get("coding").At(0)
 	return coding.Get("system").Str() + "|" + coding.Get("code").Str()
 }
 
-// authorise is what follows validation in contract 2.5, but for relatesTo.
+// authorise checks that the requester is the custodian and may use the type, and that the category matches the type.
 func (d Draft) authorise(q Requester) error {
 	category := snomed + "|"
 	for _, t := range knownTypes {
@@ -169,11 +167,9 @@ func (d Draft) authorise(q Requester) error {
 	return nil
 }
 
-// timeLayout is how this service writes moments.
 const timeLayout = "2006-01-02T15:04:05.000Z"
 
-// stamped returns a copy of the document under its id, with the times that the
-// server sets (contract 2.6).
+// stamped returns a copy of the document with its ID and the timestamps that the server sets.
 func (d Draft) stamped(id ID, now time.Time, keepDate bool) *fhir.Value {
 	document := *d.document
 	document.Properties = append([]fhir.Property(nil), d.document.Properties...)

@@ -6,7 +6,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Exported declares that exports have the pointers of all types.
+// Exported describes how bulk exports read pointers. They include all pointer types.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Pointers, Types: []string{"DocumentReference"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {

@@ -10,8 +10,7 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// FuzzDraft: any body is a draft or a refusal of at least one issue, and what is
-// stored of a draft reads back as a draft that says the same.
+// Every body either yields an error with an issue, or a draft that survives being stored and parsed again.
 func FuzzDraft(f *testing.F) {
 	f.Add([]byte(pointer(f, "Y05868", "Y05868-1", ada)))
 	f.Add([]byte(pointer(f, "Y05868", "Y05868-1", ada, "relatesTo", relating("replaces", "Y05868-2"), "content.0.extension", `[{"url":"a"}]`)))
@@ -32,7 +31,7 @@ func FuzzDraft(f *testing.F) {
 			t.Fatal(err)
 		}
 		if _, err := s.run(p); err != nil {
-			refusedWell(t, err) // what it relates to is not there
+			refusedWell(t, err) // a relatesTo target is missing
 			return
 		}
 		a, err := pointers.ReadOwn(s, d.Person, d.ID)
@@ -57,8 +56,7 @@ func refusedWell(t *testing.T, err error) {
 	}
 }
 
-// FuzzSearchBody: any body is a search for a valid number and permitted types, or a
-// refusal.
+// An accepted search has a valid NHS number and only permitted types.
 func FuzzSearchBody(f *testing.F) {
 	f.Add([]byte(`{"subject:identifier":"https://fhir.nhs.uk/Id/nhs-number|` + ada + `","type":"` + crisisPlan + `"}`))
 	f.Add([]byte(`{"subject:identifier":null,"extra":[]}`))
@@ -74,7 +72,7 @@ func FuzzSearchBody(f *testing.F) {
 	})
 }
 
-// FuzzRequester: any header names a requester whose ids can begin with it, or is refused.
+// An accepted organisation is a valid ID prefix.
 func FuzzRequester(f *testing.F) {
 	f.Add(headers("RX898.001", "allow-all-pointer-types")["NHSD-Connection-Metadata"])
 	f.Fuzz(func(t *testing.T, metadata string) {

@@ -10,20 +10,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxIDBytes bounds an id (contract 2.4).
 const maxIDBytes = 64
 
-// idPattern is how the interface spells the rule for ids.
+// idPattern is the syntax of IDs, as error messages quote it.
 const idPattern = `^(?=.{1,64}$)[A-Za-z0-9\.]+-[A-Za-z0-9]+[A-Za-z0-9\_\-]*$`
 
-// ErrNoID is returned when no id could be drawn for a person: the source of
-// randomness is none, or the producer's code is too long.
+// ErrNoID means that no ID could be generated, because the random source failed or the producer's code is too long.
 var ErrNoID = errors.New("pointers: no id drawn")
 
-// ID is a pointer's id: <producer>-<local>. Make one with ParseID or NewID.
+// ID identifies a pointer, and has the form <producer>-<local>. Create one with ParseID or NewID.
 type ID string
 
-// ParseID returns s as an id, or false when it does not fit idPattern.
+// ParseID reports whether s matches idPattern, and returns it as an ID.
 func ParseID(s string) (ID, bool) {
 	producer, local, ok := strings.Cut(s, "-")
 	if !ok || len(s) > maxIDBytes || producer == "" || local == "" || !isAlphanumeric(local[0]) {
@@ -46,16 +44,14 @@ func isAlphanumeric(c byte) bool {
 	return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
 }
 
-// Producer is the organisation that the id belongs to, ODS or ODS.EXT: what stands
-// before the first hyphen.
+// Producer returns the part before the first hyphen: the owning organisation, as ODS or ODS.EXT.
 func (id ID) Producer() string {
 	producer, _, _ := strings.Cut(string(id), "-")
 	return producer
 }
 
-// pathID reads an id out of a path. ODS|EXT is taken for ODS.EXT, since the public
-// service's own ids are written both ways (contract 2.4). What is no id at all has
-// no producer and is refused; what merely names nothing is looked for and not found.
+// pathID parses the ID in a URL path. It accepts ODS|EXT for ODS.EXT, because the national service uses both. It
+// rejects only an ID that is too long or has no producer; other malformed IDs are simply not found.
 func pathID(s string) (ID, error) {
 	producer, local, ok := strings.Cut(s, "-")
 	if !ok || producer == "" || len(s) > maxIDBytes {
@@ -64,19 +60,17 @@ func pathID(s string) (ID, error) {
 	return ID(strings.Replace(producer, "|", ".", 1) + "-" + local), nil
 }
 
-// idKind tells pointers' ids from those of other services.
+// idKind separates the aliases of pointers from those of other services.
 const idKind = "pointer"
 
-// name is the id as aliases know it.
+// name returns the name of the ID's alias.
 func (id ID) name() alias.Name { return alias.Name{Kind: idKind, ID: string(id)} }
 
 // uuidBytes is the length of a UUID's text.
 const uuidBytes = 36
 
-// NewID draws an id for a pointer about a person: the producer's code and a UUID whose
-// alias falls into the person's slot. So the id routes at once like any other, by its own
-// hash, pointer and alias are written in one mutation, and nothing in it tells a server's id
-// from a client's.
+// NewID generates an ID from the producer's code and a UUID, such that its alias is in the patient's slot. One
+// transaction can then write both the pointer and the alias, and the ID is looked up like one that a client chose.
 func NewID(random io.Reader, producer string, person record.Subject) (ID, error) {
 	if len(producer)+1+uuidBytes > maxIDBytes {
 		return "", ErrNoID

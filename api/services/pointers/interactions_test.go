@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// relating is a relatesTo of the given code and targets.
+// relating returns a relatesTo with the given code and targets.
 func relating(code string, ids ...string) string {
 	entries := make([]string, len(ids))
 	for i, id := range ids {
@@ -40,7 +40,6 @@ func (s *service) there(t testing.TB, ids ...string) (there []string) {
 	return there
 }
 
-// TestSupersede is contract 2.7.
 func TestSupersede(t *testing.T) {
 	const at0, at1 = "relatesTo[0].target.identifier.value", "relatesTo[1].target.identifier.value"
 	refusal := func(text, at string) expect { return expect{400, "invalid", "BAD_REQUEST", text, at} }
@@ -49,7 +48,7 @@ func TestSupersede(t *testing.T) {
 		name      string
 		relatesTo string
 		flags     []string
-		want      expect // or, where it has no code, what remains
+		want      expect // zero for a successful request
 		success   string
 		remain    string
 	}{
@@ -95,7 +94,7 @@ func TestSupersede(t *testing.T) {
 				if made := s.there(t, strings.TrimPrefix(a.location, "/producer/FHIR/R4/DocumentReference/")); len(made) != 1 {
 					t.Error("the new pointer is not there")
 				}
-				// A pointer and its alias each, and nothing beside.
+				// Each pointer has exactly two records: itself and its alias.
 				if want := 2 * (1 + len(strings.Fields(c.remain))); len(s.Records) != want {
 					t.Errorf("%d records, want %d", len(s.Records), want)
 				}
@@ -123,7 +122,6 @@ func TestSupersede(t *testing.T) {
 	})
 }
 
-// TestUpdate is contract 2.8, PUT.
 func TestUpdate(t *testing.T) {
 	s := newService()
 	s.put(t, "Y05868", "Y05868-1", ada, "masterIdentifier", `{"system":"https://a.example","value":"b"}`, "identifier", `[{"value":"c"}]`)
@@ -136,7 +134,7 @@ func TestUpdate(t *testing.T) {
 	update("X26", "Y05868-1", "category", "").refused(t, expect{400, "required", "INVALID_RESOURCE", "The required field 'category' is missing", "category"})
 	update("X26", "Y05868-1").refused(t, expect{403, "forbidden", "AUTHOR_CREDENTIALS_ERROR", "The id of the provided DocumentReference does not include the expected ODS code for this organisation", ""})
 	update("Y05868", "Y05868-9", "id", `"Y05868-9"`, "status", `"other"`).refused(t, expect{404, "not-found", "NO_RECORD_FOUND", "The requested DocumentReference could not be found", ""})
-	// Each is named, and the first in the contract's order where there are several.
+	// The error names the first immutable field that differs.
 	all := []struct{ field, value string }{
 		{"masterIdentifier", `{"value":"x"}`}, {"identifier", ``}, {"status", `"other"`}, {"type", `{"coding":[{"system":"http://snomed.info/sct","code":"1"}]}`},
 		{"subject", `{"identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"` + grace + `"}}`},
@@ -152,7 +150,7 @@ func TestUpdate(t *testing.T) {
 		update("Y05868", "Y05868-1", c.field, c.value).refused(t, want)
 		update("Y05868", "Y05868-1", changes...).refused(t, want)
 	}
-	// A type that the organisation may not use is no matter here, nor another category.
+	// An update needs no permission for the type, and may change the category.
 	a := producing("", "PUT", "/DocumentReference/Y05868-1", pointer(t, "Y05868", "Y05868-1", ada, "masterIdentifier", `{"system":"https://a.example","value":"b"}`,
 		"identifier", `[{"value":"c"}]`, "date", `"2030-01-01T00:00:00Z"`, "content.0.attachment.url", `"https://example.org/new.pdf"`,
 		"category.0.coding.0", `{"system":"http://snomed.info/sct","code":"823651000000106","display":"Clinical note"}`))
@@ -168,7 +166,6 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestDelete is contract 2.8, DELETE and GET.
 func TestDelete(t *testing.T) {
 	s := newService()
 	s.put(t, "Y05868", "Y05868-1", ada)
@@ -183,7 +180,7 @@ func TestDelete(t *testing.T) {
 	s.call(t, producing("Y05868", "GET", "/DocumentReference/Y05868-9", "")).refused(t, absent)
 	s.call(t, consuming("X26", "GET", "/DocumentReference/Y05868-9", "")).refused(t, absent)
 	s.call(t, producing("Y05868", "DELETE", "/DocumentReference/Y05868-9", "")).refused(t, absent)
-	s.grant(t, "app", "Y05868", news) // of another type: deleting and reading do not ask
+	s.grant(t, "app", "Y05868", news) // a producer's reads and deletions ignore the type
 	if a := s.call(t, producing("", "GET", "/DocumentReference/Y05868-1", "").with("Y05868")); a.status != 200 {
 		t.Errorf("read: %s", a.text)
 	}
@@ -199,8 +196,7 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// TestDeleteOfAnother: a pointer that was made again between the two steps of deleting
-// is deleted with its own alias, not with the one that was looked up.
+// If a pointer is recreated between the two steps of a deletion, its new alias is deleted with it.
 func TestDeleteOfAnother(t *testing.T) {
 	s := newService()
 	s.put(t, "Y05868", "Y05868-1", ada)
@@ -221,7 +217,6 @@ func about(person string) string {
 	return "subject:identifier=" + url.QueryEscape("https://fhir.nhs.uk/Id/nhs-number|"+person)
 }
 
-// TestSearchParameters is the table of contract 2.9.
 func TestSearchParameters(t *testing.T) {
 	s := newService()
 	s.grant(t, "app", "RX898", crisisPlan)
@@ -308,7 +303,6 @@ func TestSearchParameters(t *testing.T) {
 	}
 }
 
-// TestSearch is what contract 2.9 says of results: whose, in which order, in what form.
 func TestSearch(t *testing.T) {
 	s := newService()
 	s.put(t, "Y05868", "Y05868-2", ada)
@@ -364,7 +358,7 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// TestAnswersAreBounded: by what a pointer may hold, and by what is found together.
+// Both a single pointer and the results of a search have a size limit.
 func TestAnswersAreBounded(t *testing.T) {
 	s := newService()
 	s.grant(t, "app", "RX898", crisisPlan)
@@ -386,8 +380,7 @@ func TestAnswersAreBounded(t *testing.T) {
 	}
 }
 
-// TestCorrupt: what is stored and is none of ours is a fault, never an answer and never
-// a panic.
+// A corrupt record causes an internal error, and never a response or a panic.
 func TestCorrupt(t *testing.T) {
 	q := pointers.Requester{ODS: "Y05868", Application: "app"}
 	for _, damage := range []struct {

@@ -6,16 +6,16 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The systems of this service's codes (contract 2.6, 2.10).
+// The code systems of errors and results.
 const (
 	errorSystem   = "https://fhir.nhs.uk/ValueSet/Spine-ErrorOrWarningCode-1"
 	successSystem = "https://fhir.nhs.uk/ValueSet/NRL-ResponseCode"
 )
 
-// Code is a code of the service's error catalogue.
+// Code is an error code of the record locator.
 type Code string
 
-// The error codes of contract 2.10.
+// The error codes.
 const (
 	CodeAccessDenied         Code = "ACCESS DENIED"
 	CodeInvalidResource      Code = "INVALID_RESOURCE"
@@ -34,7 +34,6 @@ const (
 	CodeInvalidIdentifier    Code = "INVALID_IDENTIFIER_VALUE"
 )
 
-// display is the text beside a code.
 func (c Code) display() string {
 	switch c {
 	case CodeAccessDenied:
@@ -69,14 +68,13 @@ func (c Code) display() string {
 	return "Unexpected internal server error"
 }
 
-// Refusal is the error of every rule of this service: what the client is told, as
-// one or more issues of one OperationOutcome.
+// Refusal is a client error, which is returned as an OperationOutcome with one or more issues.
 type Refusal struct {
 	// Issues are in the order in which they are reported; all have the status of the first.
 	Issues []*fhir.Issue
 }
 
-// Error implements error with the codes, which may be logged.
+// Error returns only the error codes, so it is safe to log.
 func (r *Refusal) Error() string {
 	codes := make([]string, len(r.Issues))
 	for i, issue := range r.Issues {
@@ -85,7 +83,7 @@ func (r *Refusal) Error() string {
 	return strings.Join(codes, ", ")
 }
 
-// Unwrap returns the first issue, for who can answer with one only.
+// Unwrap returns the first issue.
 func (r *Refusal) Unwrap() error {
 	if len(r.Issues) == 0 {
 		return nil
@@ -93,7 +91,7 @@ func (r *Refusal) Unwrap() error {
 	return r.Issues[0]
 }
 
-// Status is the HTTP status of the answer.
+// Status returns the HTTP status of the response.
 func (r *Refusal) Status() int {
 	if len(r.Issues) == 0 {
 		return 500
@@ -101,15 +99,15 @@ func (r *Refusal) Status() int {
 	return r.Issues[0].Status
 }
 
-// JSON is the OperationOutcome.
+// JSON returns the OperationOutcome.
 func (r *Refusal) JSON() []byte { return fhir.OutcomesJSON(r.Issues...) }
 
-// refuse returns a refusal of one issue. kind is issue.code.
+// refuse returns an error with one issue, whose issue.code is kind.
 func refuse(status int, kind string, code Code, diagnostics string, expression ...string) *Refusal {
 	return &Refusal{Issues: []*fhir.Issue{newIssue(status, kind, code, diagnostics, expression...)}}
 }
 
-// NumberInvalidated is the refusal of a pointer for a number that is nobody's any more.
+// NumberInvalidated returns the error for a pointer whose NHS number has been invalidated.
 func NumberInvalidated() error {
 	return refuse(400, "invalid", CodeInvalidNHSNumber, "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value")
 }
@@ -122,26 +120,24 @@ func newIssue(status int, kind string, code Code, diagnostics string, expression
 	}
 }
 
-// badRequest is 400 BAD_REQUEST.
 func badRequest(diagnostics string, expression ...string) *Refusal {
 	return refuse(400, "invalid", CodeBadRequest, diagnostics, expression...)
 }
 
-// notMine is 403: the pointer, or its type, is none of the organisation's.
+// notMine returns the 403 error for another organisation's pointer, or for a type that is not permitted.
 func notMine(diagnostics string, expression ...string) *Refusal {
 	return refuse(403, "forbidden", CodeAuthorCredentials, diagnostics, expression...)
 }
 
-// notFound is 404.
 func notFound() *Refusal {
 	return refuse(404, "not-found", CodeNoRecordFound, "The requested DocumentReference could not be found")
 }
 
-// maxQuotedBytes bounds what an answer repeats of a request.
+// maxQuotedBytes limits the request text that an error message quotes.
 const maxQuotedBytes = 256
 
-// quoted is a value as an answer repeats it: clipped at a character, and None where
-// there is none, as the public service's Python writes it.
+// quoted formats a value for an error message, truncating it if necessary. A missing value is "None", as in the
+// national service.
 func quoted(v *fhir.Value) string {
 	if v == nil || v.Kind == fhir.KindNull {
 		return "None"
@@ -153,10 +149,10 @@ func quoted(v *fhir.Value) string {
 	return strings.ToValidUTF8(s[:maxQuotedBytes], "") + "..."
 }
 
-// result is what a good write is answered with.
+// result identifies the response to a successful write.
 type result byte
 
-// The results. They are kept with the outcomes of requests: never renumbered.
+// These values are stored in request outcomes, and must not change.
 const (
 	created    result = 'C'
 	superseded result = 'S'
@@ -164,7 +160,7 @@ const (
 	deleted    result = 'D'
 )
 
-// answer is the OperationOutcome of a result, with the Location of what was created.
+// answer returns the OperationOutcome for a result, with a Location header if a pointer was created.
 func (r result) answer(id ID) fhir.Answer {
 	issue := fhir.Issue{Status: 201, Severity: "information", Type: "informational", Coding: fhir.Coding{System: successSystem}}
 	switch r {

@@ -10,9 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// ParseLoad reads a pointer of a bulk load: complete, with its id, by whomever it
-// was made. Its custodian is the requester, who may everything; what it relates to
-// was settled when it was made, and is kept without a look.
+// ParseLoad parses a pointer of a bulk load, which must have an ID. The requester is its custodian, with permission for
+// all types. relatesTo is stored but not processed, because that happened in the source system.
 func ParseLoad(body []byte) (Draft, Requester, error) {
 	document, sent, err := parseDocument(body)
 	if err != nil {
@@ -28,21 +27,19 @@ func ParseLoad(body []byte) (Draft, Requester, error) {
 	return d, q, d.authorise(q)
 }
 
-// Load makes the pointer that a load has, or replaces it. It is a Procedure. A
-// pointer that is stored just so already is not written again, so that a load may be
-// started again; one whose id is about another person is refused.
+// Load is the Procedure that creates or replaces a pointer in a bulk load. An unchanged pointer is not rewritten, so a
+// load can be repeated. An ID that belongs to another patient's pointer is rejected.
 type Load struct {
 	ending
 	draft  Draft
 	begun  time.Time
 	person record.Subject
 	making *Placement
-	// there: the id has its pointer, about this person. replaced: it was there still.
+	// there is set if the patient already has the pointer, and replaced if it still existed in the next step.
 	there, replaced bool
 }
 
-// NewLoad returns the procedure that loads a draft of ParseLoad; making is its
-// placement, should there be no such pointer yet.
+// NewLoad returns the procedure that loads a draft from ParseLoad. It first tries the given placement.
 func NewLoad(d Draft, making *Placement, now time.Time) *Load {
 	return &Load{draft: d, person: d.Person, making: making, begun: now}
 }
@@ -58,7 +55,7 @@ func (l *Load) Next(now time.Time) (Step, bool) {
 	return l.making.Next(now)
 }
 
-// replace is the rule for a pointer that is there already.
+// replace overwrites the existing pointer, unless only meta.lastUpdated would change.
 func (l *Load) replace(tx *txn.Tx) (err error) {
 	old, found, err := load(tx, l.person, l.draft.ID)
 	if l.replaced = found; err != nil || !found {
@@ -92,14 +89,14 @@ func (l *Load) Heard(replay *record.Outcome, err error) {
 		l.end(fhir.Answer{}, err)
 	case l.there && l.replaced:
 		l.end(updated.answer(l.draft.ID), nil)
-	case l.there: // deleted meanwhile, whole
+	case l.there: // deleted concurrently
 		l.end(fhir.Answer{}, alias.ErrContended)
 	default:
 		l.hear(replay, err)
 	}
 }
 
-// hear tells the making how its step ended. A taken id leads to the pointer to replace.
+// hear passes a step's result to the placement, and switches to replacing if the patient already has the pointer.
 func (l *Load) hear(replay *record.Outcome, err error) {
 	l.making.Heard(replay, err)
 	if !l.making.done {

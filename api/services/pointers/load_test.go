@@ -7,7 +7,6 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// load loads one pointer.
 func (s *service) load(t *testing.T, body string) (fhir.Answer, error) {
 	t.Helper()
 	d, q, err := pointers.ParseLoad([]byte(body))
@@ -21,7 +20,7 @@ func (s *service) load(t *testing.T, body string) (fhir.Answer, error) {
 	return s.run(pointers.NewLoad(d, making, s.now))
 }
 
-// TestLoad: a load creates, replaces, and changes nothing where nothing is new.
+// A load creates or replaces a pointer, and does not rewrite an unchanged one.
 func TestLoad(t *testing.T) {
 	s := newService()
 	for _, c := range []struct {

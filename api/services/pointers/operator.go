@@ -9,14 +9,14 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// Operate implements service.Operated:
+// adminCalls returns the service's admin endpoint:
 //
 //	POST /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
 func (s *producer) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{{Pattern: "POST /admin/v1/permissions", Answer: s.grant}}
 }
 
-// grant sets what an organisation may see of pointers through an application.
+// grant sets an organisation's permission for one application.
 func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 	var p Permission
 	if err := service.DecodeOperation(body, &p); err != nil {

@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Bounds of one permission.
+// Limits of one permission.
 const (
 	maxPermissionTypes = 200
 	maxTypeBytes       = 200
@@ -20,30 +20,28 @@ const (
 // ErrBadPermission is returned for a permission that cannot be stored.
 var ErrBadPermission = errors.New("pointers: appId and odsCode are required, with at most 200 types of 200 characters")
 
-// Permission is what one organisation may do through one application. It is a
-// record of the control group, so that every node has it.
+// Permission lists what one organisation may do through one application. It is stored in the control group, so every
+// node has a copy.
 type Permission struct {
 	Application string `json:"appId"`
 	// Organisation is ODS or ODS.EXT.
 	Organisation string `json:"odsCode"`
 	// Types are the permitted types, system|code.
 	Types []string `json:"pointerTypes"`
-	// Flags are those of contract 2.3. They are added to what a trusted gateway says.
+	// Flags holds values of KnownFlags. They add to the flags that a trusted gateway sends.
 	Flags []string `json:"permissions,omitempty"`
 }
 
 var permissionTable = txn.Table[Permission]{ID: record.PointerPermissions}
 
-// PermissionKey names the record of an application's and an organisation's
-// permission. Both are hashed: the application's id may be long.
+// PermissionKey returns the key of a permission. It is a hash, because an application's ID can be long.
 func PermissionKey(application, organisation string) record.Key {
 	sum := sha256.Sum256([]byte(application + "\x00" + organisation))
 	return record.Key{Table: record.PointerPermissions,
 		Subject: record.Subject(record.ControlPrefix + "pointers/" + hex.EncodeToString(sum[:]))}
 }
 
-// Grant decides that the permission is as given; without types and flags the
-// organisation may nothing.
+// Grant stores a permission, replacing any earlier one. A permission without types or flags allows nothing.
 func Grant(tx *txn.Tx, p Permission) error {
 	if err := p.validate(); err != nil {
 		return err
@@ -61,16 +59,14 @@ func (p Permission) validate() error {
 	return nil
 }
 
-// narrowPermission is what a permission allowed both before and later.
+// narrowPermission intersects a restored permission with a later one, so that a restore undoes no revocation.
 func narrowPermission(p, later Permission) (Permission, bool) {
 	p.Types, p.Flags = service.InBoth(p.Types, later.Types), service.InBoth(p.Flags, later.Flags)
 	return p, true
 }
 
-// Permitted returns the requester with what it may do, or the refusal of one that
-// may do nothing. r is a view of the permission's shard, PermissionKey's.
-//
-// All operations ask, reading and deleting included (contract 2.3).
+// Permitted adds the stored permission to the requester, and rejects a requester that has no permitted type. r must be
+// a view of the control group. Every operation calls it, including reads and deletions.
 func Permitted(r record.Reader, q Requester) (Requester, error) {
 	p, _, err := permissionTable.Get(r, PermissionKey(q.Application, q.Organisation()))
 	if err != nil {

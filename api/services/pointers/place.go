@@ -11,10 +11,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// Placement makes a pointer, and deletes those that it supersedes. It is a Procedure:
-// an alias.Placement, before which, for an id of the client's, the pointers to be
-// superseded are checked so that no id is reserved for nothing, and which is left for
-// a look at superseded pointers among other people's where that is needed.
+// Placement is the Procedure that creates a pointer and deletes those that it supersedes.
+//
+// It adds two things to an alias.Placement. If the client chose the ID, the relatesTo targets are checked first, so
+// that an invalid request reserves no ID. If the patient lacks a target, extra steps find out whether another patient
+// has it.
 type Placement struct {
 	ending
 	draft     Draft
@@ -24,12 +25,12 @@ type Placement struct {
 	making    *alias.Placement
 
 	phase, resume phase
-	// known says of superseded ids whether another person has their pointer.
+	// known records, for each target that was looked up, whether another patient has it.
 	known   map[ID]bool
 	looking ID
 	found   record.Subject
 	targets targets
-	// taken is how the making ended where the id has its pointer.
+	// taken is set if the ID already has a pointer.
 	taken *alias.TakenError
 }
 
@@ -42,10 +43,8 @@ const (
 	phaseFind
 )
 
-// NewPlacement returns the procedure that makes a draft's pointer. The request is
-// what a retry is recognised by; zero where the client cannot be told from others,
-// and then nobody's retry is. Random makes ids and attempts, now is the time of the
-// call.
+// NewPlacement returns the procedure that creates a draft's pointer. A zero request disables deduplication. random is
+// the source of pointer and attempt IDs.
 func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Reader, now time.Time) (*Placement, error) {
 	p := &Placement{draft: d, requester: q, request: request, begun: now, known: map[ID]bool{}}
 	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Make: p.place}
@@ -62,7 +61,7 @@ func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Read
 	return p, err
 }
 
-// Join is alias.Placement.Join, for an id of the client's.
+// Join calls alias.Placement.Join, which can save a transaction if the client chose the ID.
 func (p *Placement) Join(together func(a, b record.Subject) bool) { p.making.Join(together) }
 
 // exists is an alias.Exists.
@@ -102,7 +101,7 @@ func (p *Placement) find(tx *txn.Tx) (err error) {
 	return err
 }
 
-// place is the rule that makes the pointer.
+// place writes the pointer. The alias.Placement adds the precondition that it is new.
 func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err error) {
 	p.targets, err = p.draft.targets(tx, p.requester, p.known)
 	if err != nil {
@@ -155,14 +154,14 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// made ends the procedure as the making of the pointer ended.
+// made ends the procedure with the result of the alias.Placement, and schedules the cleanup.
 func (p *Placement) made(replay *record.Outcome, err error) {
-	p.after.Add(p.making) // what it has left to tidy
+	p.after.Add(p.making) // it may have cleanup steps left
 	switch {
 	case replay != nil:
 		p.end(replayed(replay))
 	case errors.As(err, &p.taken):
-		// The id is taken. There are no diagnostics (contract 2.6).
+		// The national service gives no diagnostics here.
 		p.end(fhir.Answer{}, refuse(409, "conflict", CodeDuplicateRejected, ""))
 	case err != nil:
 		p.end(fhir.Answer{}, err)
@@ -175,8 +174,8 @@ func (p *Placement) made(replay *record.Outcome, err error) {
 			}
 		}
 		for _, old := range p.targets.elsewhere {
-			// Only supersede-ignore-delete-fail lets one through that is another person's, and says
-			// with its name that this may fail: it is not one transaction with what supersedes it.
+			// Only supersede-ignore-delete-fail allows another patient's pointer as a target. Its deletion is a
+			// separate transaction, which may fail.
 			if old != id {
 				p.after.Add(NewDeletion(old, record.RequestID{}))
 			}

@@ -7,22 +7,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// Step is one decision of a Procedure.
+// Step is one transaction of a Procedure.
 type Step = alias.Step
 
-// Procedure is what takes several decisions, and what a client is answered then.
+// Procedure is a sequence of transactions that produces a response.
 type Procedure interface {
 	alias.Procedure
-	// Answer is what the client is answered, once there is no next step.
+	// Answer returns the response, once there are no more steps.
 	Answer() (fhir.Answer, error)
 }
 
-// outcome is what is kept of an answered request.
+// outcome returns the stored outcome of a successful request.
 func outcome(r result, person record.Subject, id ID) record.Outcome {
 	return record.Outcome{Status: uint16(r.answer(id).Status), Subject: person, Note: append([]byte{byte(r)}, id...)}
 }
 
-// replayed is the answer to a repeated request.
+// replayed returns the response to a retry.
 func replayed(o *record.Outcome) (fhir.Answer, error) {
 	if len(o.Note) == 0 {
 		return fhir.Answer{}, txn.ErrCorrupt
@@ -30,8 +30,7 @@ func replayed(o *record.Outcome) (fhir.Answer, error) {
 	return result(o.Note[0]).answer(ID(o.Note[1:])), nil
 }
 
-// ending is the end of a procedure: its answer, and what puts in order afterwards
-// what the answer does not depend on.
+// ending holds a procedure's result, and the cleanup steps that the result does not depend on.
 type ending struct {
 	done   bool
 	answer fhir.Answer

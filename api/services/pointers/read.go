@@ -8,11 +8,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// AliasSubject is in whose shard Locate reads.
+// AliasSubject returns the subject of an ID's alias.
 func AliasSubject(id ID) record.Subject { return id.name().Subject() }
 
-// ProducerPath is the id in a producer's path, for reading or deleting. Another
-// organisation's is refused whether or not there is such a pointer.
+// ProducerPath parses the ID in a producer's request path. It rejects another organisation's ID, whether or not the
+// pointer exists.
 func ProducerPath(path, verb string, q Requester) (ID, error) {
 	id, err := pathID(path)
 	if err == nil && id.Producer() != q.Organisation() {
@@ -21,15 +21,11 @@ func ProducerPath(path, verb string, q Requester) (ID, error) {
 	return id, err
 }
 
-// ConsumerPath is the id in a consumer's path.
+// ConsumerPath parses the ID in a consumer's request path.
 func ConsumerPath(path string) (ID, error) { return pathID(path) }
 
-// Locate returns whom the pointer of an id is about, or 404. r is a view of
-// AliasSubject's shard. That the pointer is there is only known once it is read.
-//
-// Two views that are taken one after the other make one read: between them the
-// pointer may be deleted, and another made under the id, but then there was a moment
-// in between without any.
+// Locate returns the patient that an ID's alias leads to, or a 404 error. r must be a view of AliasSubject. The pointer
+// itself may be absent; see alias.Locate.
 func Locate(r record.Reader, id ID) (record.Subject, error) {
 	a, found, err := alias.Locate(r, id.name())
 	if err == nil && !found {
@@ -38,12 +34,10 @@ func Locate(r record.Reader, id ID) (record.Subject, error) {
 	return a.Person, err
 }
 
-// Repair returns what puts the id of a read in order that found an alias and no
-// pointer, or false when there is nothing to: the pointer may still come, or there is no
-// alias. r is a view of AliasSubject's shard.
+// Repair returns the procedure that removes an alias without a pointer. It reports false if there is no alias, or if
+// its pointer may still be created. r must be a view of AliasSubject.
 //
-// A reader does not wait for a pointer that is being made: nobody was told yet that
-// there is one.
+// A read need not wait for such a pointer, because its creation has not been acknowledged.
 func Repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
 	a, found, err := alias.Locate(r, id.name())
 	if err != nil || !found || a.Until.After(now) {
@@ -52,7 +46,7 @@ func Repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
 	return alias.NewAbandonment(id.name(), a, exists), true
 }
 
-// ReadOwn answers a producer with its pointer as it is stored.
+// ReadOwn returns a pointer to its producer.
 func ReadOwn(r record.Reader, person record.Subject, id ID) (fhir.Answer, error) {
 	p, found, err := load(r, person, id)
 	switch {
@@ -64,8 +58,7 @@ func ReadOwn(r record.Reader, person record.Subject, id ID) (fhir.Answer, error)
 	return fhir.Answer{Status: 200, Body: p.record.Body}, nil
 }
 
-// ReadAny answers a consumer with any organisation's pointer, of a type that it may
-// see.
+// ReadAny returns any organisation's pointer to a consumer that is permitted its type.
 func ReadAny(r record.Reader, person record.Subject, id ID, q Requester) (fhir.Answer, error) {
 	p, found, err := load(r, person, id)
 	switch {

@@ -11,7 +11,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Registrar implements service.Pointers. What it makes is a pointer like any other of its custodian.
+// Registrar implements service.Pointers. The custodian can manage the resulting pointers like any others.
 type Registrar struct{}
 
 // NewID implements service.Pointers.

@@ -9,23 +9,22 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Requester is the application and the organisation on whose behalf it asks.
+// Requester identifies an application and the organisation that it acts for.
 type Requester struct {
-	// Application is the application's id.
 	Application string
 	// ODS is the organisation's code, Extension its suffix or "".
 	ODS, Extension string
-	// Types are the permitted types, system|code. Permitted fills them in.
+	// Types lists the permitted types as system|code. It is set by [Permitted].
 	Types []string
-	// AllTypes permits every known type, whatever the store says.
+	// AllTypes permits every known type, regardless of the stored list.
 	AllTypes bool
-	// KeepDates keeps the date that a pointer came with (audit-dates-from-payload).
+	// KeepDates preserves the date in the request (audit-dates-from-payload).
 	KeepDates bool
-	// IgnoreMissing supersedes whatever the target is (supersede-ignore-delete-fail).
+	// IgnoreMissing skips the checks of a superseded pointer (supersede-ignore-delete-fail).
 	IgnoreMissing bool
 }
 
-// Organisation is ODS, or ODS.EXT: what ids begin with and custodians are.
+// Organisation returns ODS or ODS.EXT, the form used in IDs and custodians.
 func (q Requester) Organisation() string {
 	if q.Extension == "" {
 		return q.ODS
@@ -36,7 +35,7 @@ func (q Requester) Organisation() string {
 // may reports whether the type is permitted.
 func (q Requester) may(key string) bool { return slices.Contains(q.Types, key) }
 
-// The headers that the gateway in front of the service sets (contract 2.2).
+// The headers that an API gateway sets.
 const (
 	headerRequestID     = "X-Request-Id"
 	headerCorrelationID = "Nhsd-Correlation-Id"
@@ -44,8 +43,7 @@ const (
 	headerClient        = "Nhsd-Client-Rp-Details"
 )
 
-// ParseRequester reads who asks from the headers, in the order of contract 2.2.
-// What the requester may do is not known yet: see Permitted.
+// ParseRequester identifies the requester from the gateway's headers. [Permitted] then adds its permissions.
 func ParseRequester(header access.Headers) (Requester, error) {
 	switch {
 	case header.Get(headerRequestID) == "":
@@ -62,7 +60,7 @@ func ParseRequester(header access.Headers) (Requester, error) {
 	return q, nil
 }
 
-// The headers that a client sends which no gateway stands in front of.
+// The headers of a client that connects without a gateway.
 const (
 	headerAuthorization  = "Authorization"
 	headerOrganisation   = "Nhsd-End-User-Organisation-Ods"
@@ -70,16 +68,14 @@ const (
 	diagnosticsODSHeader = "The NHSD-End-User-Organisation-ODS header is missing or invalid"
 )
 
-// IsExternal reports whether the headers are a client's own, with a token, and none that
-// a gateway adds.
+// IsExternal reports whether a request has a token and none of the gateway's headers.
 func IsExternal(header access.Headers) bool {
 	return header.Get(headerAuthorization) != "" && header.Get(headerCorrelationID) == "" &&
 		header.Get(headerConnection) == "" && header.Get(headerClient) == ""
 }
 
-// ParseExternal reads who asks from a client's own headers: the application is its
-// token's, the organisation what it says (contract 2.2). Both together are what a
-// permission is given to.
+// ParseExternal identifies a requester that connects without a gateway. The application comes from the token, and the
+// organisation from a header.
 func ParseExternal(header access.Headers, identify func() (access.Caller, error)) (Requester, error) {
 	if header.Get(headerRequestID) == "" {
 		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The X-Request-Id header is missing or invalid")
@@ -97,8 +93,7 @@ func ParseExternal(header access.Headers, identify func() (access.Caller, error)
 	return OfCaller(caller, header.Get(headerOrganisation), header.Get(headerExtension))
 }
 
-// OfCaller is the requester that an identified caller is on behalf of the organisation that the headers name.
-// A patient is none.
+// OfCaller returns the requester for an authenticated caller that acts for an organisation. It rejects patients.
 func OfCaller(caller access.Caller, ods, extension string) (Requester, error) {
 	ods, extension, its := caller.ActsFor(ods, extension)
 	q := Requester{Application: caller.Application, ODS: ods, Extension: extension}
@@ -113,8 +108,8 @@ func OfCaller(caller access.Caller, ods, extension string) (Requester, error) {
 	return q, nil
 }
 
-// parseConnection reads NHSD-Connection-Metadata. The list of pointer types in it is
-// not looked at: what an organisation may see is ours to know.
+// parseConnection parses NHSD-Connection-Metadata. It ignores the pointer types in it, which come from the stored
+// permission instead.
 func parseConnection(text string) (q Requester, ok bool) {
 	v, err := fhir.ParseJSON([]byte(text))
 	if err != nil || v.Kind != fhir.KindObject {
@@ -148,7 +143,7 @@ const (
 // KnownFlags lists the flags that a permission may have.
 func KnownFlags() []string { return []string{flagAllTypes, flagKeepDates, flagIgnoreMissing} }
 
-// allow takes a flag of contract 2.3; others say nothing to this service.
+// allow applies a permission flag, and ignores unknown ones.
 func (q *Requester) allow(flag string) {
 	switch flag {
 	case flagAllTypes:
@@ -160,11 +155,11 @@ func (q *Requester) allow(flag string) {
 	}
 }
 
-// maxOrganisationBytes leaves a server's id its UUID (contract 2.4).
+// maxOrganisationBytes leaves room for a UUID in a generated ID.
 const maxOrganisationBytes = 27
 
-// isNamed reports whether the organisation is one that ids can begin with. A dot or a hyphen
-// in its code or extension would let one pass for another.
+// isNamed reports whether the organisation is a valid ID prefix. A dot or hyphen in its code or extension would let it
+// impersonate another organisation.
 func (q Requester) isNamed() bool {
 	for _, c := range []byte(q.ODS + q.Extension) {
 		if !isAlphanumeric(c) {
@@ -174,7 +169,7 @@ func (q Requester) isNamed() bool {
 	return q.ODS != "" && len(q.Organisation()) <= maxOrganisationBytes
 }
 
-// mayNothing is answered to an organisation without any permitted type.
+// mayNothing returns the error for an organisation without any permitted type.
 func (q Requester) mayNothing() error {
 	return refuse(403, "forbidden", CodeAccessDenied, "Your organisation '"+q.ODS+
 		"' does not have permission to access this resource. Contact the onboarding team.")

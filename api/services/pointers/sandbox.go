@@ -9,8 +9,8 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// seedPermissions takes a seed's nrlPermissions: what organisations may see of pointers. The sandbox's own organisation may see
-// all types through the applications of its personas, unless a seed or an operator has said otherwise.
+// seedPermissions handles a seed's nrlPermissions. The sandbox's personas get all types, unless they already have a
+// permission.
 func seedPermissions(seed service.Seed) (service.Seeding, error) {
 	var permissions []Permission
 	if err := seed.Take("nrlPermissions", &permissions); err != nil {

@@ -10,19 +10,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// About is the search for everything about a person that a consumer may see.
+// About returns the search for all of a patient's pointers that a consumer may see.
 func About(person fhir.Number, q Requester) Search {
 	return Search{Person: record.Subject(person), audience: Consumer, requester: q}
 }
 
-// Found is what a search has found so far.
+// Found accumulates the results of a search.
 type Found struct{ pointers []stored }
 
-// Collect adds to what was found what r, a view of the shard of a number, has under it. Pointers stay where they were made, so
-// a search asks under each number that the person has had.
+// Collect adds the matching pointers under one NHS number to the results. Pointers do not move when patients are
+// merged, so a search calls it for each of the patient's numbers.
 //
-// A person's pointers under one number are beside each other, so that finding them is one scan without any index: a consumer's
-// search always names the person. What may not be seen is left out by the attributes; no JSON is decoded.
+// It is a single scan that filters on the attributes, and decodes no JSON.
 func (s Search) Collect(r record.Reader, under record.Subject, before Found) (Found, error) {
 	found, err := s.pointers(r, under, before.pointers)
 	for i := len(before.pointers); i < len(found); i++ {
@@ -31,9 +30,8 @@ func (s Search) Collect(r record.Reader, under record.Subject, before Found) (Fo
 	return Found{found}, err
 }
 
-// Answer answers with what was found. links is what links to this cluster begin with, such as https://spine.example.
+// Answer sorts the results and returns the response. links is the cluster's base URL.
 func (s Search) Answer(found Found, links string) fhir.Answer {
-	// In the order of contract 2.9.
 	slices.SortFunc(found.pointers, func(a, b stored) int {
 		return cmp.Or(strings.Compare(a.category, b.category), strings.Compare(a.kind, b.kind),
 			a.created.Compare(b.created), strings.Compare(a.record.Key.Rest, b.record.Key.Rest))
@@ -41,10 +39,10 @@ func (s Search) Answer(found Found, links string) fhir.Answer {
 	return fhir.Answer{Status: 200, Body: s.bundle(found.pointers, links)}
 }
 
-// maxFoundBytes bounds the pointers of one answer, which has no pages (contract 2.9).
+// maxFoundBytes limits the size of the results, because the API has no paging.
 const maxFoundBytes = 256 * MaxBytes
 
-// pointers appends what is found under a number.
+// pointers appends the matching pointers under one number.
 func (s Search) pointers(r record.Reader, under record.Subject, found []stored) ([]stored, error) {
 	size := 0
 	for i := range found {
@@ -71,7 +69,7 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []stored) 
 	return found, nil
 }
 
-// shows reports whether the requester may see the pointer and asked for it.
+// shows reports whether the pointer matches and the requester may see it.
 func (s Search) shows(p stored) bool {
 	ods, _, _ := strings.Cut(p.organisation, ".")
 	switch {
@@ -83,8 +81,7 @@ func (s Search) shows(p stored) bool {
 	return s.custodian == "" || s.custodian == ods
 }
 
-// bundle is the searchset: with a link for consumers, with the total alone for a
-// count, and with an entry that is empty rather than absent (contract 2.9).
+// bundle encodes the searchset. A count has only the total, and only consumers get a self link.
 func (s Search) bundle(found []stored, baseURL string) []byte {
 	if s.audience == Count {
 		return fhir.Bundle{Total: len(found)}.JSON()

@@ -8,17 +8,17 @@ import (
 	"vertebra/storage/record"
 )
 
-// Audience says which of the two interfaces is asked.
+// Audience selects the rules of a search.
 type Audience uint8
 
-// The audiences. Counting is the consumer's, with rules of its own.
+// The audiences. Count is the consumer API's count operation.
 const (
 	Producer Audience = iota + 1
 	Consumer
 	Count
 )
 
-// The parameters of a search (contract 2.9).
+// The search parameters.
 const (
 	paramSubject   = "subject:identifier"
 	paramCustodian = "custodian:identifier"
@@ -31,21 +31,20 @@ const (
 	custodianPattern = `^https\:\/\/fhir\.nhs\.uk\/Id\/ods-organization-code\|(\w+)$`
 )
 
-// Search is what a search asks for.
+// Search is a parsed search request.
 type Search struct {
-	// Person is whose pointers are searched.
+	// Person is the patient's NHS number.
 	Person record.Subject
 
 	audience Audience
-	// custodian is an ODS code, "" for any.
+	// If set, custodian limits the search to one ODS code.
 	custodian string
-	// filter is the one type asked for, "" for all permitted.
+	// If set, filter limits the search to one type.
 	filter    string
 	requester Requester
 }
 
-// ParseSearch reads the parameters of a search by GET. Of a parameter that came
-// twice the last value counts, as with the public gateway.
+// ParseSearch parses the query of a GET search. As in the national service, a repeated parameter has its last value.
 func ParseSearch(a Audience, parameters map[string][]string, q Requester) (Search, error) {
 	p := &params{audience: a, values: map[string]string{}}
 	for name, values := range parameters {
@@ -56,7 +55,7 @@ func ParseSearch(a Audience, parameters map[string][]string, q Requester) (Searc
 	return p.search(q)
 }
 
-// ParseSearchBody reads the parameters of a search by POST: one JSON object.
+// ParseSearchBody parses the JSON object of a POST search.
 func ParseSearchBody(a Audience, body []byte, q Requester) (Search, error) {
 	if len(body) == 0 {
 		return Search{}, badRequest("Request body is required")
@@ -81,17 +80,17 @@ func ParseSearchBody(a Audience, body []byte, q Requester) (Search, error) {
 	return p.search(q)
 }
 
-// params are the parameters of one search.
+// params validates the parameters of one search.
 type params struct {
 	audience Audience
 	inBody   bool
 	values   map[string]string
-	// mistyped are members of a body that are no text.
+	// mistyped lists the body's fields that are not strings.
 	mistyped []string
 	issues   []*fhir.Issue
 }
 
-// known reports whether the interface has the parameter. Counting has one only.
+// known reports whether the audience supports a parameter.
 func (p *params) known(name string) bool {
 	switch name {
 	case paramSubject:
@@ -104,11 +103,11 @@ func (p *params) known(name string) bool {
 	return false
 }
 
-// search checks everything in the order of contract 2.9.
+// search validates the parameters in the same order as the national service.
 func (p *params) search(q Requester) (Search, error) {
 	number, hasSubject := p.pattern(paramSubject, numberSystem, subjectPattern, isNumeric)
 	custodian, _ := p.pattern(paramCustodian, odsSystem, custodianPattern, isWord)
-	// A filter that is not understood must not be a filter that is not there.
+	// Ignoring a malformed filter would widen the search.
 	for _, name := range [...]string{paramType, paramPage} {
 		if slices.Contains(p.mistyped, name) {
 			p.fault(name, "Input should be a valid string")
@@ -151,8 +150,7 @@ func (p *params) search(q Requester) (Search, error) {
 	return s, nil
 }
 
-// pattern reads a parameter of the form system|value. A producer's search says that
-// the number is missing later, in its own words.
+// pattern parses a system|value parameter. A producer's missing subject is reported later, with a different error.
 func (p *params) pattern(name, system, pattern string, fits func(string) bool) (value string, sent bool) {
 	if !p.known(name) {
 		return "", false
@@ -186,7 +184,7 @@ func isWord(s string) bool {
 	return s != ""
 }
 
-// fault is a parameter that cannot be read.
+// fault records an invalid parameter.
 func (p *params) fault(name, reason string) {
 	issue := newIssue(400, "invalid", CodeInvalidParameter, "Invalid query parameter ("+name+": "+reason+")", name)
 	if p.inBody {
@@ -195,9 +193,8 @@ func (p *params) fault(name, reason string) {
 	p.issues = append(p.issues, issue)
 }
 
-// badType: a type that is not permitted is answered like a system that is not. The
-// public service compares systems only, and shows a consumer any type that it asks
-// for by name.
+// badType returns the error for a type that is not permitted. The text mentions the system, because the national
+// service checks only that.
 func (p *params) badType() error {
 	text := "The provided type system does not match the allowed types for this organisation"
 	switch {

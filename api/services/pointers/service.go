@@ -47,14 +47,14 @@ func module(prefix, description string, proto service.Binding) service.Module {
 	}
 }
 
-// server is what both interfaces have.
+// server holds the code that both APIs share.
 type server struct{ env *service.Env }
 
-// serve has a call answered with what its organisation may see through its application.
+// serve identifies the requester and loads its permission before it calls the handler.
 func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	var q Requester
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
-		// Where tokens identify callers, headers that a gateway would set say nothing.
+		// A strict server does not trust gateway headers.
 		if s.env.Server.Strict() || IsExternal(header) {
 			q, err = ParseExternal(header, func() (access.Caller, error) {
 				known, err = identify()
@@ -63,7 +63,7 @@ func (s server) serve(ctx context.Context, o service.Operation, answer func(cont
 			return known, err
 		}
 		q, err = ParseRequester(header)
-		return access.Caller{Mode: access.Application, Application: q.Application, Organisation: q.ODS}, err // as the gateway has found
+		return access.Caller{Mode: access.Application, Application: q.Application, Organisation: q.ODS}, err
 	}
 	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		c.Request().OnBehalfOf(q.Organisation())
@@ -75,12 +75,11 @@ func (s server) serve(ctx context.Context, o service.Operation, answer func(cont
 	})
 }
 
-// permissionAge is how long after a change of an organisation's permission a node may go by the old one. Every node follows
-// the control group, so that no call waits for its leader.
+// permissionAge is how stale a permission may be. It lets a node read its local copy of the control group.
 const permissionAge = time.Second
 
-// permitted looks up what the requester may do. The access log has the organisation that an application names only once the
-// application is known to act for it: a refused call identifies no organisation.
+// permitted loads the requester's permission. The audit entry names the organisation only if the application is
+// permitted to act for it.
 func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Requester, error) {
 	err := s.env.Store.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
 		q, err = Permitted(r, q)
@@ -92,7 +91,7 @@ func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Req
 	return q, err
 }
 
-// find answers a search that was read without error.
+// find runs a search, or returns err if parsing it failed.
 func (s server) find(ctx context.Context, c service.Call, search Search, err error) (fhir.Answer, error) {
 	if err != nil {
 		return fhir.Answer{}, err
@@ -109,7 +108,7 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	return search.Answer(found, s.env.Server.BaseURL()), nil
 }
 
-// searchBody answers a search whose parameters are a body.
+// searchBody handles a POST search.
 func (s server) searchBody(ctx context.Context, name string, a Audience, body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
 		if err := sentJSON(c, body); err != nil {
@@ -120,8 +119,8 @@ func (s server) searchBody(ctx context.Context, name string, a Audience, body *h
 	})
 }
 
-// read reads the pointer of an id: on the view of its alias where the person is in the same slot, and otherwise on a view of
-// the person's shard. An alias that leads nowhere is put in order.
+// read follows an ID's alias and reads the pointer, in the same view if both are in one slot. It removes a dangling
+// alias.
 func (s server) read(ctx context.Context, c service.Call, id ID, rule func(record.Reader, record.Subject) (fhir.Answer, error)) (fhir.Answer, error) {
 	var person record.Subject
 	home := AliasSubject(id)
@@ -134,7 +133,7 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 		}
 		return a, err
 	}
-	var half bool // the alias is there, and has been for longer than making a pointer takes
+	var half bool // the alias exists and its hold has expired
 	var tidy alias.Procedure
 	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Answer, err error) {
 		tidy, half = Repair(r, id, s.env.Now())
@@ -148,12 +147,12 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 	}
 	var refusal *Refusal
 	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
-		_ = c.Store().RunProcedure(ctx, tidy) // what fails is tried by the next reader
+		_ = c.Store().RunProcedure(ctx, tidy) // after a failure, the next read tries again
 	}
 	return answer, err
 }
 
-// carryOut runs a procedure to its end.
+// carryOut runs a procedure and returns its response.
 func carryOut(ctx context.Context, c service.Call, p Procedure) (fhir.Answer, error) {
 	if err := c.Store().RunProcedure(ctx, p); err != nil {
 		return fhir.Answer{}, err
@@ -161,7 +160,7 @@ func carryOut(ctx context.Context, c service.Call, p Procedure) (fhir.Answer, er
 	return p.Answer()
 }
 
-// sentJSON reports, as an error, that a body is in something else. Over gRPC the body says so itself.
+// sentJSON rejects a body whose content type is not JSON. A gRPC request has the type in the body's message.
 func sentJSON(c service.Call, body *httpbody.HttpBody) error {
 	if len(body.GetData()) == 0 {
 		return nil
@@ -216,8 +215,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 	})
 }
 
-// Held implements service.Holder. Pointers are read as a consumer's search finds them: those of the types that the caller's
-// application may see on behalf of its organisation.
+// kinds describes how the locator reads and loads pointers. It reads with the permissions of a consumer's search.
 func (s *consumer) kinds() []service.Held {
 	return []service.Held{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
@@ -261,8 +259,8 @@ func (s *consumer) kinds() []service.Held {
 	}}
 }
 
-// requester is the organisation for which a locator's caller asks for pointers: the one that the call's headers name, as over
-// HTTP (contract 2.2), since applications serve many. Without one it is the caller's own.
+// requester identifies the caller of the locator. An application can serve many organisations, so the headers may name
+// one; the default is the caller's own.
 func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, error) {
 	ods, extension := c.Request().Header(headerOrganisation), c.Request().Header(headerExtension)
 	if ods == "" {

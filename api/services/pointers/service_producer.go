@@ -41,7 +41,7 @@ func (s *producer) UpsertPointer(ctx context.Context, r *vertebrav1.UpsertPointe
 	return s.place(ctx, "UpsertPointer", ParseUpsert, r.GetBody())
 }
 
-// place makes the pointer of a body.
+// place handles both kinds of create request.
 func (s *producer) place(ctx context.Context, name string, parse func([]byte, Requester) (Draft, error), body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: name, Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
 		if err := sentJSON(c, body); err != nil {

@@ -17,9 +17,8 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// service is the two interfaces over records in memory: routes, headers, rules. It
-// decides as a cluster does, and holds every mutation to one slot, which is what
-// makes it one mutation wherever shards begin and end.
+// service runs both APIs on records in memory. It requires each mutation to stay in one slot, so that it is valid for
+// any shard boundaries.
 type service struct {
 	*recordtest.Shelf
 	now    time.Time
@@ -32,7 +31,7 @@ func newService() *service {
 	return s
 }
 
-// decide takes one step.
+// decide runs one step.
 func (s *service) decide(step pointers.Step) (*record.Outcome, error) {
 	return s.Decide(step.Subject, step.Request, step.Rule)
 }
@@ -49,7 +48,6 @@ func (s *service) run(p pointers.Procedure) (fhir.Answer, error) {
 	}
 }
 
-// request is one call.
 type request struct {
 	audience     pointers.Audience
 	method, path string
@@ -57,7 +55,7 @@ type request struct {
 	body         string
 }
 
-// answer is a call's answer as a client sees it.
+// answer is a response as the client sees it.
 type answer struct {
 	status   int
 	location string
@@ -65,7 +63,7 @@ type answer struct {
 	text     string
 }
 
-// call answers a request as the edge does.
+// call handles a request as the server would.
 func (s *service) call(t failing, r request) answer {
 	t.Helper()
 	a, err := s.route(r)
@@ -186,7 +184,7 @@ func (s *service) routeType(r request, q pointers.Requester, rest, query string)
 	return search.Answer(found, "https://sandbox.api.service.nhs.uk"), nil
 }
 
-// requestID remembers requests whose id is a UUID.
+// requestID returns a nonzero ID if X-Request-Id is a UUID.
 func requestID(r request) (id record.RequestID) {
 	if sent := r.header["X-Request-Id"]; len(sent) == 36 {
 		copy(id[:], fmt.Sprintf("%.16s%x", sent, len(r.method)+len(r.path)+len(r.body)))
@@ -206,7 +204,7 @@ func (s *service) grant(t testing.TB, application, organisation string, types ..
 	s.Put(t, d)
 }
 
-// at returns the text at a dotted path of an answer, "" where there is none.
+// at returns the text at a dotted path of the response, or "".
 func (a answer) at(path string) string {
 	v := a.body
 	for part := range strings.SplitSeq(path, ".") {

@@ -6,17 +6,16 @@ import (
 	"vertebra/api/fhir"
 )
 
-// field is one member of a FHIR element.
+// field describes one field of a FHIR element.
 type field struct {
 	name string
-	// kind is an element of elements, or a primitive.
+	// kind is a key of elements, or a primitive type.
 	kind string
-	// list: the member is an array. required: it must be there, an array with an item.
+	// A required list must have at least one item.
 	list, required bool
 }
 
-// elements are the FHIR elements that a DocumentReference is made of. What is not
-// here is dropped when a pointer is stored (contract 2.5).
+// elements describes the structure of a DocumentReference. Other fields are dropped when a pointer is stored.
 var elements = map[string][]field{
 	"DocumentReference": {
 		{"resourceType", "resourceType", false, true}, {"status", "code", false, true}, {"content", "Content", true, true},
@@ -66,34 +65,32 @@ var elements = map[string][]field{
 		{"valueIdentifier", "Identifier", false, false}, {"valueReference", "Reference", false, false}},
 }
 
-// maxFaults bounds the issues of one answer: a body of a megabyte may have as many
-// faults as it has members.
+// maxFaults limits the issues in one response.
 const maxFaults = 50
 
-// fault is one thing that is wrong with a body's structure.
+// fault is a structural error in a body.
 type fault struct {
-	// rank is the place that contract 2.5 gives the rule among the others.
+	// rank determines the order in which faults are reported.
 	rank           int
 	member, reason string
 }
 
-// The ranks: what must be there, in its order, then types, then patterns.
+// Missing fields are reported first, then wrong types, then pattern mismatches.
 const (
 	rankMissing = 0
 	rankType    = 100
 	rankPattern = 200
 )
 
-// shaper checks a body against elements and keeps what they know.
+// shaper validates a body against elements, and copies the known fields.
 type shaper struct {
-	// member is the top-level member at hand, which is all that an issue names, and place
-	// where it stands among the others.
+	// member is the current top-level field, which issues name. place is its index in elements.
 	member string
 	place  int
 	faults []fault
 }
 
-// unparsed is the refusal of a body, or of a member of it.
+// unparsed returns the error for a body or field that cannot be parsed.
 func unparsed(member, reason string) *Refusal {
 	return refuse(400, "invalid", CodeNotWellFormed, "Request body could not be parsed ("+member+": "+reason+")", member)
 }
@@ -104,7 +101,7 @@ func (s *shaper) fail(rank int, reason string) {
 	}
 }
 
-// element returns what is known of an object, in the order in which it was sent.
+// element returns the known fields of an object, in their original order.
 func (s *shaper) element(v *fhir.Value, kind string, top bool) *fhir.Value {
 	kept := fhir.NewObject()
 	for place, f := range elements[kind] {
@@ -113,7 +110,7 @@ func (s *shaper) element(v *fhir.Value, kind string, top bool) *fhir.Value {
 		}
 		switch have := v.Get(f.name); {
 		case have != nil && (f.required || have.Kind != fhir.KindNull):
-			// A required null is of the wrong type; any other is as good as absent.
+			// A null is a type error in a required field, and otherwise counts as absent.
 			if child := s.value(have, f); child != nil {
 				kept.Set(f.name, child)
 			}
@@ -130,7 +127,7 @@ func (s *shaper) element(v *fhir.Value, kind string, top bool) *fhir.Value {
 	return sent
 }
 
-// value returns what is known of a member, or nil when it is wrong.
+// value validates a field and returns its known parts, or nil if it has the wrong structure.
 func (s *shaper) value(v *fhir.Value, f field) *fhir.Value {
 	if !f.list {
 		return s.item(v, f.kind)
@@ -152,7 +149,7 @@ func (s *shaper) value(v *fhir.Value, f field) *fhir.Value {
 	return kept
 }
 
-// item returns what is known of one value.
+// item is like value, for a single item.
 func (s *shaper) item(v *fhir.Value, kind string) *fhir.Value {
 	if kind == "any" {
 		if v.Kind != fhir.KindObject {
@@ -171,7 +168,6 @@ func (s *shaper) item(v *fhir.Value, kind string) *fhir.Value {
 	return s.element(v, kind, false)
 }
 
-// primitive checks a primitive value.
 func (s *shaper) primitive(v *fhir.Value, kind string) {
 	switch kind {
 	case "boolean":
@@ -189,7 +185,7 @@ func (s *shaper) primitive(v *fhir.Value, kind string) {
 	default:
 		if v.Kind != fhir.KindString {
 			rank := rankType
-			if s.member == "status" || s.member == "resourceType" { // these count with those that are missing
+			if s.member == "status" || s.member == "resourceType" { // reported with the missing fields
 				rank = rankMissing
 			}
 			s.fail(rank, "Input should be a valid string")

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// The patterns of FHIR's primitives as the answers quote them. The checks are
-// written out: they cost a tenth of the regular expressions, and Go has no
-// look-ahead for idPattern.
+// The patterns of FHIR primitives, as error messages quote them. The checks do not use regexp, which is slower and
+// lacks the lookahead that idPattern needs.
 const (
 	stringPattern   = `[ \r\n\t\S]+`
 	codePattern     = `[^\s]+(\s[^\s]+)*`
@@ -18,7 +17,7 @@ const (
 	dateTimePattern = `([0-9]([0-9]([0-9][1-9]|[1-9]0)|[1-9]00)|[1-9]000)(-(0[1-9]|1[0-2])(-(0[1-9]|[1-2][0-9]|3[0-1])(T([01][0-9]|2[0-3]):[0-5][0-9]:([0-5][0-9]|60)(\.[0-9]+)?(Z|(\+|-)((0[0-9]|1[0-3]):[0-5][0-9]|14:00)))?)?)?`
 )
 
-// primitivePattern reports whether the text fits its kind, and which pattern says so.
+// primitivePattern returns the pattern of a primitive type, and reports whether the text matches it.
 func primitivePattern(text, kind string) (pattern string, ok bool) {
 	switch kind {
 	case "pointerId":
@@ -49,7 +48,7 @@ func isElementID(s string) bool {
 	return s != "" && len(s) <= 64
 }
 
-// isCode: words with exactly one space, of whatever kind, between.
+// isCode reports whether s consists of words separated by single whitespace characters.
 func isCode(s string) bool {
 	const spaces = " \t\r\n\v\f"
 	gap := true // a space may not come first, last or twice
@@ -63,7 +62,7 @@ func isCode(s string) bool {
 	return !gap
 }
 
-// isBase64: groups of four characters of the alphabet, white space between groups.
+// isBase64 reports whether s consists of groups of four base64 characters, with optional whitespace between groups.
 func isBase64(s string) bool {
 	group, any := 0, false
 	for i := range len(s) {
@@ -84,10 +83,10 @@ func isInstant(s string) bool {
 		return false
 	}
 	if _, err := time.Parse("2006-01-02T15:04:05Z07:00", s); err != nil {
-		const at = len("2006-01-02T15:04:") // FHIR has a second 60, Go has none
+		const at = len("2006-01-02T15:04:") // FHIR allows leap seconds, but time.Parse does not
 		return s[at:at+2] == "60" && isInstant(s[:at]+"59"+s[at+2:])
 	}
-	// Go also takes the year 0, an hour of one digit, and offsets that nobody has.
+	// Unlike FHIR, time.Parse accepts the year 0, one-digit hours and offsets over 14 hours.
 	offset := strings.TrimLeft(s[len("2006-01-02T15:04:05"):], ".0123456789")
 	return s[:4] != "0000" && s[len("2006-01-02T15")] == ':' && (offset == "Z" || offset[1:] <= "14:00")
 }

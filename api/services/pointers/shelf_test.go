@@ -17,7 +17,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// sharedCase is one case of the shared cases' file.
+// sharedCase is one of the external conformance cases.
 type sharedCase struct {
 	ID, Name, API string
 	Seed          struct {
@@ -52,7 +52,7 @@ type sharedAnswer struct {
 	Length   map[string]int
 }
 
-// TestSharedCases runs the cases beside the repository through the rules.
+// TestSharedCases runs the external conformance cases, if they are available.
 func TestSharedCases(t *testing.T) {
 	text, err := os.ReadFile(testenv.External(t, "cases", "demographics-and-pointers.json"))
 	if err != nil {
@@ -135,7 +135,7 @@ func (e sharedAnswer) check(t *testing.T, a answer) {
 	}
 }
 
-// matches compares as the cases' runner does, with those of its matchers that are used.
+// matches implements the matchers that those cases use.
 func matches(have string, want any) bool {
 	switch w := want.(type) {
 	case string:
@@ -156,8 +156,7 @@ func matches(have string, want any) bool {
 	return reflect.DeepEqual(value, want)
 }
 
-// TestSharedExamples stores the sample pointers beside the repository and reads them
-// back key for key.
+// TestSharedExamples stores the external sample pointers and compares what it reads back.
 func TestSharedExamples(t *testing.T) {
 	folder := testenv.External(t, "examples", "demographics-and-pointers", "nrl", "documentreference")
 	for file, organisation := range map[string]string{
@@ -177,7 +176,7 @@ func TestSharedExamples(t *testing.T) {
 		}
 		got := s.call(t, producing(organisation, "GET", "/DocumentReference/"+url.PathEscape(id), ""))
 		want := parse(t, string(body))
-		for _, set := range []string{"date", "meta"} { // what the server sets
+		for _, set := range []string{"date", "meta"} { // set by the server
 			got.body.Delete(set)
 			want.Delete(set)
 		}

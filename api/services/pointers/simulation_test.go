@@ -16,35 +16,32 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// TestNeverTwoPointersOfOneID runs two or three clients on one id that the client
-// chose, step by step in any order: they upsert it about several people, delete it,
-// supersede it. Between any two steps a client may crash, wait, or hear that the
-// outcome of a step is unknown; what it proposed then may still be applied, at any
-// later time, or never. After every single mutation there is at most one pointer of
-// the id, and the alias leads to it; every answer is true of some moment of its call;
-// and in the end whoever uses the id next finds it in order.
+// TestNeverTwoPointersOfOneID interleaves the steps of clients that create, delete and supersede one ID for several
+// patients. Between steps a client may crash, wait or lose an outcome, and a lost proposal may be applied later.
+//
+// After each mutation the ID must have at most one pointer, which its alias leads to. Each response must have been true
+// at some moment during its request, and the ID must be usable at the end.
 func TestNeverTwoPointersOfOneID(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { newSimulation(t).run() })
 }
 
-// simulation is one id, the clients that use it and everything that is under way.
+// simulation holds one ID, its clients and their proposals in flight.
 type simulation struct {
 	*rapid.T
 	*service
 	id      pointers.ID
 	clients []*client
-	// limbo holds proposals whose clients do not know what became of them.
+	// limbo holds the proposals whose outcome is unknown to their clients.
 	limbo []record.Mutation
-	// rough: somebody crashed or did not know.
+	// rough is set once a client has crashed or lost an outcome.
 	rough bool
-	// existed and missing are when the pointer was last there, and last not, as a count of
-	// the actions so far.
+	// action counts the actions. existed and missing are the last ones at which the pointer was present and absent.
 	action, existed, missing int
 	// made counts the pointers that each request made.
 	made map[record.RequestID]int
 }
 
-// client is a call in progress.
+// client is a request in progress.
 type client struct {
 	name, person string
 	request      record.RequestID
@@ -59,7 +56,7 @@ func newSimulation(t *rapid.T) *simulation {
 	s := &simulation{T: t, service: newService(), made: map[record.RequestID]int{}}
 	s.random = rand.NewChaCha8([32]byte{byte(rapid.IntRange(0, 255).Draw(t, "seed"))})
 	s.id = "Y05868-chosen"
-	if rapid.Bool().Draw(t, "at home") { // the id's slot is that of one of the people
+	if rapid.Bool().Draw(t, "at home") { // the ID is in a patient's slot
 		id, err := pointers.NewID(s.random, "Y05868", ada)
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +92,7 @@ func (s *simulation) run() {
 	s.repair()
 }
 
-// arrive begins a call.
+// arrive starts a request.
 func (s *simulation) arrive(c *client) {
 	requester := pointers.Requester{ODS: "Y05868", Types: pointers.KnownTypes()}
 	id, relatesTo := string(s.id), ""
@@ -124,7 +121,7 @@ func (s *simulation) arrive(c *client) {
 	s.clients = append(s.clients, c)
 }
 
-// act is one thing that happens.
+// act performs one random action.
 func (s *simulation) act() {
 	s.look()
 	if len(s.limbo) > 0 && rapid.IntRange(0, 3).Draw(s.T, "limbo") == 0 {
@@ -167,16 +164,14 @@ func (s *simulation) act() {
 	}
 }
 
-// retry begins a call again with the same request id, as a client does that had no
-// answer.
+// retry repeats a request with the same request ID.
 func (s *simulation) retry(c *client) {
 	if c.request != (record.RequestID{}) && len(s.clients) < 8 {
 		s.arrive(&client{name: c.name, person: c.person, request: c.request})
 	}
 }
 
-// tidy: when nobody crashed, nothing is left of an id but its pointer and the alias of
-// that, or neither.
+// tidy checks that a run without failures leaves no dangling alias.
 func (s *simulation) tidy() {
 	_, left := s.Records[record.Key{Subject: pointers.AliasSubject(s.id), Table: record.Aliases}]
 	ended := !slices.ContainsFunc(s.clients, func(c *client) bool { return !c.ended })
@@ -185,7 +180,7 @@ func (s *simulation) tidy() {
 	}
 }
 
-// decide takes a step and looks at what it left.
+// decide runs a step and checks the invariant.
 func (s *simulation) decide(step pointers.Step) (*record.Outcome, error) {
 	before := s.pointers()
 	replay, err := s.service.decide(step)
@@ -193,8 +188,7 @@ func (s *simulation) decide(step pointers.Step) (*record.Outcome, error) {
 	return replay, err
 }
 
-// land applies a proposal that was under way, if its conditions still hold and it was
-// not applied before.
+// land applies a delayed proposal, if its preconditions hold and it is not a duplicate.
 func (s *simulation) land(n int) {
 	m := s.limbo[n]
 	s.limbo = slices.Delete(slices.Clone(s.limbo), n, n+1)
@@ -208,7 +202,7 @@ func (s *simulation) land(n int) {
 	s.note(m.Request, before)
 }
 
-// pointers lists whom the id's pointers are about.
+// pointers lists the patients that have a pointer with the ID.
 func (s *simulation) pointers() (people []record.Subject) {
 	for key := range s.Records {
 		if key.Table == record.Pointers && key.Rest == string(s.id) {
@@ -218,7 +212,7 @@ func (s *simulation) pointers() (people []record.Subject) {
 	return people
 }
 
-// note counts what was made and checks the invariant.
+// note counts created pointers and checks the invariant.
 func (s *simulation) note(request record.RequestID, before []record.Subject) {
 	after := s.pointers()
 	if len(before) == 0 && len(after) > 0 && !request.IsZero() {
@@ -246,7 +240,7 @@ func (s *simulation) look() {
 	}
 }
 
-// judge holds an answer to what was true during its call.
+// judge checks that a response was true at some moment during its request.
 func (s *simulation) judge(c *client) {
 	_, err := c.procedure.Answer()
 	answered := "done"
@@ -263,7 +257,7 @@ func (s *simulation) judge(c *client) {
 		s.Fatalf("%s: %v", c.name, err)
 	}
 	begun := c.begun
-	for _, earlier := range s.clients { // an answer that is repeated was true then
+	for _, earlier := range s.clients { // a retry may reflect the first attempt
 		if c.request != (record.RequestID{}) && earlier.request == c.request {
 			begun = min(begun, earlier.begun)
 		}
@@ -278,15 +272,14 @@ func (s *simulation) judge(c *client) {
 	case "delete NO_RECORD_FOUND", "supersede The relatesTo target document does not exist":
 		good = missing
 	case "supersede done", "supersede The relatesTo target document NHS number does not match the NHS number in the request":
-		good = true // whether it replaced one is looked at by TestSupersede
+		good = true // covered by TestSupersede
 	}
 	if !good {
 		s.Fatalf("%s answered %q: existed %t, missing %t during the call", c.name, answered, existed, missing)
 	}
 }
 
-// repair uses the id again, when everything that was under way has ended: it is there
-// exactly once then, whatever was left behind, and can be deleted without a trace.
+// repair checks that, once all requests have ended, the ID can be created and then deleted completely.
 func (s *simulation) repair() {
 	s.now = s.now.Add(alias.Hold + time.Second)
 	before := len(s.pointers())

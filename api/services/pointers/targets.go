@@ -9,8 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// unknownTargetError asks for a look elsewhere: the person has no such pointer, and
-// which of two things the client is told depends on whether somebody else has.
+// unknownTargetError means that the patient lacks a target. The placement must look it up, because the client's error
+// depends on whether another patient has it.
 type unknownTargetError struct{ id ID }
 
 // Error implements error.
@@ -18,16 +18,15 @@ func (*unknownTargetError) Error() string { return "pointers: target is not this
 
 // targets are the pointers that a draft replaces.
 type targets struct {
-	// replaced are those of the person, each once.
+	// replaced lists the patient's pointers to delete, without duplicates.
 	replaced []stored
-	// elsewhere are ids that the person has no pointer of, where that is no fault.
+	// elsewhere lists the targets that the patient lacks, if the requester may ignore that.
 	elsewhere []ID
-	// any: there is an entry that replaces.
+	// any is set if some entry has the code "replaces".
 	any bool
 }
 
-// targets checks relatesTo, entry by entry (contract 2.7). known says of ids that
-// the person has no pointer of whether another person has one.
+// targets validates relatesTo. known records which of the missing targets another patient has.
 func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targets, err error) {
 	for i, related := range d.relations {
 		id := ID(related.target)
@@ -37,7 +36,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		}
 		t.any = t.any || related.code == "replaces"
 		if _, valid := ParseID(related.target); !valid {
-			continue // no pointer has such an id, and no key room for it
+			continue // a malformed ID has no pointer
 		}
 		switch {
 		case related.code != "replaces":
@@ -50,7 +49,6 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 	return t, nil
 }
 
-// result is what the draft's placement is answered with.
 func (t targets) result() result {
 	if t.any {
 		return superseded
@@ -58,7 +56,7 @@ func (t targets) result() result {
 	return created
 }
 
-// target checks one entry.
+// target validates one entry of relatesTo, and returns its pointer.
 func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[ID]bool) (p stored, found bool, err error) {
 	switch {
 	case id == "":
@@ -88,8 +86,7 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 	return p, true, nil
 }
 
-// remove adds to a mutation that a pointer is deleted, which the mutation says to have
-// read: with its alias, where that is in the same slot.
+// remove deletes a pointer, and its alias if that is in the same slot.
 func remove(tx *txn.Tx, p stored) error {
 	id := ID(p.record.Key.Rest)
 	tx.Delete(p.record.Key)

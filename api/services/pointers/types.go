@@ -6,15 +6,14 @@ const (
 	nicip  = "https://nicip.nhs.uk"
 )
 
-// PointerType is a kind of record that pointers may lead to, with the category
-// that it belongs to (contract 2.5).
+// PointerType is a kind of record that a pointer can refer to.
 type PointerType struct {
 	System, Code, Display string
 	// Category is a SNOMED code.
 	Category string
 }
 
-// Key is the type as permissions and parameters name it: system|code.
+// Key returns the type as system|code, the form used in permissions and searches.
 func (t PointerType) Key() string { return t.System + "|" + t.Code }
 
 // The categories.
@@ -27,7 +26,6 @@ const (
 	recordArtifact      = "419891008"
 )
 
-// knownTypes is the table of contract 2.5.
 var knownTypes = []PointerType{
 	{snomed, "736253002", "Mental health crisis plan", carePlan},
 	{snomed, "887701000000100", "Emergency health care plan", carePlan},
@@ -56,7 +54,7 @@ func KnownTypes() []string {
 	return keys
 }
 
-// categoryDisplay is what a category is called, or "" for a code that is none.
+// categoryDisplay returns the display text of a category, or "" if the code is unknown.
 func categoryDisplay(code string) string {
 	switch code {
 	case carePlan:

@@ -9,8 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Update replaces a pointer's content. It is a Procedure: the alias says whom the
-// pointer is about, then one decision is taken on that person.
+// Update is the Procedure that replaces a pointer's content. It reads the alias, then updates the patient's shard.
 type Update struct {
 	ending
 	draft   Draft
@@ -19,8 +18,7 @@ type Update struct {
 	person  record.Subject
 }
 
-// NewUpdate returns the procedure that updates a pointer as the draft says; now is
-// the time of the call.
+// NewUpdate returns the procedure that replaces a pointer with the draft.
 func NewUpdate(d Draft, request record.RequestID, now time.Time) *Update {
 	return &Update{draft: d, request: request, begun: now}
 }
@@ -53,11 +51,10 @@ func (u *Update) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// immutable are the members that an update may not change, in the order in which
-// they are looked at (contract 2.8).
+// immutable lists the fields that an update may not change, in the order in which they are checked.
 var immutable = []string{"masterIdentifier", "id", "identifier", "status", "type", "subject", "custodian", "relatesTo", "author"}
 
-// withoutText is a reference by what it refers to alone.
+// withoutText returns only the identifying fields of a reference.
 func withoutText(reference *fhir.Value) *fhir.Value {
 	only := func(v *fhir.Value, names ...string) *fhir.Value {
 		kept := fhir.NewObject()
@@ -73,7 +70,7 @@ func withoutText(reference *fhir.Value) *fhir.Value {
 	return bare
 }
 
-// replace is the rule of an update. The date stays what it was.
+// replace overwrites the pointer, preserving its date.
 func (u *Update) replace(tx *txn.Tx) (err error) {
 	old, found, err := load(tx, u.person, u.draft.ID)
 	switch {
@@ -87,7 +84,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 		return fmt.Errorf("%w: %w", txn.ErrCorrupt, err)
 	}
 	if subject := document.Get("subject"); fhir.Equal(withoutText(subject), u.draft.document.Get("subject")) {
-		u.draft.document.Set("subject", subject) // as its producer reads it whose patient's details are concealed
+		u.draft.document.Set("subject", subject) // the client sent back a redacted subject
 	}
 	for _, name := range immutable {
 		if !fhir.Equal(document.Get(name), u.draft.document.Get(name)) {

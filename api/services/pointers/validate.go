@@ -8,7 +8,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// The systems of identifiers and codes (contract 2.5).
+// The systems of identifiers and codes.
 const (
 	odsSystem       = "https://fhir.nhs.uk/Id/ods-organization-code"
 	numberSystem    = "https://fhir.nhs.uk/Id/nhs-number"
@@ -18,8 +18,7 @@ const (
 	categorySet     = "https://fhir.nhs.uk/England/CodeSystem/England-NRLRecordCategory"
 )
 
-// validator collects what is wrong with a pointer, rule after rule, in the order of
-// contract 2.5.
+// validator collects a pointer's issues, in the same order as the national service.
 type validator struct {
 	document *fhir.Value
 	issues   []*fhir.Issue
@@ -40,13 +39,12 @@ func (v *validator) refusal() error {
 // identifier is reported alone, because the other rules depend on them.
 func checkBusinessRules(document *fhir.Value) error {
 	v := &validator{document: document}
-	// Rule 1. An empty list is as missing as none.
+	// An empty list counts as missing.
 	for _, name := range [...]string{"custodian", "id", "type", "status", "subject", "category"} {
 		if have := document.Get(name); have == nil || have.Kind == fhir.KindArray && len(have.Items) == 0 {
 			v.add("required", CodeInvalidResource, "The required field '"+name+"' is missing", name)
 		}
 	}
-	// The first part of rule 3.
 	for _, r := range [...]struct{ name, title string }{{"custodian", "Custodian"}, {"subject", "Subject"}} {
 		if len(v.issues) == 0 && document.Get(r.name).Get("identifier") == nil {
 			v.add("required", CodeInvalidResource, r.title+" must have an identifier", r.name+".identifier")
@@ -68,12 +66,12 @@ func checkBusinessRules(document *fhir.Value) error {
 	v.category()
 	v.stability()
 	if len(v.issues) == 0 {
-		v.stored() // where the public service would have answered with something else, so does this one
+		v.stored() // last, so that the national service's errors take precedence
 	}
 	return v.refusal()
 }
 
-// relatesTo is rule 4.
+// relatesTo checks each relation's code, and that a replacement has a target.
 func (v *validator) relatesTo() {
 	for i, related := range v.document.Get("relatesTo").List() {
 		code, at := related.Get("code"), fmt.Sprintf("relatesTo[%d]", i)
@@ -93,7 +91,7 @@ func targetOf(related *fhir.Value) string {
 	return related.Get("target").Get("identifier").Get("value").Str()
 }
 
-// asid is rule 5: the system that serves a document over the Spine's proxy is named.
+// asid checks the ASID in context.related, which a document behind the Spine Secure Proxy must have.
 func (v *validator) asid() {
 	related := v.document.Get("context").Get("related")
 	var places []int
@@ -139,7 +137,7 @@ func isDigits(s string, n int) bool {
 	return len(s) == n
 }
 
-// category is rule 6. What stands behind a failure cannot be judged.
+// category checks that there is exactly one known category. It stops at the first failure.
 func (v *validator) category() {
 	list := v.document.Get("category").List()
 	codings := list[0].Get("coding").List()
@@ -166,8 +164,8 @@ func (v *validator) category() {
 	}
 }
 
-// stability is rule 7: it is asked for where the first content has an extension, and
-// of every content then; the first failure ends it.
+// stability requires the content stability extension on all contents if the first has an extension. It stops at the
+// first failure.
 func (v *validator) stability() {
 	contents := v.document.Get("content").List()
 	if len(contents[0].Get("extension").List()) == 0 {
@@ -211,8 +209,7 @@ func (v *validator) stability() {
 	}
 }
 
-// stored are the rules that the public service does not have and answers 500 for
-// (contract 2.5, reference bugs): without them a pointer could not be stored.
+// stored checks the fields that are needed to store a pointer. The national service returns 500 for these faults.
 func (v *validator) stored() {
 	if _, ok := fhir.ParseNumber(v.document.Get("subject").Get("identifier").Get("value").Str()); !ok {
 		v.add("invalid", CodeInvalidNHSNumber, "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value")

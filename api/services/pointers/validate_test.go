@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// TestStructure is the first half of contract 2.5.
 func TestStructure(t *testing.T) {
 	s := newService()
 	parsed := func(member, reason string) expect {
@@ -60,7 +59,6 @@ func TestStructure(t *testing.T) {
 	}
 }
 
-// TestValidation is the second half of contract 2.5, paragraph by paragraph.
 func TestValidation(t *testing.T) {
 	s := newService()
 	ods, number := "https://fhir.nhs.uk/Id/ods-organization-code", "https://fhir.nhs.uk/Id/nhs-number"

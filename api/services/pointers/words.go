@@ -4,8 +4,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// InOwnWords says an issue of the edge as this service says things: in its catalogue,
-// with the status and the diagnostics as they are.
+// InOwnWords translates a server error to the record locator's codes, preserving its status.
 func InOwnWords(i *fhir.Issue) *Refusal {
 	switch {
 	case i.Status == 503 || i.Status == 504:
@@ -22,23 +21,22 @@ func InOwnWords(i *fhir.Issue) *Refusal {
 	return refuse(i.Status, i.Type, CodeBadRequest, i.Diagnostics)
 }
 
-// UnknownPath: the service has no such path.
+// UnknownPath returns the 404 error for a path that has no route.
 func UnknownPath() *Refusal {
 	return refuse(404, "not-found", CodeBadRequest, "The requested path is not available")
 }
 
-// MethodNotAllowed: the path is the service's, the method is not. The answer carries Allow.
+// MethodNotAllowed returns the 405 error for an unsupported method.
 func MethodNotAllowed() *Refusal {
 	return refuse(405, "not-supported", CodeBadRequest, "The request method is not supported by this path")
 }
 
-// UnsupportedType refuses a body that is not JSON (contract 2.2).
+// UnsupportedType returns the 415 error for a body that is not JSON.
 func UnsupportedType() *Refusal {
 	return refuse(415, "not-supported", CodeBadRequest, "The content type must be application/fhir+json")
 }
 
-// CheckContentType reports, as an error, that a body is not JSON. A body that does not
-// say what it is in is read as JSON.
+// CheckContentType rejects a content type other than JSON. An empty one is accepted.
 func CheckContentType(header string) error {
 	if header == "" {
 		return nil

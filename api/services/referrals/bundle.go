@@ -9,7 +9,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// derivedID is a UUID that follows from its parts, so that a retry is answered with the same.
+// derivedID derives a UUID from its arguments, so that a retry gets the same ID.
 func derivedID(parts ...string) string {
 	id := uuid.NewSHA1(uuid.NameSpaceURL, []byte(strings.Join(parts, "\x00")))
 	id[6] = id[6]&0x0f | 0x40 // clients check for version 4
@@ -26,7 +26,7 @@ func concept(codings ...*fhir.Value) *fhir.Value {
 	return fhir.Object("coding", fhir.Array(codings...))
 }
 
-// optional is a text that is left out of an object where it is empty.
+// optional returns nil for an empty text, which fhir.Object omits.
 func optional(text string) *fhir.Value {
 	if text == "" {
 		return nil
@@ -34,7 +34,7 @@ func optional(text string) *fhir.Value {
 	return fhir.NewString(text)
 }
 
-// stamp gives a resource its id and members of its meta, in front of all but its type.
+// stamp returns a shallow copy of a resource with the given ID and meta fields, placed after resourceType.
 func stamp(resource *fhir.Value, id string, meta *fhir.Value) *fhir.Value {
 	if sent := resource.Get("meta"); sent != nil {
 		for _, p := range sent.Properties {
@@ -59,13 +59,13 @@ func (s *server) url(path string, query url.Values) string {
 	return s.env.Server.BaseURL() + prefix + "/" + path
 }
 
-// searchset is the answer to a search.
+// searchset holds the results of a search.
 type searchset struct {
 	kind    string
 	query   url.Values
 	total   int
 	matches []*fhir.Value
-	// includes come behind the matches, and next is the query of the next page.
+	// includes follow the matches. If set, next is the query of the next page.
 	includes []*fhir.Value
 	next     url.Values
 }
@@ -87,15 +87,15 @@ func (s *server) found(set searchset) fhir.Answer {
 	return fhir.Answer{Status: 200, Body: bundle.JSON()}
 }
 
-// envelope is what the header of a message that is made here says.
+// envelope holds the header fields of a message that the server generates.
 type envelope struct {
 	id, event, reason string
 	from, to          party
-	// answers is the id of the Bundle that the message answers; "" for none.
+	// If set, answers is the ID of the Bundle that the message responds to.
 	answers string
 }
 
-// message is a Bundle of that header, its focus, and further resources. Each has a UUID as its id.
+// message returns a message Bundle whose focus is the first resource. Each resource's ID must be a UUID.
 func (e envelope) message(at string, resources ...*fhir.Value) *fhir.Value {
 	header := fhir.Object("resourceType", "MessageHeader", "id", derivedID(e.id, "header"), "eventCoding", coding(eventSystem, e.event),
 		"destination", fhir.Array(fhir.Object("endpoint", e.to.endpoint())), "source", fhir.Object("endpoint", e.from.endpoint()),

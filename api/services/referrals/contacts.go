@@ -17,29 +17,29 @@ import (
 	"vertebra/storage/record"
 )
 
-// Bounds of the notes of where a person has sought help (contract 8).
+// Limits of a patient's recent encounters.
 const (
 	contactsShown = 96 * time.Hour
 	contactsKept  = 30 * 24 * time.Hour
 	maxContacts   = 100
-	// contactAhead is how far in the future a contact may begin: clients have clocks and time zones of their own.
+	// contactAhead is how far in the future an encounter may start, to allow for clients' clocks and time zones.
 	contactAhead = 24 * time.Hour
 )
 
-// contact is one time that a person has sought help.
+// contact is the stored summary of an Encounter.
 type contact struct {
 	ID     string      `json:"id"`
 	Time   time.Time   `json:"time"`
 	Status string      `json:"status"`
 	Class  fhir.Coding `json:"class"`
-	// Service, Organisation and Name say where.
+	// Service, Organisation and Name identify the provider.
 	Service      string `json:"service"`
 	Organisation string `json:"organisation"`
 	Name         string `json:"name,omitempty"`
 	UseCase      string `json:"useCase,omitempty"`
 }
 
-// classOf is the class of an Encounter, which FHIR requires.
+// classOf returns the class of an Encounter, or UNK, because FHIR requires one.
 func classOf(encounter *fhir.Value) *fhir.Value {
 	class := encounter.Get("class")
 	if class.Get("code").Str() == "" {
@@ -48,7 +48,7 @@ func classOf(encounter *fhir.Value) *fhir.Value {
 	return fhir.Object("system", optional(fhir.Shortened(class.Get("system").Str())), "code", fhir.Shortened(class.Get("code").Str()))
 }
 
-// contactAt is the contact that an Encounter at a service tells of. Without a usable start it is now.
+// contactAt summarises an Encounter at a service. Its time is now unless the Encounter has a valid start.
 func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.Time) contact {
 	class := classOf(encounter)
 	c := contact{ID: id, Time: now, Status: encounter.Get("status").Str(), Class: fhir.Coding{System: class.Get("system").Str(), Code: class.Get("code").Str()},
@@ -59,7 +59,7 @@ func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.
 	return c
 }
 
-// keepContacts adds to a mutation that its person has these contacts more, and loses those that are too old or too many.
+// keepContacts adds encounters for the transaction's patient, and drops those beyond the age and count limits.
 func keepContacts(tx *txn.Tx, now time.Time, more ...contact) error {
 	key := contactTable.Key(tx.Subject(), "")
 	all, version, err := contactTable.Get(tx, key)
@@ -78,12 +78,12 @@ func keepContacts(tx *txn.Tx, now time.Time, more ...contact) error {
 	return nil
 }
 
-// trimContacts is the timer of a person's contacts.
+// trimContacts is the timer that drops expired encounters.
 func trimContacts(tx *txn.Tx, key record.Key, now time.Time) error {
 	return keepContacts(tx, now)
 }
 
-// resource is the contact as an Encounter. Without place it does not say where.
+// resource returns the contact as an Encounter, which names the provider only if place is set.
 func (c contact) resource(n fhir.Number, place bool) *fhir.Value {
 	encounter := fhir.Object("resourceType", "Encounter", "id", c.ID, "status", c.Status, "class", fhir.Object("system", optional(c.Class.System), "code", c.Class.Code),
 		"subject", fhir.Object("identifier", identifier(people.NumberSystem, string(n))), "period", fhir.Object("start", timestamp(c.Time)))
@@ -97,7 +97,7 @@ func (c contact) resource(n fhir.Number, place bool) *fhir.Value {
 	return encounter
 }
 
-// providing returns the caller's own service. Contacts are for organisations that have one.
+// providing returns the caller's own service, and rejects an organisation that has none.
 func (c *call) providing(ctx context.Context) (provider, error) {
 	own, err := c.ownProvider(ctx)
 	if err == nil && own.resource == nil {
@@ -142,7 +142,8 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 	})
 }
 
-// SearchEncounters implements vertebrav1.ReferralsServer. Of a restricted person it says when, and where only to the organisation that was asked for help.
+// SearchEncounters implements vertebrav1.ReferralsServer. For a restricted patient, it names the provider only of the
+// caller's own encounters.
 func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncountersRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, operation{name: "SearchEncounters"}, func(ctx context.Context, c *call) (fhir.Answer, error) {
 		sent := parameters(service.Parameters(r))

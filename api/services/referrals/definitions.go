@@ -12,7 +12,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// The events of messages (contract 4).
+// The event codes of messages.
 const (
 	referralRequest  = "servicerequest-request"
 	referralResponse = "servicerequest-response"

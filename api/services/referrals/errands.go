@@ -24,7 +24,7 @@ type errand struct {
 	Purge bool `json:"purge,omitempty"`
 }
 
-// add adds the errand to a mutation. The same errand twice is one, so it has no condition.
+// add schedules the task. Tasks are idempotent, so it overwrites one of the same name without a precondition.
 func (e errand) add(tx *txn.Tx, person record.Subject, name string, at time.Time) {
 	taskTable.BlindPut(tx, taskTable.Key(person, name), uint64(at.UnixMicro()), e, record.Due(at))
 }
@@ -50,7 +50,7 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 			})
 		} else {
 			var numbers []fhir.Number
-			dead := false // the death may have been taken back
+			dead := false // the death may have been withdrawn
 			err = s.env.Store.Within(0).Each(ctx, fhir.Number(key.Subject), func(r record.Reader, holder people.Holder) error {
 				patient, _, err := r.Get(people.Key(holder.Number))
 				numbers, dead = append(numbers, holder.Number), dead || holder.Into == "" && people.DeathOf(patient.Body).Dead
@@ -72,7 +72,8 @@ func (s *server) errandDue(r record.Reader, key record.Key, now time.Time) (serv
 	}, err
 }
 
-// endAtDeath is service.OldService.Follow: the mutation that records a death ends the person's referrals and bookings (contract 7).
+// endAtDeath is the OnMutation hook. It ends a patient's referrals and bookings in the transaction that records their
+// death. A follow-up task ends those under merged numbers.
 func (n Node) endAtDeath(tx *txn.Tx, now time.Time) error {
 	writes := tx.Pending().Writes
 	i := slices.IndexFunc(writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
@@ -90,7 +91,7 @@ func (n Node) endAtDeath(tx *txn.Tx, now time.Time) error {
 	return n.endAll(tx, person, now)
 }
 
-// endAll adds to a mutation that the open referrals under a number are revoked, and the bookings to come cancelled.
+// endAll revokes the open referrals and cancels the future bookings under one NHS number.
 func (n Node) endAll(tx *txn.Tx, person record.Subject, now time.Time) error {
 	all, err := guardedStates(tx, person)
 	if err != nil {

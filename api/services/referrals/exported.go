@@ -5,7 +5,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Exported declares that exports have referrals and bookings, with their current status.
+// Exported describes how bulk exports read referrals and bookings.
 func Exported() service.Exported {
 	return service.Exported{Table: record.Referrals, Types: []string{referral, appointment},
 		Resources: func(r record.Reader, rec record.Record) ([]service.Resource, error) {

@@ -15,7 +15,7 @@ import (
 
 var testNow = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// accepted reports whether there is no error, and fails for one that is no refusal of the client's request.
+// accepted reports whether err is nil, and fails the test for anything but a client error.
 func accepted(t *testing.T, err error) bool {
 	t.Helper()
 	if issue := new(fhir.Issue); err != nil && (!errors.As(err, &issue) || issue.Status/100 != 4) {
@@ -24,7 +24,7 @@ func accepted(t *testing.T, err error) bool {
 	return err == nil
 }
 
-// FuzzReferralBodies gives a body to every parser. What one accepts can be planned, stored and read again.
+// FuzzReferralBodies passes a body to every parser. An accepted body must survive planning, storing and reading.
 func FuzzReferralBodies(f *testing.F) {
 	message, err := os.ReadFile("testdata/referral.json")
 	if err != nil {

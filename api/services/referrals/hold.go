@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// holdTime is how long a request has to make its booking, and holdWait how long others wait for that (contract 9).
+	// holdTime is how long a request may hold a slot. holdWait is how long other requests wait for it.
 	holdTime = time.Minute
 	holdWait = 2 * time.Second
-	// refusalKept is longer than any proposal is under way.
+	// refusalKept is the lifetime of a fence. No proposal stays in flight that long.
 	refusalKept = 24 * time.Hour
-	// retryAfter is when a task is tried again that could not reach another shard.
+	// retryAfter is the delay before a task is retried that could not reach another shard.
 	retryAfter = 2 * time.Second
 )
 
-// errHeld: the slot is held for another request.
+// errHeld means that another request holds the slot.
 var errHeld = errors.New("referrals: the slot is held")
 
-// slot is a stored Slot. All but the record is in its attributes. DESIGN.md says how it is booked.
+// slot is a stored Slot, whose times and holder are in the record's attributes. DESIGN.md describes booking.
 type slot struct {
 	record     record.Record
 	Start, End time.Time
@@ -34,19 +34,20 @@ type slot struct {
 	Holder *holder
 }
 
-// holder is the booking that has a slot, or is about to.
+// holder identifies the booking that occupies or holds a slot.
 type holder struct {
 	Person, Appointment string
-	// Until is when a hold is settled; zero once the slot is busy.
+	// Until is when the hold expires. It is zero once the slot is booked.
 	Until time.Time
 	// Request lets a retry continue the hold.
 	Request record.RequestID
 }
 
-// slotFormat is the first byte of a slot's attributes; on disk. They are binary since a search reads those of every slot in its range.
+// slotFormat is the first byte of a slot's stored attributes. They are binary, because a search decodes them for every
+// slot in its range.
 const slotFormat = 1
 
-// write is the slot's next version.
+// write returns the write that stores the slot's next version.
 func (s slot) write() record.Write {
 	b := binary.AppendVarint(binary.AppendVarint([]byte{slotFormat}, s.Start.UnixMicro()), s.End.UnixMicro())
 	next := s.End.Add(slotKept)
@@ -76,7 +77,7 @@ func decodeSlot(rec record.Record) (slot, error) {
 	return s, nil
 }
 
-// loadSlot reads a slot, and makes a mutation conditional on it. One that is absent has version 0.
+// loadSlot reads a slot. An absent slot has version 0.
 func loadSlot(r record.Reader, key record.Key) (slot, error) {
 	if !fhir.IsUUID(key.Rest) {
 		return slot{}, nil
@@ -99,8 +100,8 @@ func (s slot) resource() (*fhir.Value, error) {
 	return resource, nil
 }
 
-// hold holds the slot of a new booking, and returns the id that the booking has to have: that of an earlier try of
-// the same request, if that one holds the slot or has it.
+// hold reserves the slot of a new booking, and returns the ID that the booking must use. If an earlier attempt of the
+// same request has the slot, that is the earlier attempt's ID.
 func (s *server) hold(ctx context.Context, c *call, booking state) (id string, err error) {
 	key := slotKey(booking.Receiver, booking.Slot)
 	rule := func(tx *txn.Tx) error {
@@ -128,7 +129,8 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 	}
 	began := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		// A look comes first. Decisions about one slot queue, and those who cannot have it would hold up the one who has.
+		// Try on a view first. Transactions on a slot are queued, so those of waiting requests would delay the
+		// holder's.
 		err := c.current(ctx, key.Subject, func(r record.Reader) error {
 			_, err := txn.Run(r, key.Subject, rule)
 			return err
@@ -145,7 +147,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 	}
 }
 
-// endHold is the rule that makes a slot busy, or frees it, if a booking still has it. It changes nothing otherwise.
+// endHold returns the transaction that books or frees a slot. It does nothing unless the appointment has the slot.
 func endHold(key record.Key, appointment string, booked bool) txn.Func {
 	return func(tx *txn.Tx) error {
 		one, err := loadSlot(tx, key)
@@ -166,7 +168,8 @@ func refusalKey(person record.Subject, appointment string) record.Key {
 	return record.Key{Subject: person, Table: record.BookingRefusals, Rest: appointment}
 }
 
-// settle reports whether a booking has its slot. Where it has not been made, it never will be from then on.
+// settle reports whether a booking occupies its slot. If the booking does not exist, settle writes a fence that
+// prevents its creation.
 func (s *server) settle(ctx context.Context, person record.Subject, appointment string) (booked bool, err error) {
 	now := s.env.Now()
 	err = s.env.Store.Update(ctx, person, func(tx *txn.Tx) error {
@@ -182,7 +185,7 @@ func (s *server) settle(ctx context.Context, person record.Subject, appointment 
 	return booked, err
 }
 
-// slotDue is the task of a slot whose hold has run out, or that has been kept long enough.
+// slotDue is the task that settles an expired hold, or deletes a slot after the retention period.
 func (s *server) slotDue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	one, err := loadSlot(r, key)
 	if err != nil {

@@ -7,14 +7,14 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// words are the code system of the service's refusals (contract 2). Diagnostics say nothing about a person.
+// words is the code system of the service's errors. Their diagnostics contain no personal data.
 var words = fhir.Words{System: "https://fhir.nhs.uk/Codesystem/http-error-codes"}
 
 func refuse(status int, coding, code, diagnostics string) *fhir.Issue {
 	return words.Coded(status, code, coding, "", diagnostics)
 }
 
-// badRequest is about a header or a parameter, badContent about a body.
+// badRequest reports an invalid header or parameter, and badContent an invalid body.
 func badRequest(code, text string) error { return refuse(400, "SEND_BAD_REQUEST", code, text) }
 func badContent(code, text string) error { return refuse(400, "REC_BAD_REQUEST", code, text) }
 
@@ -29,12 +29,12 @@ func unprocessable(code, text string) error {
 }
 func tooLong(text string) error { return refuse(413, "SEND_BAD_REQUEST", "too-long", text) }
 
-// overtaken refuses a request that took so long that what it had read or held is gone. A retry begins anew.
+// overtaken returns the retryable error for a request whose hold expired or whose patient changed while it ran.
 func overtaken() error {
 	return refuse(503, "REC_SERVICE_UNAVAILABLE", "transient", "Nothing was changed. Retry the request with the same X-Request-Id")
 }
 
-// say is service.OldService.Say: it puts the edge's issues into the service's codes.
+// say translates a server error to the service's codes.
 func say(issue *fhir.Issue, unknown bool) error {
 	if issue.Coding.System == words.System {
 		return issue
@@ -64,12 +64,12 @@ func say(issue *fhir.Issue, unknown bool) error {
 	return refuse(general.Status, coding, code, general.Diagnostics)
 }
 
-// deleted is the answer to a deletion.
+// deleted returns the response to a deletion.
 func deleted(what string) fhir.Answer {
 	return fhir.Answer{Status: 200, Body: fhir.OutcomeJSON(&fhir.Issue{Severity: "information", Type: "informational", Diagnostics: "The " + what + " was deleted"})}
 }
 
-// parseResource reads a body that has to be a resource of a type.
+// parseResource parses a body, and checks its resourceType.
 func parseResource(body []byte, kind string) (*fhir.Value, error) {
 	resource, err := fhir.ParseJSON(body)
 	switch {
@@ -81,7 +81,7 @@ func parseResource(body []byte, kind string) (*fhir.Value, error) {
 	return resource, nil
 }
 
-// decode reads what encode wrote. The error of encoding/json may quote the bytes, and is not passed on.
+// decode reverses encode. It drops the decoder's error, which may quote personal data.
 func decode(stored []byte, into any) error {
 	if json.Unmarshal(stored, into) != nil {
 		return txn.ErrCorrupt
@@ -89,7 +89,7 @@ func decode(stored []byte, into any) error {
 	return nil
 }
 
-// encode is for this package's own structs, which always have a form in JSON.
+// encode returns the JSON of one of this package's structs.
 func encode(value any) []byte {
 	stored, err := json.Marshal(value)
 	if err != nil {

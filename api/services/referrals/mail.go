@@ -15,21 +15,21 @@ import (
 )
 
 const (
-	// workflow is that of the messages in mailboxes.
+	// workflow is the mailbox workflow of the service's messages.
 	workflow = "BARS_MESSAGE"
 
-	// eventMessage has the rest of the key of a message that was kept. eventEnded has the id of a referral or booking that
-	// a death has ended.
+	// The body of an eventMessage is the Key.Rest of a stored message. That of an eventEnded is the ID of a referral or
+	// booking that ended because the patient died.
 	eventMessage = "referral-message"
 	eventEnded   = "referral-ended"
 
 	// partBytes is the size of the parts of a message that is larger than service.MaxNoticeBytes.
 	partBytes = 256 << 10
-	// partWait is how long parts wait for the mutation of their message.
+	// partWait is how long parts are kept if their message is never committed.
 	partWait = 24 * time.Hour
 )
 
-// letter is a message for one mailbox. All but the Bundle is in the attributes of its record.
+// letter is a message for one mailbox. The Bundle is the record's body, and the exported fields are its attributes.
 type letter struct {
 	key    record.Key
 	bundle []byte
@@ -38,7 +38,7 @@ type letter struct {
 	LocalID string `json:"localId"`
 	Subject string `json:"subject"`
 	Parts   int    `json:"parts,omitempty"`
-	// Headers are those of the request that say who sent it, and why.
+	// Headers holds the request headers that identify the sender and the purpose.
 	Headers map[string]string `json:"headers,omitempty"`
 }
 
@@ -46,7 +46,7 @@ func (l letter) parts() service.Parts {
 	return service.Parts{Table: l.key.Table, ID: l.key.Rest, Count: l.Parts}
 }
 
-// prepare makes the letter of a Bundle about a referral or booking, and writes its parts if it is large.
+// prepare redacts a Bundle and addresses it. If it is large, prepare also stores it in parts.
 func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fhir.Value, to party) (letter, error) {
 	name, err := service.NewUUID(s.env.Random)
 	if err != nil {
@@ -79,7 +79,7 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 	return l, nil
 }
 
-// send adds to a mutation that the letter is kept, and the event that delivers it.
+// send stores the message and emits the event that delivers it.
 func (l letter) send(tx *txn.Tx) {
 	tx.BlindWrite(record.Write{Key: l.key, Version: 1, Attributes: encode(l), Body: l.bundle})
 	if l.Mailbox != "" {
@@ -87,7 +87,7 @@ func (l letter) send(tx *txn.Tx) {
 	}
 }
 
-// sweepPart is the timer of a part: it stays if its message was sent, and goes otherwise.
+// sweepPart is the timer that deletes a part whose message was never committed.
 func sweepPart(tx *txn.Tx, key record.Key, now time.Time) error {
 	message := key
 	message.Rest = key.Rest[:max(0, strings.LastIndexByte(key.Rest, '/'))]
@@ -101,7 +101,7 @@ func sweepPart(tx *txn.Tx, key record.Key, now time.Time) error {
 	return err
 }
 
-// told is service.OldService.Told. A record that cannot be decoded makes no notice: an error would hold up the shard's later events.
+// told is the Notify hook. It skips a corrupt record, because an error would block the shard's later events.
 func told(r record.Reader, e service.Event) (notices []service.Notice, err error) {
 	notice := service.Notice{ID: "referrals/" + e.Place, Workflow: workflow, ContentType: contentType, Parts: service.Parts{Table: record.ReferralMessages}}
 	switch e.Type {
@@ -114,7 +114,7 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 		notice.Mailbox, notice.LocalID, notice.Subject, notice.Body, notice.Parts = l.Mailbox, l.LocalID, l.Subject, bytes.Clone(rec.Body), l.parts()
 		return []service.Notice{notice}, nil
 	case eventEnded:
-		var s state // it is final
+		var s state // an ended record no longer changes
 		rec, found, err := r.Get(stateKey(e.Subject, string(e.Body)))
 		if err != nil || !found || decode(rec.Body, &s) != nil {
 			return nil, err
@@ -130,14 +130,14 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 			side.id, side.event, side.reason = derivedID(s.ID, "ended", side.to.name()), event, "update"
 			notice.ID = "referrals/" + e.Place + "/" + side.to.name()
 			notice.Mailbox, notice.LocalID, notice.Subject = side.to.Mailbox, side.id, event+"|update|"+s.Status
-			notice.Body = s.message(side, s.over(s.outline())).JSON() // the content may be too large, and both sides have it
+			notice.Body = s.message(side, s.over(s.outline())).JSON() // both sides already have the full content
 			notices = append(notices, notice)
 		}
 	}
 	return notices, nil
 }
 
-// outline is the resource as far as the state knows it: enough to tell which referral or booking is meant.
+// outline builds a minimal resource from the state, which is enough to identify the referral or booking.
 func (s state) outline() *fhir.Value {
 	patient := patientReference(fhir.Number(s.Number))
 	if s.Kind == referral {
@@ -148,7 +148,7 @@ func (s state) outline() *fhir.Value {
 		"slot", fhir.Array(fhir.Object("reference", "Slot/"+s.Slot)), "participant", fhir.Array(fhir.Object("actor", patient, "status", "accepted")))
 }
 
-// sides are the envelopes that tell both sides of what neither has done, each in the other's name.
+// sides returns an envelope for each party, with the other as its sender. The receiver's comes first.
 func (s state) sides() []envelope {
 	both := []envelope{{from: s.Sender, to: s.Receiver}, {from: s.Receiver, to: s.Sender}}
 	if s.Sender.is(s.Receiver) {
@@ -171,7 +171,7 @@ func (s state) message(e envelope, focus *fhir.Value) *fhir.Value {
 	return e.message(timestamp(s.Changed), focus, patient)
 }
 
-// patientReferences are those of a ServiceRequest or Appointment that may be to its person.
+// patientReferences returns the references in a ServiceRequest or Appointment that may refer to the patient.
 func patientReferences(focus *fhir.Value) []*fhir.Value {
 	all := []*fhir.Value{focus.Get("subject")}
 	for _, participant := range focus.Get("participant").List() {

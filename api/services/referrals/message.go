@@ -21,7 +21,7 @@ type message struct {
 	source string
 }
 
-// all are the Bundle's resources of a type.
+// all returns the Bundle's resources of one type.
 func (m *message) all(kind string) (resources []*fhir.Value) {
 	for _, entry := range m.bundle.Get("entry").List() {
 		if entry.Get("resource").Get("resourceType").Str() == kind {
@@ -31,7 +31,7 @@ func (m *message) all(kind string) (resources []*fhir.Value) {
 	return resources
 }
 
-// resolver returns what finds the resource of the Bundle that a reference is to; nil for none.
+// resolver returns a function that resolves a reference within the Bundle, or returns nil.
 func (m *message) resolver() func(reference *fhir.Value) *fhir.Value {
 	named := map[string]*fhir.Value{}
 	for _, entry := range slices.Backward(m.bundle.Get("entry").List()) {
@@ -131,7 +131,7 @@ func (t *transition) readFocus() error {
 		}
 	}
 	t.id = t.focus.Get("id").Str()
-	// Outside of its Bundle the resource has to name the person by number.
+	// The stored resource has no Bundle, so it must refer to the patient by NHS number.
 	t.content = t.focus.Clone()
 	for _, reference := range patientReferences(t.content) {
 		switch {

@@ -16,7 +16,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxFoundBytes bounds the answer to a search, which has no pages.
+// maxFoundBytes limits the size of search results, which have no paging.
 const maxFoundBytes = 16 << 20
 
 // ReadReferral implements vertebrav1.ReferralsServer.
@@ -29,7 +29,7 @@ func (s *server) ReadAppointment(ctx context.Context, r *vertebrav1.ReferralsIDR
 	return s.readByID(ctx, "ReadAppointment", appointment, r.GetId())
 }
 
-// readByID answers both sides, the person, and any healthcare worker: a pointer has led that one here (contract 7).
+// readByID serves both organisations, the patient, and any healthcare worker, who learns the ID from a pointer.
 func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
 		n, err := s.locate(ctx, c, c.View, kind, id)
@@ -116,7 +116,7 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 	})
 }
 
-// Sections implements service.Sectioned. The visibility rules limit the search to what the caller's pointers lead to.
+// sections declares the service's part of the record search, which shows only what the caller's pointers lead to.
 func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {

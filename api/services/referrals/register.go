@@ -15,20 +15,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// The register has services and their endpoints (contract 3).
+// The registry holds services and their endpoints.
 const (
 	registerSubject = record.Subject(record.ControlPrefix + "referral-services")
 
-	// Bounds of an entry, and of the entries of one kind that an organisation has: every node holds them all.
+	// Every node has a copy of the registry, so the size of an entry and the number per organisation are limited.
 	maxEntryBytes   = 16 << 10
 	maxIdentifiers  = 10
 	maxEntriesOfOne = 2000
 )
 
-// section is one of the register's two kinds of entry.
+// section describes one of the registry's two resource types.
 type section struct {
 	kind string
-	// owner is the member that names the organisation.
+	// owner is the field that names the organisation.
 	owner string
 	table record.Table
 }
@@ -44,13 +44,13 @@ func (s section) key(rest string) record.Key {
 
 func (s section) byID(id string) record.Key { return s.key("id/" + id) }
 
-// byIdentifier names the record that has the id of the entry with an identifier.
+// byIdentifier returns the key of the index record that maps an identifier to an entry's ID.
 func (s section) byIdentifier(system, value string) record.Key {
 	sum := sha256.Sum256([]byte(plainSystem(system) + "|" + value))
 	return s.key("identifier/" + hex.EncodeToString(sum[:]))
 }
 
-// ownerOf is the ODS code of an entry's organisation.
+// ownerOf returns the ODS code of an entry's organisation.
 func (s section) ownerOf(resource *fhir.Value) string {
 	for _, owner := range asList(resource.Get(s.owner)) {
 		return strings.ToUpper(identifierIn(owner.Get("identifier"), odsSystem))
@@ -58,7 +58,7 @@ func (s section) ownerOf(resource *fhir.Value) string {
 	return ""
 }
 
-// leads are the keys of all records that lead to an entry; none for nil.
+// leads returns the keys of an entry's index records.
 func (s section) leads(resource *fhir.Value) (keys []record.Key) {
 	if resource == nil {
 		return nil
@@ -71,7 +71,7 @@ func (s section) leads(resource *fhir.Value) (keys []record.Key) {
 	return append(keys, s.key("organisation/"+s.ownerOf(resource)+"/"+resource.Get("id").Str()))
 }
 
-// get reads the entry of an id; nil for none.
+// get returns the entry with an ID, or nil.
 func (s section) get(r record.Reader, id string) (resource *fhir.Value, version uint64, err error) {
 	if !idForm.MatchString(id) {
 		return nil, 0, nil
@@ -86,7 +86,7 @@ func (s section) get(r record.Reader, id string) (resource *fhir.Value, version 
 	return resource, rec.Version, nil
 }
 
-// find reads the entry that has an identifier; nil for none.
+// find returns the entry with an identifier, or nil.
 func (s section) find(r record.Reader, system, value string) (*fhir.Value, error) {
 	lead, _, err := r.Get(s.byIdentifier(system, value))
 	if err != nil {
@@ -96,7 +96,7 @@ func (s section) find(r record.Reader, system, value string) (*fhir.Value, error
 	return resource, err
 }
 
-// of lists the ids of an organisation's entries, so many at most.
+// of returns the IDs of an organisation's entries, up to a limit.
 func (s section) of(r record.Reader, organisation string, most int) (ids []string, err error) {
 	start := "organisation/" + organisation + "/"
 	for lead, err := range r.ScanFrom(registerSubject, s.table, start) {
@@ -108,7 +108,7 @@ func (s section) of(r record.Reader, organisation string, most int) (ids []strin
 	return ids, nil
 }
 
-// replace adds to a mutation that the entry of an id becomes another; nil deletes it. It sets the mutation's outcome.
+// replace stores an entry, or deletes it if next is nil, and updates its index records. It returns the entry's write.
 func (s section) replace(tx *txn.Tx, id string, next *fhir.Value, now time.Time) (record.Write, error) {
 	old, version, err := s.get(tx, id)
 	if err != nil {
@@ -136,7 +136,7 @@ func (s section) replace(tx *txn.Tx, id string, next *fhir.Value, now time.Time)
 	return write, nil
 }
 
-// parse reads an entry that an organisation has sent.
+// parse validates an entry that an organisation has sent.
 func (s section) parse(body []byte, organisation string) (*fhir.Value, error) {
 	if len(body) > maxEntryBytes {
 		return nil, tooLong(fmt.Sprintf("A %s has at most %d bytes", s.kind, maxEntryBytes))
@@ -184,7 +184,7 @@ func (s section) parse(body []byte, organisation string) (*fhir.Value, error) {
 	return resource, nil
 }
 
-// mailboxOf is the mailbox of an endpoint; "" for any other address.
+// mailboxOf returns the mailbox of an endpoint, or "" for any other address.
 func mailboxOf(endpoint *fhir.Value) string {
 	if mailbox, ok := strings.CutPrefix(endpoint.Get("address").Str(), "mesh://"); ok {
 		return strings.ToUpper(mailbox)
@@ -192,7 +192,7 @@ func mailboxOf(endpoint *fhir.Value) string {
 	return ""
 }
 
-// endpointOf reads the endpoint of a service; nil for none. One of another organisation is none.
+// endpointOf returns the endpoint of a service, or nil if it is absent or belongs to another organisation.
 func endpointOf(r record.Reader, service *fhir.Value) (*fhir.Value, error) {
 	endpoint, _, err := endpoints.get(r, lastPart(service.Get("endpoint").At(0).Get("reference").Str()))
 	if endpoints.ownerOf(endpoint) != services.ownerOf(service) {
@@ -201,7 +201,7 @@ func endpointOf(r record.Reader, service *fhir.Value) (*fhir.Value, error) {
 	return endpoint, err
 }
 
-// lastPart is the id in a reference.
+// lastPart returns the ID in a reference.
 func lastPart(reference string) string { return reference[strings.LastIndexAny(reference, "/:")+1:] }
 
 // party is one side of a referral or booking.
@@ -213,7 +213,7 @@ type party struct {
 	Mailbox string `json:"mailbox,omitempty"`
 }
 
-// endpoint is how messages name the party.
+// endpoint returns the party's identifier in message headers.
 func (p party) endpoint() string {
 	if p.Service == "" {
 		return odsSystem + "|" + p.Organisation
@@ -221,7 +221,8 @@ func (p party) endpoint() string {
 	return serviceSystem + "|" + p.Service
 }
 
-// is reports whether two are the same service of the same organisation: a number that was given up may be registered by another.
+// is reports whether two parties are the same. It also compares the organisation, because another one may register the
+// number of a deleted service.
 func (p party) is(other party) bool {
 	return p.Service == other.Service && p.Organisation == other.Organisation
 }
@@ -241,7 +242,7 @@ func providerOf(r record.Reader, resource *fhir.Value) (provider, error) {
 	return p, err
 }
 
-// open reports whether the service takes new referrals and bookings.
+// open reports whether the service accepts new referrals and bookings.
 func (p provider) open() bool {
 	active := p.resource.Get("active")
 	return p.Mailbox != "" && (active == nil || active.Text == "true")
@@ -261,7 +262,7 @@ func (p provider) useCases() []string {
 	})
 }
 
-// provider returns the service that has a number. Where there is none it returns the zero one and the error absent.
+// provider returns the service with a number. If there is none, it returns the error absent.
 func (c *call) provider(ctx context.Context, number string, absent error) (p provider, err error) {
 	err = c.current(ctx, registerSubject, func(r record.Reader) error {
 		resource, err := services.find(r, serviceSystem, number)
@@ -277,8 +278,8 @@ func (c *call) provider(ctx context.Context, number string, absent error) (p pro
 	return p, err
 }
 
-// ownProvider is the service that a caller acts as where no message names one: the target if it is the caller's, or else
-// the first of its organisation. Of an organisation without any it has no resource.
+// ownProvider returns the caller's service, for a request that does not name it: the target if the caller provides
+// that, or else the organisation's first. If the organisation has none, the result has no resource.
 func (c *call) ownProvider(ctx context.Context) (p provider, err error) {
 	if c.target.Organisation == c.organisation {
 		return c.target, nil

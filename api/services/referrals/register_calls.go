@@ -87,7 +87,7 @@ func (s *server) putEntry(ctx context.Context, verb string, in section, id strin
 					outcome.Status = 201
 				}
 			case in == services && identifierIn(old.Get("identifier"), serviceSystem) != identifierIn(next.Get("identifier"), serviceSystem):
-				// The identifier may be another service's, which is a conflict whatever else is wrong.
+				// A conflict with another service's identifier takes precedence. Either error discards the writes.
 				if _, err := in.replace(tx, id, next, c.now); err != nil {
 					return err
 				}

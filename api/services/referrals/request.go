@@ -24,12 +24,12 @@ const (
 )
 
 var (
-	// idForm is that of a FHIR id, and of the number of a service.
+	// idForm matches a FHIR ID or a service number.
 	idForm  = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
 	odsForm = regexp.MustCompile(`^[A-Za-z0-9]{1,20}$`)
 )
 
-// headers is what an application says of itself and of the service that it means.
+// headers holds the organisation and the target service that an application's headers name.
 type headers struct{ organisation, target string }
 
 // readHeaders checks the ids of a request, and for an application its organisation and target.
@@ -73,7 +73,7 @@ func readHeaders(header access.Headers, caller access.Caller, targeted bool) (h 
 	return h, nil
 }
 
-// fromBase64 reads JSON in base64 of either alphabet, padded or not. The value is nil where what was encoded is no JSON.
+// fromBase64 decodes JSON from standard or URL-safe base64, with optional padding. value is nil if the JSON is invalid.
 func fromBase64(text string) (value *fhir.Value, encoded bool) {
 	text = strings.NewReplacer("-", "+", "_", "/").Replace(strings.TrimRight(text, "="))
 	plain, err := base64.RawStdEncoding.DecodeString(text)
@@ -89,12 +89,12 @@ func isJSON(contentType string) bool {
 	return kind == "application/fhir+json" || kind == "application/json"
 }
 
-// plainSystem is one spelling for all that public examples have of a system: http and https, /id/ and /Id/.
+// plainSystem normalises a system URL, because published examples vary in scheme and case.
 func plainSystem(system string) string {
 	return strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(system, "https://"), "http://"))
 }
 
-// asList is the items of a list, or the value itself: public examples have both where FHIR has one.
+// asList returns an array's items, or a single value as a list. Published examples use both forms.
 func asList(v *fhir.Value) []*fhir.Value {
 	if v == nil || v.Kind == fhir.KindArray {
 		return v.List()
@@ -102,7 +102,7 @@ func asList(v *fhir.Value) []*fhir.Value {
 	return []*fhir.Value{v}
 }
 
-// identifierIn is the value of the first identifier of a system; "" for none.
+// identifierIn returns the value of the first identifier with a system, or "".
 func identifierIn(identifiers *fhir.Value, system string) string {
 	for _, id := range asList(identifiers) {
 		if plainSystem(id.Get("system").Str()) == plainSystem(system) {
@@ -112,7 +112,7 @@ func identifierIn(identifiers *fhir.Value, system string) string {
 	return ""
 }
 
-// codesIn are the codes of a system in concepts; of every system for "".
+// codesIn returns the concepts' codes in a system, or in all systems if that is "".
 func codesIn(concepts *fhir.Value, system string) (codes []string) {
 	for _, concept := range asList(concepts) {
 		for _, coding := range asList(concept.Get("coding")) {
@@ -124,7 +124,7 @@ func codesIn(concepts *fhir.Value, system string) (codes []string) {
 	return codes
 }
 
-// tokenIn is the value of SYSTEM|VALUE where that is the system; "" otherwise.
+// tokenIn returns the value of a system|value token, or "" if it has another system.
 func tokenIn(token, system string) string {
 	if sent, value, _ := params.Token(token); plainSystem(sent) == plainSystem(system) {
 		return value
@@ -132,7 +132,7 @@ func tokenIn(token, system string) string {
 	return ""
 }
 
-// instant reads a time with its offset.
+// instant parses a time that has a UTC offset.
 func instant(text string) (time.Time, bool) {
 	d, ok := fhir.ParseDateTime(text)
 	return d.Time, ok && d.Offset != "" && d.Time.Year() >= 1970 && d.Time.Year() <= 9999
@@ -140,10 +140,10 @@ func instant(text string) (time.Time, bool) {
 
 func timestamp(t time.Time) string { return string(fhir.AppendTimestamp(nil, t)) }
 
-// parameters are those of a search.
+// parameters holds the query of a search.
 type parameters map[string][]string
 
-// one is the value of a parameter that may come once; "" where it is absent and not required.
+// one returns the value of a parameter that must not be repeated, or "" if an optional one is absent.
 func (p parameters) one(name string, required bool) (string, error) {
 	value, once := params.Single(p[name])
 	switch value = strings.TrimSpace(value); {
@@ -156,7 +156,7 @@ func (p parameters) one(name string, required bool) (string, error) {
 	}
 }
 
-// person reads patient:identifier.
+// person parses patient:identifier.
 func (p parameters) person() (fhir.Number, error) {
 	token, err := p.one("patient:identifier", true)
 	if err != nil {

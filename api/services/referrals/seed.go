@@ -9,7 +9,7 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// seedFixtures registers three services where a seed asks for the sandbox's own mailboxes (contract 11).
+// seedFixtures registers three sample services if the seed requests the fixture mailboxes.
 func seedFixtures(seed service.Seed) (service.Seeding, error) {
 	var mailboxes json.RawMessage
 	err := seed.Take("mailboxes", &mailboxes)

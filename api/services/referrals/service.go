@@ -21,17 +21,17 @@ const (
 	prefix      = "/booking-and-referral/FHIR/R4"
 	apiName     = "booking-and-referral"
 	contentType = "application/fhir+json"
-	// answerTime bounds a call (contract 10).
+	// answerTime is the timeout of a request.
 	answerTime = 5 * time.Second
 )
 
-// Node is what the service needs of the node that it runs on.
+// Node holds the service's dependencies.
 type Node struct {
 	// Since is the cluster version that introduced the service.
 	Since int
 	// Pointers keeps the record locator's pointers to referrals and bookings.
 	Pointers service.Pointers
-	// Post says whose a mailbox is.
+	// Post looks up the owners of mailboxes.
 	Post service.Post
 	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
 	AcceptsUnidentified func() bool
@@ -69,7 +69,7 @@ var (
 	taskTable    = txn.Table[errand]{ID: record.ReferralErrands}
 )
 
-// table: applications may come to every operation. Which service, referral or booking is theirs the operations decide.
+// table is the access policy. Applications may call every operation, which then checks ownership itself.
 var table = func() (lines access.Table) {
 	for _, name := range []string{
 		"SendReferralMessage", "SearchReferrals", "ReadReferral", "SearchAppointments", "ReadAppointment", "CreateAppointment", "UpdateAppointment",
@@ -95,14 +95,14 @@ type server struct {
 	env *service.Env
 }
 
-// call is a call that has been admitted.
+// call is an authorised request.
 type call struct {
 	service.Call
-	// organisation is the ODS code of an application's; "" for a user.
+	// organisation is an application's ODS code. It is empty for a user.
 	organisation string
-	// target is the service that an application means; the zero one for the register and for users.
+	// target is the service that an application addresses. It is zero for registry operations and for users.
 	target provider
-	// body is the request's, and request what a retry is recognised by.
+	// request identifies retries.
 	body    []byte
 	request record.RequestID
 	now     time.Time
@@ -110,18 +110,18 @@ type call struct {
 	current people.ViewFunc
 }
 
-// operation is service.Operation with what the headers have to say.
+// operation describes a request to serve.
 type operation struct {
 	name   string
 	writes bool
 	body   *httpbody.HttpBody
-	// id is that of the path.
+	// id is the resource ID in the path.
 	id string
-	// register: the operation needs no target.
+	// register marks a registry operation, which needs no target.
 	register bool
 }
 
-// serve checks the headers in the order of contract 2, and has the call answered.
+// serve checks the caller, the headers, the target and the content type, in that order, and then calls the handler.
 func (s *server) serve(ctx context.Context, o operation, answer func(context.Context, *call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	var sent headers
 	admit := func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
@@ -165,8 +165,8 @@ func isApplication(c access.Caller) bool {
 	return slices.Contains([]access.Mode{access.Application, access.PrivilegedApplication}, c.Mode)
 }
 
-// decide has a rule's mutation made under the call's request id. The rule adds to the mutation and sets its outcome,
-// from which answer makes the answer: the first time and for a retry.
+// decide runs a deduplicated transaction, which may modify its outcome. respond builds the response from that outcome,
+// for both the first request and a retry.
 func (c *call) decide(ctx context.Context, subject record.Subject, fn func(*txn.Tx, *record.Outcome) error,
 	respond func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
 	return c.Write(ctx, subject, c.request, func(tx *txn.Tx) (fhir.Answer, error) {
@@ -179,7 +179,7 @@ func (c *call) decide(ctx context.Context, subject record.Subject, fn func(*txn.
 	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return respond(o), nil })
 }
 
-// forget is the timer of records that are only kept for a while.
+// forget is the timer that deletes an expired record.
 func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
 	tx.BlindDelete(key)
 	return nil

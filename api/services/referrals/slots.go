@@ -22,7 +22,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Bounds of slots (contract 6 and 10).
+// Limits of slots.
 const (
 	maxSlotsAtOnce = 500
 	maxSlots       = 200_000
@@ -31,12 +31,12 @@ const (
 	slotKept       = 90 * 24 * time.Hour
 )
 
-// slotKey names a slot of a service. The version of the record with an empty id guards, and its body is, their count.
+// slotKey returns the key of a service's slot. The record with an empty ID holds the number of slots.
 func slotKey(of party, id string) record.Key {
 	return record.Key{Subject: record.Subject("slots/" + of.Organisation + "/" + of.Service), Table: record.TimeSlots, Rest: id}
 }
 
-// slotID is a UUID of version 7 whose time is the start, so that ids sort as slots do.
+// slotID returns a version 7 UUID whose timestamp is the slot's start, so that IDs sort by time.
 func slotID(start time.Time, random [10]byte) string {
 	var id uuid.UUID
 	binary.BigEndian.PutUint64(id[:], uint64(start.UnixMilli())<<16)
@@ -45,7 +45,7 @@ func slotID(start time.Time, random [10]byte) string {
 	return id.String()
 }
 
-// countSlots adds to a mutation that a service has so many slots more, or fewer.
+// countSlots adjusts a service's number of slots, and enforces maxSlots.
 func countSlots(tx *txn.Tx, more int) error {
 	key := record.Key{Subject: tx.Subject(), Table: record.TimeSlots}
 	counter, _, err := tx.Get(key)
@@ -131,7 +131,8 @@ func (s *server) OfferSlots(ctx context.Context, r *vertebrav1.ReferralsBodyRequ
 			}
 			added := 0
 			for _, one := range slots {
-				// One that is there is of the same request, sent again after its outcome was forgotten. It may be booked by now.
+				// The slot exists if the request is retried after its outcome has expired. It may have been booked
+				// since.
 				if tx.Version(one.record.Key) == 0 {
 					tx.Put(one.write())
 					added++
@@ -166,11 +167,11 @@ func (s *server) DeleteSlot(ctx context.Context, r *vertebrav1.ReferralsIDReques
 	})
 }
 
-// slotQuery is a GET /Slot.
+// slotQuery holds the parameters of GET /Slot.
 type slotQuery struct {
 	free, busy bool
 	from, to   time.Time
-	// after is the id of the last slot of the page before.
+	// after is the ID of the last slot on the previous page.
 	after string
 }
 
@@ -232,7 +233,7 @@ func (s *server) SearchSlots(ctx context.Context, r *vertebrav1.SearchSlotsReque
 		if err != nil {
 			return fhir.Answer{}, err
 		}
-		const timeBytes = len("00000000-0000") // of an id
+		const timeBytes = len("00000000-0000") // the timestamp in an ID
 		first, last := slotKey(c.target.party, slotID(q.from, [10]byte{})[:timeBytes]), slotID(q.to, [10]byte{})[:timeBytes]
 		err = c.current(ctx, first.Subject, func(r record.Reader) error {
 			for rec, err := range r.ScanFrom(first.Subject, record.TimeSlots, first.Rest) {

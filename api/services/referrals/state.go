@@ -22,29 +22,30 @@ const (
 	appointment = "Appointment"
 )
 
-// yearsKept is how long an ended referral or booking is kept (contract 10).
+// yearsKept is the retention period of an ended referral or booking.
 const yearsKept = 8
 
-// state is all that rules need to know of a referral or a booking. It is small: the resource itself is a record of its own.
+// state holds the fields of a referral or booking that the rules need. The resource is stored separately, to keep this
+// small.
 type state struct {
 	ID   string `json:"id"`
 	Kind string `json:"kind"`
 	// Number is the NHS number or the placeholder under which the record is stored.
 	Number string `json:"number"`
 	Status string `json:"status"`
-	// Version is the record's, 0 for none. Content is the version that the resource was last sent with.
+	// Version is 0 for an absent record. Content is the version at which the resource was last replaced.
 	Version uint64 `json:"version"`
 	Content uint64 `json:"content"`
-	// LastUpdated is meta.lastUpdated as a client wrote it. Created and Changed are by the cluster's clock.
+	// LastUpdated is meta.lastUpdated, which the client may supply. Created and Changed are in cluster time.
 	LastUpdated string    `json:"lastUpdated"`
 	Created     time.Time `json:"created"`
 	Changed     time.Time `json:"changed"`
 	Sender      party     `json:"sender"`
 	Receiver    party     `json:"receiver"`
-	// Pointer is the id of its pointer while it has one.
+	// Pointer is the ID of the record locator's pointer, if there is one.
 	Pointer string `json:"pointer,omitempty"`
 
-	// Of a referral: its category and use case, and the Bundle.id of the newest request.
+	// These fields are set for a referral. Request is the Bundle.id of its latest request.
 	Category string `json:"category,omitempty"`
 	UseCase  string `json:"useCase,omitempty"`
 	Request  string `json:"request,omitempty"`
@@ -58,7 +59,7 @@ type state struct {
 	Adopted bool   `json:"adopted,omitempty"`
 	Unnoted bool   `json:"unnoted,omitempty"`
 
-	// Of a booking: its slot, and the referral that it is based on.
+	// These fields are set for a booking. BasedOn is the ID of its referral.
 	Slot    string    `json:"slot,omitempty"`
 	Start   time.Time `json:"start,omitzero"`
 	End     time.Time `json:"end,omitzero"`
@@ -67,7 +68,7 @@ type state struct {
 
 func (s state) person() record.Subject { return record.Subject(s.Number) }
 
-// stateKey names a state. The version of the record with an empty id counts the person's.
+// stateKey returns the key of a state. The record with an empty ID is the guard record that every insert updates.
 func stateKey(person record.Subject, id string) record.Key {
 	return record.Key{Subject: person, Table: record.Referrals, Rest: id}
 }
@@ -76,7 +77,7 @@ func (s state) contentKey() record.Key {
 	return record.Key{Subject: s.person(), Table: record.ReferralContents, Rest: s.ID + "/" + strconv.FormatUint(s.Content, 10)}
 }
 
-// idName is the id of a referral or booking as aliases know it.
+// idName returns the name of an ID's alias.
 func idName(id string) alias.Name { return alias.Name{Kind: "referral", ID: strings.ToLower(id)} }
 
 // current reports whether a referral is active or on hold, or a booking is booked.
@@ -84,7 +85,7 @@ func (s state) current() bool {
 	return s.Status == "active" || s.Status == "on-hold" || s.Status == "booked"
 }
 
-// open is current, but for a booking whose time has passed.
+// open is like current, but excludes a booking whose time has passed.
 func (s state) open(now time.Time) bool {
 	return s.current() && (s.Kind == referral || s.End.After(now))
 }
@@ -100,7 +101,7 @@ func (s state) involves(organisation string) bool {
 
 func (s state) between(service party) bool { return s.Sender.is(service) || s.Receiver.is(service) }
 
-// loadState reads a state, and makes a mutation conditional on it.
+// loadState reads a state. It returns the zero state if there is none.
 func loadState(r record.Reader, person record.Subject, id string) (state, error) {
 	s, _, err := stateTable.Get(r, stateKey(person, id))
 	return s, err
@@ -112,7 +113,7 @@ func guardedStates(tx *txn.Tx, person record.Subject) ([]state, error) {
 	return statesOf(tx.Untracked(), person)
 }
 
-// statesOf lists the states under a number, and makes a mutation conditional on there being no more.
+// statesOf lists the states under an NHS number or placeholder.
 func statesOf(r record.Reader, person record.Subject) (all []state, err error) {
 	for rec, err := range r.Scan(person, record.Referrals) {
 		if err != nil {
@@ -152,14 +153,14 @@ func (s state) content(r record.Reader) (*fhir.Value, error) {
 	return content, nil
 }
 
-// over returns a content with the id, version and status of the state.
+// over returns the content with the state's ID, version and status.
 func (s state) over(content *fhir.Value) *fhir.Value {
 	resource := stamp(content, s.ID, fhir.Object("versionId", strconv.FormatUint(s.Version, 10), "lastUpdated", s.LastUpdated))
 	resource.Set("status", fhir.NewString(s.Status))
 	return resource
 }
 
-// touch sets LastUpdated by the cluster's clock, to a later time than it had.
+// touch sets LastUpdated to now, or just after its old value if that is not earlier.
 func (s *state) touch(now time.Time) {
 	if last, ok := instant(s.LastUpdated); ok && !now.Truncate(time.Second).After(last) {
 		s.LastUpdated = last.Add(time.Millisecond).Format("2006-01-02T15:04:05.000-07:00")
@@ -168,8 +169,8 @@ func (s *state) touch(now time.Time) {
 	s.LastUpdated = timestamp(now)
 }
 
-// save adds next, as the version after old, to a mutation that has read old. If the new status ends the record, it
-// also removes the pointer and releases the slot.
+// save stores next as the version after old. If the new status ends the record, it also removes the pointer and
+// schedules the release of the slot.
 func (n Node) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 	next.Version, next.Changed = old.Version+1, now
 	if next.Pointer != "" && !next.current() {
@@ -233,7 +234,7 @@ func (n Node) expire(tx *txn.Tx, key record.Key, now time.Time) error {
 	return alias.Remove(tx, idName(s.ID), alias.Attempt{})
 }
 
-// The search for open referrals and bookings of a service, which keep it in the register.
+// The search for a service's open referrals and bookings, which prevent its deletion.
 const (
 	openQuery = "referrals/open"
 
@@ -270,7 +271,7 @@ func openAt(args []byte) (*index.Query, error) {
 	}, err
 }
 
-// person is the person of an NHS number, with the referrals and bookings under all numbers that they have had.
+// person is a patient, with the referrals and bookings under all of their NHS numbers.
 type person struct {
 	people.Patient
 	numbers []fhir.Number
@@ -278,7 +279,7 @@ type person struct {
 	states  []state
 }
 
-// personOf reads a person, and has what they conceal taken from the call's answer. more, unless it is nil, is called on the view of each number.
+// personOf reads a patient, and applies their redaction to the response. If set, more is called for each number.
 func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
 	c.Audit().AddPatient(record.Subject(n))
 	resolved, err := people.Resolve(ctx, in, c.Caller(), n, func(r record.Reader, holder people.Holder) error {
@@ -300,12 +301,12 @@ func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, 
 	return p, err
 }
 
-// isCaller reports whether the person is the patient who calls.
+// isCaller reports whether the caller is signed in as this patient.
 func (p person) isCaller(c *call) bool {
 	return slices.Contains(p.numbers, fhir.Number(c.Caller().Patient))
 }
 
-// state is the person's referral or booking of an id; the zero one for none.
+// state returns the patient's referral or booking with an ID, or the zero state.
 func (p person) state(kind, id string) state {
 	if i := slices.IndexFunc(p.states, func(s state) bool { return s.Kind == kind && strings.EqualFold(s.ID, id) }); i >= 0 {
 		return p.states[i]

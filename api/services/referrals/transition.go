@@ -21,29 +21,27 @@ import (
 )
 
 const (
-	// maxOpen bounds a person's open referrals, and open bookings (contract 10). maxStates bounds all that are kept under
-	// one number, and maxVersions the changes of one that do not end it: each is read or removed in one piece.
+	// These limits bound the size of a transaction. maxOpen applies to a patient's open records of each kind, maxStates
+	// to all records under one number, and maxVersions to the updates that leave a record open.
 	maxOpen     = 100
 	maxStates   = 5000
 	maxVersions = 500
-	// maxContentBytes leaves room in a mutation for all that goes with a content.
+	// maxContentBytes leaves room in a mutation for the other records of a transition.
 	maxContentBytes = 900 << 10
-	// requestKept is how long the cluster remembers the answer to a request.
+	// requestKept is how long a request ID is remembered.
 	requestKept = 24 * time.Hour
 )
 
-// transition is one request to make or change a referral or booking: a message, a POST or a PUT. It is carried out so:
+// transition is a request to create or change a referral or booking. It is not safe for concurrent use. Its steps are:
 //
-//  1. read the person, and claim the request id; a retry gets its first answer here
-//  2. plan: find the step and the record, and check the content
-//  3. for a new booking, hold the slot
-//  4. prepare the letters for the other side
-//  5. decide on the person's shard: check the status, and write all in one mutation
-//  6. take or free the slot
-//
-// One goroutine uses it.
+//  1. Read the patient and claim the request ID. A retry gets its original response here.
+//  2. Find the workflow step and the record, and validate the content.
+//  3. For a new booking, hold the slot.
+//  4. Prepare the messages for the other party.
+//  5. Check the status and write everything, in one transaction on the patient's shard.
+//  6. Book or free the slot.
 type transition struct {
-	// sent is nil for a POST or PUT. focus is the resource as it was sent, and content as it is kept.
+	// sent is nil for a POST or PUT. focus is the resource as it was sent, and content as it will be stored.
 	sent                        *message
 	focus, content, encounter   *fhir.Value
 	kind, event, reason, status string
@@ -58,7 +56,8 @@ type transition struct {
 
 	step step
 	by   side
-	// next is the record as it was read, with what the content changes. basis is the referral that a booking is newly based on.
+	// next is the state that was read, with the content's changes. basis is the referral that a booking newly refers
+	// to.
 	next, basis state
 	letters     []letter
 }
@@ -93,7 +92,7 @@ func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fh
 	}
 	answer, err = s.attempt(ctx, c, t)
 	if issue := new(fhir.Issue); errors.As(err, &issue) && issue.Status == 409 {
-		// What is in the way may be another try of this very request, which was under way at the same time.
+		// The conflict may be with a concurrent attempt of the same request.
 		if first, unread := s.firstAnswer(ctx, c, t); unread != nil || first.Status != 0 {
 			return first, unread
 		}
@@ -101,7 +100,7 @@ func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fh
 	return answer, err
 }
 
-// claim notes which request a request id is for, and reports whether that was noted before.
+// claim binds the X-Request-Id to this request, and reports whether it is a retry. It rejects reuse of the ID.
 func (c *call) claim(ctx context.Context) (retry bool, err error) {
 	caller := c.Caller()
 	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Request().Header("X-Request-Id"))))
@@ -137,7 +136,7 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 	return answer, err
 }
 
-// decide has a rule decided under the call's request id. The outcome of a request is the state that it has made.
+// decide runs a deduplicated transaction, whose stored outcome is the resulting state.
 func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule service.WriteFunc) (fhir.Answer, error) {
 	return c.Write(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
 		var made state
@@ -178,7 +177,7 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	if t.creates() {
 		err := s.assignIDs(&t.next)
 		if err == nil {
-			err = t.admit(t.person.states, c.now) // before a slot is held for nothing
+			err = t.admit(t.person.states, c.now) // avoids holding a slot needlessly
 		}
 		if err == nil && books {
 			t.next.ID, err = s.hold(ctx, c, t.next)
@@ -199,12 +198,12 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 		})
 	}
 
-	// What fails from here on is left to the timer of the slot, or to the errand of the cancellation.
+	// If the rest fails, the slot's timer or the cancellation's follow-up task completes it.
 	slot := slotKey(t.next.Receiver, t.next.Slot)
 	switch {
 	case books:
 		booked, unsettled := true, error(nil)
-		if err != nil || !bytes.Contains(answer.Body, []byte(t.next.ID)) { // failed, or answered with the booking of another try
+		if err != nil || !bytes.Contains(answer.Body, []byte(t.next.ID)) { // failed, or replayed another attempt
 			booked, unsettled = s.settle(ctx, t.next.person(), t.next.ID)
 		}
 		if unsettled == nil {
@@ -228,7 +227,7 @@ func (s *server) assignIDs(next *state) error {
 	return err
 }
 
-// address prepares the letters of a transition, for the mailboxes that the register names now.
+// address prepares the transition's messages for the parties' currently registered mailboxes.
 func (s *server) address(ctx context.Context, c *call, t *transition) error {
 	for _, p := range [...]*party{&t.next.Sender, &t.next.Receiver} {
 		registered := c.target
@@ -249,7 +248,7 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 	switch by := t.by & t.step.by; {
 	case by == patient:
 	case len(sides) == 1:
-		sides[0].to.Mailbox = "" // the service has sent it itself
+		sides[0].to.Mailbox = "" // a service is not notified of its own message
 	case by == receiver, by == sender|receiver && c.target.is(t.next.Sender):
 		sides = sides[1:]
 	default:
@@ -313,7 +312,7 @@ func tooManyOpen(kind string) error {
 	return tooMany(maxOpen, "open records of the type "+kind+" for one person")
 }
 
-// forward adds to a mutation only the delivery of a response to a referral that is already completed.
+// forward delivers a response to a referral that is already completed, without changing the referral.
 func (t *transition) forward(tx *txn.Tx, completed state) (*fhir.Value, error) {
 	kept := 0
 	for rec, err := range tx.Untracked().ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {
@@ -341,7 +340,7 @@ func (s state) outcome() record.Outcome {
 	return record.Outcome{Status: 200, Version: s.Version, Subject: s.person(), Note: encode(s)}
 }
 
-// apply builds the mutation of a transition. It returns the new state and its resource.
+// apply is the transaction function of a transition. It returns the new state and its resource.
 func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource *fhir.Value, err error) {
 	person := t.next.person()
 	old, err := loadState(tx, person, t.next.ID)
@@ -390,7 +389,7 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 		if len(others) >= maxStates {
 			return next, nil, tooMany(maxStates, "referrals and bookings of one person")
 		}
-		// Two requests at once must not both be admitted: each changes the count that the other has read.
+		// Update the guard record, so that concurrent inserts conflict.
 		tx.Put(record.Write{Key: stateKey(person, "")})
 		elsewhere := slices.DeleteFunc(slices.Clone(t.person.states), func(s state) bool { return s.person() == person })
 		if err := t.admit(append(others, elsewhere...), c.now); err != nil {
@@ -416,11 +415,11 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 	return next, resource, err
 }
 
-// create adds the alias of a new record to a mutation. If the record has an NHS number, it also adds the pointer and,
-// for a referral, the encounter.
+// create adds the alias of a new record. If the record has an NHS number, it also adds the pointer and, for a referral,
+// the encounter.
 func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 	next, person := t.next, t.next.person()
-	// A death or a merge since the person was read either comes first and is seen here, or finds the new record.
+	// Reading the Patient makes a concurrent death or merge either visible here, or later than the new record.
 	patient, _, err := tx.Get(people.Key(t.person.Number))
 	if _, merged := people.SupersededBy(patient); err == nil && (merged || people.DeathOf(patient.Body).Dead) {
 		err = overtaken()
@@ -504,7 +503,7 @@ func (t *transition) advance(old state, c *call) (state, error) {
 	return next, nil
 }
 
-// references are the letters and digits of a reference that is said on the phone: without I, L, O and U.
+// references encodes references that are read out by phone. It omits I, L, O and U.
 var references = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
 
 // answer returns the response to a transition that resulted in the given state.

@@ -295,7 +295,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 	})
 }
 
-// adopt returns the mutation that stores a moving record under its owner. It is empty if the record is already there.
+// adopt stores a moving record under its owner, unless it is already there.
 func (s *server) adopt(tx *txn.Tx, left state, content *fhir.Value, pointer string, now time.Time) error {
 	next := left
 	next.Number, next.Owner, next.Adopted = left.Owner, "", true

@@ -8,7 +8,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// side is a set of those who may ask for a step.
+// side is a set of parties.
 type side uint8
 
 const (
@@ -17,13 +17,13 @@ const (
 	patient
 )
 
-// step is one line of the tables of contract 5 and 6.
+// step is a permitted change in the workflow of referrals and bookings.
 type step struct {
-	// reasons, statuses and from are lists with blanks between. A step without from makes a new record.
+	// reasons, statuses and from are space-separated lists. A step without from creates a record.
 	event, reasons, statuses string
 	by                       side
 	from                     string
-	// replaces: the resource that was sent becomes the content. putOnly: no message asks for the step.
+	// replaces marks a step that stores the resource that was sent. putOnly marks one that a message cannot request.
 	replaces, putOnly bool
 }
 
@@ -197,14 +197,14 @@ func (t *transition) checkBooking() error {
 		return !slices.Contains(numbers, fhir.Number(lastPart(r.Get("reference").Str())))
 	}
 	slot := strings.ToLower(lastPart(t.focus.Get("slot").At(0).Get("reference").Str()))
-	if t.sent != nil { // a Slot in the Bundle has the id, and a fullUrl of its own
+	if t.sent != nil { // a bundled Slot's fullUrl may differ from its ID
 		if inBundle := t.sent.resolver()(t.focus.Get("slot").At(0)).Get("id").Str(); inBundle != "" {
 			slot = strings.ToLower(inBundle)
 		}
 	}
 	start, hasStart := instant(t.focus.Get("start").Str())
 	end, hasEnd := instant(t.focus.Get("end").Str())
-	start, end = start.Truncate(time.Microsecond), end.Truncate(time.Microsecond) // as slots keep them
+	start, end = start.Truncate(time.Microsecond), end.Truncate(time.Microsecond) // the precision of slots
 	switch {
 	case slices.ContainsFunc(named, stranger):
 		return badContent("invariant", "The patient of the Appointment must be the person whom it is for")

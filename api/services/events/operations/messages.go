@@ -23,16 +23,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// messagesPrefix is where the service of messages answers; publishPath is where they are published, behind it.
+// The path of the message service, and its path for publishing.
 const (
 	messagesPrefix = "/nems/STU3"
 	publishPath    = "/Events/1/$process-message"
 )
 
-// followAge is how long after a change of what operators set, such as whose a system is, a node may go by the old.
+// followAge is how stale a node's copy of the operators' settings may be.
 const followAge = time.Second
 
-// contentTypeXML is what answers in XML are in.
 const contentTypeXML = events.FormXML + "; charset=utf-8"
 
 // Messages configures the event message service (NEMS).
@@ -74,7 +73,7 @@ func (c Messages) New(env *service.Env) service.Module {
 	}
 }
 
-// withoutID refuses a path that ends where an id should be.
+// withoutID returns an Unrouted hook that gives 404 for a path with an empty ID.
 func withoutID(words fhir.Words) func(string, string, []string, func() (access.Caller, error)) error {
 	return func(_, path string, _ []string, _ func() (access.Caller, error)) error {
 		if strings.HasSuffix(path, "/") {
@@ -84,7 +83,7 @@ func withoutID(words fhir.Words) func(string, string, []string, func() (access.C
 	}
 }
 
-// inFormAskedFor puts an answer into the form that the client names, or else that of what it sent.
+// inFormAskedFor converts a response to the format in _format or Accept, or else to that of the request body.
 func inFormAskedFor(sent service.RequestInfo, json []byte) (body []byte, contentType string) {
 	if formAskedFor(sent) != events.FormXML {
 		return json, ""
@@ -108,7 +107,7 @@ func formAskedFor(sent service.RequestInfo) string {
 	for _, part := range strings.Split(strings.Join(sent.Header("Accept"), ","), ",") {
 		weight := 1.0
 		if _, q, ok := strings.Cut(part, "q="); ok {
-			weight, _ = strconv.ParseFloat(strings.TrimSpace(q), 64) // a bad one weighs nothing
+			weight, _ = strconv.ParseFloat(strings.TrimSpace(q), 64) // an invalid weight is 0
 		}
 		if named := events.FormNamed(part); named != "" && weight > best {
 			form, best = named, weight
@@ -124,7 +123,7 @@ func formAskedFor(sent service.RequestInfo) string {
 	return cmp.Or(events.FormNamed(contentType), events.FormJSON)
 }
 
-// Owner returns the ODS code of a mailbox's owner, as the shards show it; "" of a mailbox that there is not.
+// Owner returns the ODS code of a mailbox's owner, or "" if it is not registered.
 type Owner func(ctx context.Context, in people.ViewFunc, mailbox string) (ods string, err error)
 
 type messagesServer struct {
@@ -133,7 +132,7 @@ type messagesServer struct {
 	config Messages
 }
 
-// serve has a call answered whose headers fit the interaction.
+// serve checks the interaction's headers before it calls the handler.
 func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
 		err := events.CheckHeaders(i, c.Request().Header, c.Caller(), func(asid string) (ods string, err error) {
@@ -150,7 +149,7 @@ func (s *messagesServer) serve(ctx context.Context, o service.Operation, i event
 	})
 }
 
-// CreateSubscription implements vertebrav1.EventMessagesServer. A subscription about a person is kept in the person's shard.
+// CreateSubscription implements vertebrav1.EventMessagesServer.
 func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.CreateSubscriptionRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	create := service.Operation{Name: "CreateSubscription", Writes: true, Body: body}
@@ -193,8 +192,8 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 	})
 }
 
-// checkOwner looks at whose the mailbox of a subscription is. Where this node's knowledge speaks against the request it is asked
-// again where it is certain, since the mailbox may be new.
+// checkOwner checks the owner of the subscription's mailbox. It confirms a failure with a linearizable read, because
+// the mailbox may be new.
 func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refusal error) {
 	for _, age := range [...]time.Duration{followAge, 0} {
 		ods, err := s.config.Owner(ctx, s.env.Store.Within(age), q.Mailbox())
@@ -231,8 +230,8 @@ func (s *messagesServer) DeleteSubscription(ctx context.Context, r *vertebrav1.S
 	})
 }
 
-// PublishMessage implements vertebrav1.EventMessagesServer. It keeps the parts of a large message, then makes the event that
-// names them. What a call that ends in between leaves behind is swept with the parts of its age.
+// PublishMessage implements vertebrav1.EventMessagesServer. It stores the parts of a large message before it emits the
+// event. Parts that a failed request leaves behind expire like any others.
 func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.PublishMessageRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	publish := service.Operation{Name: "PublishMessage", Writes: true, Body: body}

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/services/events"
 )
 
-// The system that a sandbox always has, and whose it is; its local authority, and where that one's notices go.
+// The system and the local authority that every sandbox has.
 const (
 	fixtureASID         = "200000000115"
 	fixtureOrganisation = "A83008"
@@ -17,7 +17,7 @@ const (
 	fixtureNotices      = "X26ABC3"
 )
 
-// seedSystems takes the systems of a seed's organisations.
+// seedSystems registers the ASIDs of a seed's organisations, and the fixtures.
 func seedSystems(seed service.Seed) (service.Seeding, error) {
 	owners := map[string]string{fixtureASID: fixtureOrganisation}
 	for i, o := range seed.Organisations {

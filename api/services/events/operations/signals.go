@@ -17,10 +17,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// signalsPrefix is where the service of signals answers.
+// signalsPrefix is the path of the signal service.
 const signalsPrefix = "/multicast-notification-service"
 
-// The content types of what clients send.
+// The content types of request bodies.
 const (
 	contentTypeFHIR       = "application/fhir+json"
 	contentTypeJSON       = "application/json"
@@ -46,18 +46,18 @@ func (c Sending) New(env *service.Env) service.Module {
 	}
 }
 
-// issueOf is a refusal where FHIR is spoken: its status.
+// issueOf converts a client error to an issue with the same status.
 func issueOf(err error) *fhir.Issue {
 	var refusal *events.Refusal
 	errors.As(err, &refusal)
 	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing"}
 }
 
-// Sending says what the service of signals takes at a node.
+// Sending configures the signal service.
 type Sending struct {
-	// Uncorrelated: a call without a correlation id gets one, and is not refused.
+	// Uncorrelated generates a missing correlation ID instead of rejecting the request.
 	Uncorrelated bool
-	// First reports whether signals of version 1 may be published, which older builds do not know.
+	// First reports whether every node supports version 1 signals.
 	First func() bool
 }
 
@@ -67,12 +67,11 @@ type signalsServer struct {
 	takes Sending
 }
 
-// subscribers are the callers who may have subscriptions; anyCaller is for operations that look at the caller later.
+// subscribers requires the subscriber's scope. anyCaller leaves authorisation to the operation.
 func subscribers(caller access.Caller) error { return events.MaySubscribe(caller) }
 func anyCaller(access.Caller) error          { return nil }
 
-// serve has a call answered after the service's own look at its headers: the caller, the correlation id, the permission, the
-// content type, in this order.
+// serve checks the token, the IDs, the permission and the content type, in that order, and then calls the handler.
 func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
 	o.NoCorrelationID = true
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
@@ -103,12 +102,12 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 	return s.env.Server.Serve(ctx, o, answer)
 }
 
-// typeOf is the type of a body, of whatever charset. Over gRPC the body says its own.
+// typeOf returns the media type of a body. A gRPC request has it in the body's message.
 func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 	return fhir.MediaType(cmp.Or(body.GetContentType(), header("Content-Type")))
 }
 
-// decide has a decision made. A repeated request is answered as the first was.
+// decide runs a deduplicated transaction.
 func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
 	return c.Write(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
 		return events.ReplaySignals(o), nil

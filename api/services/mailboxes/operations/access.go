@@ -11,10 +11,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// registryAge is how old what a node knows of registered mailboxes may be.
+// registryAge is how stale a node's copy of a registration may be.
 const registryAge = time.Second
 
-// signer returns the mailbox whose owner signed an Authorization, and uses up its nonce.
+// signer authenticates a request, consumes its nonce and returns its mailbox.
 func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailboxes.Mailbox, error) {
 	mailbox, found, err := s.Mailbox(ctx, a.Mailbox)
 	if err != nil {
@@ -30,10 +30,8 @@ func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailbox
 	return mailbox, s.useNonce(ctx, a, now)
 }
 
-// useNonce uses up the nonce of a request. A client whose request is answered with 403 must
-// not send it again, so one whose outcome was lost is decided until it is known. What tells
-// it from another's is in the nonce's record: a request id would be a second record of as
-// many bytes, for longer.
+// useNonce consumes a request's nonce. It retries an unknown outcome itself, because the client's retry would get 403.
+// The nonce's record identifies the request, which saves storing a separate outcome.
 func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now time.Time) error {
 	var use mailboxes.NonceUse
 	if _, err := io.ReadFull(s.env.Random, use[:]); err != nil {
@@ -42,8 +40,8 @@ func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now ti
 	return s.repeat(ctx, s.env.Cluster.IsOutcomeUnknown, a.NonceSubject(), func(tx *txn.Tx) error { return mailboxes.UseNonce(tx, a, use, now) })
 }
 
-// Mailbox returns a registered mailbox, false when there is none of that id. One that this
-// node has not heard of may be new: it is asked for again where that is certain.
+// Mailbox returns a mailbox's registration, if it has one. It confirms a miss with a linearizable read, because the
+// mailbox may be new.
 func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, found bool, err error) {
 	for _, age := range [...]time.Duration{registryAge, 0} {
 		err = s.env.Store.Within(age)(ctx, mailboxes.RegistrySubject(id), func(r record.Reader) (err error) {
@@ -57,12 +55,10 @@ func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, f
 	return m, found, err
 }
 
-// persistence is how long a mutation of message exchange is tried again while its shard
-// has no leader: a client that has sent half of a chunk would have to begin anew.
+// persistence is how long a transaction is retried. Failing earlier would make the client upload its chunk again.
 const persistence = 20 * time.Second
 
-// persist has a mutation made that may be made twice, and does not give up while a leader
-// is being elected.
+// persist runs an idempotent transaction, and retries it during a leader election.
 func (s *Server) persist(ctx context.Context, subject record.Subject, rule txn.Func) error {
 	ctx, cancel := context.WithTimeout(ctx, persistence)
 	defer cancel()
@@ -70,7 +66,7 @@ func (s *Server) persist(ctx context.Context, subject record.Subject, rule txn.F
 	return s.repeat(ctx, passing, subject, rule)
 }
 
-// repeat has a mutation made that may be made twice, again while it fails as again says.
+// repeat runs an idempotent transaction until it succeeds, again rejects its error, or ctx ends.
 func (s *Server) repeat(ctx context.Context, again func(error) bool, subject record.Subject, rule txn.Func) error {
 	for {
 		err := s.env.Store.Update(ctx, subject, rule)

@@ -14,11 +14,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// errNoReader: a message to a service that this build does not have.
+// errNoReader means that this release has no service for a mailbox.
 var errNoReader = errors.New("mailboxes: no service reads the mailbox")
 
-// Tasks implements service.Worker: a report is delivered to the sender of a message, or a message handed to the service whose
-// mailbox it came to.
+// followUp is the task that sends a non-delivery report, or passes a message to the service that reads its mailbox.
 func (s *Server) followUp(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	errand, err := mailboxes.FindErrand(r, key)
 	if err != nil {
@@ -83,7 +82,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 	})
 }
 
-// sendNext sends the first chunk that a message of a service's own lacks, and reports whether the message is whole.
+// sendNext sends the first missing chunk of a service's message, and reports whether the message is complete.
 func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(int) io.Reader) (whole bool, err error) {
 	var begun mailboxes.Message
 	var found bool
@@ -108,8 +107,7 @@ func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(i
 	return begun.State != mailboxes.Uploading, err
 }
 
-// Send sends a message of a service's own, whose ID was made by mailboxes.MessageID: the same one again changes nothing.
-// Of a message with several Chunks, body is the first.
+// Send sends a service's message, or its first chunk. It is idempotent. The ID must come from mailboxes.MessageID.
 func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) error {
 	to, found, err := s.Mailbox(ctx, m.To)
 	if err != nil {
@@ -128,7 +126,7 @@ func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) 
 	return err
 }
 
-// unpacked reads one chunk of a message after the other.
+// unpacked reads and decompresses all chunks of a message.
 type unpacked struct {
 	ctx     context.Context
 	on      *Server
@@ -167,7 +165,7 @@ func (u *unpacked) Read(b []byte) (int, error) {
 	}
 }
 
-// stored reads the chunks of a message as they are, but for the first bytes. It fetches no piece that lies before them.
+// stored reads a message's chunks from an offset, without decompressing them or fetching earlier pieces.
 type stored struct {
 	ctx     context.Context
 	on      *Server

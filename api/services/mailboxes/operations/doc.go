@@ -1,3 +1,3 @@
-// Package operations is message exchange over HTTP, by the rules of package mailboxes. Other services send messages through it,
-// and are handed those that arrive in mailboxes of theirs.
+// Package operations serves the mailbox API over HTTP, using the rules in package mailboxes. It also sends and receives
+// messages for other services.
 package operations

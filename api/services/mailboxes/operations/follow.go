@@ -9,7 +9,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// track answers how a message that the caller sent stands.
+// track returns the delivery status of a message that the caller sent.
 func (c *call) track(ctx context.Context) error {
 	query := c.Request().Query()
 	id, localID := query.Get("messageID"), query.Get("localID")
@@ -53,21 +53,21 @@ func (c *call) track(ctx context.Context) error {
 	return nil
 }
 
-// lookup answers which mailboxes of an organisation receive a workflow.
+// lookup lists an organisation's mailboxes that receive a workflow.
 func (c *call) lookup(ctx context.Context) error {
 	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, error) {
 		return mailboxes.Lookup(r, c.Request().Arguments()[0], c.Request().Arguments()[1])
 	})
 }
 
-// searchWorkflow answers which mailboxes receive a workflow. The interface has one form of it.
+// searchWorkflow lists all mailboxes that receive a workflow. It exists only in FormatV2.
 func (c *call) searchWorkflow(ctx context.Context) error {
 	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, error) {
 		return mailboxes.Search(r, c.Request().Arguments()[0])
 	})
 }
 
-// find answers with addresses of the registry.
+// find responds with the results of a directory lookup.
 func (c *call) find(ctx context.Context, format mailboxes.Format, look func(record.Reader) ([]mailboxes.Address, error)) error {
 	id, err := service.NewUUID(c.on.env.Random)
 	if err != nil {

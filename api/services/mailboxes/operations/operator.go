@@ -13,13 +13,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxMailboxBytes bounds a mailbox's registration, a thousand workflows included.
+// maxMailboxBytes limits a registration, and leaves room for a thousand workflows.
 const maxMailboxBytes = 256 << 10
 
-// Operate implements service.Operated:
+// adminCalls returns the service's admin endpoints:
 //
-//	POST /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers a mailbox, or replaces it
-//	GET  /admin/v1/mailboxes?ods=&id=                     the mailboxes behind that one, without their secrets
+//	POST /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers or replaces a mailbox
+//	GET  /admin/v1/mailboxes?ods=&id=                     lists the mailboxes after that one, without secrets
 func (s *Server) adminCalls() []service.OperatorCall {
 	return []service.OperatorCall{
 		{Pattern: "POST /admin/v1/mailboxes", Most: maxMailboxBytes, Answer: s.register},
@@ -27,7 +27,6 @@ func (s *Server) adminCalls() []service.OperatorCall {
 	}
 }
 
-// register makes or replaces a mailbox.
 func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 	var m mailboxes.Mailbox
 	decoder := json.NewDecoder(body)
@@ -42,7 +41,6 @@ func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (an
 	return struct{}{}, err
 }
 
-// addresses are those behind the one that is named, without what their mailboxes sign with.
 func (s *Server) addresses(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	var all []mailboxes.Address
 	err := s.env.Store.View(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {

@@ -40,7 +40,7 @@ func (Post) Deliver(tx *txn.Tx, now time.Time, messages []service.Message) error
 	return mailboxes.Deliver(tx, now, drafts...)
 }
 
-// Notification is a message of the services as mailboxes keep it.
+// Notification converts a service's message to its stored form.
 func Notification(m service.Message) mailboxes.Message {
 	return mailboxes.Message{
 		ID: mailboxes.MessageID(m.Mailbox, m.ID), From: mailboxes.Notifier, To: m.Mailbox,

@@ -15,11 +15,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxUnpacked is the most that a chunk is unpacked to for a client that cannot do so
-// itself: behind it the answer is cut off. A few kilobytes can be packed from gigabytes.
+// maxUnpacked limits the size to which a chunk is decompressed for a client, to contain decompression bombs. A longer
+// response is aborted.
 const maxUnpacked = 512 << 20
 
-// handshake says that the mailbox is there and the caller let in.
+// handshake confirms that the client can authenticate.
 func (c *call) handshake(context.Context) error {
 	for _, name := range [...]string{"Mex-Clientversion", "Mex-Osname", "Mex-Osversion"} {
 		if c.Request().Header(name) == "" {
@@ -33,7 +33,7 @@ func (c *call) handshake(context.Context) error {
 	return nil
 }
 
-// list answers a page of the inbox.
+// list responds with a page of the inbox.
 func (c *call) list(ctx context.Context) error {
 	query := c.Request().Query()
 	l, err := mailboxes.ParseListing(query.Get("max_results"), query.Get("continue_from"), query.Get("workflow_filter"))
@@ -56,7 +56,7 @@ func (c *call) list(ctx context.Context) error {
 	return nil
 }
 
-// count answers how many messages wait.
+// count responds with the size of the inbox.
 func (c *call) count(ctx context.Context) error {
 	id, err := service.NewUUID(c.on.env.Random)
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *call) count(ctx context.Context) error {
 	return nil
 }
 
-// acknowledge takes a message out of the inbox.
+// acknowledge removes a message from the inbox.
 func (c *call) acknowledge(ctx context.Context) error {
 	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
 	now, places := c.on.env.Now(), c.on.node.Places()
@@ -89,8 +89,7 @@ func (c *call) acknowledge(ctx context.Context) error {
 	return nil
 }
 
-// download answers a message's first chunk, or the one that is asked for: with 206 while
-// there are more. Of a question about a message (HEAD) there is only the head.
+// download responds with a chunk, by default the first. The status is 206 unless it is the last.
 func (c *call) download(ctx context.Context) error {
 	id, n := c.Request().Arguments()[1], 1
 	if named := c.Request().Arguments(); len(named) > 2 {
@@ -121,7 +120,7 @@ func (c *call) download(ctx context.Context) error {
 	return c.stream(out, d, unpack)
 }
 
-// discloses notes whom a message tells of. A notice of another service is an access to that service's records.
+// discloses adds a message's patients to the audit entry. A notification is audited as an access to its service.
 func (c *call) discloses(m mailboxes.Message) {
 	for _, person := range m.About {
 		c.Audit().AddPatient(record.Subject(person))
@@ -134,7 +133,7 @@ func (c *call) discloses(m mailboxes.Message) {
 	}
 }
 
-// describe answers with the headers that a message is downloaded with.
+// describe handles a HEAD request.
 func (c *call) describe(ctx context.Context, id string, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, c.on.node.Wait)
 	defer cancel()
@@ -165,11 +164,10 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 	return nil
 }
 
-// unknownLength is of content that is not here, or not yet.
+// unknownLength is the length of content that is incomplete or deleted.
 const unknownLength int64 = -1
 
-// head begins the answer. It returns whether the content, of so many bytes, has to be
-// unpacked for the client.
+// head writes the response headers, and reports whether the content must be decompressed for the client.
 func (c *call) head(status int, m mailboxes.Message, n int, bytes int64) (out io.Writer, unpack bool) {
 	for name, value := range mailboxes.DownloadHeaders(m, n) {
 		c.Response().SetHeader(name, value)
@@ -205,8 +203,7 @@ func (c *call) stream(out io.Writer, d *download, unpack bool) error {
 	return c.transferred(err)
 }
 
-// transferred is the error of a transfer that did not come to its end: the client's, unless
-// it is one of ours.
+// transferred classifies the error of an interrupted download. An unrecognised error counts as a disconnect.
 func (c *call) transferred(err error) error {
 	var issue *mailboxes.Issue
 	if err == nil || errors.As(err, &issue) || c.on.env.Cluster.IsRetryable(err) {
@@ -215,7 +212,7 @@ func (c *call) transferred(err error) error {
 	return context.Canceled
 }
 
-// acceptsGzip reads Accept-Encoding: without one a client takes what there is.
+// acceptsGzip reports whether Accept-Encoding allows gzip. A missing header allows any encoding.
 func acceptsGzip(values []string) bool {
 	if len(values) == 0 {
 		return true
@@ -238,16 +235,16 @@ type download struct {
 	on      *Server
 	message mailboxes.Message
 	bytes   int64
-	// part is the chunk, unless the message is small; then piece has been all of it.
+	// part is zero for inline content, which is all in piece.
 	part  mailboxes.Part
 	next  int
 	piece []byte
-	// shards are read wherever they are as new as the message: pieces do not change.
+	// shards reads any replica that has the message. That is safe because pieces are immutable.
 	shards people.ViewFunc
 	moving func()
 }
 
-// open finds a chunk of a message that waits in a mailbox.
+// open starts reading chunk n of a message in an inbox.
 func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download, error) {
 	d := &download{ctx: ctx, on: s, moving: func() {}}
 	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)

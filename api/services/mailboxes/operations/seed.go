@@ -11,15 +11,15 @@ import (
 	"vertebra/api/services/mailboxes"
 )
 
-// The password and shared key of every mailbox of a sandbox that is not given its own.
+// The default secrets of sandbox mailboxes.
 const (
 	mailboxPassword  = "password"
 	mailboxSharedKey = "TestKey"
-	// anyWorkflow: a mailbox is found under whatever workflow it is looked up.
+	// anyWorkflow matches every lookup.
 	anyWorkflow = "*"
 )
 
-// seedMailboxes takes the mailboxes that a seed asks for, a list or the word fixtures, and those of its organisations.
+// seedMailboxes handles a seed's mailboxes, which are a list or "fixtures", and the mailboxes of its organisations.
 func seedMailboxes(s service.Seed) (service.Seeding, error) {
 	var text json.RawMessage
 	if err := s.Take("mailboxes", &text); err != nil {
@@ -29,8 +29,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 	switch {
 	case len(text) == 0, string(text) == "null":
 	case string(text) == `"fixtures"`:
-		// Those of the public sandbox, the general practice that orders of the prescription service come from, and
-		// the services that check opt-outs, trace people and take submissions.
+		// The mailboxes of the national sandbox, of the sample prescriber, and of the services that have an inbox.
 		all = []mailboxes.Mailbox{
 			{ID: "X26ABC1", Name: "TESTMB1", BillingEntity: "England", ODS: "X26", Organisation: "X26", Receives: []string{"TEST_WORKFLOW_ACK", "TEST_WORKFLOW2"}},
 			{ID: "X26ABC2", Name: "TESTMB2", BillingEntity: "Wales", ODS: "X26", Organisation: "X26", Receives: []string{"TEST_WORKFLOW", "TEST_WORKFLOW2"}},
@@ -70,7 +69,7 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 	}
 	return func(ctx context.Context, change service.UpdateFunc) error {
 		for i, m := range all {
-			m.Renamed = true // a seed says how things are, and not who they were
+			m.Renamed = true // a seed may change a mailbox's owner
 			err := change(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error {
 				return mailboxes.Register(tx, m)
 			})

@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// send takes a message, or the first chunk of one.
+// send accepts a message, or its first chunk.
 func (c *call) send(ctx context.Context) error {
 	m, err := mailboxes.ParseSend(c.mailbox.ID, c.Request().Headers())
 	if err != nil {
@@ -56,11 +56,10 @@ func (c *call) send(ctx context.Context) error {
 	return nil
 }
 
-// naming makes a message's id once the hash of what was sent is known.
+// naming derives a message's ID from the hash of its body.
 type naming func(mailboxes.Sum) string
 
-// naming names what is sent: in a request that names itself the same each time, so that it
-// makes one message however often it is sent. m is what the request's headers say.
+// naming returns the ID function for a request. Retries get the same ID only if they have an X-Request-ID.
 func (c *call) naming(m mailboxes.Message) (naming, error) {
 	request := c.Request().Header(headerRequestID)
 	if request == "" {
@@ -72,7 +71,7 @@ func (c *call) naming(m mailboxes.Message) (naming, error) {
 	return func(sum mailboxes.Sum) string { return mailboxes.MessageID(m.To, m.Seed(request, sum)) }, nil
 }
 
-// sendChunk takes a further chunk of a message.
+// sendChunk accepts a later chunk of a message.
 func (c *call) sendChunk(ctx context.Context) error {
 	var m mailboxes.Message
 	err := c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
@@ -108,24 +107,23 @@ func (c *call) sendChunk(ctx context.Context) error {
 	return nil
 }
 
-// content is what is being sent, a piece at a time.
+// content splits an upload into pieces.
 type content struct {
 	server *Server
 	from   io.Reader
-	// moving is called as the client sends.
+	// moving reports progress, which extends the deadline.
 	moving func()
 	buffer *[]byte
-	// piece is the piece at hand, in buffer; last: nothing is behind it.
+	// piece is the current piece, in buffer. last is set at the end of the body.
 	piece []byte
 	last  bool
 	// read is the hash of all pieces so far.
 	read hash.Hash
-	// leave gives the upload's place back.
+	// leave releases the upload's concurrency permit.
 	leave func()
 }
 
-// begin takes a place for an upload and reads the first piece, which says whether the body
-// is what it should be.
+// begin acquires an upload permit, and reads and validates the first piece.
 func (c *call) begin(gzip bool) (*content, error) {
 	from, done, err := c.Upload(mailboxes.MaxChunkBytes, mailboxes.TooLarge())
 	if err != nil {
@@ -147,12 +145,12 @@ func (c *call) begin(gzip bool) (*content, error) {
 	return body, nil
 }
 
-// content makes pieces of what is read.
+// content starts reading pieces into a pooled buffer. The caller must close the result.
 func (s *Server) content(from io.Reader, moving, leave func()) *content {
 	return &content{server: s, from: from, moving: moving, buffer: s.buffers.Get().(*[]byte), read: sha256.New(), leave: leave}
 }
 
-// next reads the next piece; an empty one is the end.
+// next reads the next piece, which is empty at the end.
 func (b *content) next() error {
 	if b.last {
 		b.piece = nil
@@ -177,7 +175,7 @@ func (b *content) next() error {
 	return nil
 }
 
-// sum is the hash of the body, all of which has been read.
+// sum returns the hash of the body, once it has been read.
 func (b *content) sum() mailboxes.Sum { return mailboxes.Sum(b.read.Sum(nil)) }
 
 func (b *content) close() {
@@ -185,9 +183,8 @@ func (b *content) close() {
 	b.leave()
 }
 
-// take takes a whole message, or its first chunk, whose first piece is read. What is small
-// and alone is kept with the message. Anything else is uploaded under an id of its own:
-// which message it is, and whether it was sent before, is known when all of it is here.
+// take stores a message or its first chunk, whose first piece has been read. A small message is stored inline. Any
+// other is uploaded under a temporary ID, because its final ID depends on the whole body.
 func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, name naming) (mailboxes.Message, error) {
 	now := s.env.Now()
 	if m.Chunks == 1 && body.last {
@@ -213,11 +210,10 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 	return s.upload(ctx, m, 1, body, name)
 }
 
-// discardTime is how long an upload that failed may take to clean up behind itself. What it
-// leaves goes with the message.
+// discardTime limits the cleanup of a failed upload. The message's timer deletes anything that remains.
 const discardTime = 5 * time.Second
 
-// upload writes one chunk of a message, and returns the message as it stands then.
+// upload writes one chunk, and returns the updated message.
 func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *content, name naming) (mailboxes.Message, error) {
 	var attempt [8]byte
 	if _, err := io.ReadFull(s.env.Random, attempt[:]); err != nil {
@@ -233,9 +229,8 @@ func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *c
 	return m, err
 }
 
-// uploadBody writes the pieces of a body. Once the chunk is there, by another try, the rest
-// is only read: Commit compares. Were it left unread, the connection would be closed and
-// take the answer with it.
+// uploadBody writes and commits the pieces. If another attempt completes the chunk, it still reads the rest: Commit
+// compares the hashes, and an unread body would close the connection before the response.
 func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *content, name naming) (m mailboxes.Message, err error) {
 	var all mailboxes.Uploaded
 	done, err := s.uploadStep(ctx, u, u.Open)
@@ -259,7 +254,7 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 	return m, err
 }
 
-// uploadStep decides one step of an upload; done says that the chunk is there already.
+// uploadStep runs one transaction of an upload. done reports that the chunk is already complete.
 func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*txn.Tx) (bool, error)) (done bool, err error) {
 	err = s.persist(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
 		done, err = step(tx)
@@ -268,7 +263,7 @@ func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*
 	return done, err
 }
 
-// uploadPiece writes one piece when it is its turn on this node.
+// uploadPiece writes one piece, within the node's limit of piecesAtOnce.
 func (s *Server) uploadPiece(ctx context.Context, u mailboxes.Upload, piece int, body []byte) (bool, error) {
 	select {
 	case s.pieces <- struct{}{}:

@@ -15,9 +15,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// Service declares message exchange. It is plain HTTP: bodies are as large as clients like and pass through piece by piece.
+// Module returns the mailbox service. It has no gRPC API, because its bodies are streamed.
 func (s *Server) Module() service.Module {
-	// A mailbox is opened by its own password, and look-ups by nothing.
+	// Mailboxes use their own authentication instead of tokens.
 	var table access.Table
 	for _, r := range routes() {
 		without := "the mailbox's own password and key"
@@ -58,14 +58,14 @@ func (s *Server) Module() service.Module {
 	}
 }
 
-// inFHIR is a refusal where FHIR is spoken: in logs.
+// inFHIR converts a client error to the issue that the server logs.
 func inFHIR(err error) *fhir.Issue {
 	var refusal *mailboxes.Issue
 	errors.As(err, &refusal)
 	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing", Diagnostics: refusal.Text}
 }
 
-// refusal renders an issue in the version of the interface that the client accepts.
+// renderError renders an error in the format that the client accepts.
 func renderError(f service.Failure) ([]byte, string) {
 	issue, ok := errors.AsType[*mailboxes.Issue](f.Err)
 	if !ok {
@@ -81,19 +81,19 @@ func renderError(f service.Failure) ([]byte, string) {
 	return format.Refusal(issue, cmp.Or(f.ID, first(headerCorrelationID))), format.ContentType()
 }
 
-// Node is what message exchange is told of the node that it runs on.
+// Node holds the service's dependencies.
 type Node struct {
 	// Wait is how long one step of a transfer may take.
 	Wait time.Duration
-	// Places reports whether all nodes know cluster.VersionMessagePlaces.
+	// Places reports whether all nodes support cluster.VersionMessagePlaces.
 	Places func() bool
 	// Inbox returns the inbox of the service that reads a mailbox itself.
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
-	// Notifier names the service that sends notices of a workflow; "" for none.
+	// Notifier returns the service that sends notifications with a workflow, or "".
 	Notifier func(workflow string) string
 }
 
-// Server is message exchange on one node. It is safe for concurrent use.
+// Server implements the mailbox API on one node. It is safe for concurrent use.
 type Server struct {
 	env     *service.Env
 	node    Node
@@ -102,7 +102,7 @@ type Server struct {
 	tallies mailboxes.Tallies
 }
 
-// Serve returns the service's operations.
+// Serve returns a new Server.
 func Serve(e *service.Env, node Node) *Server {
 	return &Server{
 		env: e, node: node, pieces: make(places, piecesAtOnce),
@@ -110,17 +110,16 @@ func Serve(e *service.Env, node Node) *Server {
 	}
 }
 
-// piecesAtOnce bounds the pieces that are being proposed by the node: about what one entry of a log holds, so that a client that
-// writes a small record waits for one more entry at most.
+// piecesAtOnce limits a node's concurrent piece writes to about one log entry, which bounds the delay for small writes.
 const piecesAtOnce = 4
 
-// places are so many of something that may be had at once.
+// places is a semaphore.
 type places chan struct{}
 
 // route is one operation. The first "*" of its path is the mailbox, unless it is open.
 type route struct {
 	service.Route
-	// open: it needs no mailbox, and an Authorization that does not hold is as good as none.
+	// open marks a public route, which ignores an invalid Authorization header.
 	open   bool
 	answer func(c *call, ctx context.Context) error
 }
@@ -143,7 +142,7 @@ func routes() []route {
 	}
 }
 
-// Routes implements service.OldHTTPServer.
+// boundRoutes returns the routes with their authentication and handlers.
 func (s *Server) boundRoutes() []service.Route {
 	var all []service.Route
 	for _, r := range routes() {
@@ -161,29 +160,29 @@ func (s *Server) boundRoutes() []service.Route {
 	return all
 }
 
-// call is one request of a mailbox's owner.
+// call is a request in progress.
 type call struct {
 	service.HTTPCall
 	on     *Server
 	format mailboxes.Format
-	// mailbox is the caller's, if that is known.
+	// mailbox is the caller's mailbox, if it has authenticated.
 	mailbox mailboxes.Mailbox
 }
 
-// The headers that every service has, by the names of net/http.
+// Header names, in the canonical form of net/http.
 const (
 	headerRequestID     = "X-Request-Id"
 	headerCorrelationID = "X-Correlation-Id"
 )
 
-// admit refuses ids of the request that are none (services.md, section 0), and identifies the caller.
+// admit validates the request and correlation IDs, and authenticates the caller.
 func (c *call) admit(ctx context.Context, open bool) error {
 	for _, name := range [...]string{headerRequestID, headerCorrelationID} {
 		if id := c.Request().Header(name); id != "" && !fhir.IsUUID(id) {
 			return mailboxes.BadHeader(strings.ToLower(name))
 		}
 	}
-	// A mailbox that does not exist is refused as a wrong password is.
+	// An unknown mailbox gets the same error as a wrong password.
 	a, ok := mailboxes.ParseAuthorization(c.Request().Header("Authorization"))
 	if !ok && open {
 		return nil
@@ -200,7 +199,7 @@ func (c *call) admit(ctx context.Context, open bool) error {
 	return err
 }
 
-// write answers with JSON, or with nothing.
+// write sends a response with an optional JSON body.
 func (c *call) write(status int, body []byte) {
 	c.Response().Send(status, c.format.ContentType(), body)
 }
