@@ -251,7 +251,7 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 				s.Waiting, s.Since = true, rec.Time
 				break
 			}
-			tx.Emit(givenUp(key.Subject, rec.Body, "the URL did not take it for three days")...)
+			tx.Emit(givenUp(key.Subject, rec.Body, "the webhook did not accept it within three days")...)
 		}
 		tx.BlindDelete(rec.Key)
 		removed++
@@ -341,6 +341,6 @@ func EndTransfer(tx *txn.Tx, key record.Key, lost bool) error {
 		return nil
 	}
 	rec, _, err := tx.Get(key)
-	tx.Emit(givenUp(key.Subject, rec.Body, "the message is not kept any more: thirty days are over")...)
+	tx.Emit(givenUp(key.Subject, rec.Body, "the message expired after thirty days")...)
 	return err
 }

@@ -23,7 +23,7 @@ func AboutSignal(criteria string) string {
 	if !slices.Contains(firstSignals(), filter.Type) {
 		return ""
 	}
-	return filter.Type + " is told only when an application publishes it; changes of records are " + strings.TrimSuffix(filter.Type, "1") + "2"
+	return filter.Type + " is sent only when an application publishes it; for record changes, subscribe to " + strings.TrimSuffix(filter.Type, "1") + "2"
 }
 
 const asidSystem = "https://fhir.nhs.uk/Id/nhsSpineASID"

@@ -74,7 +74,7 @@ func (l *Lives) withdrawn(event string) bool {
 func CheckStage(event string, stage Lifecycle) error {
 	switch _, named := familyOf(event); {
 	case !named || !stage.Known() || slices.Contains(signalNames(), event):
-		return errors.New("an event of the catalogue, such as vaccinations-1, and a stage of its life are needed")
+		return errors.New("specify an event from the catalogue, such as vaccinations-1, and a valid stage")
 	case IsMessage(event):
 		return nil
 	case stage != Active && stage != Withdrawn:

@@ -19,7 +19,7 @@ const maxDraws = 64 * record.Slots
 func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 	var bits [16]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
-		return "", fmt.Errorf("events: no id drawn: %w", err)
+		return "", fmt.Errorf("events: generate an ID: %w", err)
 	}
 	for range maxDraws {
 		if id := formatUUID(bits, 0xa0); aliasSubject(id).Slot() == person.Slot() {
@@ -32,14 +32,14 @@ func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("events: no id in the person's slot in %d draws", maxDraws)
+	return "", fmt.Errorf("events: no ID hashed to the patient's slot in %d tries", maxDraws)
 }
 
 // NewOrganisationID generates the ID of any other subscription.
 func NewOrganisationID(random io.Reader) (string, error) {
 	var bits [16]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
-		return "", fmt.Errorf("events: no id drawn: %w", err)
+		return "", fmt.Errorf("events: generate an ID: %w", err)
 	}
 	return formatUUID(bits, 0x80), nil
 }

@@ -29,7 +29,7 @@ func Deliver(tx *txn.Tx, now time.Time, drafts ...Draft) error {
 		}
 		d.ID = h.Key.Rest
 		if d.mailbox() == "" || len(d.Body) > MaxInline {
-			return fmt.Errorf("%w: no id of ours, or too large", ErrBadDraft)
+			return fmt.Errorf("%w: malformed ID or too much content", ErrBadDraft)
 		}
 		h.Message = d.Message
 		h.Chunks, h.Here, h.Size, h.Content = 1, 1, int64(len(d.Body)), ""

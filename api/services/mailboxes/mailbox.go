@@ -155,7 +155,7 @@ func Register(tx *txn.Tx, m Mailbox) error {
 		return err
 	} else if found && was.ODS != m.ODS {
 		if !renamed {
-			return fmt.Errorf("%w: it belongs to %s, and what is in it is not for %s; renamed says that only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
+			return fmt.Errorf("%w: it belongs to %s, and cannot be transferred to %s; set renamed if only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
 		}
 		tx.Delete(addressKey(was.ODS, m.ID))
 	}

@@ -26,7 +26,7 @@ const (
 )
 
 // ErrBadDraft means that a draft has a malformed ID or more than MaxInline bytes.
-var ErrBadDraft = errors.New("mailboxes: not a message that can be delivered at once")
+var ErrBadDraft = errors.New("mailboxes: invalid draft")
 
 // chunk is the upload state of one chunk. Each attempt writes its own pieces, and the first to commit wins.
 type chunk struct {

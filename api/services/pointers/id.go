@@ -16,7 +16,7 @@ const maxIDBytes = 64
 const idPattern = `^(?=.{1,64}$)[A-Za-z0-9\.]+-[A-Za-z0-9]+[A-Za-z0-9\_\-]*$`
 
 // ErrNoID means that no ID could be generated, because the random source failed or the producer's code is too long.
-var ErrNoID = errors.New("pointers: no id drawn")
+var ErrNoID = errors.New("pointers: cannot generate an ID")
 
 // ID identifies a pointer, and has the form <producer>-<local>. Create one with ParseID or NewID.
 type ID string
