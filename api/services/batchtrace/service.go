@@ -52,7 +52,7 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index, Age: time.Second}}
 	s.rows = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "vertebra_batchtrace_rows_total", Help: "Rows of batch traces that this node has answered.",
+		Name: "vertebra_batchtrace_rows_total", Help: "Batch trace rows processed by this node.",
 	})
 	return service.Module{Name: "batchtrace", Since: c.Since, Hooks: service.Hooks{
 		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},

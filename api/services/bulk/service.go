@@ -67,7 +67,7 @@ func (c Config) sources() []service.Exported {
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, others: c, sources: c.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has put into the files of extracts and calls."})}
+		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has written for exports and invitation rounds."})}
 	line := func(operation string, needs ...string) access.Line {
 		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
 	}

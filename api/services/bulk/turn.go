@@ -39,7 +39,7 @@ func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Jo
 	return func(ctx context.Context) service.Timer {
 		made, next, err := s.turn(ctx, j, o, now)
 		if err != nil && !errors.Is(err, record.ErrMomentGone) && !s.passes(err) {
-			s.env.Log.Error("a turn of an extract has failed", "job", j.ID, "error", err)
+			s.env.Log.Error("export step failed; the job fails if this keeps happening", "job", j.ID, "error", err)
 		}
 		return func(tx *txn.Tx, _ record.Key, now time.Time) error {
 			if err != nil {

@@ -91,7 +91,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 			return q, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: the arguments of a query", txn.ErrCorrupt)
+	return nil, fmt.Errorf("%w: invalid query arguments", txn.ErrCorrupt)
 }
 
 // count returns the number of selected registrations, up to maxTotal.

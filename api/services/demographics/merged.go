@@ -29,7 +29,9 @@ type UnnotedError struct {
 }
 
 // Error implements error.
-func (*UnnotedError) Error() string { return "demographics: a merge that is not noted" }
+func (*UnnotedError) Error() string {
+	return "demographics: the merge is not yet recorded along its chain"
+}
 
 // Noted returns the seed to use after Merge has returned e.
 func (s Seed) Noted(e *UnnotedError) Seed {

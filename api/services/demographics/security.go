@@ -99,7 +99,7 @@ type UnaskedError struct {
 
 // Error implements error.
 func (*UnaskedError) Error() string {
-	return "demographics: the restrictions of merged numbers are not asked for"
+	return "demographics: the confidentiality of merged numbers must be read first"
 }
 
 // Is reports whether target is service.ErrAlone.

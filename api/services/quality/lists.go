@@ -104,7 +104,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 	if q := s.query(low, high); err == nil && slices.Equal(q.Args, args) {
 		return q, nil
 	}
-	return nil, fmt.Errorf("%w: the arguments of a query", txn.ErrCorrupt)
+	return nil, fmt.Errorf("%w: invalid query arguments", txn.ErrCorrupt)
 }
 
 // tally is a count of people and their issues.

@@ -49,9 +49,9 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	s := &server{
 		env: env, index: c.Index, storing: make(chan struct{}, 1),
-		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files that this node has dealt with."),
-		files:   counter("vertebra_submissions_files_total", "Submitted files that this node has come to the end of."),
-		retries: counter("vertebra_submissions_retries_total", "Unmatched lines that this node has tried again."),
+		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files processed by this node."),
+		files:   counter("vertebra_submissions_files_total", "Submitted files completed by this node."),
+		retries: counter("vertebra_submissions_retries_total", "Retries of unmatched lines on this node."),
 	}
 	for o := range outcomes {
 		s.lines.WithLabelValues(o.String())
