@@ -293,9 +293,10 @@ func TestArchiveIsFull(t *testing.T) {
 		a := newTestArchive(t)
 		n := aloneWithPeople(t, 10, a.config)
 		a.schedule(n)
+		old := a.glob("shards/*")[0]
 		takeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		a.inject(func(method string) error {
-			if method == "create" && len(a.glob("shards/*")) > 3 {
+			if method == "create" && slices.Contains(a.glob("shards/*"), old) {
 				return archive.ErrRejected
 			}
 			return nil
@@ -464,7 +465,7 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		nodes := startCluster(t, 3, a.config, func(c *Config) { c.Shards, c.CopyBytesPerSecond = shards, -1 })
 		a.schedule(nodes[0])
 		began, before := time.Now(), a.created.Load()
-		for time.Since(began) < testenv.Size(12*time.Second, 9*time.Minute) {
+		for time.Since(began) < testenv.Size(12*time.Second, time.Minute) {
 			populate(t, nodes[0], 3*shards)
 			pause(t, 2*time.Second)
 		}

@@ -63,11 +63,16 @@ func (r *run) monitorLoop() {
 		}
 		newest, _ := r.health.current()
 		if len(newest.Cut.Shards) == 0 {
+			r.health.setRisk(riskUnchecked, "")
 			return
 		}
 		damage, err := monitor.Check(ctx, r.at.Cluster, newest)
 		err = cmp.Or(err, r.reportDamage(ctx, newest.Backup.ID, damage))
 		now := r.now().Now()
+		if latest, _ := r.health.current(); latest.Backup.ID != newest.Backup.ID {
+			r.checkNow.Store(true) // the checked backup has been replaced, and may have expired
+			return
+		}
 		if err != nil {
 			r.health.update(func(h *health) {
 				h.trustedUntil, h.risks[riskUnchecked] = now, "cannot check that the archive is restorable: "+err.Error()

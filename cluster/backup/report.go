@@ -91,6 +91,14 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	return r, nil
 }
 
+// CurrentReport is like Report, but its plan is linearizable, so it needs a quorum.
+func (s *Service) CurrentReport(ctx context.Context) (Report, error) {
+	if err := s.node.AwaitControl(ctx); err != nil {
+		return Report{}, err
+	}
+	return s.Report(ctx)
+}
+
 // maxLag is how far the schedule's archive may lag before the status shows a risk.
 const maxLag = time.Minute
 

@@ -40,7 +40,7 @@ the archive directly, and work without a cluster.`
 
 // backupCalls returns the admin routes for backups. They are audited, because a backup copies every patient's data.
 //
-//	GET  /admin/v1/backup            a backup.Report
+//	GET  /admin/v1/backup            a backup.Report, which may be stale without ?current
 //	POST /admin/v1/backup/create     {"archive", "full", "rate"}
 //	POST /admin/v1/backup/cancel     {}
 //	POST /admin/v1/backup/schedule   {"archive", "every", "keep", "rate", "verifyEvery", "appendOnly"}, or null
@@ -55,8 +55,14 @@ func backupCalls(backups *backup.Service) []service.OperatorCall {
 			return answer, err
 		}}
 	}
+	report := func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		if query.Has("current") {
+			return backups.CurrentReport(ctx)
+		}
+		return backups.Report(ctx)
+	}
 	return []service.OperatorCall{
-		call("GET /admin/v1/backup", func(ctx context.Context, _ io.Reader) (any, error) { return backups.Report(ctx) }),
+		{Pattern: "GET /admin/v1/backup", Most: maxClusterBytes, Answer: report},
 		call("POST /admin/v1/backup/create", func(ctx context.Context, body io.Reader) (_ any, err error) {
 			var job backup.Job
 			if err := service.DecodeOperation(body, &job); err != nil {
@@ -386,7 +392,7 @@ func scheduleCommand(p *program) *cobra.Command {
 		text := "there is no schedule, and the log is not shipped; the archive stays as it is"
 		if !f.off {
 			var current backup.Report
-			unreachable := o.call(ctx, http.MethodGet, "backup", nil, &current)
+			unreachable := o.call(ctx, http.MethodGet, "backup?current", nil, &current)
 			s, err := f.apply(cmd.Flags(), args[0], current.Schedule)
 			if err = cmp.Or(err, unreachable); err != nil {
 				return err
