@@ -1,0 +1,47 @@
+package locator
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+)
+
+func TestSelectedKinds(t *testing.T) {
+	const patient, coverage = vertebrav1.Kind_KIND_PATIENT, vertebrav1.Kind_KIND_COVERAGE
+	type kinds = []vertebrav1.Kind
+	for name, c := range map[string]struct {
+		requested, denied, want kinds
+		err                     error
+	}{
+		"all by default":         {want: kinds{patient, coverage}},
+		"denied kind is omitted": {denied: kinds{coverage}, want: kinds{patient}},
+		"all denied":             {denied: kinds{patient, coverage}, err: service.ErrNoAccess},
+		"requested order":        {requested: kinds{coverage, patient}, want: kinds{coverage, patient}},
+		"unknown kind":           {requested: kinds{99}, err: service.ErrNoOperation},
+		"too many":               {requested: slices.Repeat(kinds{patient}, 100), err: service.ErrNoOperation},
+	} {
+		s := &server{}
+		for _, kind := range (kinds{patient, coverage}) {
+			authorise := func(access.Caller, string) error {
+				if slices.Contains(c.denied, kind) {
+					return service.ErrNoAccess
+				}
+				return nil
+			}
+			s.kinds = append(s.kinds, Kind{Held: service.Held{Kind: kind, Person: &service.Person{Asked: authorise}}})
+		}
+		s.patients = &s.kinds[0]
+		chosen, err := s.selected(access.Caller{Scopes: []string{access.LoadScope}}, &vertebrav1.Selection{Kinds: c.requested})
+		var got kinds
+		for _, k := range chosen {
+			got = append(got, k.Kind.Kind)
+		}
+		if !errors.Is(err, c.err) || !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, %v; want %v, %v", name, got, err, c.want, c.err)
+		}
+	}
+}
