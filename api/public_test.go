@@ -36,7 +36,7 @@ func TestPublicPackagesKeepTheirNames(t *testing.T) {
 		}
 	}
 	build := exec.CommandContext(t.Context(), "go", "build", ".")
-	build.Dir, build.Env = dir, append(os.Environ(), "GOPROXY=off", "GOWORK=off")
+	build.Dir, build.Env = dir, append(os.Environ(), "GOWORK=off")
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, output)
 	}
