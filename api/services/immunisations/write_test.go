@@ -1,0 +1,78 @@
+package immunisations
+
+import (
+	"strings"
+	"testing"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+func TestPermissions(t *testing.T) {
+	for _, c := range []struct {
+		mode   access.Mode
+		scopes string
+		writes bool
+		want   string
+	}{
+		{access.Application, "imms:FLU.CR", true, "CR"},
+		{access.Application, "imms:flu.c imms:*.S", true, "CS"},
+		{access.Application, "imms:HPV.CRUDS", true, ""},
+		{access.Application, "imms:FLU.CX FLU.R", true, ""},
+		{access.HealthcareWorker, "", false, "RS"},
+		{access.HealthcareWorker, "imms:FLU.CRUDS", true, ""},
+		{access.Patient, "imms:FLU.CRUDS", true, ""},
+	} {
+		may, got := permissionsOf(access.Caller{Mode: c.mode, Scopes: strings.Fields(c.scopes)}, c.writes), ""
+		for letter := range strings.SplitSeq("CRUDS", "") {
+			if may.allow(letter, "FLU") {
+				got += letter
+			}
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestCheckUpdate(t *testing.T) {
+	const patient = "9991679847"
+	body := edited(t, "immunization.json")
+	resource, err := parse(body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		change func(old *stored)
+		want   string
+	}{
+		"same version":     {func(*stored) {}, ""},
+		"stale version":    {func(s *stored) { s.version = 3 }, "has changed since"},
+		"future version":   {func(s *stored) { s.version = 1 }, "is inconsistent"},
+		"deleted":          {func(s *stored) { s.version, s.deleted = 3, true }, ""},
+		"forbidden type":   {func(s *stored) { s.vaccine = "HPV" }, "Unauthorized"},
+		"other patient":    {func(s *stored) { s.record.Key.Subject = "9990000018" }, patientPath},
+		"unidentified":     {func(s *stored) { s.record.Key.Subject = identifierKind + "/x" }, ""},
+		"other identifier": {func(s *stored) { s.record.Body = []byte("{}") }, "identifier[0].system and"},
+	} {
+		old := stored{record: record.Record{Key: vaccinations.Key(patient, "id"), Body: body}, version: 2, vaccine: "FLU"}
+		c.change(&old)
+		got := diagnostics(t, checkUpdate(old, draft{resource, patient, "FLU"}, 2, permissions{"FLU": "U"}))
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRecordLimit(t *testing.T) {
+	ch := &change{person: "9991679847"}
+	counter := record.Key{Subject: ch.person, Table: record.ImmunisationIdentifiers}
+	for count, accepted := range map[uint64]bool{1: true, maxRecords - 1: true, maxRecords: false} {
+		tx := txn.Begin(recordtest.New(record.Record{Key: counter, Version: count}), ch.person)
+		if err := ch.register(tx, idName("id"), identifier{"a", "b"}.name()); (err == nil) != accepted {
+			t.Errorf("with %d records: error %v, want accepted = %v", count, err, accepted)
+		}
+	}
+}
