@@ -12,15 +12,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// errand is a follow-up task that a mutation on a patient's shard leaves for other shards. The zero errand ends the
+// errand is work that a transaction on a patient's shard leaves for other shards. The zero value ends the
 // records that a patient who has died has under merged numbers.
 type errand struct {
-	// Free is the slot of the cancelled booking whose id is the errand's key, and Of its service.
+	// Free is the slot of the cancelled booking whose id is the task's key, and Of its service.
 	Free string `json:"free,omitempty"`
 	Of   party  `json:"of,omitzero"`
-	// Move completes the move of the record whose placeholder is the errand's subject.
+	// Move completes the move of the record whose placeholder is the task's subject.
 	Move bool `json:"move,omitempty"`
-	// Purge removes what an expired record left under its placeholder. The errand's key ends in the record's id.
+	// Purge removes what an expired record left under its placeholder. The task's key ends in the record's id.
 	Purge bool `json:"purge,omitempty"`
 }
 
