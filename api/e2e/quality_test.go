@@ -202,8 +202,8 @@ func TestQuality(t *testing.T) {
 				s.load(pairs[len(pairs)-1].plain())
 			}
 		}
-		for turn, reached := range []int{4, 8, 10} {
-			s.pass(41 * time.Second)
+		for turn, reached := range []int{4, 10} {
+			s.pass([]time.Duration{41, 161}[turn] * time.Second) // a backlog gets larger and rarer turns
 			s.await(fmt.Sprint("turn ", turn), func() bool {
 				return s.isDuplicate(pairs[reached-1]) && s.stored(record.QualityQueues, pairs[0]) == 11-reached
 			})
