@@ -34,7 +34,7 @@ func instant(t time.Time) *fhir.Value {
 	if t.IsZero() {
 		return nil
 	}
-	return fhir.NewString(string(fhir.AppendTimestamp(nil, t)))
+	return fhir.NewString(string(fhir.AppendTimestamp(make([]byte, 0, 32), t)))
 }
 
 func date(t time.Time) *fhir.Value {
@@ -60,8 +60,21 @@ func identifiedBy(system, value, display string) *fhir.Value {
 	return fhir.Object("identifier", identified(system, value), "display", nonEmpty(display))
 }
 
+// coding returns a Coding without its empty fields. Responses have many, so it uses a single allocation.
 func coding(system, code, display string) *fhir.Value {
-	return fhir.Object("system", nonEmpty(system), "code", nonEmpty(code), "display", nonEmpty(display))
+	var c struct {
+		object fhir.Value
+		fields [3]fhir.Property
+		values [3]fhir.Value
+	}
+	c.object = fhir.Value{Kind: fhir.KindObject, Properties: c.fields[:0]}
+	for i, f := range [...]struct{ name, text string }{{"system", system}, {"code", code}, {"display", display}} {
+		if f.text != "" {
+			c.values[i] = fhir.Value{Kind: fhir.KindString, Text: f.text}
+			c.object.Properties = append(c.object.Properties, fhir.Property{Name: f.name, Value: &c.values[i]})
+		}
+	}
+	return &c.object
 }
 
 func concept(system, code, display string) *fhir.Value {
