@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -52,6 +53,8 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			}
 		},
 		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			// The kernel divides the cores by thread. With too few threads, requests queue here instead of at the nodes.
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
 			return faultlab.Isolation(ctx, c, faultlab.IsolationRun{
 				Kinds: s.Beside, OldBinary: s.OldBinary, Turns: s.Runs, People: s.People, ReadRate: float64(s.Rate),
 				For: s.For, Baseline: s.Each, Settle: s.Steady,
