@@ -35,10 +35,9 @@ type Host struct {
 	Store *storage.Store
 	Index *index.Engine
 	Beside
-	Peers     Peers
-	Places    Map
-	Disk      Disk
-	Scheduler *background.Scheduler
+	Peers  Peers
+	Places Map
+	Disk   Disk
 	Contention
 	Counts Counts
 	Rounds roundsOf
@@ -60,8 +59,9 @@ type Host struct {
 
 // Beside groups the work that runs off the write path.
 type Beside struct {
-	Indexer  Indexer
-	Recalled Recalled
+	Scheduler *background.Scheduler
+	Indexer   Indexer
+	Recalled  Recalled
 }
 
 // Peers is the transport to other nodes, which it identifies by raft server ID.
