@@ -43,10 +43,18 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if o.Found == nil {
 		o.Found = func(string) {}
 	}
+	var dismissed uint64
 	stored, err := n.Store.Check(storage.CheckOptions{
 		MaxFindings: o.MaxFindings,
-		Found:       func(f storage.Finding) { o.Found(f.String()) },
+		Found: func(f storage.Finding) {
+			if f.Problem == storage.ProblemLogShort && n.snapshotCoversGap(f) {
+				dismissed++
+				return
+			}
+			o.Found(f.String())
+		},
 	})
+	stored.Findings -= dismissed
 	report := CheckReport{CheckReport: stored}
 	if err != nil {
 		return report, err
@@ -60,6 +68,18 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	}
 	_, err = n.Audit(ctx, o.Audits, c.tell)
 	return report, err
+}
+
+// snapshotCoversGap reports whether the entries between a finding's applied index and the start of the log are covered
+// by the raft snapshot. Membership changes do not advance the applied index, so a new replica of an idle shard can
+// have such a gap. It lacks no command, because an open group has restored the state that its snapshot requires.
+func (h *holder) snapshotCoversGap(f storage.Finding) bool {
+	r := h.replica(uint32(f.Shard))
+	if r == nil || r.Group() == nil {
+		return false
+	}
+	log := r.Group().Stats()
+	return f.Index < log.FirstIndex && log.FirstIndex <= log.SnapshotIndex+1
 }
 
 // Audits maps tables to functions that validate one record. Each returns a line per problem, without patient data.
