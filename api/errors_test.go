@@ -13,7 +13,7 @@ import (
 )
 
 // Every exported error of the packages below the edge must have an entry in the error table.
-func TestEveryErrorHasARow(t *testing.T) {
+func TestEveryErrorIsMapped(t *testing.T) {
 	t.Parallel()
 	rows := map[string]bool{}
 	for _, r := range declared().Errors() {

@@ -55,7 +55,7 @@ func TestServiceExample(t *testing.T) {
 		}
 	}
 	services := newNode(append(declared(), new(edge.Edge).Mount(newReminders)))
-	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
+	node, err := cluster.Start(t.Context(), services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir()}))
 	must(err)
 	defer node.Close()
 	must(node.Ready(t.Context()))
@@ -68,7 +68,7 @@ func TestServiceExample(t *testing.T) {
 	e.Mount(newReminders).API.Proto.GRPC(&client)
 
 	clinic := Mailbox{ID: "CLINIC", ODS: "CLINIC", Password: "password", SharedKey: "key", Receives: []string{"REMINDER"}}
-	_, err = node.Decide(t.Context(), mailboxes.RegistrySubject(clinic.ID), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+	_, err = node.Update(t.Context(), mailboxes.RegistrySubject(clinic.ID), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 		return mailboxes.Register(tx, clinic)
 	}))
 	must(err)

@@ -32,8 +32,8 @@ func newReminders(env *service.Env) service.Module {
 			Prefix: "/reminders", ContentTypes: []string{service.PlainJSON},
 			Proto: service.Bind(&reminderServer{env}, registerReminderServer, nil),
 		},
-		Access: service.Access{Policy: access.Table{{Operation: "PutReminder", Worker: access.Open}}},
-		Errors: service.ErrorFormat{Codes: fhir.SpineWords},
+		Access: service.Access{Policy: access.Policy{{Operation: "PutReminder", Worker: access.Open}}},
+		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
 		Hooks:  service.Hooks{Timers: map[record.Table]service.Timer{reminders.ID: remind}, Notify: notifyClinic},
 	}
 }
@@ -42,22 +42,22 @@ type reminderServer struct{ env *service.Env }
 
 func (s *reminderServer) PutReminder(ctx context.Context, r *putReminderRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "PutReminder", Writes: true, Body: service.Body(r.Body)}
-	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		n, ok := fhir.ParseNumber(r.NHSNumber)
 		if !ok {
-			return fhir.Answer{}, fhir.SpineWords.InvalidNumber()
+			return fhir.Response{}, fhir.SpineCodes.InvalidNumber()
 		}
 		var value reminder
 		if json.Unmarshal(op.Body.Data, &value) != nil || value.Clinic == "" || value.Due.IsZero() {
-			return fhir.Answer{}, fhir.SpineWords.BadValue("A reminder needs a clinic and a due time")
+			return fhir.Response{}, fhir.SpineCodes.BadValue("A reminder needs a clinic and a due time")
 		}
 		patient, request := record.Subject(n), c.Request().ID(op.Body.Data)
-		put := func(tx *txn.Tx) (fhir.Answer, error) {
+		put := func(tx *txn.Tx) (fhir.Response, error) {
 			reminders.Put(tx, reminders.Key(patient, ""), value, record.Due(value.Due))
 			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: patient})
-			return service.AnswerJSON(200, value)
+			return service.JSONResponse(200, value)
 		}
-		replay := func(record.Reader, record.Outcome) (fhir.Answer, error) { return service.AnswerJSON(200, value) }
+		replay := func(record.Reader, record.Outcome) (fhir.Response, error) { return service.JSONResponse(200, value) }
 		return c.Write(ctx, patient, request, put, replay)
 	})
 }
@@ -77,6 +77,6 @@ func notifyClinic(_ record.Reader, e service.Event) ([]service.Notice, error) {
 		return nil, nil // an error would block the shard's later events
 	}
 	return []service.Notice{
-		{ID: "reminders/" + e.Place, Organisation: due.Clinic, Workflow: "REMINDER", Body: []byte(e.Subject)},
+		{ID: "reminders/" + e.Position, Organisation: due.Clinic, Workflow: "REMINDER", Body: []byte(e.Subject)},
 	}, nil
 }

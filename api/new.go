@@ -35,7 +35,7 @@ type Config struct {
 	Numbers func() (fhir.Number, error)
 	Limits  edge.Limits
 	// If set, Audit records every request before its response is sent.
-	Audit edge.AccessLog
+	Audit edge.AuditLog
 	// If set, Quotas enforces rate limits across the cluster.
 	Quotas *quota.Ledger
 	// Signatures is the policy for prescription signatures.
@@ -91,13 +91,13 @@ func New(c Config) (*Edge, error) {
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
 		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer,
 	})}
-	e.cluster = e.Watched()
+	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)
-	webhooks := e.Deliverer.Begin()
+	webhooks := e.Deliverer.Init()
 	e.accesses = &archive.Archive{Cluster: e.cluster}
 	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log}
 	e.services = services(e)
-	offer := edge.Offer{Services: e.services, Rules: map[string]access.Table{"access": accessRules()}, Named: func(ctx context.Context, application string) (string, error) {
+	offer := edge.Endpoints{Services: e.services, Rules: map[string]access.Policy{"access": accessRules()}, ApplicationName: func(ctx context.Context, application string) (string, error) {
 		client, _, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, application, cluster.Freshness{Level: cluster.Positioned})
 		return client.Name, err
 	}}
@@ -107,7 +107,7 @@ func New(c Config) (*Edge, error) {
 		}
 		offer.Pages = edge.TokenPages(e.Edge, tokens.NewEndpoint(e.cluster, c.Random, c.Audiences, c.FetchKeys), e.services)
 	}
-	err := e.Serves(offer, c.Metrics)
+	err := e.Install(offer, c.Metrics)
 	if c.Metrics != nil {
 		err = errors.Join(err, c.Metrics.Register(webhooks))
 	}
@@ -118,6 +118,6 @@ func New(c Config) (*Edge, error) {
 }
 
 // Operator returns the handler for all admin endpoints, including more. Serve it only on the admin port.
-func (e *Edge) Operator(more ...service.OperatorCall) http.Handler {
+func (e *Edge) Operator(more ...service.AdminCall) http.Handler {
 	return e.Edge.Operator(append(e.OperatorCalls(), more...))
 }

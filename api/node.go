@@ -35,43 +35,43 @@ func NewNode() *Node { return newNode(declared()) }
 
 func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newOutbox(all)} }
 
-// Stored adds the services' search definitions to a configuration. That is enough for a node that serves no clients and
+// ConfigureSearch adds the services' search definitions to a configuration. That is enough for a node that serves no clients and
 // runs no timers.
-func (n *Node) Stored(c cluster.Config) cluster.Config {
+func (n *Node) ConfigureSearch(c cluster.Config) cluster.Config {
 	for _, s := range n.declared {
-		c.Queries, c.Profiles = with(c.Queries, s.Storage.Queries), with(c.Profiles, s.Storage.Profiles)
-		if s.Storage.Recalled.Profile != nil {
-			c.Recalled = cluster.Recalled(s.Storage.Recalled)
+		c.Queries, c.Profiles = mergeMaps(c.Queries, s.Storage.Queries), mergeMaps(c.Profiles, s.Storage.Profiles)
+		if s.Storage.RecallIndex.Profile != nil {
+			c.RecallIndex = cluster.RecallIndexing(s.Storage.RecallIndex)
 		}
 	}
 	return c
 }
 
-// Complete adds the services' search definitions, timers, tasks, backfills and event delivery to a configuration.
-func (n *Node) Complete(c cluster.Config) cluster.Config {
-	c = n.Stored(c)
-	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Follow(), n.outbox.Kind
-	c.Timers = with(c.Timers, tokens.Timers(), archive.Timers())
+// Configure adds the services' search definitions, timers, tasks, backfills and event delivery to a configuration.
+func (n *Node) Configure(c cluster.Config) cluster.Config {
+	c = n.ConfigureSearch(c)
+	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Followers(), n.outbox.Kind
+	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers())
 	tasks := map[record.Table]func(*Edge) cluster.TimerTask{
 		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
 		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
 	}
 	for i, s := range n.declared {
-		c.Documents = with(c.Documents, s.Storage.Documents)
+		c.Documents = mergeMaps(c.Documents, s.Storage.Documents)
 		for table, timer := range s.Hooks.Timers {
 			c.Timers[table] = timer.Rule
 		}
 		for table := range s.Hooks.Tasks {
-			tasks[table] = func(e *Edge) cluster.TimerTask { return caught(e.services[i].Hooks.Tasks[table]) }
+			tasks[table] = func(e *Edge) cluster.TimerTask { return clusterTask(e.services[i].Hooks.Tasks[table]) }
 		}
 		for _, b := range s.Storage.Backfills {
-			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, Owed: func(rec record.Record) (cluster.Ask, bool) {
+			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, TxnFor: func(rec record.Record) (cluster.BatchTxn, bool) {
 				subject, rule := b.Update(rec)
-				return cluster.Ask{Subject: subject, Rule: txn.Rule(subject, rule)}, rule != nil
+				return cluster.BatchTxn{Subject: subject, Rule: txn.Rule(subject, rule)}, rule != nil
 			}})
 		}
 	}
-	c.Tasks = with(c.Tasks)
+	c.Tasks = mergeMaps(c.Tasks)
 	for table, of := range tasks {
 		c.Tasks[table] = func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
 			if e := n.edge.Load(); e != nil {
@@ -87,7 +87,7 @@ func (n *Node) Complete(c cluster.Config) cluster.Config {
 func (n *Node) Outbox() *Outbox { return n.outbox }
 
 // Started tells the services which node they run on.
-func (n *Node) Started(node *cluster.Node) { n.outbox.Began(node.Writes) }
+func (n *Node) Started(node *cluster.Node) { n.outbox.SetVersionCheck(node.Writes) }
 
 // Open creates the node's Edge. Tasks can run from then on.
 func (n *Node) Open(c Config) (*Edge, error) {
@@ -101,13 +101,13 @@ func (n *Node) Open(c Config) (*Edge, error) {
 // Opened reports whether Open has succeeded.
 func (n *Node) Opened() bool { return n.edge.Load() != nil }
 
-// LinkTo sets the base URL of links in events, such as https://spine.example. Until then the links are paths.
-func (n *Node) LinkTo(url string) { n.outbox.LinkTo(url) }
+// SetBaseURL sets the base URL of links in events, such as https://spine.example. Until then the links are paths.
+func (n *Node) SetBaseURL(url string) { n.outbox.SetBaseURL(url) }
 
 // Checks returns the services' consistency checks for stored records.
-func Checks() (all cluster.Audits) {
+func Checks() (all cluster.RecordChecks) {
 	for _, s := range declared() {
-		all = with(all, s.Storage.Checks)
+		all = mergeMaps(all, s.Storage.Checks)
 	}
 	return all
 }
@@ -122,8 +122,8 @@ func Seeders() (all []service.Seeder) {
 	return all
 }
 
-// with returns a new map with the entries of all.
-func with[K comparable, V any](all ...map[K]V) map[K]V {
+// mergeMaps returns a new map with the entries of all.
+func mergeMaps[K comparable, V any](all ...map[K]V) map[K]V {
 	joined := map[K]V{}
 	for _, m := range all {
 		maps.Copy(joined, m)
@@ -131,14 +131,14 @@ func with[K comparable, V any](all ...map[K]V) map[K]V {
 	return joined
 }
 
-// caught adapts a task to the cluster. A panic counts as a failed timer run, and is retried.
-func caught(task service.Task) cluster.TimerTask {
+// clusterTask adapts a task to the cluster. A panic counts as a failed timer run, and is retried.
+func clusterTask(task service.Task) cluster.TimerTask {
 	return func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
 		job, err := task(r, key, now)
 		if err != nil {
 			return nil, err
 		}
-		return func(ctx context.Context) cluster.TimerRule {
+		return func(ctx context.Context) cluster.TimerFunc {
 			var done service.Timer
 			if err := service.RecoverPanic(func() error { done = job(ctx); return nil }); err != nil {
 				return func(record.Reader, record.Key, time.Time) (record.Mutation, error) { return record.Mutation{}, err }

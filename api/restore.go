@@ -10,18 +10,18 @@ import (
 	"vertebra/storage/record"
 )
 
-// Undone is a kind of record for which a point-in-time restore reports the changes that it undoes.
-type Undone struct {
+// RestoredKind is a kind of record for which a point-in-time restore reports the changes that it undoes.
+type RestoredKind struct {
 	Table record.Table
-	// What describes the records. Again describes the changes that are reapplied, if any.
-	What, Again string
+	// Description describes the records. Reapplied describes the changes that are reapplied, if any.
+	Description, Reapplied string
 }
 
-// UndoneKinds returns the kinds of record that clients and operators can see, without internal indexes.
-func UndoneKinds() []Undone {
-	return []Undone{
+// RestoredKinds returns the kinds of record that clients and operators can see, without internal indexes.
+func RestoredKinds() []RestoredKind {
+	return []RestoredKind{
 		{record.Demographics, "people", "restrictions"},
-		{people.NotesTable, "merges of numbers", ""},
+		{people.MergeListTable, "merges of numbers", ""},
 		{record.Preferences, "data preferences", "opt-outs"},
 		{record.Pointers, "pointers", ""},
 		{record.SummaryStates, "summaries and who may see them", ""},
@@ -41,12 +41,12 @@ func UndoneKinds() []Undone {
 	}
 }
 
-// Comparisons returns the tables of UndoneKinds, in order, with their protections for a restored cluster of the given
+// Comparisons returns the tables of RestoredKinds, in order, with their protections for a restored cluster of the given
 // version.
-func Comparisons(version int) (all []cluster.Compared) {
+func Comparisons(version int) (all []cluster.TableComparison) {
 	services, protections := declared(), systemsRegister().Protections()
 	for _, s := range services {
-		protections = with(protections, s.Storage.Protections)
+		protections = mergeMaps(protections, s.Storage.Protections)
 	}
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
@@ -60,10 +60,10 @@ func Comparisons(version int) (all []cluster.Compared) {
 			return tx.End(err)
 		}
 	}
-	for _, kind := range UndoneKinds() {
-		compared := cluster.Compared{Table: kind.Table}
+	for _, kind := range RestoredKinds() {
+		compared := cluster.TableComparison{Table: kind.Table}
 		if protect := protections[kind.Table]; protect != nil {
-			compared.Again = followed(protect)
+			compared.Reapply = followed(protect)
 		}
 		all = append(all, compared)
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // Rules returns the access policies by service name. An operation without a rule is denied.
-func Rules() map[string]access.Table {
-	rules := map[string]access.Table{"access": accessRules()}
+func Rules() map[string]access.Policy {
+	rules := map[string]access.Policy{"access": accessRules()}
 	for _, s := range declared() {
 		if s.Access.Policy != nil {
 			rules[s.Name] = s.Access.Policy
@@ -18,10 +18,10 @@ func Rules() map[string]access.Table {
 }
 
 // accessRules returns the policy of the token endpoints.
-func accessRules() access.Table {
-	return access.Table{
-		{Operation: "IssueToken", Without: "the application's signature is looked at"},
-		{Operation: "UserInfo", Worker: access.Own, Patient: access.Own, Late: true},
+func accessRules() access.Policy {
+	return access.Policy{
+		{Operation: "IssueToken", NoTokenReason: "the application's signature is looked at"},
+		{Operation: "UserInfo", Worker: access.OwnRecord, Patient: access.OwnRecord, CheckedByService: true},
 	}
 }
 
@@ -45,7 +45,7 @@ func KnownScopes() []string {
 	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write", "patient/Subscription.*"}
 	for _, table := range Rules() {
 		for _, line := range table {
-			scopes = append(scopes, line.Needs...)
+			scopes = append(scopes, line.Scopes...)
 			for _, name := range line.APIs {
 				scopes = append(scopes, access.APIScopes(name)...)
 			}

@@ -53,11 +53,11 @@ func services(e *Edge) edge.Services {
 	patients := e.Mount(demographics.Config{
 		Numbers: e.config.Numbers, Sandbox: sandbox,
 		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
-		NormalisedSince: cluster.VersionTidyPeople, UnusualSince: cluster.VersionUnusual,
+		NormalisedSince: cluster.VersionNormalisedPatients, UnusualSince: cluster.VersionUnusual,
 	}.New)
 	patients.Unrouted = demographicsUnrouted
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
-	referring := referrals.Node{
+	referring := referrals.Config{
 		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
 		AcceptsUnidentified: acceptsUnidentified,
 	}
@@ -66,13 +66,13 @@ func services(e *Edge) edge.Services {
 		Backfills: []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}}
 	policy := VisibilityPolicy()
 	recalls := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
-		{Table: record.Immunisations, Type: "Immunization", Giving: immunisations.Given},
-		{Table: record.Prescriptions, Type: "MedicationDispense", Giving: operations.Given, Backfill: packs.Name},
+		{Table: record.Immunisations, Type: "Immunization", Doses: immunisations.Administrations},
+		{Table: record.Prescriptions, Type: "MedicationDispense", Doses: operations.Administrations, Backfill: packs.Name},
 	}}
 	exports := bulk.Config{
 		Since: cluster.VersionBulk,
-		Exported: []service.Exported{
-			demographics.Exported(), pointers.Exported(), immunisations.Exported(), message.Exported(), referrals.Exported(),
+		Exported: []service.ExportSpec{
+			demographics.Exported(), pointers.Exported(), immunisations.ExportSpec(), message.ExportSpec(), referrals.Exported(),
 		},
 		Policy:   policy,
 		OptedOut: preferences.OptedOut,
@@ -87,17 +87,17 @@ func services(e *Edge) edge.Services {
 		e.Mount(pointers.NewConsumer),
 		e.Mount(preferences.New),
 		e.Mount(safeguarding.New),
-		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExtractsOf}.New),
+		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExportsOf}.New),
 		e.Mount(deidentify.Config{Domains: e.config.Domains, OptedOut: preferences.AllOptedOut}.New),
-		e.Mount(events.Messages{
+		e.Mount(events.MessagesConfig{
 			Owner:               mailboxes.Owner,
-			PublishHooks:        func() []service.PublishHook { return e.services.Keepers() },
-			OptionalServiceType: func() bool { return e.writes(cluster.VersionPostcodeSectors) },
+			PublishHooks:        func() []service.PublishHook { return e.services.PublishHooks() },
+			OptionalServiceType: func() bool { return e.supportsVersion(cluster.VersionPostcodeSectors) },
 		}.New),
-		e.Mount(events.Sending{Uncorrelated: sandbox, First: func() bool { return e.writes(cluster.VersionFirstSignals) }}.New),
+		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, AcceptsV1: func() bool { return e.supportsVersion(cluster.VersionFirstSignals) }}.New),
 		e.Mount(func(env *service.Env) service.Module {
-			e.mailboxes = messages.Serve(env, messages.Node{
-				Wait: e.config.Limits.Wait, Places: func() bool { return e.writes(cluster.VersionMessagePlaces) },
+			e.mailboxes = messages.NewServer(env, messages.Config{
+				Wait: e.config.Limits.Wait, StoresPositions: func() bool { return e.supportsVersion(cluster.VersionMessagePlaces) },
 				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
 				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
 			})
@@ -109,7 +109,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
 			Activities: []deaths.Activity{
-				{Table: record.Immunisations, Began: immunisations.Occurred},
+				{Table: record.Immunisations, Began: immunisations.OccurrenceTime},
 				{Table: record.Activities, Began: submissions.EncounterStart},
 			},
 		}}.New),
@@ -145,7 +145,7 @@ func demographicsUnrouted(_ context.Context, _ *edge.Exchange, rest string) erro
 func kindsOf(all edge.Services) (kinds []locator.Kind) {
 	for _, s := range all {
 		for _, held := range s.Hooks.Kinds {
-			kinds = append(kinds, locator.Kind{Held: held, Line: s.Access.Policy.Line(held.Operation)})
+			kinds = append(kinds, locator.Kind{RecordKind: held, AccessRule: s.Access.Policy.Rule(held.Operation)})
 		}
 	}
 	slices.SortFunc(kinds, func(a, b locator.Kind) int { return cmp.Compare(a.Kind, b.Kind) })
@@ -156,14 +156,14 @@ func kindsOf(all edge.Services) (kinds []locator.Kind) {
 func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 	for _, s := range all {
 		for _, section := range s.Hooks.Sections {
-			sections = append(sections, recordsearch.Section{Section: section, Line: s.Access.Policy.Line(section.Operation)})
+			sections = append(sections, recordsearch.Section{Section: section, AccessRule: s.Access.Policy.Rule(section.Operation)})
 		}
 	}
 	return sections
 }
 
 // OperatorCalls returns the admin endpoints of the services and the server.
-func (e *Edge) OperatorCalls() (all []service.OperatorCall) {
+func (e *Edge) OperatorCalls() (all []service.AdminCall) {
 	for _, s := range e.services {
 		all = append(all, s.Hooks.Admin...)
 	}
@@ -172,7 +172,7 @@ func (e *Edge) OperatorCalls() (all []service.OperatorCall) {
 		registry.Registry{Cluster: e.cluster, Systems: systemsRegister()}.Operate(),
 		tokens.EndSessions(e.cluster),
 		e.accesses.Operate(signs),
-		edge.OperateLimits(e.Edge),
+		edge.LimitAdminCalls(e.Edge),
 		e.Deliverer.Operate(),
 	)
 }
@@ -183,7 +183,7 @@ func systemsRegister() registry.Systems {
 
 // newOutbox returns an outbox that runs the services' Notify hooks.
 func newOutbox(of edge.Services) *Outbox {
-	var all []delivery.Told
+	var all []delivery.NotifyFunc
 	for _, s := range of {
 		if s.Hooks.Notify != nil {
 			all = append(all, s.Hooks.Notify)
@@ -201,14 +201,14 @@ type delivering struct {
 
 func newDeliverer(e *Edge) *delivery.Deliverer {
 	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log,
-		NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{}, Writes: e.writes,
+		NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{}, Writes: e.supportsVersion,
 		Send: func(ctx context.Context, m service.Message, body io.Reader) error {
 			return e.mailboxes.Send(ctx, messages.Notification(m), body)
 		}}
 }
 
-// writes reports whether every node supports a cluster version.
-func (e *Edge) writes(version int) bool {
+// supportsVersion reports whether every node supports a cluster version.
+func (e *Edge) supportsVersion(version int) bool {
 	c, ok := e.config.Cluster.(backend.Versioned)
 	return ok && c.Writes(version)
 }
@@ -225,8 +225,8 @@ type (
 	Signatures = message.Signatures
 	// EventsRequest is an admin request about events.
 	EventsRequest = delivery.Request
-	// EventsAnswer is the response to an EventsRequest.
-	EventsAnswer = delivery.Answer
+	// EventsResponse is the response to an EventsRequest.
+	EventsResponse = delivery.Response
 	// EventStage is the lifecycle stage of an event type. The zero value is active.
 	EventStage = systems.Lifecycle
 	// Area holds the codes of the areas in which a postcode or a practice lies.

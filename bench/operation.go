@@ -45,7 +45,7 @@ func operations() map[string]drawing {
 		opInbox: (*member).drawInbox,
 	}
 	maps.Copy(all, careOperations())
-	for _, w := range slices.Concat(Workloads(), RecordWorkloads()) {
+	for _, w := range slices.Concat(workloads(), RecordWorkloads()) {
 		if w.trace != nil || w.record != 0 && w.record != askAll {
 			all[w.Name] = w.draw
 		}

@@ -21,7 +21,7 @@ import (
 func TestEveryWorkloadIsAnsweredRightly(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
-	for _, w := range Workloads() {
+	for _, w := range workloads() {
 		t.Run(w.Name, func(t *testing.T) {
 			r, err := Run(t.Context(), target, w, s)
 			if err != nil {
@@ -147,7 +147,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	node, target := startNode(t, s)
 	ctx, cancel := context.WithCancel(t.Context())
 	node.read = func(string) (int, string) { cancel(); return http.StatusOK, "{}" }
-	if _, err := Run(ctx, target, Workloads()[0], s); !errors.Is(err, context.Canceled) {
+	if _, err := Run(ctx, target, workloads()[0], s); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
 }
@@ -170,7 +170,7 @@ func TestTheSameSeedAsksTheSame(t *testing.T) {
 		}
 		return asked
 	}
-	for _, w := range Workloads() {
+	for _, w := range workloads() {
 		if !slices.Equal(ask(1, w.Name, 0), ask(1, w.Name, 0)) {
 			t.Errorf("%s asks something else the second time", w.Name)
 		}
@@ -230,7 +230,7 @@ func TestPartsHaveNobodyInCommon(t *testing.T) {
 func TestTheWarmUpIsNotCounted(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
-	r, err := Run(t.Context(), target, Workloads()[0], s)
+	r, err := Run(t.Context(), target, workloads()[0], s)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,8 +45,8 @@ type Workload struct {
 	record recordKind
 }
 
-// Workloads is the table of all workloads, in the order in which they are run.
-func Workloads() []Workload {
+// workloads is the table of all workloads, in the order in which they are run.
+func workloads() []Workload {
 	return []Workload{
 		{"read-http", "GET /Patient/{id}", HTTP, 1, nil, 0},
 		{"read-grpc", "Demographics.ReadPatient", GRPC, 1, nil, 0},
@@ -79,7 +79,7 @@ type UnknownWorkloadError struct{ Name string }
 // Error implements error.
 func (e *UnknownWorkloadError) Error() string {
 	var names []string
-	for _, w := range Workloads() {
+	for _, w := range workloads() {
 		names = append(names, w.Name)
 	}
 	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
@@ -87,7 +87,7 @@ func (e *UnknownWorkloadError) Error() string {
 
 // Select returns the workloads of the names, in the table's order; all for no name.
 func Select(names []string) ([]Workload, error) {
-	all := Workloads()
+	all := workloads()
 	if len(names) == 0 {
 		return all, nil
 	}

@@ -16,7 +16,7 @@ func traceNobody(people.Person, *rand.Rand) (url.Values, bool) { return nil, fal
 
 func TestSelect(t *testing.T) {
 	all, err := Select(nil)
-	if err != nil || len(all) != len(Workloads()) {
+	if err != nil || len(all) != len(workloads()) {
 		t.Errorf("no name: %d workloads, %v", len(all), err)
 	}
 	two, err := Select([]string{"trace-year", "read-http"})
@@ -33,7 +33,7 @@ func TestSelect(t *testing.T) {
 func TestTracesKeepTheRulesOfSearching(t *testing.T) {
 	generator := people.New(2)
 	random := randomOf(1, "rules", 0)
-	ways := Workloads()
+	ways := workloads()
 	for _, way := range freshWays() {
 		ways = append(ways, Workload{Name: way.name, trace: way.trace})
 	}
@@ -96,7 +96,7 @@ func TestDistortedNames(t *testing.T) {
 		if other, ok := soundingAlike(name, random); ok && (other == name || !index.SoundsLike(name, other)) {
 			t.Errorf("%q does not sound like %q", other, name)
 		}
-		if other, ok := mistyped(name, random); ok && index.Edits(index.Fold(name), index.Fold(other)) != 1 {
+		if other, ok := mistyped(name, random); ok && index.EditDistance(index.Fold(name), index.Fold(other)) != 1 {
 			t.Errorf("%q is not one mistake from %q", other, name)
 		}
 		if pattern, ok := middlePattern(name, random); ok && !matches(pattern, name) {
@@ -135,7 +135,7 @@ func TestCoinedNames(t *testing.T) {
 		if len(name) != 8 || seen[name] {
 			t.Fatalf("%q: of another length, or for the second time", name)
 		}
-		if seen[name] = true; index.Edits(index.Fold(name), index.Fold(exchanged(name, 0))) != 1 {
+		if seen[name] = true; index.EditDistance(index.Fold(name), index.Fold(exchanged(name, 0))) != 1 {
 			t.Fatalf("%q with its first letters exchanged is no mistake", name)
 		}
 		if other, ok := soundingAlike(name, random); !ok || !index.SoundsLike(name, other) {

@@ -13,22 +13,22 @@ import (
 	"vertebra/storage/record"
 )
 
-// told returns the key under which the test backfill lists a town's residents.
-func told(town string) record.Key {
+// townKey returns the key under which the test backfill lists a town's residents.
+func townKey(town string) record.Key {
 	return record.Key{Subject: record.Subject(town), Table: record.Settings}
 }
 
-// tellTowns returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
+// townBackfill returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
 // examines in asked.
-func tellTowns(asked *atomic.Int64, failed *atomic.Bool) Backfill {
-	return Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, Owed: func(found record.Record) (Ask, bool) {
+func townBackfill(asked *atomic.Int64, failed *atomic.Bool) Backfill {
+	return Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, TxnFor: func(found record.Record) (BatchTxn, bool) {
 		asked.Add(1)
 		name, town, _ := strings.Cut(string(found.Body), "|")
-		return Ask{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
+		return BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
 			if failed.CompareAndSwap(false, true) {
 				return record.Mutation{}, errors.New("the first fails")
 			}
-			key := told(town)
+			key := townKey(town)
 			now, _, err := v.Get(key)
 			if err != nil || slices.Contains(strings.Fields(string(now.Body)), name) {
 				return record.Mutation{}, err
@@ -49,7 +49,7 @@ func peopleIn(t *testing.T, n *Node, town string) int {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	found, _, err := v.Get(told(town))
+	found, _, err := v.Get(townKey(town))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,12 +60,12 @@ func untilBackfilled(t *testing.T, n *Node) {
 	t.Helper()
 	until(t, "all shards are backfilled", func() bool {
 		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-			v, err := s.Held.Load().View(t.Context())
+			v, err := s.Local.Load().View(t.Context())
 			if err != nil {
 				return true
 			}
 			defer v.Close()
-			note, _, err := v.Get(record.Key{Subject: s.Claim().Own("backfill/towns"), Table: record.ShardComposites})
+			note, _, err := v.Get(record.Key{Subject: s.Claim().InternalSubject("backfill/towns"), Table: record.ShardComposites})
 			return err != nil || string(note.Body) != jobs.BackfillDone
 		})
 	})
@@ -78,11 +78,11 @@ func TestBackfill(t *testing.T) {
 		const people = 300
 		var asked atomic.Int64
 		var failed atomic.Bool
-		backfill := tellTowns(&asked, &failed)
+		backfill := townBackfill(&asked, &failed)
 		nodes := startCluster(t, 3, func(c *Config) {
 			c.Backfills = []Backfill{backfill}
 			if c.NodeID == "n3" {
-				c.knows = backfill.Since - 1
+				c.maxVersion = backfill.Since - 1
 			}
 		})
 		untilWriting(t, nodes, backfill.Since-1)
@@ -112,12 +112,12 @@ func TestBackfill(t *testing.T) {
 func TestABackfillThatEndsDuringASplit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
-		config.Shards, config.Backfills = 1, []Backfill{tellTowns(new(atomic.Int64), new(atomic.Bool))}
+		config.Shards, config.Backfills = 1, []Backfill{townBackfill(new(atomic.Int64), new(atomic.Bool))}
 		n := startNode(t, config)
 		defer closeNode(t, n)
 		untilBackfilled(t, n)
-		key := record.Key{Subject: n.Shards()[1].Claim().Own("backfill/towns"), Table: record.ShardComposites}
-		_, err := n.Decide(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		key := record.Key{Subject: n.Shards()[1].Claim().InternalSubject("backfill/towns"), Table: record.ShardComposites}
+		_, err := n.Update(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			note, _, err := v.Get(key)
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: note.Version + 1, Body: []byte("begun")}}}, err
 		})

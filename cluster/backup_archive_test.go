@@ -113,7 +113,7 @@ func (a *testArchive) schedule(n *Node, changes ...func(*backup.Schedule)) {
 		change(&s)
 	}
 	until(a.t, "the cluster version is known", func() bool { return n.Writes(n.config.clusterVersion()) })
-	whenLed(a.t, func() error { return n.Backups.SetSchedule(a.t.Context(), &s) })
+	retryUntilLeader(a.t, func() error { return n.Backups.SetSchedule(a.t.Context(), &s) })
 	untilRestorable(a.t, n)
 }
 
@@ -124,7 +124,7 @@ func (a *testArchive) checkRestores(people int) {
 	a.t.Helper()
 	want := archive.Choice{Cluster: filepath.Base(a.glob("")[0])}
 	restored := restoreAlone(a.t, restorationOf(a.t, openArchive(a.t, a.dir, nil), want))
-	everyone(a.t, []*Node{restored}, people)
+	checkAllPatients(a.t, []*Node{restored}, people)
 	closeNode(a.t, restored)
 }
 
@@ -273,7 +273,7 @@ func TestArchiveRejectsAClone(t *testing.T) {
 			n := startNode(t, config)
 			untilRisk(t, n, "has written a different history")
 			populate(t, n, 150) // which makes its logs the longer ones
-			if got := outcomeOf(t, n, askBackup(t, n, backup.Job{Archive: a.dir})); !strings.Contains(got.Error, "another copy") {
+			if got := outcomeOf(t, n, requestBackup(t, n, backup.Job{Archive: a.dir})); !strings.Contains(got.Error, "another copy") {
 				t.Errorf("the clone's backup: %+v", got)
 			}
 			closeNode(t, n)
@@ -395,7 +395,7 @@ func TestArchiveIsVerified(t *testing.T) {
 // Until all nodes are upgraded, the archive keeps the format that the previous release reads.
 func TestArchiveAcrossAnUpgrade(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), aloneWithPeople(t, 10, func(c *Config) { c.knows = shard.VersionJournal - 1 })
+		a, n := newTestArchive(t), aloneWithPeople(t, 10, func(c *Config) { c.maxVersion = shard.VersionJournal - 1 })
 		a.schedule(n)
 		usesJournal := func(people int) bool {
 			populate(t, n, people)
@@ -405,7 +405,7 @@ func TestArchiveAcrossAnUpgrade(t *testing.T) {
 		}
 		before, config := usesJournal(20), n.config
 		closeNode(t, n)
-		config.knows = 0
+		config.maxVersion = 0
 		n = startNode(t, config)
 		a.schedule(n)
 		if after := usesJournal(30); before || !after {
@@ -482,7 +482,7 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		}
 		a.filler.Store(a.glob("cuts/*")[0][len(a.dir)+1:], cuts)
 
-		leader := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[0].Leads() != nil })
+		leader := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[0].LocalLeader() != nil })
 		n := nodes[(leader+1)%3]
 		began = time.Now()
 		closeNode(t, nodes[leader])

@@ -105,7 +105,7 @@ func (s *sequence) run(ctx context.Context, t testing.TB, node func() *Node) {
 				return
 			}
 			trying, cancel := context.WithTimeout(ctx, 2*time.Second)
-			_, err = node().Decide(trying, s.subject(write), id, func(v record.Reader) (record.Mutation, error) {
+			_, err = node().Update(trying, s.subject(write), id, func(v record.Reader) (record.Mutation, error) {
 				m, err := put(s.subject(write), strconv.Itoa(write), "leeds")(v)
 				m.Request, m.Events = id, []record.Event{{Type: "told", Subject: s.subject(write), Body: fmt.Appendf(nil, "%d|box-%s", write, s.name)}}
 				return m, err
@@ -183,20 +183,20 @@ func TestRestoresUnderFaults(t *testing.T) {
 		lines := map[string]*cutLine{}
 		with := func(c *Config) {
 			compactOften(c)
-			backsUp(c)
+			fastBackups(c)
 			newPost().config(c)
 			c.Shards = 3
 		}
-		line := lined(lines)
+		line := withCuttableLinks(lines)
 		var nodes [3]atomic.Pointer[Node]
 		for i, n := range startCluster(t, 3, with, line) {
 			nodes[i].Store(n)
 		}
 		until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
-		whenLed(t, func() error {
+		retryUntilLeader(t, func() error {
 			return nodes[0].Load().Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 		})
-		outcomeOf(t, nodes[0].Load(), askBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
+		outcomeOf(t, nodes[0].Load(), requestBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
 		clients, stop := writeSequences(t, 3, func() *Node { return nodes[rand.N(3)].Load() })
 		defer stop()
 		goOn := func() { // until the clients have made some more writes
@@ -246,10 +246,10 @@ func TestRestoresUnderFaults(t *testing.T) {
 		for round := range *backupRounds {
 			began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
 			if random.IntN(2) == 0 { // the node that takes the backups
-				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].Leads() != nil }))
+				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].LocalLeader() != nil }))
 			}
 			witness := nodes[(victim+1)%3].Load()
-			id := askBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
+			id := requestBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
 			pause(t, time.Duration(random.IntN(400))*time.Millisecond) // so that the fault meets each step of the job
 			fault.do(victim, nodes[victim].Load())
 			outcome := outcomeOf(t, witness, id)
@@ -304,7 +304,7 @@ func (d distant) Write(p []byte) (int, error) {
 // index without a hold, and expects that cut to be inconsistent.
 func TestACutIsOneMoment(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, backsUp, func(c *Config) { c.Shards = 3 })
+		nodes := startCluster(t, 3, fastBackups, func(c *Config) { c.Shards = 3 })
 		settle(t, nodes[0]) // leaders are spread
 		cutter := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", func(c *Config) {
 			c.backupPace = 10 * time.Millisecond
@@ -316,14 +316,14 @@ func TestACutIsOneMoment(t *testing.T) {
 			})
 		}))
 		var mu sync.Mutex
-		var places []Place // of the writes, in their order
+		var places []LogPosition // of the writes, in their order
 		ctx, stop := context.WithCancel(t.Context())
 		var writing sync.WaitGroup
 		writing.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				thinkTime(t, testenv.Size(5*time.Millisecond, 100*time.Microsecond))
 				subject := record.Subject(fmt.Sprint("s", i%30))
-				if d, err := nodes[i%3].Decide(ctx, subject, record.RequestID{}, put(subject, "a", "b")); err == nil {
+				if d, err := nodes[i%3].Update(ctx, subject, record.RequestID{}, put(subject, "a", "b")); err == nil {
 					mu.Lock()
 					places = append(places, d.Position.Of(nodes[0].Shard(subject)))
 					mu.Unlock()
@@ -363,8 +363,8 @@ func TestACutIsOneMoment(t *testing.T) {
 		stop()
 		writing.Wait()
 		torn := func(cut []uint64) bool {
-			lacks := slices.IndexFunc(places, func(p Place) bool { return p.Index > cut[p.Shard] })
-			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p Place) bool { return p.Index <= cut[p.Shard] })
+			lacks := slices.IndexFunc(places, func(p LogPosition) bool { return p.Index > cut[p.Shard] })
+			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p LogPosition) bool { return p.Index <= cut[p.Shard] })
 		}
 		if at := slices.IndexFunc(cuts, torn); at >= 0 {
 			t.Errorf("the cut %v is of no moment", cuts[at])
@@ -379,11 +379,11 @@ func TestACutIsOneMoment(t *testing.T) {
 func TestAHold(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-		hold := func(id uint64) (r shard.Source, visible uint64) {
+		hold := func(id uint64) (r shard.BackupSource, visible uint64) {
 			until(t, "the leader holds", func() bool {
 				for _, n := range nodes {
 					var err error
-					r.Replica = n.Numbered(1).Held.Load()
+					r.Replica = n.ShardByID(1).Local.Load()
 					if _, visible, err = r.Hold(id); err == nil {
 						return true
 					}
@@ -394,10 +394,10 @@ func TestAHold(t *testing.T) {
 		}
 		began := time.Now()
 		r, visible := hold(1)
-		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.HoldMost && r.Established() {
+		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Established() {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
-		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.HoldMost && r.Visible.Load() > visible })
+		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Visible.Load() > visible })
 		if err := r.Release(1)(t.Context()); err == nil {
 			t.Error("a hold counts that had lapsed")
 		}

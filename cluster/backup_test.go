@@ -21,8 +21,8 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// backsUp makes a node cut often and copy at full speed.
-func backsUp(c *Config) { c.backupPace, c.CopyBytesPerSecond = 100*time.Millisecond, -1 }
+// fastBackups makes a node cut often and copy at full speed.
+func fastBackups(c *Config) { c.backupPace, c.CopyBytesPerSecond = 100*time.Millisecond, -1 }
 
 func openArchive(t testing.TB, location string, keys *sealed.Keyring) *archive.Archive {
 	t.Helper()
@@ -33,18 +33,18 @@ func openArchive(t testing.TB, location string, keys *sealed.Keyring) *archive.A
 	return a
 }
 
-// askBackup requests a backup and returns its ID.
-func askBackup(t testing.TB, n *Node, job backup.Job) string {
+// requestBackup requests a backup and returns its ID.
+func requestBackup(t testing.TB, n *Node, job backup.Job) string {
 	t.Helper()
 	until(t, "the nodes have told their builds", func() bool { return n.Writes(shard.VersionBackups) })
-	whenLed(t, func() error {
+	retryUntilLeader(t, func() error {
 		_, err := n.Backups.Create(t.Context(), job)
 		if errors.As(err, new(*RefusedError)) { // an earlier attempt or the schedule has started one
 			return nil
 		}
 		return err
 	})
-	whenLed(t, func() error { return n.AwaitControl(t.Context()) })
+	retryUntilLeader(t, func() error { return n.AwaitControl(t.Context()) })
 	r := reportOf(t, n)
 	if r.Job != nil {
 		return r.Job.ID
@@ -56,7 +56,7 @@ func askBackup(t testing.TB, n *Node, job backup.Job) string {
 
 func reportOf(t testing.TB, n *Node) (r backup.Report) {
 	t.Helper()
-	whenLed(t, func() (err error) {
+	retryUntilLeader(t, func() (err error) {
 		r, err = n.Backups.Report(t.Context())
 		return err
 	})
@@ -85,24 +85,24 @@ func outcomeOf(t testing.TB, n *Node, id string) (outcome backup.Outcome) {
 
 func takeBackup(t testing.TB, n *Node, job backup.Job) backup.Outcome {
 	t.Helper()
-	outcome := outcomeOf(t, n, askBackup(t, n, job))
+	outcome := outcomeOf(t, n, requestBackup(t, n, job))
 	if outcome.Error != "" {
 		t.Fatal(outcome.Error)
 	}
 	return outcome
 }
 
-func restorationOf(t testing.TB, a *archive.Archive, want archive.Choice) Restoration {
+func restorationOf(t testing.TB, a *archive.Archive, want archive.Choice) RestoreOptions {
 	t.Helper()
 	m, err := a.Find(t.Context(), want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Restoration{Archive: a, Moment: m, Dir: filepath.Join(t.TempDir(), "r1"), NodeID: "r1", DataCentre: "dc-r1"}
+	return RestoreOptions{Archive: a, Moment: m, Dir: filepath.Join(t.TempDir(), "r1"), NodeID: "r1", DataCentre: "dc-r1"}
 }
 
 // restoreAlone restores, and starts the node without a network.
-func restoreAlone(t testing.TB, r Restoration, changes ...func(*Config)) *Node {
+func restoreAlone(t testing.TB, r RestoreOptions, changes ...func(*Config)) *Node {
 	t.Helper()
 	if err := Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
@@ -119,7 +119,7 @@ func restoreAlone(t testing.TB, r Restoration, changes ...func(*Config)) *Node {
 
 func noFindings(t testing.TB, n *Node) {
 	t.Helper()
-	if _, err := n.Check(t.Context(), CheckOptions{Found: func(finding string) { t.Error(finding) }}); err != nil {
+	if _, err := n.Check(t.Context(), CheckOptions{OnFinding: func(finding string) { t.Error(finding) }}); err != nil {
 		t.Error(err)
 	}
 }
@@ -130,7 +130,7 @@ func TestBackupAndRestore(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 120
 		keys, location := keyring(t, &storeKeys{[]int{1}}), t.TempDir()
-		nodes := startCluster(t, 3, compactOften, backsUp, func(c *Config) { c.Keys, c.Shards = keys, 2 })
+		nodes := startCluster(t, 3, compactOften, fastBackups, func(c *Config) { c.Keys, c.Shards = keys, 2 })
 		populate(t, nodes[0], people)
 		first := takeBackup(t, nodes[1], backup.Job{Archive: location})
 		position := decide(t, nodes[0], "later", record.RequestID{}, put("later", "later", "york")).Position
@@ -157,7 +157,7 @@ func TestBackupAndRestore(t *testing.T) {
 
 		a := openArchive(t, location, keys)
 		early := restoreAlone(t, restorationOf(t, a, archive.Choice{Backup: first.ID}))
-		everyone(t, []*Node{early}, people)
+		checkAllPatients(t, []*Node{early}, people)
 		if body, _ := get(t, early, "later", Freshness{}); body != "" {
 			t.Errorf("the first backup has %q", body)
 		}
@@ -182,7 +182,7 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 		until(t, "the new nodes have all shards", func() bool { return len(holds(restored[1])) == 2 && len(holds(restored[2])) == 2 })
 		settle(t, one)
-		everyone(t, restored, people)
+		checkAllPatients(t, restored, people)
 		compareAll(t, one)
 	})
 }
@@ -190,7 +190,7 @@ func TestBackupAndRestore(t *testing.T) {
 // aloneWithPeople starts a standalone node and populates it.
 func aloneWithPeople(t *testing.T, people int, changes ...func(*Config)) *Node {
 	config := testConfig(t.TempDir())
-	for _, change := range append([]func(*Config){compactOften, backsUp}, changes...) {
+	for _, change := range append([]func(*Config){compactOften, fastBackups}, changes...) {
 		change(&config)
 	}
 	config.Shards = 2
@@ -241,29 +241,29 @@ func TestABackupTakesNewBases(t *testing.T) {
 		bases("a new key", 1, 2)
 
 		until(t, "the run is over", func() bool { // and renews no claim
-			n.Numbered(1).Unarchived.Store(nil)
+			n.ShardByID(1).Unarchived.Store(nil)
 			pause(t, 3*n.config.backupPace)
-			return n.Numbered(1).Unarchived.Load() == nil
+			return n.ShardByID(1).Unarchived.Load() == nil
 		})
 		for range 10 {
-			if _, err := n.Numbered(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+			if _, err := n.ShardByID(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := n.Numbered(1).Held.Load().Group().Snapshot(); err != nil {
+		if err := n.ShardByID(1).Local.Load().Group().Snapshot(); err != nil {
 			t.Fatal(err)
 		}
 		bases("the log was compacted", 1)
 
 		job.Full = true
 		bases("it was asked for", 1, 2)
-		everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 200)
+		checkAllPatients(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 200)
 	})
 }
 
 func TestBackupsThatAreRefused(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 2, backsUp, func(c *Config) {
+		nodes := startCluster(t, 2, fastBackups, func(c *Config) {
 			c.Shards, c.Voters = 1, 2
 			c.Keys = keyring(t, &storeKeys{[]int{int(c.NodeID[1] - '0')}})
 		})
@@ -272,7 +272,7 @@ func TestBackupsThatAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		for location, want := range map[string]string{t.TempDir(): "all nodes need the same keys", file: "not a directory"} {
-			if got := outcomeOf(t, nodes[0], askBackup(t, nodes[0], backup.Job{Archive: location})); !strings.Contains(got.Error, want) {
+			if got := outcomeOf(t, nodes[0], requestBackup(t, nodes[0], backup.Job{Archive: location})); !strings.Contains(got.Error, want) {
 				t.Errorf("%+v, want %q", got, want)
 			}
 			err := nodes[1].Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
@@ -290,7 +290,7 @@ func TestBackupsThatAreRefused(t *testing.T) {
 
 func TestNoBackupWithAnOlderBuild(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n := aloneWithPeople(t, 1, func(c *Config) { c.knows = shard.VersionBackups - 1 })
+		n := aloneWithPeople(t, 1, func(c *Config) { c.maxVersion = shard.VersionBackups - 1 })
 		until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups - 1) })
 		if _, err := n.Backups.Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
 			t.Error(err)
@@ -299,7 +299,7 @@ func TestNoBackupWithAnOlderBuild(t *testing.T) {
 }
 
 // A slow backup survives a restart of its node, and keeps its completed bases.
-func TestABackupGoesOn(t *testing.T) {
+func TestBackupResumes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, location := aloneWithPeople(t, 0), t.TempDir()
 		for i := range 16 {
@@ -308,7 +308,7 @@ func TestABackupGoesOn(t *testing.T) {
 				return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: subject, Table: pictures}, Version: 1, Body: noise(i, 12<<10)}}}, nil
 			})
 		}
-		id := askBackup(t, n, backup.Job{Archive: location, Rate: 64 << 10})
+		id := requestBackup(t, n, backup.Job{Archive: location, Rate: 64 << 10})
 		var whole []string
 		until(t, "a base is whole", func() bool {
 			whole, _ = filepath.Glob(filepath.Join(location, "*", "shards", "*", "base"))
@@ -337,7 +337,7 @@ func TestABackupIsCancelled(t *testing.T) {
 		decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // hours at this rate
 			return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: "large", Table: pictures}, Version: 1, Body: noise(1, 512<<10)}}}, nil
 		})
-		id := askBackup(t, n, job)
+		id := requestBackup(t, n, job)
 		until(t, "the backup is under way", func() bool {
 			r := reportOf(t, n)
 			return r.Progress != nil && r.Progress.Job != nil && r.Progress.Job.Shards > 0
@@ -408,7 +408,7 @@ func TestScheduledBackups(t *testing.T) {
 			t.Errorf("shipping did not go on from %s, but from %s", last, r.Moment.Backup.ID)
 		}
 		restored := restoreAlone(t, r)
-		everyone(t, []*Node{restored}, 100)
+		checkAllPatients(t, []*Node{restored}, 100)
 		if reportOf(t, restored).Schedule != nil {
 			t.Error("the copy writes to the archive of the live cluster")
 		}
@@ -416,7 +416,7 @@ func TestScheduledBackups(t *testing.T) {
 }
 
 // The power fails during a restore. No node starts on the partial result, and repeating the restore completes it.
-func TestARestoreGoesOn(t *testing.T) {
+func TestRestoreResumes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 20
 		n, job := aloneWithPeople(t, people-5), backup.Job{Archive: t.TempDir()}
@@ -445,14 +445,14 @@ func TestARestoreGoesOn(t *testing.T) {
 			config := testConfig(r.Dir)
 			config.NodeID, config.FS = r.NodeID, r.FS
 			if done, err := Start(t.Context(), config); err == nil { // the power failed after the last step
-				everyone(t, []*Node{done}, people)
+				checkAllPatients(t, []*Node{done}, people)
 				closeNode(t, done)
 				continue
 			} else if refused++; !errors.Is(err, folder.ErrRestoring) {
 				t.Fatalf("crash %d: %v", i, err)
 			}
 			restored := restoreAlone(t, r)
-			everyone(t, []*Node{restored}, people)
+			checkAllPatients(t, []*Node{restored}, people)
 			noFindings(t, restored)
 			closeNode(t, restored)
 			if err := os.RemoveAll(r.Dir); err != nil { // the search index is on the machine's disk
@@ -468,7 +468,7 @@ func TestARestoreGoesOn(t *testing.T) {
 // A node that loses power soon after a restore has a log of the new era, and a state that is 2^40 entries before it.
 func TestInspectAcrossEras(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		location, n := t.TempDir(), startCluster(t, 1, backsUp, func(c *Config) { c.Voters = 1 })[0]
+		location, n := t.TempDir(), startCluster(t, 1, fastBackups, func(c *Config) { c.Voters = 1 })[0]
 		populate(t, n, 5)
 		takeBackup(t, n, backup.Job{Archive: location})
 		r, disk := restorationOf(t, openArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
@@ -519,6 +519,6 @@ func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 		if m = shipped(30); m.Backup.ID != late.ID {
 			t.Errorf("the log is shipped behind %s, and the last backup is %s", m.Backup.ID, late.ID)
 		}
-		everyone(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 30)
+		checkAllPatients(t, []*Node{restoreAlone(t, restorationOf(t, a, archive.Choice{}))}, 30)
 	})
 }

@@ -25,7 +25,7 @@ type trialRestorer struct {
 
 func (t trialRestorer) fs() storage.FS {
 	if t.config.FS == nil {
-		return storage.MachineFS()
+		return storage.OSFS()
 	}
 	return t.config.FS
 }
@@ -45,7 +45,7 @@ func (t trialRestorer) checkSpace(bytes uint64) error {
 	if err != nil || usage.Total == 0 {
 		return nil // an in-memory file system has no size
 	}
-	floor, _, _ := shard.RoomRules{Floor: t.config.DiskFloorBytes}.Levels(usage.Total)
+	floor, _, _ := shard.DiskThresholds{Floor: t.config.DiskFloorBytes}.Levels(usage.Total)
 	if needed := bytes + 2*floor; usage.Available < needed {
 		return fmt.Errorf("%s needs %d MiB of free disk space and has %d", t.config.NodeID, needed>>20, usage.Available>>20)
 	}
@@ -70,7 +70,7 @@ func (t trialRestorer) restore(ctx context.Context, chain archive.Contents, to a
 			}
 		}
 	}()
-	options := storage.Options{FS: t.fs(), CacheBytes: 8 << 20, MemTableBytes: 16 << 20, AwaitRoom: t.awaitSpace}
+	options := storage.Options{FS: t.fs(), CacheBytes: 8 << 20, MemTableBytes: 16 << 20, WaitForSpace: t.awaitSpace}
 	if t.config.Keys != nil {
 		options.FS = sealed.New(options.FS, t.config.Keys, sealed.Options{})
 	}

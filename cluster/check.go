@@ -21,13 +21,13 @@ type CheckReport struct {
 
 // CheckOptions configures [Node.Check].
 type CheckOptions struct {
-	// If set, Found is called with each finding, as one line without patient data.
-	Found func(string)
+	// If set, OnFinding is called with each finding, as one line without patient data.
+	OnFinding func(string)
 	// MaxFindings bounds how many findings are reported; the report counts them all. 0
 	// means storage.DefaultFindings.
 	MaxFindings int
-	// Audits holds optional service-specific checks.
-	Audits Audits
+	// RecordChecks holds optional service-specific checks.
+	RecordChecks RecordChecks
 }
 
 // Check verifies that the node's records, search records, postings, raft logs and bleve index agree. The node must not
@@ -40,18 +40,18 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if o.MaxFindings == 0 {
 		o.MaxFindings = storage.DefaultFindings
 	}
-	if o.Found == nil {
-		o.Found = func(string) {}
+	if o.OnFinding == nil {
+		o.OnFinding = func(string) {}
 	}
 	var dismissed uint64
 	stored, err := n.Store.Check(storage.CheckOptions{
 		MaxFindings: o.MaxFindings,
-		Found: func(f storage.Finding) {
+		OnFinding: func(f storage.Finding) {
 			if f.Problem == storage.ProblemLogShort && n.snapshotCoversGap(f) {
 				dismissed++
 				return
 			}
-			o.Found(f.String())
+			o.OnFinding(f.String())
 		},
 	})
 	stored.Findings -= dismissed
@@ -59,14 +59,14 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if err != nil {
 		return report, err
 	}
-	if err := n.Indexer.Settle(ctx); err != nil {
+	if err := n.Indexer.Sync(ctx); err != nil {
 		return report, err
 	}
 	c := &indexCheck{options: o, report: &report, expected: map[indexedID]index.TermDigest{}}
 	if err := n.compareIndex(ctx, c); err != nil {
 		return report, err
 	}
-	_, err = n.Audit(ctx, o.Audits, c.tell)
+	_, err = n.CheckRecords(ctx, o.RecordChecks, c.addFinding)
 	return report, err
 }
 
@@ -82,14 +82,14 @@ func (h *holder) snapshotCoversGap(f storage.Finding) bool {
 	return f.Index < log.FirstIndex && log.FirstIndex <= log.SnapshotIndex+1
 }
 
-// Audits maps tables to functions that validate one record. Each returns a line per problem, without patient data.
-type Audits map[record.Table]func(record.Record) []string
+// RecordChecks maps tables to functions that validate one record. Each returns a line per problem, without patient data.
+type RecordChecks map[record.Table]func(record.Record) []string
 
-// Audit validates the records of every local replica at its visible index, calls found for each problem, and returns
+// CheckRecords validates the records of every local replica at its visible index, calls found for each problem, and returns
 // the number of records checked. It is safe to run while the node serves requests.
-func (n *Node) Audit(ctx context.Context, audits Audits, found func(string)) (records uint64, err error) {
+func (n *Node) CheckRecords(ctx context.Context, audits RecordChecks, found func(string)) (records uint64, err error) {
 	for _, s := range n.Shards() {
-		r := s.Held.Load()
+		r := s.Local.Load()
 		if r == nil {
 			continue
 		}
@@ -101,10 +101,10 @@ func (n *Node) Audit(ctx context.Context, audits Audits, found func(string)) (re
 	return records, nil
 }
 
-func (audits Audits) of(ctx context.Context, r *shard.Replica, found func(string)) (records uint64, err error) {
+func (audits RecordChecks) of(ctx context.Context, r *shard.Replica, found func(string)) (records uint64, err error) {
 	view, _, err := r.StateView(ctx)
 	if err != nil {
-		return 0, r.Gone(shard.HeldNoMore(err))
+		return 0, r.NoReplicaIfClosed(shard.AsNoReplica(err))
 	}
 	defer view.Close()
 	low, high := r.State.Slots()
@@ -139,7 +139,7 @@ type indexCheck struct {
 
 func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 	for _, s := range n.Shards()[1:] {
-		r := s.Held.Load()
+		r := s.Local.Load()
 		if r == nil {
 			continue
 		}
@@ -169,8 +169,8 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 // holds reports whether the node has a replica of a slot's shard.
 func (n *Node) holds(slot record.Slot) bool {
 	return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool {
-		r := s.Held.Load()
-		return r != nil && r.State.Bounds().Owns(slot) && r.State.Bounds().Into == 0
+		r := s.Local.Load()
+		return r != nil && r.State.Bounds().Owns(slot) && r.State.Bounds().MergeTarget == 0
 	})
 }
 
@@ -182,7 +182,7 @@ func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 	}
 	defer view.Close()
 	low, high := r.State.Slots()
-	for slot := low; slot <= high && view.Bounds().Into == 0; slot++ {
+	for slot := low; slot <= high && view.Bounds().MergeTarget == 0; slot++ {
 		updates, err := r.Host.Indexer.Documents(view, slot)
 		if err != nil {
 			return err
@@ -200,12 +200,12 @@ func (c *indexCheck) find(at indexedID, problem string) {
 	if key, ok := shard.DocumentKey(at.id); ok {
 		subject = key.Subject
 	}
-	c.tell(fmt.Sprintf("slot %d %v: %s", at.slot, subject, problem))
+	c.addFinding(fmt.Sprintf("slot %d %v: %s", at.slot, subject, problem))
 }
 
-// tell counts a finding and reports it, up to MaxFindings.
-func (c *indexCheck) tell(finding string) {
+// addFinding counts a finding and reports it, up to MaxFindings.
+func (c *indexCheck) addFinding(finding string) {
 	if c.report.Findings++; c.report.Findings <= uint64(c.options.MaxFindings) {
-		c.options.Found(finding)
+		c.options.OnFinding(finding)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // A leader whose clock is a day ahead does not advance any shard's time, whether the clock is wrong at startup, jumps
 // later, or has not been compared with its peers yet.
-func TestAClockThatIsAheadMovesNoTime(t *testing.T) {
+func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		clocks := map[string]*simnet.Clock{"n1": simnet.NewClock(), "n2": simnet.NewClock(), "n3": simnet.NewClock()}
@@ -26,7 +26,7 @@ func TestAClockThatIsAheadMovesNoTime(t *testing.T) {
 			}
 			for _, n := range nodes {
 				for _, s := range n.Shards() {
-					if at := time.UnixMicro(s.Held.Load().State.Time()); time.Until(at) > shard.ClockTolerance {
+					if at := time.UnixMicro(s.Local.Load().State.Time()); time.Until(at) > shard.ClockTolerance {
 						t.Fatalf("%s: the time of shard %d is %v", when, s.ID, at)
 					}
 				}

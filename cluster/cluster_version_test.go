@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-func olderBuild(c *Config) { c.knows = shard.VersionFirst }
+func olderBuild(c *Config) { c.maxVersion = shard.VersionFirst }
 
 // untilWriting waits until every node has registered its version and sees the given cluster version.
 func untilWriting(t testing.TB, nodes []*Node, version int) {
@@ -23,7 +23,7 @@ func untilWriting(t testing.TB, nodes []*Node, version int) {
 	until(t, "all know what may be written", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
 			e := n.Directory.Load()
-			return e.Version != version || len(e.Knows) < len(nodes)
+			return e.Version != version || len(e.NodeVersions) < len(nodes)
 		})
 	})
 }
@@ -166,7 +166,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 				t.Errorf("%v are found by town", of)
 			}
 			closeNode(t, n)
-			report, err := storage.CheckStore(config.Dir, storage.CheckOptions{Found: func(f storage.Finding) { t.Error(f) }})
+			report, err := storage.CheckStore(config.Dir, storage.CheckOptions{OnFinding: func(f storage.Finding) { t.Error(f) }})
 			if err != nil || report.Documents != c.documents {
 				t.Errorf("%d search records for %d changes of two people, want %d; %v", report.Documents, 2*times, c.documents, err)
 			}
@@ -194,7 +194,7 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 			if of, _ := find(t, n, fieldName, "ann", 5); !slices.Equal(of, []string{"a"}) {
 				t.Errorf("%v are found by name", of)
 			}
-			state, _, err := n.ShardOf("a").Held.Load().StateView(t.Context())
+			state, _, err := n.ShardOf("a").Local.Load().StateView(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -37,7 +37,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 		}
 	}()
 	for _, s := range n.Shards()[1:] {
-		r := jobs.Of(s.Held.Load())
+		r := jobs.Of(s.Local.Load())
 		for range 20 {
 			if err := r.Collect(t.Context(), r.Visible.Load()); err != nil {
 				t.Fatal(err)
@@ -72,7 +72,7 @@ func TestACollectionGoesInSmallSteps(t *testing.T) {
 		for i := range 200 {
 			decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
 		}
-		r := jobs.Of(n.ShardOf("s").Held.Load())
+		r := jobs.Of(n.ShardOf("s").Local.Load())
 		floor := r.Visible.Load()
 		if err := r.Collect(t.Context(), floor); err != nil {
 			t.Fatal(err)
@@ -84,33 +84,33 @@ func TestACollectionGoesInSmallSteps(t *testing.T) {
 	})
 }
 
-// gone is a view whose replica has since been removed.
-type gone struct{ shard.Reading }
+// droppedView is a view whose replica has since been removed.
+type droppedView struct{ shard.StateReader }
 
-func (gone) Get(record.Key) (record.Record, bool, error) {
+func (droppedView) Get(record.Key) (record.Record, bool, error) {
 	return record.Record{}, false, storage.ErrDropped
 }
 
 // A read from a removed replica returns a retryable error. A transaction that hits one is retried, even if its function
 // swallows the error.
-func TestAReadThatComesTooLate(t *testing.T) {
+func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
-		view := &View{Reading: gone{}}
+		view := &View{Reading: droppedView{}}
 		if _, _, err := view.Get(record.Key{}); !errors.Is(err, ErrUnavailable) {
 			t.Errorf("a read: %v, want %v", err, ErrUnavailable)
 		}
 		for _, heard := range []bool{true, false} {
-			d := shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
+			d := shard.Txn{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
 				_, _, err := v.Get(record.Key{})
 				if !heard {
 					err = nil
 				}
 				return record.Mutation{}, err
 			}}
-			if _, _, err := d.Consult(&View{Reading: gone{}}); !errors.Is(err, shard.ErrAgain) {
-				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrAgain)
+			if _, _, err := d.Evaluate(&View{Reading: droppedView{}}); !errors.Is(err, shard.ErrRetryTxn) {
+				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrRetryTxn)
 			}
 		}
 	})

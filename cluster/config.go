@@ -36,8 +36,8 @@ type Config struct {
 	FS storage.FS
 	// If set, WrapArchive wraps the store of each backup archive. Tests use it to inject faults.
 	WrapArchive func(location string, s archive.Store) archive.Store
-	// Beside lists subdirectories of Dir in which other packages store files through [Node.Disk].
-	Beside []string
+	// ExtraDirs lists subdirectories of Dir in which other packages store files through [Node.Disk].
+	ExtraDirs []string
 	// If set, Keys encrypts the data on disk.
 	Keys *sealed.Keyring
 	// EncryptExisting allows an unencrypted directory to be opened with Keys. It is then encrypted in the background.
@@ -53,7 +53,7 @@ type Config struct {
 	// Version identifies the binary in the cluster status.
 	Version string
 	// If set, knows overrides the newest supported cluster version, so that tests can simulate older releases.
-	knows int
+	maxVersion int
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker
 	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
@@ -61,8 +61,8 @@ type Config struct {
 	CopyBytesPerSecond int64
 	// Profiles holds the search profile of each searchable table.
 	Profiles map[record.Table]*index.Profile
-	// Recalled configures the recall index, which finds the patients that received a product.
-	Recalled shard.Recalled
+	// RecallIndex configures the recall index, which finds the patients that received a product.
+	RecallIndex shard.RecallIndexing
 	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means a quarter.
 	BulkShare float64
 	// Cores is the number of cores that the node can use; 0 means GOMAXPROCS.
@@ -71,12 +71,12 @@ type Config struct {
 	// tell busy cores from a slow disk.
 	CoreWait func() time.Duration
 	// Documents holds the functions that rebuild a table's search records when their format has changed since an
-	// earlier release (index.Profile.Made). A table without a function keeps its search records.
+	// earlier release (index.Profile.DocumentVersion). A table without a function keeps its search records.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	// Backfills lists the migrations that complete records written by earlier releases.
 	Backfills []Backfill
-	// Timers holds the rule that runs when a record of each table comes due; see [TimerRule].
-	Timers map[record.Table]TimerRule
+	// Timers holds the rule that runs when a record of each table comes due; see [TimerFunc].
+	Timers map[record.Table]TimerFunc
 	// Tasks holds the timers that have effects outside the cluster; see [TimerTask].
 	Tasks map[record.Table]TimerTask
 	// TaskKind classifies a record's task. If it is nil or returns an unnamed kind, tasks are classified by table.
@@ -84,9 +84,9 @@ type Config struct {
 	// Outbox delivers events. If nil, events stay queued.
 	Outbox *Outbox
 	// Follow holds the observers of changes to control group tables.
-	Follow map[record.Table]Follower
-	// If set, Telling is state that nodes exchange periodically, such as quota counts.
-	Telling *control.Telling
+	Follow map[record.Table]TableCache
+	// If set, Exchange is state that nodes exchange periodically, such as quota counts.
+	Exchange *control.PeriodicExchange
 	// Clock is the time source. If nil, the system clock is used.
 	Clock shard.Clock
 	// Logger receives the node's log. If nil, the log is discarded.
@@ -124,7 +124,7 @@ type Config struct {
 	// backupPace is the interval between backup cuts; 0 means one second. Tests shorten it.
 	backupPace time.Duration
 	// pace holds the watchdog's thresholds for a slow node.
-	pace shard.PaceRules
+	pace shard.LatencyThresholds
 	// unsafeSkipLogSync injects the bug that the power-loss test must detect.
 	unsafeSkipLogSync bool
 }
@@ -176,10 +176,10 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// AsBuild returns a copy of c that supports cluster versions only up to knows and uses the given raft limits. Zero
+// WithVersion returns a copy of c that supports cluster versions only up to knows and uses the given raft limits. Zero
 // values select the defaults. It is for tests in other packages.
-func (c Config) AsBuild(knows int, limits consensus.Limits) Config {
-	c.knows, c.limits = knows, limits
+func (c Config) WithVersion(knows int, limits consensus.Limits) Config {
+	c.maxVersion, c.limits = knows, limits
 	return c
 }
 
@@ -191,7 +191,7 @@ func (c Config) jobs() jobs.Config {
 }
 
 // clusterVersion returns the newest cluster version that the node supports.
-func (c Config) clusterVersion() int { return cmp.Or(c.knows, shard.VersionNewest) }
+func (c Config) clusterVersion() int { return cmp.Or(c.maxVersion, shard.VersionNewest) }
 
 // checkProfiles rejects a profile that searches the field reserved for timers, or that has a composite index from an
 // unknown cluster version, which would never be considered complete.

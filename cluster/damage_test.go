@@ -94,7 +94,7 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 		}
 		t.Cleanup(func() { _ = n.Close() })
 		n.folder.Scrub(t.Context()) // do not wait for the periodic scrub
-		if n.folder.OrDamaged(nil) == nil {
+		if n.folder.WrapIfDamaged(nil) == nil {
 			return n
 		}
 		err = <-n.Failed()
@@ -139,7 +139,7 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 			populate(t, nodes[0], people)
 			for _, kind := range changed {
 				last := nodes[2]
-				if err := errors.Join(last.Store.RollLogs(), last.Indexer.Settle(t.Context()), last.Close()); err != nil {
+				if err := errors.Join(last.Store.RollLogs(), last.Indexer.Sync(t.Context()), last.Close()); err != nil {
 					t.Fatal(err)
 				}
 				flip(t, last.config.Dir, kinds[kind], r)
@@ -149,18 +149,18 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 				until(t, "it holds all shards", func() bool { return len(holds(nodes[2])) == 4 })
 				until(t, "it follows the control group", func() bool { return nodes[2].Shards()[0].Serving() != nil })
 				until(t, "it is searched", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
-				everyone(t, nodes[2:], people)
+				checkAllPatients(t, nodes[2:], people)
 				compareAll(t, nodes[0])
 			}
 		})
 	}
 }
 
-// A node with a corrupt log returns as a new raft server, so its Config.Beside directories are moved aside with the
+// A node with a corrupt log returns as a new raft server, so its Config.ExtraDirs directories are moved aside with the
 // log.
-func TestWhatIsBesideADamagedLogIsPutAside(t *testing.T) {
+func TestExtraDirsMoveWithCorruptLog(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		with := func(c *Config) { c.Beside = []string{"kept"} }
+		with := func(c *Config) { c.ExtraDirs = []string{"kept"} }
 		nodes := startCluster(t, 3, with)
 		last := nodes[2]
 		kept := filepath.Join(last.config.Dir, "kept")
@@ -183,7 +183,7 @@ func TestWhatIsBesideADamagedLogIsPutAside(t *testing.T) {
 
 // A second process that starts while a corrupt node is still shutting down must not touch its files or its corruption
 // marker.
-func TestDamageWaitsForTheNodeToEnd(t *testing.T) {
+func TestRepairWaitsForShutdown(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
 		config.FS = storage.NewMemFS()
@@ -282,7 +282,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 			return func() bool { _, away := n.Searchers(); return len(away) == 0 }
 		}
 		until(t, "it is searched", searched(last))
-		if err := last.Indexer.Settle(t.Context()); err != nil {
+		if err := last.Indexer.Sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))
@@ -300,7 +300,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
-		last.failedGroup(nil, errors.New("applying")) // a raft group may report the corruption first
+		last.onGroupFailure(nil, errors.New("applying")) // a raft group may report the corruption first
 		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
@@ -314,7 +314,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 }
 
 // With encryption, no file contains a name, town or NHS number. Without it, the same scan finds them.
-func TestEncryptedFolderHoldsNobody(t *testing.T) {
+func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, encrypted := range []bool{false, true} {
 			dir := t.TempDir()
@@ -327,7 +327,7 @@ func TestEncryptedFolderHoldsNobody(t *testing.T) {
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
 				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
-			if err := errors.Join(n.Store.RollLogs(), n.Indexer.Settle(t.Context())); err != nil {
+			if err := errors.Join(n.Store.RollLogs(), n.Indexer.Sync(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 20 { // put some in the current WAL as well as in sstables
@@ -424,7 +424,7 @@ func TestKeysAreRotated(t *testing.T) {
 		source := &storeKeys{[]int{1}}
 		config := testConfig(dir)
 		config.Keys = keyring(t, source)
-		if _, err := Start(t.Context(), config); !errors.Is(err, sealed.ErrPlain) {
+		if _, err := Start(t.Context(), config); !errors.Is(err, sealed.ErrNotEncrypted) {
 			t.Fatalf("a folder in the clear was opened with a key: %v", err)
 		}
 		config.EncryptExisting = true

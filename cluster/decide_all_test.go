@@ -10,7 +10,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// DecideAll returns the same results as Decide on every node, including for repeated subjects and failing transactions.
+// UpdateAll returns the same results as Decide on every node, including for repeated subjects and failing transactions.
 func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
@@ -23,7 +23,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version}
 				return m, err
 			}
-			asks := []Ask{
+			asks := []BatchTxn{
 				{Subject: subject(0), Rule: put(subject(0), "ann", "leeds")},
 				{Subject: subject(1), Request: id, Rule: remembered},
 				{Subject: subject(2), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refused }},
@@ -35,7 +35,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 				asks = asks[:5]
 			}
 			for round := range 2 {
-				answers := n.DecideAll(t.Context(), asks)
+				answers := n.UpdateAll(t.Context(), asks)
 				for i, a := range answers {
 					switch want := []error{nil, nil, refused, nil, nil, a.Err}[i]; {
 					case !errors.Is(a.Err, want), i == 5 && a.Err == nil:
@@ -65,12 +65,12 @@ func TestDecideAllLosesNoUpdate(t *testing.T) {
 		for _, n := range nodes {
 			deciding.Go(func() {
 				for range rounds {
-					asks := make([]Ask, people)
+					asks := make([]BatchTxn, people)
 					for i := range asks {
 						subject := record.Subject(fmt.Sprint("s", i))
-						asks[i] = Ask{Subject: subject, Rule: put(subject, "ann", "leeds")}
+						asks[i] = BatchTxn{Subject: subject, Rule: put(subject, "ann", "leeds")}
 					}
-					for _, a := range n.DecideAll(t.Context(), asks) {
+					for _, a := range n.UpdateAll(t.Context(), asks) {
 						if a.Err != nil {
 							t.Error(a.Err)
 						}
@@ -95,13 +95,13 @@ func TestDecideAllRefusesWhatIsTooLarge(t *testing.T) {
 			return record.Mutation{Writes: []record.Write{{Key: person("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
 		}
 		for k, n := range nodes {
-			for _, asks := range [][]Ask{
+			for _, asks := range [][]BatchTxn{
 				{{Subject: "large", Rule: large}},
 				{{Subject: "large", Rule: large}, {Subject: "small", Rule: put("small", "ann", "leeds")}},
 			} {
-				var answers []shard.Answer
-				whenLed(t, func() (lost error) {
-					answers = n.DecideAll(t.Context(), asks)
+				var answers []shard.BatchResult
+				retryUntilLeader(t, func() (lost error) {
+					answers = n.UpdateAll(t.Context(), asks)
 					for _, a := range answers {
 						if !errors.Is(a.Err, record.ErrTooLarge) {
 							lost = errors.Join(lost, a.Err)

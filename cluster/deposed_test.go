@@ -18,7 +18,7 @@ import (
 
 // A deposed leader with a hung disk keeps running its outbox, but cannot see the deliveries that it has queued. It must
 // not deliver later events, or the target would treat the queued ones as delivered.
-func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
+func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const events = jobs.OutboxEvents + 10 // a round, and some for the next
 		p, released := newPost(), make(chan struct{})
@@ -51,20 +51,20 @@ func TestADeposedLeaderPassesNothingThatWaits(t *testing.T) {
 			return m, err
 		})
 		get(t, n, "s", Freshness{})
-		r := n.Shards()[1].Held.Load()
+		r := n.Shards()[1].Local.Load()
 		r.Stall.Lock() // nothing becomes visible here
 		resume := sync.OnceFunc(r.Stall.Unlock)
 		defer resume() // or a failing test would hang
 		run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 		until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 			_, _, err := run.Round(t.Context())
-			run.Known = err == nil
-			return run.Known || errors.Is(err, shard.ErrNotLeader)
+			run.CursorLoaded = err == nil
+			return run.CursorLoaded || errors.Is(err, shard.ErrNotLeader)
 		})
 		p.shut("x", false)
 		_, _, err := run.Round(t.Context())
 		t.Log("the next round:", err)
-		_ = run.Moved()
+		_ = run.WaitForSave()
 		resume()
 		release()
 		until(t, "all has arrived", func() bool { return len(inbox(t, leader, "x")) >= events })
@@ -91,20 +91,20 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		leader, _ := leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != leader })]
 		get(t, n, "s", Freshness{})
-		r, collection := n.Shards()[1].Held.Load(), record.Command{Kind: record.KindCollect}
+		r, collection := n.Shards()[1].Local.Load(), record.Command{Kind: record.KindCollect}
 		collection.Floor = r.Visible.Load()
-		whenLed(t, func() error {
+		retryUntilLeader(t, func() error {
 			_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
 			return err
 		})
 		get(t, n, "s", Freshness{})
 		r.Stall.Lock() // nothing becomes visible here
 		defer r.Stall.Unlock()
-		before := leader.Shards()[1].Held.Load().Visible.Load()
+		before := leader.Shards()[1].Local.Load().Visible.Load()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		whenLed(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) })  // must not block the next shard
-		if made := leader.Shards()[1].Held.Load().Visible.Load() - before; made > 20 { // an election has entries, too
+		retryUntilLeader(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) }) // must not block the next shard
+		if made := leader.Shards()[1].Local.Load().Visible.Load() - before; made > 20 {        // an election has entries, too
 			t.Errorf("%d collections", made)
 		}
 	})
@@ -112,16 +112,16 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 
 // The last writes of an older release precede the marker that starts a reindex or backfill. A deposed leader with a
 // hung disk cannot see them, so it must not report the scan as complete.
-func TestADeposedLeaderWalksThroughNothing(t *testing.T) {
+func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
 	t.Parallel()
-	disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
-	nodes := startCluster(t, 3, disks.config, townToo, func(c *Config) { c.Shards, c.knows = 1, shard.VersionSameDocument })
+	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
+	nodes := startCluster(t, 3, disks.config, townToo, func(c *Config) { c.Shards, c.maxVersion = 1, shard.VersionSameDocument })
 	settle(t, nodes[0])
 	sick, _ := leading(t, nodes)
 	healthy := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != sick })]
 	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(time.Hour)})
 	decide(t, healthy, "s", record.RequestID{}, put("s", "ann", "leeds"))
-	r := sick.Shards()[1].Held.Load()
+	r := sick.Shards()[1].Local.Load()
 	if !r.Established() {
 		t.Fatal("it knows that it was deposed: the test shows nothing")
 	}
@@ -133,7 +133,7 @@ func TestADeposedLeaderWalksThroughNothing(t *testing.T) {
 	ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	var asked atomic.Int64
-	if err := jobs.Of(r).Backfill(ctx, tellTowns(&asked, new(atomic.Bool))); err == nil {
+	if err := jobs.Of(r).Backfill(ctx, townBackfill(&asked, new(atomic.Bool))); err == nil {
 		t.Errorf("the shard is said to be backfilled, and %d records were looked at", asked.Load())
 	}
 }

@@ -34,13 +34,13 @@ func TestANodeWithoutItsFolderFails(t *testing.T) {
 		}
 		select {
 		case err := <-n.Failed():
-			if !errors.Is(err, storage.ErrTakenAway) {
+			if !errors.Is(err, storage.ErrDirReplaced) {
 				t.Errorf("failed: %v", err)
 			}
 		case <-time.After(time.Minute):
 			t.Fatal("it goes on")
 		}
-		if err := n.Close(); !errors.Is(err, storage.ErrTakenAway) {
+		if err := n.Close(); !errors.Is(err, storage.ErrDirReplaced) {
 			t.Errorf("closed: %v", err)
 		}
 	})
@@ -63,7 +63,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		closeNode(t, n)
-		if err := os.RemoveAll(filepath.Join(crashed.Dir, storage.StateFolder)); err != nil {
+		if err := os.RemoveAll(filepath.Join(crashed.Dir, storage.StateDir)); err != nil {
 			t.Fatal(err)
 		}
 		n, err := Start(t.Context(), crashed)
@@ -85,7 +85,7 @@ func TestANodeWithoutItsLogFormsNoCluster(t *testing.T) {
 		n := startNode(t, config)
 		populate(t, n, 5)
 		closeNode(t, n)
-		if err := os.RemoveAll(filepath.Join(config.Dir, storage.LogFolder)); err != nil {
+		if err := os.RemoveAll(filepath.Join(config.Dir, storage.LogDir)); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

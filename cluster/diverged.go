@@ -16,18 +16,18 @@ import (
 
 // notices returns the problems from Config.Notices and those about saved copies of diverged replicas.
 func (h *holder) notices() (notices []placement.Problem) {
-	if h.given != nil {
-		notices = h.given()
+	if h.externalNotices != nil {
+		notices = h.externalNotices()
 	}
-	return append(notices, h.folder.Copies()...)
+	return append(notices, h.folder.DivergedCopies()...)
 }
 
-// failedGroup handles a fatal error of a replica's raft group. Divergence replaces the replica; any other error fails
+// onGroupFailure handles a fatal error of a replica's raft group. Divergence replaces the replica; any other error fails
 // the node.
-func (h *holder) failedGroup(r *shard.Replica, err error) {
+func (h *holder) onGroupFailure(r *shard.Replica, err error) {
 	var diverged *consensus.DivergedError
 	if !errors.As(err, &diverged) {
-		h.Fail(h.folder.OrDamaged(err))
+		h.Fail(h.folder.WrapIfDamaged(err))
 		return
 	}
 	h.Run(func() { h.replaceDiverged(r, diverged) })
@@ -38,10 +38,10 @@ func (h *holder) failedGroup(r *shard.Replica, err error) {
 func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError) {
 	h.Log.Error("a replica has diverged from its shard and is being replaced; acknowledged writes may be lost; check whether other nodes' disks were rolled back",
 		"shard", r.ID, "committed", why.Committed, "copy", h.folder.CopyPath())
-	h.folder.Count("replica")
+	h.folder.CountDamage("replica")
 	r.Current.Store(false)
 	for {
-		err := h.takeOut(r)
+		err := h.closeDiverged(r)
 		if err == nil {
 			err = h.replace(r)
 		}
@@ -50,29 +50,29 @@ func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError)
 		}
 		h.Log.Error("cannot replace a diverged replica; will retry", "shard", r.ID, "error", err)
 		select {
-		case <-h.Clock.Base.After(restoreAgain):
+		case <-h.Clock.Base.After(restoreRetryDelay):
 		case <-h.Ctx.Done():
 			return
 		}
 	}
 }
 
-// takeOut closes a diverged replica and saves a copy of its data.
-func (h *holder) takeOut(r *shard.Replica) error {
+// closeDiverged closes a diverged replica and saves a copy of its data.
+func (h *holder) closeDiverged(r *shard.Replica) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if r.Shard.Held.CompareAndSwap(r, nil) {
+	if r.Shard.Local.CompareAndSwap(r, nil) {
 		if err := r.Close(); err != nil {
 			return err
 		}
 	}
-	if has, err := h.holdings(); err != nil || r.Shard.Held.Load() != nil || has[r.ID].How == erasing {
+	if has, err := h.holdings(); err != nil || r.Shard.Local.Load() != nil || has[r.ID].How == erasing {
 		return err
 	}
 	return h.folder.KeepDiverged(r.ID, r.State.AppliedIndex())
 }
 
-// replace opens an empty replica in place of one closed by takeOut.
+// replace opens an empty replica in place of one closed by closeDiverged.
 func (h *holder) replace(r *shard.Replica) error {
 	leader, err := r.Shard.LeaderEnd(h.Ctx)
 	if err != nil {
@@ -85,37 +85,37 @@ func (h *holder) replace(r *shard.Replica) error {
 		return err
 	}
 	was, held := has[r.ID]
-	if !held || r.Shard.Held.Load() != nil {
+	if !held || r.Shard.Local.Load() != nil {
 		return nil // the replica has left the node, or a move has reopened it
 	}
-	fresh, err := h.beginAnew(h.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
+	fresh, err := h.resetReplica(h.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
 	if err != nil {
 		return err
 	}
 	h.Log.Warn("rebuilding the diverged replica from the shard's other replicas", "shard", r.ID)
 	if r.ID == 0 {
-		h.Run(func() { h.followAnew(fresh) })
+		h.Run(func() { h.reloadControl(fresh) })
 	}
 	return nil
 }
 
-// followAnew rebuilds the in-memory view of the control group once the new replica has caught up. Otherwise, records
+// reloadControl rebuilds the in-memory view of the control group once the new replica has caught up. Otherwise, records
 // that only the diverged replica had would remain in it.
-func (h *holder) followAnew(r *shard.Replica) {
+func (h *holder) reloadControl(r *shard.Replica) {
 	for !r.Current.Load() {
 		select {
-		case <-h.Clock.Base.After(shard.PullEvery):
+		case <-h.Clock.Base.After(shard.RefreshInterval):
 		case <-r.Ctx.Done():
 			return
 		}
 	}
-	r.Recalls.Store(true) // takes effect with the next entry; the marker below ensures that there is one
-	for r.Recalls.Load() && r.Ctx.Err() == nil {
+	r.ReloadPending.Store(true) // takes effect with the next entry; the marker below ensures that there is one
+	for r.ReloadPending.Load() && r.Ctx.Err() == nil {
 		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 			h.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
 		select {
-		case <-h.Clock.Base.After(shard.PullEvery):
+		case <-h.Clock.Base.After(shard.RefreshInterval):
 		case <-r.Ctx.Done():
 		}
 	}

@@ -68,7 +68,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
 		})
 		compareAll(t, n2)
-		everyone(t, []*Node{n1, n2, n3}, 30)
+		checkAllPatients(t, []*Node{n1, n2, n3}, 30)
 		status, err := n2.Status(t.Context())
 		if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards went on without writes that it had") {
 			t.Errorf("%v\n%s", err, status.Text())
@@ -119,12 +119,12 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 
 // A node that stops while replacing a diverged replica resumes at startup, because the shard still counts it as a
 // member.
-func TestReplacingADivergedReplicaOutlivesAnEnd(t *testing.T) {
+func TestDivergedReplacementSurvivesRestart(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
 		populate(t, nodes[0], 20)
 		n := nodes[2]
-		if err := n.noteHolding(1, holding{How: erasing, Leader: &consensus.LogEnd{}}); err != nil {
+		if err := n.saveHolding(1, holding{How: erasing, Leader: &consensus.LogEnd{}}); err != nil {
 			t.Fatal(err)
 		}
 		closeNode(t, n)

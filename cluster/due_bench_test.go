@@ -121,7 +121,7 @@ func BenchmarkTimers(b *testing.B) {
 	var f firings
 	config := testConfig(dir)
 	config.Shards, config.CacheBytes = benchShards, 256<<20
-	config.Timers = map[record.Table]TimerRule{alarms: f.rule}
+	config.Timers = map[record.Table]TimerFunc{alarms: f.rule}
 	n := startNode(b, config)
 	began, year := time.Now(), time.Now().Add(365*24*time.Hour)
 	if last := record.Subject(fmt.Sprintf("h%09d", *timersHeld-1)); len(alarmBody(b, n, last)) == 0 {

@@ -19,7 +19,7 @@ func leaderChurnPause() time.Duration { return testenv.Size(20*time.Millisecond,
 func handOver(ctx context.Context, nodes []*Node, round int) {
 	for _, s := range nodes[0].Shards() {
 		for _, n := range nodes {
-			if r := n.Shards()[s.ID].Leads(); r != nil {
+			if r := n.Shards()[s.ID].LocalLeader(); r != nil {
 				to := nodes[(round+int(s.ID))%len(nodes)]
 				_ = r.Transfer(ctx, to.Server)
 			}

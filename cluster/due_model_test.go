@@ -93,7 +93,7 @@ func TestTimersDoWhatTheModelSays(t *testing.T) {
 		defer os.RemoveAll(dir)
 		config := testConfig(dir)
 		config.FS = storage.NewMemFS() // syncs would dominate the startup time
-		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]TimerRule{chimes: chime}
+		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]TimerFunc{chimes: chime}
 		w := &chimeWorld{T: t, config: config, model: chimeModel{
 			version: map[record.Key]uint64{}, steps: map[record.Key][]string{}, log: map[record.Subject][]string{},
 		}}
@@ -161,7 +161,7 @@ func (w *chimeWorld) delete() {
 }
 
 func (w *chimeWorld) put(key record.Key, version uint64, steps []string) {
-	_, err := w.node.Decide(w.Context(), key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+	_, err := w.node.Update(w.Context(), key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		write := record.Write{Key: key}
 		if version > 0 {
 			write = chimeWrite(key, version, steps)

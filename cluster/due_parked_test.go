@@ -34,7 +34,7 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 		n := alarmNode(t, func(c *Config) {
 			c.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
 				nth := begun.Add(1)
-				return func(context.Context) TimerRule {
+				return func(context.Context) TimerFunc {
 					if nth == 1 {
 						<-first
 					}
@@ -71,9 +71,9 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 }
 
 // A node can close while its busy timer loop has uncollected task results.
-func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
+func TestCloseWithUncollectedTasks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		const jobs = jobs.JobsAtOnce + jobs.JobsAtOnce/2
+		const jobs = jobs.DefaultMaxJobs + jobs.DefaultMaxJobs/2
 		var begun, ended atomic.Int64
 		release := make(chan struct{})
 		config := testConfig(t.TempDir())
@@ -86,7 +86,7 @@ func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
 			if nth == jobs {
 				<-release
 			}
-			return func(context.Context) TimerRule {
+			return func(context.Context) TimerFunc {
 				ended.Add(1)
 				return forget
 			}, nil
@@ -102,7 +102,7 @@ func TestANodeClosesWhoseJobsNobodyHears(t *testing.T) {
 		until(t, "all begun", func() bool { return begun.Load() == jobs })
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
-		<-n.ShardOf("s").Held.Load().Ctx.Done()
+		<-n.ShardOf("s").Local.Load().Ctx.Done()
 		close(release)
 		select {
 		case err := <-closed:

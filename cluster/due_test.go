@@ -50,7 +50,7 @@ func alarmWrite(key record.Key, version uint64, now time.Time, waits []string) r
 	return w
 }
 
-// ring is the TimerRule for alarms.
+// ring is the TimerFunc for alarms.
 func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	old, found, err := v.Get(key)
 	if err != nil || !found {
@@ -63,7 +63,7 @@ func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, erro
 	}, nil
 }
 
-func withAlarms(c *Config) { c.Timers = map[record.Table]TimerRule{alarms: ring} }
+func withAlarms(c *Config) { c.Timers = map[record.Table]TimerFunc{alarms: ring} }
 
 // rung returns the subject's log.
 func rung(t testing.TB, n *Node, subject record.Subject) (lines []string) {
@@ -106,7 +106,7 @@ func advance(t testing.TB, n *Node, by time.Duration) {
 
 // When AdvanceClock returns, every due timer on every shard has run once, including those set by other timers. No other
 // timer has run.
-func TestTheClocksMoveRunsWhatIsDue(t *testing.T) {
+func TestAdvanceClockRunsDueTimers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
 		for i := range 40 {
@@ -188,7 +188,7 @@ func TestTimersOfASubjectRunInOrder(t *testing.T) {
 }
 
 // A failing rule does not block other timers. It is retried at a bounded rate and catches up once it works again.
-func TestAFailingRuleHoldsUpNobody(t *testing.T) {
+func TestFailingTimerDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	const sick record.Table = 202
 	rules := map[string]func(key record.Key) (record.Mutation, error){
@@ -244,7 +244,7 @@ func TestAFailingRuleHoldsUpNobody(t *testing.T) {
 }
 
 // A node runs the timers that came due while it was stopped.
-func TestWhatCameDueMeanwhileIsDone(t *testing.T) {
+func TestOverdueTimersRunAtStartup(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
 		n := startNode(t, config) // no rules, so no timer runs
@@ -267,14 +267,14 @@ func TestWhatCameDueMeanwhileIsDone(t *testing.T) {
 }
 
 // A task's result is written once, and the task does not run again until it is next due.
-func TestAJobIsDoneAndWrittenDown(t *testing.T) {
+func TestTaskResultIsStoredOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var mu sync.Mutex
 		done := map[string]int{}
 		n := alarmNode(t, func(c *Config) {
 			c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
 				old, _, err := v.Get(key)
-				return func(ctx context.Context) TimerRule {
+				return func(ctx context.Context) TimerFunc {
 					mu.Lock()
 					done[key.Rest]++
 					mu.Unlock()
@@ -329,7 +329,7 @@ func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
 				begun[kind]++
 				return nil, ErrLater
 			}
-			return func(ctx context.Context) TimerRule {
+			return func(ctx context.Context) TimerFunc {
 				mu.Lock()
 				begun[kind]++
 				mu.Unlock()
@@ -347,7 +347,7 @@ func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
 			c.Tasks = map[record.Table]TimerTask{calls: task, others: task}
 			c.TaskKind = func(key record.Key) TaskKind {
 				if strings.HasPrefix(key.Rest, "slow") {
-					return TaskKind{Name: "slow", Places: 5}
+					return TaskKind{Name: "slow", MaxConcurrent: 5}
 				}
 				return TaskKind{}
 			}
@@ -370,13 +370,13 @@ func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
 }
 
 // AdvanceClock also waits for tasks, and for the tasks that they make due.
-func TestTheClocksMoveWaitsForJobs(t *testing.T) {
+func TestAdvanceClockWaitsForTasks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		var done atomic.Int64
 		n := alarmNode(t, func(c *Config) {
 			c.Tasks = map[record.Table]TimerTask{calls: func(v record.Reader, key record.Key, now time.Time) (Job, error) {
 				old, _, err := v.Get(key)
-				return func(ctx context.Context) TimerRule {
+				return func(ctx context.Context) TimerFunc {
 					pause(t, 20*time.Millisecond)
 					done.Add(1)
 					return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
@@ -401,7 +401,7 @@ func TestTheClocksMoveWaitsForJobs(t *testing.T) {
 	})
 }
 
-func TestAProfileMayNotSearchWhatIsDue(t *testing.T) {
+func TestProfileCannotSearchTimerField(t *testing.T) {
 	config := testConfig(t.TempDir())
 	config.Profiles[alarms] = &index.Profile{Number: 9, Name: "spy", Composites: []index.Composite{{Number: record.FieldDue}}}
 	if n, err := Start(t.Context(), config); err == nil {

@@ -17,7 +17,7 @@ import (
 
 // A node that bootstrapped alone restarts with an empty disk and its original flags. A node that has since joined
 // prevents it from bootstrapping a second cluster, even though that node is not a voter.
-func TestAFounderWithAnEmptyDiskFormsNoOtherCluster(t *testing.T) {
+func TestWipedNodeDoesNotBootstrapAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		founder := startCluster(t, 1)[0]
 		follow(t, founder, networkConfig(t, t.TempDir(), "n2"))
@@ -45,7 +45,7 @@ func TestAFounderWithAnEmptyDiskFormsNoOtherCluster(t *testing.T) {
 
 // A node that was admitted, crashed before receiving any control group state, and was then removed learns of its
 // removal through peers found by gossip.
-func TestARemovedNodeThatKnowsNobodyAsks(t *testing.T) {
+func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 2, func(c *Config) { c.Shards = 1 })
 		config := networkConfig(t, t.TempDir(), "n3")
@@ -73,7 +73,7 @@ func TestARemovedNodeThatKnowsNobodyAsks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := nodes[0].Control.Answer(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(answer), "refused") {
+		if answer, err := nodes[0].Control.HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(answer), "refused") {
 			t.Fatalf("%s, %v", answer, err)
 		}
 		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {

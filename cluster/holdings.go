@@ -25,9 +25,9 @@ import (
 // transport events to them.
 type holder struct {
 	*control.Control
-	folder *folder.Folder
-	alone  bool                       // the node is standalone
-	given  func() []placement.Problem // Config.Notices; may be nil
+	folder          *folder.Folder
+	standalone      bool                       // the node is standalone
+	externalNotices func() []placement.Problem // Config.Notices; may be nil
 	// mu serialises opening, closing and erasing replicas, and updates to the stored [holdings].
 	mu        condlock.Mutex
 	snapshots *transfer.Source
@@ -43,7 +43,7 @@ type holdings map[ShardID]holding
 
 // holding records the origin and state of one replica.
 type holding struct {
-	How how `json:"how"`
+	How holdingState `json:"how"`
 	// Move is the ID of the last move that opened the replica. Requests from earlier moves are rejected.
 	Move uint64 `json:"move,omitempty"`
 	// Leader is the end of the leader's log. It is set while a diverged replica is being erased for replacement; see
@@ -51,15 +51,15 @@ type holding struct {
 	Leader *consensus.LogEnd `json:"leader,omitempty"`
 }
 
-type how string
+type holdingState string
 
 const (
-	// founded marks a replica created at bootstrap, which knows its group's initial configuration.
-	founded how = "founded"
+	// bootstrapped marks a replica created at bootstrap, which knows its group's initial configuration.
+	bootstrapped holdingState = "founded"
 	// added marks a replica that joined an existing group and learns the configuration from the leader.
-	added how = "added"
+	added holdingState = "added"
 	// erasing marks a replica that is being removed and may be partly erased.
-	erasing how = "erasing"
+	erasing holdingState = "erasing"
 )
 
 const holdingsNote = "replicas"
@@ -73,7 +73,7 @@ func (h *holder) holdings() (holdings, error) {
 	return has, json.Unmarshal(raw, &has)
 }
 
-func (h *holder) noteHolding(id ShardID, what holding) error {
+func (h *holder) saveHolding(id ShardID, what holding) error {
 	has, err := h.holdings()
 	if err != nil {
 		return err
@@ -83,17 +83,17 @@ func (h *holder) noteHolding(id ShardID, what holding) error {
 	} else {
 		has[id] = what
 	}
-	return h.noteHoldings(has)
+	return h.saveHoldings(has)
 }
 
-func (h *holder) noteHoldings(has holdings) error {
+func (h *holder) saveHoldings(has holdings) error {
 	raw, err := json.Marshal(has)
 	if err != nil {
 		return err
 	}
 	notes := map[string][]byte{holdingsNote: raw}
 	if claims := h.Claims(); claims != nil {
-		if notes[shard.ClaimsNote], err = json.Marshal(claims); err != nil {
+		if notes[shard.ClaimsKey], err = json.Marshal(claims); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (h *holder) noteHoldings(has holdings) error {
 // openReplicas opens the stored replicas or, on the first start, those in the initial placement. The control group
 // opens first, because it determines which others may be erased.
 func (h *holder) openReplicas() error {
-	defer h.openedOnce()
+	defer h.markOpened()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.snapshots = h.newSnapshotSource()
@@ -112,32 +112,32 @@ func (h *holder) openReplicas() error {
 		return err
 	}
 	if has == nil { // an empty list is different: the node may have been drained
-		if has, err = h.holdFirst(); err != nil {
+		if has, err = h.saveInitialHoldings(); err != nil {
 			return err
 		}
 	}
 	var claims []shard.Claim
-	if raw, err := h.Store.Log(0).Stable(shard.ClaimsNote); err != nil {
+	if raw, err := h.Store.Log(0).Stable(shard.ClaimsKey); err != nil {
 		return err
 	} else if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &claims); err != nil {
 			return fmt.Errorf("cluster: the slots of the shards: %w", err)
 		}
 	}
-	h.Learn(claims...)
+	h.ApplyClaims(claims...)
 	open, err := h.settleMerges(has)
 	if err != nil {
 		return err
 	}
 	opened := make([]*shard.Replica, 0, len(open))
 	for _, id := range open {
-		if h.Numbered(id) == nil { // it was recovered before the node had opened it
-			stored, err := h.Store.Stored()
-			if h.Learn(shard.ClaimsOf(stored)...); err != nil {
+		if h.ShardByID(id) == nil { // it was recovered before the node had opened it
+			stored, err := h.Store.OpenAllShards()
+			if h.ApplyClaims(shard.ClaimsOf(stored)...); err != nil {
 				return err
 			}
 		}
-		if h.Numbered(id) == nil {
+		if h.ShardByID(id) == nil {
 			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", folder.ErrDamaged, id)
 		}
 		if was := has[id]; was.How == erasing {
@@ -152,32 +152,32 @@ func (h *holder) openReplicas() error {
 				continue
 			}
 		}
-		r, err := h.openReplica(h.Numbered(id))
+		r, err := h.openReplica(h.ShardByID(id))
 		if err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", id, err)
 		}
 		opened = append(opened, r)
 	}
 	for _, r := range opened {
-		r.Shard.Held.Store(r)
+		r.Shard.Local.Store(r)
 	}
-	h.openedOnce()
+	h.markOpened()
 	for _, r := range opened {
-		if unfinished, err := consensus.Unfinished(h.Store.Log(uint32(r.ID)), shard.Machine{Replica: r}); err != nil {
+		if unfinished, err := consensus.RestorePending(h.Store.Log(uint32(r.ID)), shard.Machine{Replica: r}); err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
-		} else if unfinished && h.alone {
+		} else if unfinished && h.standalone {
 			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", folder.ErrDamaged, r.ID)
 		} else if unfinished {
 			r.Work.Go(func() { h.rejoin(r) })
 			continue
 		}
 		var first []raft.Server
-		if has[r.ID].How == founded {
+		if has[r.ID].How == bootstrapped {
 			first = h.FirstServers(r.ID)
 		}
 		if err := r.Join(first); err != nil {
-			if errors.Is(err, consensus.ErrLogLost) && !h.alone { // the store mistook a corrupt record for a torn write
-				h.folder.Noticed(storage.LogFolder, storage.LogFolder, "entries that were stored are missing")
+			if errors.Is(err, consensus.ErrLogLost) && !h.standalone { // the store mistook a corrupt record for a torn write
+				h.folder.ReportDamage(storage.LogDir, storage.LogDir, "entries that were stored are missing")
 			}
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 		}
@@ -185,19 +185,19 @@ func (h *holder) openReplicas() error {
 	return nil
 }
 
-// holdFirst records a new node's replicas. A bootstrap node gets its share of the initial placement, and a joining node
+// saveInitialHoldings records a new node's replicas. A bootstrap node gets its share of the initial placement, and a joining node
 // gets only an empty replica of the control group. It uses a single write, because a partial list would leave shards
 // without an expected voter.
-func (h *holder) holdFirst() (holdings, error) {
+func (h *holder) saveInitialHoldings() (holdings, error) {
 	has := holdings{0: {How: added}}
 	self, err := placement.ParseServer(h.Server)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range h.First.Holds(self) {
-		has[ShardID(r.Shard)] = holding{How: founded}
+	for _, r := range h.First.ReplicasOn(self) {
+		has[ShardID(r.Shard)] = holding{How: bootstrapped}
 	}
-	return has, h.noteHoldings(has)
+	return has, h.saveHoldings(has)
 }
 
 // openReplica opens the local replica of a shard.
@@ -208,11 +208,11 @@ func (h *holder) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(h.Begin, nil)
 }
 
-// openedOnce releases the goroutines that are waiting for the replicas to open.
-func (h *holder) openedOnce() { h.opening.Do(func() { close(h.opened) }) }
+// markOpened releases the goroutines that are waiting for the replicas to open.
+func (h *holder) markOpened() { h.opening.Do(func() { close(h.opened) }) }
 
-// restoreAgain is the delay before a node retries fetching a snapshot.
-const restoreAgain = 5 * time.Second
+// restoreRetryDelay is the delay before a node retries fetching a snapshot.
+const restoreRetryDelay = 5 * time.Second
 
 // rejoin joins the group of a replica whose snapshot transfer was interrupted by a restart. It runs in the background,
 // because the transfer may take minutes and cannot proceed while the disk is full or no peer has the state.
@@ -233,7 +233,7 @@ func (h *holder) rejoin(r *shard.Replica) {
 		}
 		h.Log.Warn("cannot complete a shard's snapshot transfer; will retry", "shard", r.ID, "error", err)
 		select {
-		case <-h.Clock.Base.After(restoreAgain):
+		case <-h.Clock.Base.After(restoreRetryDelay):
 		case <-r.Ctx.Done():
 		}
 	}
@@ -247,7 +247,7 @@ func (h *holder) rejoin(r *shard.Replica) {
 func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	id := q.Shard
 	if id > 0 {
-		if err := h.knowPlacement(ctx, q.Version); err != nil {
+		if err := h.awaitPlacement(ctx, q.Version); err != nil {
 			return err
 		}
 	}
@@ -257,27 +257,27 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	if err != nil {
 		return err
 	}
-	s := h.Numbered(id)
+	s := h.ShardByID(id)
 	if s == nil {
 		return shard.ErrPeerCodec
 	}
-	open := s.Held.Load()
+	open := s.Local.Load()
 	switch was := has[id]; {
 	case open != nil && was.Move == q.Move:
 		return nil
 	case was.Move > q.Move:
 		return &control.RefusedError{Reason: fmt.Sprintf("move %d is over", q.Move)}
 	case open != nil && open.Empty():
-		return h.noteHolding(id, holding{How: added, Move: q.Move})
+		return h.saveHolding(id, holding{How: added, Move: q.Move})
 	}
-	_, err = h.beginAnew(ctx, s, holding{How: added, Move: q.Move})
+	_, err = h.resetReplica(ctx, s, holding{How: added, Move: q.Move})
 	return err
 }
 
-// beginAnew erases the node's data for a shard and opens an empty replica. h.mu must be held.
-func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
+// resetReplica erases the node's data for a shard and opens an empty replica. h.mu must be held.
+func (h *holder) resetReplica(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
 	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
-	if claim := s.Claim(); s.IsRetired() || h.isAwaited(s.ID) || h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+	if claim := s.Claim(); s.IsRetired() || h.awaitsMerge(s.ID) || h.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 		return nil, shard.Retry(ErrUnavailable, time.Second)
 	}
 	if err := h.erase(ctx, s.ID, as); err != nil {
@@ -287,24 +287,24 @@ func (h *holder) beginAnew(ctx context.Context, s *shard.Shard, as holding) (*sh
 	if err != nil {
 		return nil, err
 	}
-	s.Held.Store(r)
+	s.Local.Store(r)
 	if err := r.Join(nil); err != nil {
-		s.Held.Store(nil)
+		s.Local.Store(nil)
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
 }
 
-// knowPlacement waits until the local placement is at least the given version.
-func (h *holder) knowPlacement(ctx context.Context, version uint64) error {
+// awaitPlacement waits until the local placement is at least the given version.
+func (h *holder) awaitPlacement(ctx context.Context, version uint64) error {
 	if e := h.Directory.Load(); e.Stored && e.Placement.Version >= version {
 		return nil
 	}
-	control := h.Numbered(0).Held.Load()
+	control := h.ShardByID(0).Local.Load()
 	if control == nil || control.Group() == nil {
 		return shard.Retry(ErrUnavailable, time.Second)
 	}
-	if err := control.Prove(ctx); err != nil {
+	if err := control.ReadBarrier(ctx); err != nil {
 		return err
 	}
 	if e := h.Directory.Load(); !e.Stored || e.Placement.Version < version {
@@ -316,11 +316,11 @@ func (h *holder) knowPlacement(ctx context.Context, version uint64) error {
 // erase removes a replica's state, log and search documents, and then records next in its place. It first marks the
 // replica as being erased, so that startup finishes the job after a crash. h.mu must be held.
 func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
-	if err := h.noteHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
+	if err := h.saveHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
-	if s := h.Numbered(id); s != nil { // nil if it was merged away before the node started
-		if r := s.Held.Swap(nil); r != nil {
+	if s := h.ShardByID(id); s != nil { // nil if it was merged away before the node started
+		if r := s.Local.Swap(nil); r != nil {
 			if err := r.Close(); err != nil {
 				return err
 			}
@@ -333,7 +333,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := consensus.LeaveDiverged(h.Store.Log(uint32(id)), leader); err != nil {
 		return err
 	}
-	if state := h.Store.Opened(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
+	if state := h.Store.LookupShard(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
 		if err := h.Indexer.Erase(ctx, state); err != nil {
 			return err
 		}
@@ -342,7 +342,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 		return err
 	}
 	next.Leader = nil
-	return h.noteHolding(id, next)
+	return h.saveHolding(id, next)
 }
 
 // tidyEvery is the interval between checks for surplus replicas when the placement has not changed.
@@ -369,13 +369,13 @@ func (h *holder) tidy(ctx context.Context) error {
 	if len(h.surplus()) == 0 {
 		return nil
 	}
-	control := h.Numbered(0).Held.Load()
+	control := h.ShardByID(0).Local.Load()
 	if control == nil || control.Group() == nil {
 		return nil
 	}
-	proving, cancel := context.WithTimeout(ctx, shard.LeaderPatience)
+	proving, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
 	defer cancel()
-	if err := control.Prove(proving); err != nil {
+	if err := control.ReadBarrier(proving); err != nil {
 		return nil // tidyLoop will retry
 	}
 	var errs []error
@@ -412,22 +412,22 @@ func (h *holder) surplus() (ids []ShardID) {
 		if !known || of.Unobserved() {
 			continue // just created by a split
 		}
-		if r := s.Held.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
+		if r := s.Local.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
 			continue // the replica was restored, and the placement predates the restore
 		}
-		if r := s.Held.Load(); h.isAwaited(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
+		if r := s.Local.Load(); h.awaitsMerge(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
 			continue // being merged away
 		}
 		half := has[s.ID].How == erasing // an interrupted erase
-		if (s.Held.Load() != nil || half) && !wants(e.Placement, placement.ShardID(s.ID), self) {
+		if (s.Local.Load() != nil || half) && !isAssigned(e.Placement, placement.ShardID(s.ID), self) {
 			ids = append(ids, s.ID)
 		}
 	}
 	return ids
 }
 
-// wants reports whether a server has, or is about to get, a replica.
-func wants(now placement.Placement, id placement.ShardID, server placement.Server) bool {
+// isAssigned reports whether a server has, or is about to get, a replica.
+func isAssigned(now placement.Placement, id placement.ShardID, server placement.Server) bool {
 	if slices.ContainsFunc(now.ReplicasOf(id), func(r placement.Replica) bool { return r.Server == server }) {
 		return true
 	}

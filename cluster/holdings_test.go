@@ -21,7 +21,7 @@ func TestANodeStartsBeforeItsStateIsThere(t *testing.T) {
 			ended = errors.Join(ended, n.Close())
 		}
 		dir := nodes[2].config.Dir
-		for _, gone := range []string{storage.StateFolder, "index", "sums"} {
+		for _, gone := range []string{storage.StateDir, "index", "sums"} {
 			ended = errors.Join(ended, os.RemoveAll(filepath.Join(dir, gone)))
 		}
 		if ended != nil {
@@ -37,7 +37,7 @@ func TestANodeStartsBeforeItsStateIsThere(t *testing.T) {
 			ready(t, n)
 		}
 		until(t, "it has its state", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
-		everyone(t, nodes[2:], people)
+		checkAllPatients(t, nodes[2:], people)
 		compareAll(t, nodes[0])
 	})
 }

@@ -27,14 +27,14 @@ func BenchmarkDecide(b *testing.B) {
 	n := startNode(b, testConfig(b.TempDir()))
 	defer closeNode(b, n)
 	nothing := func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }
-	b.Run("nothing", func(b *testing.B) { decides(b, n, func() shard.Rule { return nothing }) })
-	b.Run("write", func(b *testing.B) { decides(b, n, func() shard.Rule { return put("s", "ann", "leeds") }) })
+	b.Run("nothing", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return nothing }) })
+	b.Run("write", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return put("s", "ann", "leeds") }) })
 }
 
-func decides(b *testing.B, n *Node, rule func() shard.Rule) {
+func decides(b *testing.B, n *Node, rule func() shard.TxnFunc) {
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := n.Decide(b.Context(), "s", record.RequestID{}, rule()); err != nil {
+		if _, err := n.Update(b.Context(), "s", record.RequestID{}, rule()); err != nil {
 			b.Fatal(err)
 		}
 	}

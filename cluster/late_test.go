@@ -16,13 +16,13 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 		until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
 		version := nodes[0].Directory.Load().Placement.Version
 		for _, n := range nodes {
-			r := n.Shards()[1].Held.Load()
+			r := n.Shards()[1].Local.Load()
 			if r.Established() {
 				continue
 			}
 			before, term := r.Group().LastIndex(), r.Group().Term()
 			err := n.openEmpty(t.Context(), control.OpenRequest{Shard: 1, Version: version})
-			if now := n.Shards()[1].Held.Load(); now != r {
+			if now := n.Shards()[1].Local.Load(); now != r {
 				t.Fatalf("%v: a voter with a log up to %d in term %d was erased; it has %d, term %d", err, before, term, now.Group().LastIndex(), now.Group().Term())
 			}
 			return
@@ -36,7 +36,7 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
 		s := n.Shards()[1]
-		before := s.Held.Load().Group().Term()
+		before := s.Local.Load().Group().Term()
 		n.mu.Lock()
 		err := n.erase(t.Context(), s.ID, holding{How: added})
 		n.mu.Unlock()
@@ -47,7 +47,7 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Held.Store(back)
+		s.Local.Store(back)
 		if err := back.Join(nil); err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,8 @@ import (
 const (
 	// loadEvery is the interval between load measurements.
 	loadEvery = time.Second
-	// loadTold is how often an unchanged load is gossiped again, for nodes that have joined since.
-	loadTold = 30 * time.Second
+	// loadRefreshInterval is how often an unchanged load is gossiped again, for nodes that have joined since.
+	loadRefreshInterval = 30 * time.Second
 )
 
 // counters is a sample of the node's cumulative counters.
@@ -57,17 +57,17 @@ func differs(now, told membership.Load) bool {
 		far(now.DiskFreeBytes, told.DiskFreeBytes, room) || far(now.DiskUsedBytes, told.DiskUsedBytes, room)
 }
 
-// loadTeller decides when to gossip the node's load.
-type loadTeller struct {
-	told membership.Load
-	at   time.Time
+// loadPublisher decides when to gossip the node's load.
+type loadPublisher struct {
+	published membership.Load
+	at        time.Time
 }
 
 // due reports whether load should be gossiped now and, if so, records it as sent.
-func (t *loadTeller) due(now time.Time, load membership.Load) bool {
-	if !t.at.IsZero() && now.Sub(t.at) < loadTold && !differs(load, t.told) {
+func (t *loadPublisher) due(now time.Time, load membership.Load) bool {
+	if !t.at.IsZero() && now.Sub(t.at) < loadRefreshInterval && !differs(load, t.published) {
 		return false
 	}
-	t.told, t.at = load, now
+	t.published, t.at = load, now
 	return true
 }

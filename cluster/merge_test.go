@@ -61,37 +61,37 @@ func awaitMerge(t testing.TB, n *Node, planned placement.Merge) {
 	})
 }
 
-// folded waits until the nodes have erased all absorbed shards, and checks their consistency.
-func folded(t testing.TB, nodes ...*Node) {
+// awaitMergeCleanup waits until the nodes have erased all absorbed shards, and checks their consistency.
+func awaitMergeCleanup(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
 		until(t, n.identity.Node+" has erased the shards that ended", func() bool {
 			n.holder.mu.Lock()
 			defer n.holder.mu.Unlock()
 			has, _ := n.holdings()
-			return len(has) == len(holds(n))+1 && len(n.Store.OpenedIDs()) == len(has)
+			return len(has) == len(holds(n))+1 && len(n.Store.ShardIDs()) == len(has)
 		})
 	}
-	swept(t, nodes...)
+	awaitSplitCleanup(t, nodes...)
 }
 
 func replicaOf(n *Node, id placement.ShardID) *shard.Replica {
-	return n.Numbered(ShardID(id)).Held.Load()
+	return n.ShardByID(ShardID(id)).Local.Load()
 }
 
 // holdAtFreeze starts merging shards 1 and 2, and pauses after the freeze until release is called. It does so by
 // locking the subject of a delivery queue that the merge must write.
-func holdAtFreeze(t *testing.T, p *post, nodes ...*Node) (planned placement.Merge, release func()) {
+func holdAtFreeze(t *testing.T, p *testOutbox, nodes ...*Node) (planned placement.Merge, release func()) {
 	t.Helper()
 	p.shut("held", true)
 	for i := range 8 {
 		subject := record.Subject(fmt.Sprint("h", i))
 		decide(t, nodes[0], subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			m, err := telling(subject, "1", "held")(v)
+			m, err := emitRule(subject, "1", "held")(v)
 			return record.Mutation{Events: m.Events}, err // write no searchable record
 		})
 	}
-	whenLed(t, func() error { return nodes[0].Delivered(t.Context()) })
+	retryUntilLeader(t, func() error { return nodes[0].WaitDelivered(t.Context()) })
 	var leave []func()
 	for _, n := range nodes {
 		for _, s := range n.Shards()[1:] {
@@ -122,7 +122,7 @@ func TestMergeOfALoneNode(t *testing.T) {
 	newPost().config(&config)
 	n := startNode(t, config)
 	t.Cleanup(func() { closeNode(t, n) })
-	remembered := func(subject record.Subject) shard.Rule {
+	remembered := func(subject record.Subject) shard.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
 		}
@@ -151,7 +151,7 @@ func TestMergeOfALoneNode(t *testing.T) {
 			t.Errorf("a timer from before the merges has fired %d times", len(lines))
 		}
 	}
-	folded(t, n)
+	awaitMergeCleanup(t, n)
 	closeNode(t, n)
 
 	n = startNode(t, config)
@@ -188,7 +188,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 				if text == "1" { // one mailbox has a queue in both shards, and the others in one each
 					to = []string{"both", to[n.Shard(trafficSubject(i))]}
 				}
-				tell(t, n, trafficSubject(i), text, to...)
+				emit(t, n, trafficSubject(i), text, to...)
 			}
 		}
 		mailboxes := []record.Subject{"both", "first", "second"}
@@ -200,7 +200,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		began := n.Now()
 		shut(true)
 		tellAll("1")
-		whenLed(t, func() error { return n.Delivered(t.Context()) })
+		retryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
 		for range 8 { // increase the queues' backoff
 			advance(t, n, time.Hour)
 		}
@@ -243,13 +243,13 @@ func TestMergeOfThreeNodes(t *testing.T) {
 			clients := beginTraffic(t, func() []*Node { return nodes })
 			last := merge(t, nodes[1], 1, 2)
 			clients.goOn()
-			whenLed(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
+			retryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
 			until(t, "the fourth node has a shard", func() bool { return len(holds(nodes[3])) > 0 })
 			merge(t, nodes[2], last, 3)
 			clients.goOn()
 			clients.verify()
 			settle(t, nodes[0])
-			folded(t, nodes...)
+			awaitMergeCleanup(t, nodes...)
 			compareAll(t, nodes[3])
 		})
 	}
@@ -274,8 +274,8 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 			populate(t, nodes[0], people)
 			config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
 			nodes[2] = follow(t, nodes[0], config)
-			everyone(t, nodes, people)
-			folded(t, nodes...)
+			checkAllPatients(t, nodes, people)
+			awaitMergeCleanup(t, nodes...)
 			compareAll(t, nodes[2])
 			for _, n := range nodes {
 				closeNode(t, n)
@@ -287,9 +287,9 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 			alone := startNode(t, config)
 			defer closeNode(t, alone)
 			split(t, alone, last)
-			everyone(t, []*Node{alone}, people)
-			if alone.Numbered(4) == nil || alone.Formed().Shards != 2 {
-				t.Errorf("the shards are %v, and were %d", alone.Claims(), alone.Formed().Shards)
+			checkAllPatients(t, []*Node{alone}, people)
+			if alone.ShardByID(4) == nil || alone.BootstrapInfo().Shards != 2 {
+				t.Errorf("the shards are %v, and were %d", alone.Claims(), alone.BootstrapInfo().Shards)
 			}
 		})
 	}
@@ -331,8 +331,8 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 
 		config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
 		nodes[2] = follow(t, nodes[0], config)
-		everyone(t, nodes, 2*people)
-		folded(t, nodes...)
+		checkAllPatients(t, nodes, 2*people)
+		awaitMergeCleanup(t, nodes...)
 		compareAll(t, nodes[2])
 	})
 }
@@ -348,7 +348,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		planned, release := holdAtFreeze(t, p, nodes...)
 		for _, n := range nodes {
 			ends := replicaOf(n, planned.Shard)
-			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().Own("any"), Freshness{}, nil)
+			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().InternalSubject("any"), Freshness{}, nil)
 			if err == nil {
 				v.Close()
 			}
@@ -358,7 +358,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		}
 		into := replicaOf(nodes[0], planned.Into)
 		voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
-		frozen := shard.MergeRequest{Shard: ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().Frozen}
+		frozen := shard.MergeRequest{Shard: ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
 		if err := (shard.Merger{Replica: into}).Ready(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
 			t.Errorf("with the frozen state on one of three voters: %v", err)
 		}
@@ -368,7 +368,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		nodes = slices.Delete(nodes, max(lost, 0), max(lost, 0)+1)
 		release()
 		awaitMerge(t, nodes[0], planned)
-		everyone(t, nodes, people)
+		checkAllPatients(t, nodes, people)
 		for _, n := range nodes {
 			closeNode(t, n)
 		}
@@ -380,7 +380,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		defer closeNode(t, alone)
 		populate(t, alone, people)
 		merge(t, alone, 1, 2)
-		everyone(t, []*Node{alone}, people)
+		checkAllPatients(t, []*Node{alone}, people)
 	})
 }
 
@@ -407,7 +407,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crash("frozen")
 		n.holder.mu.Lock() // keep the absorbed shard from being erased
 		release()
-		until(t, "the merge is visible", n.Numbered(ShardID(planned.Shard)).IsRetired)
+		until(t, "the merge is visible", n.ShardByID(ShardID(planned.Shard)).IsRetired)
 		populate(t, n, people)
 		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
 		has, err := n.holdings()
@@ -423,7 +423,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		ends.Work.Done()
 		err = errors.Join(err, <-erased)
 		crash("erased")
-		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsNote, nil))
+		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsKey, nil))
 		raw, failed := json.Marshal(has)
 		err = errors.Join(err, failed, n.Store.Log(0).SetStable(holdingsNote, raw))
 		crash("absorbed, and not noted")
@@ -439,8 +439,8 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 			}
 			n := startNode(t, config)
 			awaitMerge(t, n, planned)
-			folded(t, n)
-			everyone(t, []*Node{n}, people)
+			awaitMergeCleanup(t, n)
+			checkAllPatients(t, []*Node{n}, people)
 			closeNode(t, n)
 		}
 	})
@@ -457,7 +457,7 @@ func TestBackupsAcrossAMerge(t *testing.T) {
 		takeBackup(t, n, job)
 		planned, release := holdAtFreeze(t, p, n)
 		during := takeBackup(t, n, job)
-		whenLed(t, func() error {
+		retryUntilLeader(t, func() error {
 			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
 		release()
@@ -471,11 +471,11 @@ func TestBackupsAcrossAMerge(t *testing.T) {
 		for has, want := range map[int]archive.Choice{people: {Backup: during.ID}, 2 * people: {}} {
 			restored := restoreAlone(t, restorationOf(t, a, want))
 			ready(t, restored)
-			everyone(t, []*Node{restored}, has)
+			checkAllPatients(t, []*Node{restored}, has)
 			populate(t, restored, has)
-			folded(t, restored)
-			if len(holds(restored)) != 3-has/people || restored.Formed().Shards != 2 {
-				t.Errorf("%+v has %v, and began with %d shards", want, holds(restored), restored.Formed().Shards)
+			awaitMergeCleanup(t, restored)
+			if len(holds(restored)) != 3-has/people || restored.BootstrapInfo().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, holds(restored), restored.BootstrapInfo().Shards)
 			}
 		}
 	})

@@ -24,12 +24,12 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 		return err
 	}
 	ids := slices.Collect(maps.Keys(has))
-	for _, id := range h.Store.OpenedIDs() { // a late split may have created a shard that is already absorbed
+	for _, id := range h.Store.ShardIDs() { // a late split may have created a shard that is already absorbed
 		ids = append(ids, ShardID(id))
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		if !h.hasEnded(id) || h.isAwaited(id) {
+		if !h.wasAbsorbed(id) || h.awaitsMerge(id) {
 			continue
 		}
 		if err := h.eraseEnded(ctx, id); err != nil {
@@ -39,23 +39,23 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 	return nil
 }
 
-// hasEnded reports whether the routing table shows that a current or former local shard has been absorbed.
-func (h *holder) hasEnded(id ShardID) bool {
-	if state := h.Store.Opened(storage.ShardID(id)); state != nil {
+// wasAbsorbed reports whether the routing table shows that a current or former local shard has been absorbed.
+func (h *holder) wasAbsorbed(id ShardID) bool {
+	if state := h.Store.LookupShard(storage.ShardID(id)); state != nil {
 		return h.IsAbsorbed(shard.ClaimOf(id, state.Bounds()))
 	}
-	s := h.Numbered(id)
+	s := h.ShardByID(id)
 	return h.Claims() != nil && (s == nil || s.IsRetired())
 }
 
-// isAwaited reports whether a local replica has yet to absorb the shard's frozen state. The merge may depend on this
+// awaitsMerge reports whether a local replica has yet to absorb the shard's frozen state. The merge may depend on this
 // node, so such a state must not be erased.
-func (h *holder) isAwaited(id ShardID) bool {
-	state := h.Store.Opened(storage.ShardID(id))
-	if state == nil || state.Bounds().Into == 0 {
+func (h *holder) awaitsMerge(id ShardID) bool {
+	state := h.Store.LookupShard(storage.ShardID(id))
+	if state == nil || state.Bounds().MergeTarget == 0 {
 		return false
 	}
-	into := h.replica(uint32(state.Bounds().Into))
+	into := h.replica(uint32(state.Bounds().MergeTarget))
 	return into != nil && shard.Merger{Replica: into}.Awaits(state)
 }
 
@@ -74,14 +74,14 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 // no state and whose slots another local shard owns; these were absorbed after the list was written. It also erases
 // shards known to be absorbed, except frozen ones, which eraseAbsorbed handles. h.mu must be held.
 func (h *holder) settleMerges(has holdings) (open []ShardID, err error) {
-	if _, err := h.Store.Stored(); err != nil {
+	if _, err := h.Store.OpenAllShards(); err != nil {
 		return nil, err
 	}
 	for _, id := range slices.Sorted(maps.Keys(has)) {
-		state, s := h.Store.Opened(storage.ShardID(id)), h.Numbered(id)
-		switch ended := h.hasEnded(id); {
-		case ended && state != nil && state.Bounds().Into != 0 && has[id].How != erasing:
-		case ended, state == nil && s != nil && h.Store.Unclaimed(storage.ShardID(id), s.Claim().Low, s.Claim().High) != nil:
+		state, s := h.Store.LookupShard(storage.ShardID(id)), h.ShardByID(id)
+		switch ended := h.wasAbsorbed(id); {
+		case ended && state != nil && state.Bounds().MergeTarget != 0 && has[id].How != erasing:
+		case ended, state == nil && s != nil && h.Store.CheckSlotsFree(storage.ShardID(id), s.Claim().Low, s.Claim().High) != nil:
 			if err := h.eraseEnded(h.Ctx, id); err != nil {
 				return nil, fmt.Errorf("cluster: shard %d: %w", id, err)
 			}

@@ -99,7 +99,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (m *nodeMetrics) collectors() []prometheus.Collector {
-	return append(append(m.node.Counts.Collectors(), m.node.All.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
+	return append(append(m.node.Counts.Collectors(), m.node.Manager.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
 }
 
 // Collect implements prometheus.Collector.
@@ -112,7 +112,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	}
 	leading := 0
 	for _, s := range m.node.Shards() {
-		r := s.Held.Load()
+		r := s.Local.Load()
 		if r == nil {
 			continue
 		}

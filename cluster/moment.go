@@ -15,7 +15,7 @@ import (
 const momentTries = 4
 
 // Moment returns a consistent point in time across all shards that includes every write acknowledged before the call.
-// LookAt and Walk read the data at that point.
+// ViewSnapshot and Walk read the data at that point.
 func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 	for range momentTries {
 		cut, failed := n.Backups.Cut(ctx)

@@ -11,11 +11,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// walked returns all records at a point in time, as read through n.
-func walked(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, error) {
+// readAllAt returns all records at a point in time, as read through n.
+func readAllAt(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, error) {
 	t.Helper()
 	all := map[record.Subject]string{}
-	for at := (record.Cursor{}); !at.Ended(); {
+	for at := (record.Cursor{}); !at.Done(); {
 		var err error
 		at, err = n.Walk(t.Context(), m, at, []record.Table{record.Demographics}, func(subject record.Subject, r record.Reader) error {
 			rec, found, err := r.Get(person(subject))
@@ -35,14 +35,14 @@ func walked(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, 
 }
 
 // A point in time reads the same during updates and a split, on nodes with and without replicas.
-func TestAMomentStaysWhatItWas(t *testing.T) {
+func TestPointInTimeIsStable(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 2 })
 		write := func(from, to int, town string) map[record.Subject]string {
-			wrote, asks := map[record.Subject]string{}, []Ask{}
+			wrote, asks := map[record.Subject]string{}, []BatchTxn{}
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
-				wrote[subject], asks = "ann|"+town, append(asks, Ask{Subject: subject, Rule: put(subject, "ann", town)})
+				wrote[subject], asks = "ann|"+town, append(asks, BatchTxn{Subject: subject, Rule: put(subject, "ann", town)})
 			}
 			for _, a := range asks {
 				decide(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)
@@ -51,20 +51,20 @@ func TestAMomentStaysWhatItWas(t *testing.T) {
 		}
 		want := write(0, 150, "leeds")
 		var m record.Moment
-		whenLed(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
+		retryUntilLeader(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
 		write(100, 170, "hull")
 		awaitSplit(t, nodes[0], beginSplit(t, nodes[0], 1))
 		write(0, 20, "york")
 		for _, n := range nodes {
-			whenLed(t, func() error {
-				got, err := walked(t, n, m)
+			retryUntilLeader(t, func() error {
+				got, err := readAllAt(t, n, m)
 				if err == nil && !maps.Equal(got, want) {
 					t.Errorf("%s reads %d people, and not all as they were", n.identity.Node, len(got))
 				}
 				return err
 			})
-			whenLed(t, func() error {
-				return n.LookAt(t.Context(), m, "s3", func(r record.Reader) error {
+			retryUntilLeader(t, func() error {
+				return n.ViewSnapshot(t.Context(), m, "s3", func(r record.Reader) error {
 					rec, _, err := r.Get(person("s3"))
 					if err == nil && string(rec.Body) != "ann|leeds" {
 						t.Errorf("%s reads %q", n.identity.Node, rec.Body)
@@ -86,23 +86,23 @@ func TestKeptMoments(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		key := record.Key{Subject: record.ControlPrefix + "kept", Table: record.KeptMoments}
+		key := record.Key{Subject: record.ControlPrefix + "kept", Table: record.PinnedMoments}
 		decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			body, err := json.Marshal(m)
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: body}}}, err
 		})
 		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "hull"))
-		r := n.ShardOf("s1").Held.Load()
+		r := n.ShardOf("s1").Local.Load()
 		low, high := r.State.Slots()
-		kept, err := n.Kept(t.Context(), low, high)
-		if err != nil || kept != m.Of(low).Index {
-			t.Fatalf("kept from %d, %v; want %d", kept, err, m.Of(low).Index)
+		kept, err := n.OldestRetainedIndex(t.Context(), low, high)
+		if err != nil || kept != m.SpanOf(low).Index {
+			t.Fatalf("kept from %d, %v; want %d", kept, err, m.SpanOf(low).Index)
 		}
 		for _, floor := range []uint64{kept, r.Visible.Load()} {
 			if err := jobs.Of(r).Collect(t.Context(), floor); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := walked(t, n, m); floor == kept && got["s1"] != "ann|leeds" || floor > kept && !errors.Is(err, record.ErrMomentGone) {
+			if got, err := readAllAt(t, n, m); floor == kept && got["s1"] != "ann|leeds" || floor > kept && !errors.Is(err, record.ErrMomentGone) {
 				t.Errorf("collected to %d, kept from %d: %v, %v", floor, kept, len(got), err)
 			}
 		}

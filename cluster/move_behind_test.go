@@ -10,13 +10,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// ways holds a cutLine for each pair of calling node and target address.
-type ways struct {
+// linkSet holds a cutLine for each pair of calling node and target address.
+type linkSet struct {
 	mu    sync.Mutex
 	lines map[string]*cutLine
 }
 
-func (w *ways) line(from, to string) *cutLine {
+func (w *linkSet) line(from, to string) *cutLine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.lines[from+" "+to]
@@ -27,13 +27,13 @@ func (w *ways) line(from, to string) *cutLine {
 	return l
 }
 
-func (w *ways) lay(c *Config) {
+func (w *linkSet) lay(c *Config) {
 	from := c.NodeID
 	wrapDialled(c, func(conn net.Conn, address string) net.Conn { return w.line(from, address).conn(conn) })
 }
 
 // set cuts or restores the link between two nodes.
-func (w *ways) set(a, b *Node, cut bool) {
+func (w *linkSet) set(a, b *Node, cut bool) {
 	w.line(a.identity.Node, b.config.Network.PeerAddress).set(cut)
 	w.line(b.identity.Node, a.config.Network.PeerAddress).set(cut)
 }
@@ -42,7 +42,7 @@ func (w *ways) set(a, b *Node, cut bool) {
 // for it. The old voter must therefore stay until that one has caught up.
 func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		between := &ways{lines: map[string]*cutLine{}}
+		between := &linkSet{lines: map[string]*cutLine{}}
 		nodes := startCluster(t, 4, between.lay, func(c *Config) { c.Shards, c.Voters = 1, 3 })
 		populate(t, nodes[0], 3)
 		settle(t, nodes[0])
@@ -65,7 +65,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		until(t, "who plans reaches both", func() bool {
 			for _, n := range []*Node{leaves, free} {
 				_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // fails for a non-voter
-				if n.Shards()[0].Held.Load().Established() && leader.Shards()[1].Held.Load().Established() {
+				if n.Shards()[0].Local.Load().Established() && leader.Shards()[1].Local.Load().Established() {
 					return true
 				}
 			}

@@ -28,7 +28,7 @@ func atRest(t testing.TB, n *Node) bool {
 	t.Helper()
 	status, err := n.Status(t.Context())
 	e := n.Directory.Load()
-	unheard := slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Active && e.Knows[of.ID] == 0 })
+	unheard := slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Active && e.NodeVersions[of.ID] == 0 })
 	// A new cluster is healthy before its placement is stored and its nodes have registered their versions.
 	return err == nil && status.Healthy && len(status.Moves) == 0 && e.Stored && !unheard
 }
@@ -70,7 +70,7 @@ func join(t testing.TB, at *Node, config Config) *Node {
 // holds lists the data shards that a node holds.
 func holds(n *Node) (ids []ShardID) {
 	for _, s := range n.Shards()[1:] {
-		if s.Held.Load() != nil {
+		if s.Local.Load() != nil {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -83,8 +83,8 @@ func compactOften(c *Config) {
 	c.Shards, c.Voters = 4, 3
 }
 
-// everyone checks that every node reads and finds all people.
-func everyone(t testing.TB, nodes []*Node, people int) {
+// checkAllPatients checks that every node reads and finds all people.
+func checkAllPatients(t testing.TB, nodes []*Node, people int) {
 	t.Helper()
 	for _, n := range nodes {
 		for i := range people {
@@ -123,7 +123,7 @@ func TestANewReplicaGetsTheState(t *testing.T) {
 			t.Fatal(err)
 		}
 		until(t, "the new node has the shard", func() bool {
-			r := n.Shards()[1].Held.Load()
+			r := n.Shards()[1].Local.Load()
 			return r != nil && r.Current.Load()
 		})
 		if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
@@ -173,7 +173,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 		})
 		close(stop)
 		reading.Wait()
-		everyone(t, nodes, people)
+		checkAllPatients(t, nodes, people)
 		compareAll(t, nodes[4])
 
 		if err := nodes[3].DrainNode(t.Context(), "n1"); err != nil {
@@ -188,7 +188,7 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(t, nodes[3])
-		everyone(t, nodes[1:], people)
+		checkAllPatients(t, nodes[1:], people)
 		populate(t, nodes[4], people)
 		compareAll(t, nodes[1])
 	})
@@ -205,7 +205,7 @@ func compareAll(t testing.TB, n *Node) {
 		return true
 	})
 	shards := map[placement.ShardID]int{}
-	whenLed(t, func() (unled error) {
+	retryUntilLeader(t, func() (unled error) {
 		clear(shards)
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if errors.Is(c.Err, ErrUnavailable) && c.At == 0 { // nothing was compared
@@ -251,8 +251,8 @@ func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
 		}
 		populate(t, nodes[0], 10)
 		settle(t, nodes[0])
-		follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[1].Leads() == nil }) // without a leader nothing is compared
-		held = &nodes[follows].Shards()[1].Held
+		follows := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[1].LocalLeader() == nil }) // without a leader nothing is compared
+		held = &nodes[follows].Shards()[1].Local
 		closed.Store(held.Swap(nil))
 		compareAll(t, nodes[0])
 		if closed.Load() != nil {
@@ -262,7 +262,7 @@ func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
 }
 
 // A node that left without being activated does not prevent a comparison.
-func TestWhoOnlyFollowedIsNotCompared(t *testing.T) {
+func TestInactiveNodeIsNotCompared(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startCluster(t, 1)[0]
 		joins := follow(t, n, networkConfig(t, t.TempDir(), "n2"))
@@ -329,14 +329,14 @@ func TestAnEmptiedNodeComesBack(t *testing.T) {
 		settle(t, nodes[0])
 		until(t, "it holds all shards", func() bool { return len(holds(back)) == 4 })
 		until(t, "it is searched", func() bool { here, away := back.Searchers(); return len(here) == 4 && len(away) == 0 })
-		everyone(t, []*Node{back}, people)
+		checkAllPatients(t, []*Node{back}, people)
 		compareAll(t, back)
 	})
 }
 
 // A bootstrap node that crashed before recording the bootstrap still opens its assigned replicas, even if the others
 // have restarted since.
-func TestAFounderThatForgotComesBack(t *testing.T) {
+func TestCrashDuringBootstrap(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		one := func(c *Config) { c.Shards = 1 }
 		early := networkConfig(t, t.TempDir(), "n3", one)
@@ -368,7 +368,7 @@ func TestAFounderThatForgotComesBack(t *testing.T) {
 		if back.identity != nodes[2].identity {
 			t.Fatal("not the same server")
 		}
-		until(t, "it has the shard", func() bool { r := back.Shards()[1].Held.Load(); return r != nil && r.Current.Load() })
+		until(t, "it has the shard", func() bool { r := back.Shards()[1].Local.Load(); return r != nil && r.Current.Load() })
 		settle(t, nodes[0])
 	})
 }
@@ -383,7 +383,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 		settle(t, nodes[0])
 		// Replace the leader, which would otherwise keep contacting the removed node for a minute.
 		for i, n := range nodes[:3] {
-			if n.Shards()[0].Held.Load().Established() {
+			if n.Shards()[0].Local.Load().Established() {
 				closeNode(t, n)
 				nodes[i] = restart(t, n, func(c *Config) { c.Shards = 1 }, []*Node{nodes[(i+1)%3]})
 				break
@@ -409,7 +409,7 @@ func TestACopiedFolderIsRefused(t *testing.T) {
 			err = <-n.Failed()
 			_ = n.Close()
 		}
-		if !strings.Contains(err.Error(), control.ErrCopied.Error()) && !strings.Contains(err.Error(), control.ErrNotAdmitted.Error()) {
+		if !strings.Contains(err.Error(), control.ErrDuplicateNode.Error()) && !strings.Contains(err.Error(), control.ErrNotAdmitted.Error()) {
 			t.Fatalf("refused with %v", err)
 		}
 		everyoneAlive(t, nodes)
@@ -429,10 +429,10 @@ func everyoneAlive(t testing.TB, nodes []*Node) {
 
 // A node that is removed during a partition hears nothing from the next leader, so it must discover its removal by
 // asking.
-func TestARemovedNodeAsks(t *testing.T) {
+func TestPartitionedNodeDiscoversRemoval(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		lines := map[string]*cutLine{}
-		nodes := startCluster(t, 4, lined(lines), func(c *Config) {
+		nodes := startCluster(t, 4, withCuttableLinks(lines), func(c *Config) {
 			if c.Shards = 1; c.NodeID == "n4" {
 				c.Network.PeerAddress = "127.0.0.1:1"
 			}
@@ -443,7 +443,7 @@ func TestARemovedNodeAsks(t *testing.T) {
 		until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
 		settle(t, nodes[0])
 		to := "n1"
-		if nodes[0].Shards()[0].Leads() != nil {
+		if nodes[0].Shards()[0].LocalLeader() != nil {
 			to = "n2"
 		}
 		if err := nodes[0].TransferLeader(t.Context(), 0, to); err != nil {

@@ -11,22 +11,22 @@ import (
 
 // Types of package shard that services use.
 type (
-	// Ask is one transaction in a batch; see Node.DecideAll.
-	Ask = shard.Ask
-	// Answer is the result of an [Ask].
-	Answer = shard.Answer
-	// Decided is the result of a transaction.
-	Decided = shard.Decided
+	// BatchTxn is one transaction in a batch; see Node.UpdateAll.
+	BatchTxn = shard.BatchTxn
+	// BatchResult is the result of an [BatchTxn].
+	BatchResult = shard.BatchResult
+	// TxnResult is the result of a transaction.
+	TxnResult = shard.TxnResult
 	// Freshness is a read's consistency requirement.
 	Freshness = shard.Freshness
-	// Place is a position in one shard's log.
-	Place = shard.Place
+	// LogPosition is a position in one shard's log.
+	LogPosition = shard.LogPosition
 	// Position is the token that a client passes back to read its own writes.
 	Position = shard.Position
 	// RetryError is an error with a suggested retry delay.
 	RetryError = shard.RetryError
-	// Recalled describes how records are indexed for recalls.
-	Recalled = shard.Recalled
+	// RecallIndexing describes how records are indexed for recalls.
+	RecallIndexing = shard.RecallIndexing
 	// ShardID numbers a shard; 0 is the control group.
 	ShardID = shard.ShardID
 	// View is a consistent snapshot of one shard.
@@ -53,26 +53,26 @@ type (
 	Outbox = jobs.Outbox
 	// TaskKind is a class of jobs with its own concurrency limit.
 	TaskKind = jobs.TaskKind
-	// TimerRule is the transaction function that runs when a record's timer fires.
-	TimerRule = jobs.TimerRule
+	// TimerFunc is the transaction function that runs when a record's timer fires.
+	TimerFunc = jobs.TimerFunc
 	// TimerTask handles a timer that has external side effects.
 	TimerTask = jobs.TimerTask
-	// Follower is an in-memory cache of a control group table.
-	Follower = jobs.Follower
+	// TableCache is an in-memory cache of a control group table.
+	TableCache = jobs.TableCache
 )
 
 // Types of package control that other packages use.
 type (
 	// Comparison reports the progress of a consistency check of one shard's replicas.
 	Comparison = control.Comparison
-	// Formed holds the settings with which a cluster was bootstrapped.
-	Formed = control.Formed
+	// BootstrapInfo holds the settings with which a cluster was bootstrapped.
+	BootstrapInfo = control.BootstrapInfo
 	// Network configures communication with the other nodes of a cluster.
 	Network = control.Network
 	// RefusedError explains why an operator command is not allowed in the cluster's current state.
 	RefusedError = control.RefusedError
-	// Telling configures a periodic, best-effort exchange of data between nodes.
-	Telling = control.Telling
+	// PeriodicExchange configures a periodic, best-effort exchange of data between nodes.
+	PeriodicExchange = control.PeriodicExchange
 )
 
 // Types of package folder that other packages use.
@@ -101,12 +101,12 @@ func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *st
 
 // Errors documented in package control.
 var (
-	ErrCopied      = control.ErrCopied
-	ErrNoSuchShard = control.ErrNoSuchShard
-	ErrNotAdmitted = control.ErrNotAdmitted
-	ErrNotAlone    = control.ErrNotAlone
-	ErrRemoved     = control.ErrRemoved
-	ErrTooOld      = control.ErrTooOld
+	ErrDuplicateNode = control.ErrDuplicateNode
+	ErrNoSuchShard   = control.ErrNoSuchShard
+	ErrNotAdmitted   = control.ErrNotAdmitted
+	ErrNotStandalone = control.ErrNotStandalone
+	ErrRemoved       = control.ErrRemoved
+	ErrTooOld        = control.ErrTooOld
 )
 
 // Errors documented in package jobs.
@@ -128,33 +128,33 @@ const (
 	Positioned   = shard.Positioned
 )
 
-// LeaseGiven is the maximum duration of a read lease.
-const LeaseGiven = shard.LeaseGiven
+// LeaderLeaseDuration is the maximum duration of a read lease.
+const LeaderLeaseDuration = shard.LeaderLeaseDuration
 
 // SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot
 
 // Cluster versions that services check before writing data that older releases cannot read.
 const (
-	VersionFirstSignals    = shard.VersionFirstSignals
-	VersionMerges          = shard.VersionMerges
-	VersionAuditIndex      = shard.VersionAuditIndex
-	VersionHookReasons     = shard.VersionHookReasons
-	VersionImmunisations   = shard.VersionImmunisations
-	VersionReferrals       = shard.VersionReferrals
-	VersionMessagePeople   = shard.VersionMessagePeople
-	VersionMessagePlaces   = shard.VersionMessagePlaces
-	VersionRestrictions    = shard.VersionRestrictions
-	VersionSessionEnds     = shard.VersionSessionEnds
-	VersionStatedRoles     = shard.VersionStatedRoles
-	VersionTidyPeople      = shard.VersionTidyPeople
-	VersionMatching        = shard.VersionMatching
-	VersionQuality         = shard.VersionQuality
-	VersionBulk            = shard.VersionBulk
-	VersionUnusual         = shard.VersionUnusual
-	VersionNumericLots     = shard.VersionNumericLots
-	VersionPostcodeSectors = shard.VersionPostcodeSectors
-	VersionUnidentified    = shard.VersionUnidentified
+	VersionFirstSignals       = shard.VersionFirstSignals
+	VersionMerges             = shard.VersionMerges
+	VersionAuditIndex         = shard.VersionAuditIndex
+	VersionHookReasons        = shard.VersionHookReasons
+	VersionImmunisations      = shard.VersionImmunisations
+	VersionReferrals          = shard.VersionReferrals
+	VersionMessagePeople      = shard.VersionMessagePeople
+	VersionMessagePlaces      = shard.VersionMessagePlaces
+	VersionRestrictions       = shard.VersionRestrictions
+	VersionSessionEnds        = shard.VersionSessionEnds
+	VersionStatedRoles        = shard.VersionStatedRoles
+	VersionNormalisedPatients = shard.VersionNormalisedPatients
+	VersionMatching           = shard.VersionMatching
+	VersionQuality            = shard.VersionQuality
+	VersionBulk               = shard.VersionBulk
+	VersionUnusual            = shard.VersionUnusual
+	VersionNumericLots        = shard.VersionNumericLots
+	VersionPostcodeSectors    = shard.VersionPostcodeSectors
+	VersionUnidentified       = shard.VersionUnidentified
 )
 
 // Errors documented in package shard.

@@ -15,17 +15,17 @@ import (
 	"vertebra/storage"
 )
 
-// attend sets the transport's callbacks, limits and timing.
-func (n *Node) attend(c *transport.Config) {
-	c.Term, c.WhileFollowing, c.Vouch, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.vouch, n.matched, n.seen
+// configureTransport sets the transport's callbacks, limits and timing.
+func (n *Node) configureTransport(c *transport.Config) {
+	c.Term, c.WhileFollowing, c.ScreenVoteRequest, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.checkVoteRequest, n.onMatched, n.onVisible
 	c.Admits = n.admits
-	c.OnCall, c.OnStream = n.answerPeer, n.serveStream
+	c.OnCall, c.OnStream = n.handlePeer, n.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
 	// Heartbeats of all groups are batched. Raft sends them every tenth to fifth of the election timeout, and the tick
 	// is slightly longer. With the default timeout, it coincides with the node's other periodic work.
-	c.Timing = transport.Timing{BeatLinger: 20 * time.Millisecond, BeatTick: shard.Tick}
+	c.Timing = transport.Timing{HeartbeatLinger: 20 * time.Millisecond, HeartbeatTick: shard.Tick}
 	if timeout := n.config.ElectionTimeout; timeout != 0 {
-		c.Timing.BeatLinger, c.Timing.BeatTick = min(c.Timing.BeatLinger, timeout/30), timeout*5/24
+		c.Timing.HeartbeatLinger, c.Timing.HeartbeatTick = min(c.Timing.HeartbeatLinger, timeout/30), timeout*5/24
 	}
 }
 
@@ -36,14 +36,14 @@ func (h *holder) replica(group uint32) *shard.Replica {
 	default:
 		return nil
 	}
-	if s := h.Numbered(ShardID(min(group, maxShards+1))); s != nil {
-		return s.Held.Load()
+	if s := h.ShardByID(ShardID(min(group, maxShards+1))); s != nil {
+		return s.Local.Load()
 	}
 	return nil
 }
 
-// matched records a follower's match index in a group that this node leads.
-func (h *holder) matched(group uint32, peer raft.ServerID, term, index uint64) {
+// onMatched records a follower's match index in a group that this node leads.
+func (h *holder) onMatched(group uint32, peer raft.ServerID, term, index uint64) {
 	if r := h.replica(group); r != nil {
 		r.Matched(peer, term, index)
 	}
@@ -71,8 +71,8 @@ func (h *holder) whileFollowing(group uint32, term uint64, do func()) bool {
 	return r != nil && r.Group() != nil && r.Group().WhileFollowing(term, do)
 }
 
-// vouch lets the local replica inspect a vote request, and the candidate's log history, before raft handles it.
-func (h *holder) vouch(group uint32, request any) {
+// checkVoteRequest lets the local replica inspect a vote request, and the candidate's log history, before raft handles it.
+func (h *holder) checkVoteRequest(group uint32, request any) {
 	r := h.replica(group)
 	if r == nil || r.Group() == nil {
 		return
@@ -80,16 +80,16 @@ func (h *holder) vouch(group uint32, request any) {
 	var tail func(string, uint64) (consensus.Tail, error)
 	if h.Directory.Load().Version >= shard.VersionHistory {
 		tail = func(candidate string, upTo uint64) (consensus.Tail, error) {
-			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidatePatience)
+			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
 			defer cancel()
-			return r.Shard.AskHistory(ctx, candidate, shard.HistoryRequest{Shard: r.ID, UpTo: upTo, Candidate: true})
+			return r.Shard.FetchLogTail(ctx, candidate, shard.HistoryRequest{Shard: r.ID, UpTo: upTo, Candidate: true})
 		}
 	}
-	r.Group().Vouch(request, tail)
+	r.Group().ScreenVoteRequest(request, tail)
 }
 
-// seen applies the visible indexes that a leader announces, and notifies raft at once that they are committed.
-func (h *holder) seen(from raft.ServerID, all []transport.Visible) {
+// onVisible applies the visible indexes that a leader announces, and notifies raft at once that they are committed.
+func (h *holder) onVisible(from raft.ServerID, all []transport.VisibleIndex) {
 	for _, v := range all {
 		r := h.replica(v.Group)
 		if r == nil {
@@ -144,14 +144,14 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 func (h *holder) pullLoop(ctx context.Context) {
 	for {
 		select {
-		case <-shard.OnTick(h.Clock.Base, shard.PullEvery):
+		case <-shard.OnTick(h.Clock.Base, shard.RefreshInterval):
 		case <-ctx.Done():
 			return
 		}
-		h.Connections.Look()
+		h.Connections.RefreshLiveness()
 		for _, s := range h.Shards() {
-			if r := s.Held.Load(); r != nil && r.Group() != nil {
-				r.Pull()
+			if r := s.Local.Load(); r != nil && r.Group() != nil {
+				r.RefreshAsync()
 			}
 		}
 	}

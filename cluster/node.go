@@ -23,7 +23,7 @@ import (
 type Node struct {
 	shard.Host // the resources shared by all shards
 	shard.Table
-	jobs.All
+	jobs.Manager
 	*control.Control
 	*holder
 	// Backups takes the cluster's backups while this node leads the control group.
@@ -32,7 +32,7 @@ type Node struct {
 	config   Config
 	identity folder.Identity
 	metrics  *nodeMetrics
-	watch    watch
+	watch    watchdog
 	closing  sync.Once
 	closed   error
 }
@@ -49,28 +49,28 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n := &Node{config: config}
-	n.beginHost()
+	n.initHost()
 	n.metrics = newNodeMetrics(n)
 	n.watch.begin(n)
 	follow, formats := n.Directory.Watch(), n.Directory.Watch()
 	planned, placed, split, merged := n.Directory.Watch(), n.Directory.Watch(), n.WatchSplits(), n.WatchSplits()
 	defer func() {
 		if err != nil {
-			err = errors.Join(n.folder.OrDamaged(err), n.Close())
+			err = errors.Join(n.folder.WrapIfDamaged(err), n.Close())
 		}
 	}()
 	if n.identity, err = n.folder.Open(); err != nil {
 		return nil, err
 	}
-	founds, err := n.folder.Founds()
+	founds, err := n.folder.MayBootstrap()
 	if err != nil {
 		return nil, err
 	}
 	if err := n.Connect(starting, placement.Server(n.identity), founds); err != nil {
 		return nil, err
 	}
-	n.NewRoutes(&n.Host, n.Formed().Shards)
-	defer n.Reach()()
+	n.InitRoutes(&n.Host, n.BootstrapInfo().Shards)
+	defer n.ContactPeers()()
 	if err := n.openReplicas(); err != nil {
 		return nil, err
 	}
@@ -78,13 +78,13 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.Run(func() { n.CollectLoop(n.Ctx) })
 	n.Run(func() { n.ReindexLoop(n.Ctx) })
 	n.Run(func() { n.SplitLoop(n.Ctx, planned, merged) })
-	n.Run(func() { n.holdLoop(n.Ctx, split, placed) })
+	n.Run(func() { n.resizeLoop(n.Ctx, split, placed) })
 	n.Run(func() { n.watch.run(n.Ctx) })
-	n.folder.Tend(formats, n.Places.Version)
-	n.Tend()
+	n.folder.StartTasks(formats, n.Places.Version)
+	n.StartLoops()
 	n.Run(func() {
 		_ = trialRestorer{config: &n.config}.clean() // the next trial restore reports a failure
-		n.Backups.Tend(n.Ctx)
+		n.Backups.Run(n.Ctx)
 	})
 	if config.Network != nil {
 		n.Run(func() { n.pullLoop(n.Ctx) })
@@ -93,8 +93,8 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// beginHost initialises the node's components. The identity and the store are set when the data directory is opened.
-func (n *Node) beginHost() {
+// initHost initialises the node's components. The identity and the store are set when the data directory is opened.
+func (n *Node) initHost() {
 	c, h := &n.config, &n.Host
 	h.DataCentre, h.Started, h.Profiles, h.Queries, h.Log, h.Tracer = c.DataCentre, c.Clock.Now(), c.Profiles, c.Queries, c.Logger, c.Tracer
 	h.Clock.Base = c.Clock
@@ -102,9 +102,9 @@ func (n *Node) beginHost() {
 	h.Scheduler = background.New(c.Cores)
 	h.Scheduler.SetShare(c.BulkShare)
 	h.Scheduler.SetCopyRate(c.CopyBytesPerSecond)
-	h.Recalled = c.Recalled
+	h.Recalled = c.RecallIndex
 	h.Indexer.Begin(h)
-	h.Counts = shard.NewCounts()
+	h.Counts = shard.NewMetrics()
 	h.Rounds.Host, h.Hedge.Host = h, h
 	h.Rounds.Visible = n.visibleOf
 	if c.Network != nil {
@@ -113,27 +113,27 @@ func (n *Node) beginHost() {
 	}
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
 	h.Ctx, h.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
-	n.All = jobs.New(&n.Table, h, c.jobs())
+	n.Manager = jobs.New(&n.Table, h, c.jobs())
 	n.folder = folder.New(h, folder.Config{
-		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.Beside, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
+		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.ExtraDirs, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
 		CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
-		Alone: c.Network == nil, UnsafeSkipLogSync: c.unsafeSkipLogSync,
-		Fail: func(err error) { n.Fail(err) }, AwaitRoom: n.watch.awaitRoom,
+		Standalone: c.Network == nil, UnsafeSkipLogSync: c.unsafeSkipLogSync,
+		Fail: func(err error) { n.Fail(err) }, WaitForSpace: n.watch.awaitSpace,
 	})
 	n.holder = &holder{
-		folder: n.folder, alone: c.Network == nil, given: c.Notices, copyBytesPerSecond: c.CopyBytesPerSecond, opened: make(chan struct{}),
+		folder: n.folder, standalone: c.Network == nil, externalNotices: c.Notices, copyBytesPerSecond: c.CopyBytesPerSecond, opened: make(chan struct{}),
 	}
-	n.Control = control.New(h, &n.Table, &n.All, control.Config{
+	n.Control = control.New(h, &n.Table, &n.Manager, control.Config{
 		Version: c.Version, Knows: c.clusterVersion(), Shards: c.Shards, Asked: c.shardsAsked,
 		Settings: placement.Settings{Voters: c.Voters, ReadingCentres: c.ReadingCentres, Grace: c.Grace},
-		Network:  c.Network, Telling: c.Telling, Follow: c.Follow,
-		Load: n.watch.latest, Notices: n.notices, Attend: n.attend, Open: n.openEmpty,
+		Network:  c.Network, Exchange: c.Exchange, Follow: c.Follow,
+		Load: n.watch.latest, Notices: n.notices, ConfigureTransport: n.configureTransport, Open: n.openEmpty,
 	})
-	h.Failed = n.failedGroup
+	h.Failed = n.onGroupFailure
 	n.holder.Control = n.Control
 	n.Backups = backup.New(n.Control, backup.Config{
 		Keys: c.Keys, Pace: c.backupPace, DataDir: c.Dir, WrapStore: c.WrapArchive,
-		TrialRestore: trialRestorer{&n.config, n.watch.awaitRoom}.restore,
+		TrialRestore: trialRestorer{&n.config, n.watch.awaitSpace}.restore,
 	})
 }
 
@@ -154,7 +154,7 @@ func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 func (n *Node) Identity() folder.Identity { return n.identity }
 
 // Disk returns the data directory's file system, which encrypts files if the node has keys. Other packages must write
-// through it, in a directory listed in Config.Beside, so that key rotation covers their files.
+// through it, in a directory listed in Config.ExtraDirs, so that key rotation covers their files.
 func (n *Node) Disk() storage.FS { return n.folder.FS() }
 
 // ReloadKeys reloads the encryption keys. New files use the newest version, and older files are re-encrypted in the
@@ -167,15 +167,15 @@ func (n *Node) Encryption() (folder.EncryptionStatus, error) { return n.folder.E
 // Shard returns the ID of the shard that holds a subject.
 func (n *Node) Shard(subject record.Subject) ShardID { return n.ShardOf(subject).ID }
 
-// Together reports whether two subjects are in the same shard and this node serves it. A split may change that at any
+// SameShard reports whether two subjects are in the same shard and this node serves it. A split may change that at any
 // time.
-func (n *Node) Together(a, b record.Subject) bool {
+func (n *Node) SameShard(a, b record.Subject) bool {
 	s := n.ShardOf(a)
 	return s == n.ShardOf(b) && s.Serving() != nil
 }
 
-// Led maps a range of slots to the address of its leader.
-type Led struct {
+// LeaderRange maps a range of slots to the address of its leader.
+type LeaderRange struct {
 	// First and Last are the inclusive bounds of the range.
 	First, Last record.Slot
 	// GRPC is the leader's address for clients.
@@ -187,7 +187,7 @@ type Led struct {
 //
 // Clients send writes for other ranges to this node. Forwarding them is no slower, and it shows the leader which data
 // centre they come from, so that leadership can move there.
-func (n *Node) Leaders() (all []Led) {
+func (n *Node) Leaders() (all []LeaderRange) {
 	e := n.Directory.Load()
 	for _, s := range n.Shards()[1:] {
 		of, placed := e.Placement.Shard(placement.ShardID(s.ID))
@@ -196,11 +196,11 @@ func (n *Node) Leaders() (all []Led) {
 		if !placed || err != nil || !known || at.DataCentre != n.config.DataCentre {
 			continue
 		}
-		if at.Addresses.GRPC != "" && !placement.IsEveryHost(at.Addresses.GRPC) {
-			all = append(all, Led{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
+		if at.Addresses.GRPC != "" && !placement.IsWildcardAddress(at.Addresses.GRPC) {
+			all = append(all, LeaderRange{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
 		}
 	}
-	slices.SortFunc(all, func(a, b Led) int { return int(a.First) - int(b.First) })
+	slices.SortFunc(all, func(a, b LeaderRange) int { return int(a.First) - int(b.First) })
 	return all
 }
 
@@ -216,7 +216,7 @@ func (n *Node) Ready(ctx context.Context) error {
 			if s.IsRetired() { // start again: the surviving shard may have been checked before the merge
 				return n.Ready(ctx)
 			}
-			if errors.Is(err, shard.ErrNotHeld) && ctx.Err() == nil {
+			if errors.Is(err, shard.ErrNoReplica) && ctx.Err() == nil {
 				continue // the replica is being replaced
 			}
 			if ctx.Err() != nil || !errors.Is(err, ErrUnavailable) {
@@ -234,8 +234,8 @@ func (n *Node) Ready(ctx context.Context) error {
 // is freed. No acknowledged write depends on it, so the process may exit.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
-		n.Retire()
-		n.openedOnce()
+		n.PrepareShutdown()
+		n.markOpened()
 		n.End()
 		closed := make(chan error, 1)
 		go func() {
@@ -245,7 +245,7 @@ func (n *Node) Close() error {
 			n.Work.Wait()
 			var errs []error
 			for _, s := range append(n.Retired(), n.Shards()...) {
-				if r := s.Held.Load(); r != nil {
+				if r := s.Local.Load(); r != nil {
 					errs = append(errs, r.Close())
 				}
 			}

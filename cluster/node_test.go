@@ -65,12 +65,12 @@ func person(subject record.Subject) record.Key {
 }
 
 // put returns a transaction function that writes the next version of a patient.
-func put(subject record.Subject, name, town string) shard.Rule {
+func put(subject record.Subject, name, town string) shard.TxnFunc {
 	return putBy(testProfile(), subject, name, town)
 }
 
 // putBy is like put, with the given search profile.
-func putBy(profile *index.Profile, subject record.Subject, name, town string) shard.Rule {
+func putBy(profile *index.Profile, subject record.Subject, name, town string) shard.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		old, _, err := v.Get(person(subject))
 		if err != nil {
@@ -94,14 +94,14 @@ func find(t testing.TB, n *Node, field index.Field, value string, limit int) ([]
 	if err != nil {
 		t.Fatal(err)
 	}
-	var found shard.Found
-	whenLed(t, func() (err error) {
+	var found shard.SearchResult
+	retryUntilLeader(t, func() (err error) {
 		found, err = n.Search(t.Context(), q, Freshness{})
 		return err
 	})
 	var of []string
 	for _, m := range found.Matches {
-		of = append(of, m.Of)
+		of = append(of, m.Subject)
 	}
 	return of, found.TooMany
 }
@@ -116,15 +116,17 @@ func testQuery(args []byte) (*index.Query, error) {
 	}
 	return &index.Query{
 		Profile: testProfile(), Name: "test", Args: args, Limit: limit,
-		Any:   [][]index.Criterion{{{Fields: []index.Field{field}, Op: index.Equal, Values: []string{value}}}},
-		Check: func(d index.Document) (index.Match, bool) { return index.Match{Of: d.First(fieldSelf), Score: 1}, true },
+		Any: [][]index.Criterion{{{Fields: []index.Field{field}, Op: index.Equal, Values: []string{value}}}},
+		Check: func(d index.Document) (index.Match, bool) {
+			return index.Match{Subject: d.First(fieldSelf), Score: 1}, true
+		},
 	}, nil
 }
 
 func get(t testing.TB, n *Node, subject record.Subject, f Freshness) (string, uint64) {
 	t.Helper()
 	var v *View
-	whenLed(t, func() (err error) {
+	retryUntilLeader(t, func() (err error) {
 		v, err = n.View(t.Context(), subject, f)
 		return err
 	})
@@ -137,7 +139,7 @@ func get(t testing.TB, n *Node, subject record.Subject, f Freshness) (string, ui
 }
 
 // decide applies a transaction exactly once, retrying across leader changes. If id is zero, it generates one.
-func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, rule shard.Rule) (d shard.Decided) {
+func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, rule shard.TxnFunc) (d shard.TxnResult) {
 	t.Helper()
 	if id.IsZero() {
 		binary.LittleEndian.PutUint64(id[:], rand.Uint64())
@@ -148,8 +150,8 @@ func decide(t testing.TB, n *Node, subject record.Subject, id record.RequestID, 
 			return m, err
 		}
 	}
-	whenLed(t, func() (err error) {
-		d, err = n.Decide(t.Context(), subject, id, rule)
+	retryUntilLeader(t, func() (err error) {
+		d, err = n.Update(t.Context(), subject, id, rule)
 		return err
 	})
 	return d
@@ -210,7 +212,7 @@ func TestDecideAnswersARetryWithTheFirstOutcome(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
 		id := record.RequestID{7}
-		remembered := func(town string) shard.Rule {
+		remembered := func(town string) shard.TxnFunc {
 			return func(v record.Reader) (record.Mutation, error) {
 				m, err := put("s", "ann", town)(v)
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: "s"}
@@ -236,7 +238,7 @@ func TestDecideReturnsTheRulesErrorAndChangesNothing(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
 		refusal := errors.New("refused")
-		_, err := n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refusal })
+		_, err := n.Update(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refusal })
 		if err != refusal {
 			t.Errorf("got %v", err)
 		}
@@ -251,7 +253,7 @@ func TestARuleThatPanicsLeavesNothingBehind(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		func() {
 			defer func() { _ = recover() }()
-			_, _ = n.Decide(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { panic("a rule") })
+			_, _ = n.Update(t.Context(), "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) { panic("a rule") })
 		}()
 		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
 		closeNode(t, n) // waits for all views
@@ -268,7 +270,7 @@ func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := n.Decide(ctx, "s", record.RequestID{}, put("s", "ann", "leeds"))
+		_, err := n.Update(ctx, "s", record.RequestID{}, put("s", "ann", "leeds"))
 		if again := (*RetryError)(nil); !errors.As(err, &again) {
 			t.Errorf("with nobody else to ask: %v", err)
 		}
@@ -290,10 +292,10 @@ func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
 			context.DeadlineExceeded:       ErrOutcomeUnknown,
 			refusal:                        refusal,
 		} {
-			d := &shard.Decision{Shard: n.ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Remembered: true,
+			d := &shard.Txn{Shard: n.ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Idempotent: true,
 				Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, last }}
-			decided, err := d.Made(record.Result{}, ErrOutcomeUnknown)
-			if _, err = d.Settle(t.Context(), decided, err); !errors.Is(err, want) {
+			decided, err := d.ProposalResult(record.Result{}, ErrOutcomeUnknown)
+			if _, err = d.RetryUntilFinal(t.Context(), decided, err); !errors.Is(err, want) {
 				t.Errorf("after %v it is answered with %v", last, err)
 			}
 		}
@@ -310,7 +312,7 @@ func TestDecideLosesNoUpdate(t *testing.T) {
 		writers.Go(func() {
 			for i := range 25 {
 				subject := record.Subject(fmt.Sprint("s", (w+i)%5))
-				if _, err := n.Decide(context.Background(), subject, record.RequestID{}, put(subject, "x", "y")); err != nil {
+				if _, err := n.Update(context.Background(), subject, record.RequestID{}, put(subject, "x", "y")); err != nil {
 					t.Error(err)
 				}
 			}
@@ -329,8 +331,8 @@ func TestViewRefusesAPositionFromElsewhere(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
 		d := decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-		place := d.Position.Of(n.ShardOf("s").Held.Load().ID)
-		for _, bad := range []Place{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
+		place := d.Position.Of(n.ShardOf("s").Local.Load().ID)
+		for _, bad := range []LogPosition{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
 			_, err := n.View(t.Context(), "s", Freshness{Level: Positioned, Position: Position{}.With(bad)})
 			if !errors.Is(err, ErrBadPosition) {
 				t.Errorf("%v: %v", bad, err)

@@ -20,14 +20,14 @@ func TestATransferHolds(t *testing.T) {
 		for _, s := range n.Shards()[1:] {
 			until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 		}
-		var e *control.Entries
+		var e *control.ClusterState
 		until(t, "no node counts as slow", func() bool { // a slow node is not given leadership
 			e = n.Directory.Load()
 			return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
 		})
 		settings := e.Settings
 		led := func(after time.Duration) (count int) {
-			settings.Kept = e.KeptAt(n.Now().Add(after))
+			settings.PinnedLeaders = e.PinnedAt(n.Now().Add(after))
 			for _, l := range placement.Plan(e.Placement, e.Nodes, settings, n.Now()).Placement.Leaders {
 				if l.Shard > 0 && l.Node == "n1" {
 					count++
@@ -45,7 +45,7 @@ func TestATransferHolds(t *testing.T) {
 func TestAHungNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		lines := map[string]*cutLine{}
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, lined(lines))
+		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, withCuttableLinks(lines))
 		settle(t, nodes[0])
 		t.Cleanup(func() { lines["n3"].set(false) })
 		lines["n3"].set(true)
@@ -71,7 +71,7 @@ func TestAHungNodeIsRemoved(t *testing.T) {
 }
 
 // A lagging node must not remove another node that has received replicas without its knowledge.
-func TestWhoHoldsReplicasIsNotRemovedByANodeThatLags(t *testing.T) {
+func TestLaggingNodeCannotRemoveReplicaHolder(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
 		settle(t, nodes[0])
@@ -85,7 +85,7 @@ func TestWhoHoldsReplicasIsNotRemovedByANodeThatLags(t *testing.T) {
 			t.Fatal(err)
 		}
 		key := record.Key{Subject: record.ControlPrefix + placement.PlacementKey, Table: record.Settings}
-		nodes[0].FollowControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
+		nodes[0].ApplyControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
 		if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
 			t.Errorf("%v, want a refusal since it holds replicas", err)
 		}

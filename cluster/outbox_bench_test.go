@@ -89,14 +89,14 @@ func BenchmarkOutbox(b *testing.B) {
 		known = append(known, a)
 		c.Shards, c.CacheBytes = 3, 256<<20
 		c.Outbox = &Outbox{Match: a.match, Deliver: a.deliver}
-		c.Follow = map[record.Table]Follower{followed: a}
+		c.Follow = map[record.Table]TableCache{followed: a}
 	})
 	fillOutbox(b, nodes[0])
 	before := cpuTime()
 	began := time.Now()
 	change(b, nodes)
 	took := time.Since(began)
-	if err := nodes[0].Delivered(b.Context()); err != nil {
+	if err := nodes[0].WaitDelivered(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64((cpuTime()-before)/time.Microsecond)/float64(time.Since(began)/time.Microsecond)*100, "cpu-%")
@@ -169,7 +169,7 @@ func change(b *testing.B, nodes []*Node) {
 			for i := w; i < total; i += 64 {
 				<-time.After(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(*outboxRate))))
 				subject := record.Subject(fmt.Sprint("s", rand.IntN(*outboxPeople)))
-				if _, err := nodes[i%3].Decide(b.Context(), subject, record.RequestID{}, telling(subject, fmt.Sprint("e", i))); err != nil {
+				if _, err := nodes[i%3].Update(b.Context(), subject, record.RequestID{}, emitRule(subject, fmt.Sprint("e", i))); err != nil {
 					b.Error(err)
 				}
 			}

@@ -71,7 +71,7 @@ func BenchmarkOutboxUnderKills(b *testing.B) {
 	}
 	b.ReportMetric(float64(*changesMade)/time.Since(began).Seconds(), "changes/s")
 	n := at[0].Node
-	if err := n.Delivered(b.Context()); err != nil {
+	if err := n.WaitDelivered(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	count := checkAll(b, n)
@@ -88,10 +88,10 @@ type killable struct {
 	calls sync.RWMutex
 }
 
-func (k *killable) decide(b *testing.B, subject record.Subject, id record.RequestID, rule shard.Rule) (shard.Decided, error) {
+func (k *killable) decide(b *testing.B, subject record.Subject, id record.RequestID, rule shard.TxnFunc) (shard.TxnResult, error) {
 	k.calls.RLock()
 	defer k.calls.RUnlock()
-	return k.Decide(b.Context(), subject, id, rule)
+	return k.Update(b.Context(), subject, id, rule)
 }
 
 // killAndStart disconnects and restarts the node. It lets requests in progress fail before closing the stores, because

@@ -23,7 +23,7 @@ func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
 		p.refuse["s bad"] = true
 		p.mu.Unlock()
 		for _, text := range []string{"a", "bad", "b", "c"} {
-			tell(t, n, "s", text, "m1")
+			emit(t, n, "s", text, "m1")
 		}
 		until(t, "the others there", func() bool { return len(inbox(t, n, "m1")) == 3 })
 		dead, err := n.DeadLetters(t.Context(), 10)
@@ -50,7 +50,7 @@ func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
 }
 
 func dead0(n *Node) string {
-	return jobs.LetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
+	return jobs.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
 // A delivery that fails for days becomes a dead letter, but later ones do not.
@@ -58,14 +58,14 @@ func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
 		p.shut("m1", true)
-		tell(t, n, "s", "old", "m1")
+		emit(t, n, "s", "old", "m1")
 		delivered(t, n)
-		advance(t, n, jobs.TargetPatience+time.Hour)
+		advance(t, n, jobs.MaxRetryAge+time.Hour)
 		until(t, "given up", func() bool {
 			dead, err := n.DeadLetters(t.Context(), 10)
 			return err == nil && len(dead) == 1
 		})
-		tell(t, n, "s", "new", "m1")
+		emit(t, n, "s", "new", "m1")
 		delivered(t, n)
 		p.shut("m1", false)
 		advance(t, n, time.Hour)
@@ -74,7 +74,7 @@ func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 }
 
 // Deliveries to a nonexistent target are dead-lettered in batches, because its subscription may match every event.
-func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
+func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.DeliveryCount
 		asked := atomic.Int64{}
@@ -88,10 +88,10 @@ func TestAllForATargetThatThereIsNotIsGivenUp(t *testing.T) {
 		rests, waits := make([]string, all), make([]Delivery, all)
 		for i := range all {
 			waits[i].Event.Index = uint64(i + 1)
-			rests[i] = jobs.PlaceRest(waits[i].Event, 0)
+			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
 		}
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
+			return jobs.EnqueueMutation(v, key, "m1", n.Now(), 0, rests, waits)
 		})
 		until(t, "all are dead letters", func() bool {
 			dead, err := n.DeadLetters(t.Context(), 2*all)
@@ -119,7 +119,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 		rests, waits, want := make([]string, all), make([]Delivery, all), []string{}
 		for i := range all {
 			waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
-			rests[i] = jobs.PlaceRest(waits[i].Event, 0)
+			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
 			if i%each == each/2 {
 				p.refuse[string(waits[i].Body)] = true
 			} else {
@@ -127,7 +127,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 			}
 		}
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.Queueing(v, key, "m1", n.Now(), 0, rests, waits)
+			return jobs.EnqueueMutation(v, key, "m1", n.Now(), 0, rests, waits)
 		})
 		until(t, "all are given", func() bool { return len(inbox(t, n, "m1")) == len(want) })
 		if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
@@ -143,17 +143,17 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 }
 
 // A delivery that is replayed while it is in flight stays queued, even if an outbox round is repeated.
-func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
+func TestReplayDuringDelivery(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for _, failed := range []error{nil, ErrUndeliverable} {
 			n, _ := postNode(t)
 			key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 			fill := func(again bool) {
 				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-					return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Again: again}, {Again: again}})
+					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Resent: again}, {Resent: again}})
 				})
 			}
-			look := func() (w jobs.Waiting) {
+			look := func() (w jobs.QueueBatch) {
 				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
 					w, err = jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 					return record.Mutation{}, err
@@ -166,9 +166,9 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 			fill(true)
 			fill(false)
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.AfterGiving(v, key, n.Now().Add(time.Hour), given, failed) // keep the queue idle
+				return jobs.RecordAttempt(v, key, n.Now().Add(time.Hour), given, failed) // keep the queue idle
 			})
-			if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Again || !waits.Deliveries[1].Again {
+			if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Resent || !waits.Deliveries[1].Resent {
 				t.Errorf("after %v wait %+v", failed, waits.Deliveries)
 			}
 		}
@@ -176,13 +176,13 @@ func TestAReplayOfWhatIsBeingGivenIsGivenToo(t *testing.T) {
 }
 
 // Deliveries are never abandoned because the target's shard is unavailable, however long that lasts.
-func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
+func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
 		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-		long := n.Now().Add(-2 * jobs.TargetPatience)
+		long := n.Now().Add(-2 * jobs.MaxRetryAge)
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.Queueing(v, key, "m1", long, 3*jobs.TargetPatience, []string{"first"}, []Delivery{{To: "m1"}})
+			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []Delivery{{To: "m1"}})
 		})
 		for failed, givesUp := range map[error]bool{
 			errors.New("closed"): true, shard.Retry(ErrUnavailable, time.Second): false, shard.Retry(ErrReadOnly, time.Second): false,
@@ -190,7 +190,7 @@ func TestNoDeliveryIsGivenUpForItsShard(t *testing.T) {
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 				first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 				if err == nil {
-					m, err = jobs.AfterGiving(v, key, n.Now(), first, failed)
+					m, err = jobs.RecordAttempt(v, key, n.Now(), first, failed)
 				}
 				buried := slices.ContainsFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.DeadLetters })
 				if buried != givesUp {
@@ -215,13 +215,13 @@ func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 				return deliver(v, to, deliveries, now)
 			}
 		})
-		tell(t, n, "s", "stuck", "m1")
-		tell(t, n, "s", "behind", "m1")
+		emit(t, n, "s", "stuck", "m1")
+		emit(t, n, "s", "behind", "m1")
 		delivered(t, n)
-		advance(t, n, jobs.TargetPatience+time.Hour)
+		advance(t, n, jobs.MaxRetryAge+time.Hour)
 		tries := 0
 		for ; tries < 2*jobs.StuckTries && len(inbox(t, n, "m1")) == 0; tries++ {
-			advance(t, n, jobs.TargetSoon)
+			advance(t, n, jobs.MaxShardBackoff)
 		}
 		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
 			t.Errorf("%d dead letters after %d tries, %v", len(dead), tries, err)
@@ -236,26 +236,26 @@ func TestTheOldestDeadLettersGo(t *testing.T) {
 		p.mu.Lock()
 		p.refuse["s bad"] = true
 		p.mu.Unlock()
-		queue := bury(t, n, 0, jobs.MaxBuried)
-		tell(t, n, "s", "bad", "m1")
+		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
+		emit(t, n, "s", "bad", "m1")
 		var dead []DeadLetter
 		until(t, "it is dead, too", func() (found bool) {
 			var err error
-			dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxBuried)
+			dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters)
 			return err == nil && dead[len(dead)-1].Reason != ""
 		})
-		if oldest := jobs.LetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.PlaceRest(EventID{}, 1)}); len(dead) != jobs.MaxBuried || dead[0].ID != oldest {
+		if oldest := jobs.DeadLetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
 			t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
 		}
 	})
 }
 
-// bury writes dead letters for mailbox m1 at the given range of positions.
-func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
+// addDeadLetters writes dead letters for mailbox m1 at the given range of positions.
+func addDeadLetters(t *testing.T, n *Node, from, to int) (queue record.Subject) {
 	queue = jobs.TargetKey(n.ShardOf("s").Claim(), "m1").Subject
 	decide(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 		for i := from; i < to; i++ {
-			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.PlaceRest(EventID{}, i)}
+			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(EventID{}, i)}
 			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)})
 		}
 		return m, nil
@@ -267,26 +267,30 @@ func bury(t *testing.T, n *Node, from, to int) (queue record.Subject) {
 func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
-		queue := bury(t, n, 0, jobs.MaxBuried)
-		again := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, again, ErrUndeliverable) })
-		if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxBuried); err != nil || len(dead) != jobs.MaxBuried || dead[0].Reason == "" {
+		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
+		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.ToDeadLetters(v, queue, again, ErrUndeliverable)
+		})
+		if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
 	})
 }
 
 // Older releases kept every dead letter, so trimming them may need several mutations.
-func TestManyDeadLettersGoByAndBy(t *testing.T) {
+func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
 		const each, all = 500, 12_000
 		var queue record.Subject
 		for from := 0; from < all; from += each {
-			queue = bury(t, n, from, from+each)
+			queue = addDeadLetters(t, n, from, from+each)
 		}
-		next := jobs.Waiting{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.PlaceRest(EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return jobs.Buried(v, queue, next, ErrUndeliverable) })
+		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.ToDeadLetters(v, queue, next, ErrUndeliverable)
+		})
 		if dead, err := n.DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
@@ -294,17 +298,17 @@ func TestManyDeadLettersGoByAndBy(t *testing.T) {
 }
 
 // Replay redelivers the events within the retention period.
-func TestReplayGivesAgainWhatIsKept(t *testing.T) {
+func TestReplayCoversRetainedEvents(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) { c.Outbox.Keep = time.Hour })
 		for i := range 10 {
-			tell(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
+			emit(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
 		}
 		delivered(t, n)
 		advance(t, n, 2*time.Hour)
 		since := n.Now()
 		for i := range 10 {
-			tell(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
+			emit(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
 		}
 		delivered(t, n)
 		if count, err := n.Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
@@ -315,12 +319,12 @@ func TestReplayGivesAgainWhatIsKept(t *testing.T) {
 			t.Errorf("m2 was replayed to: %d", len(lines))
 		}
 		for _, s := range n.Shards() {
-			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Held.Load())}
+			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Local.Load())}
 			v, err := run.Jobs.View(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(run.Recall(v), run.Trim(t.Context())); err != nil {
+			if err := errors.Join(run.LoadCursor(v), run.Trim(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			v.Close()
@@ -328,7 +332,7 @@ func TestReplayGivesAgainWhatIsKept(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for e, err := range jobs.EventsBehind(v, s.ID, EventID{}) {
+			for e, err := range jobs.EventsAfter(v, s.ID, EventID{}) {
 				if err != nil || bytes.HasPrefix(e.Body, []byte("old")) {
 					t.Errorf("shard %d keeps %q, %v", s.ID, e.Body, err)
 				}
@@ -385,19 +389,19 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
-		cursor := n.ShardOf("s").Claim().Own("cursor")
+		cursor := n.ShardOf("s").Claim().InternalSubject("cursor")
 		line := n.ShardOf(cursor).Queue
 		if err := line.Enter(t.Context(), cursor); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 2 { // the second round waits for the cursor of the first
-			tell(t, n, "s", fmt.Sprint("e", i), "m1")
+			emit(t, n, "s", fmt.Sprint("e", i), "m1")
 			until(t, "delivered", func() bool { return len(inbox(t, n, "m1")) == i+1 })
 		}
-		tell(t, n, "s", "late", "m1")
+		emit(t, n, "s", "late", "m1")
 		pause(t, time.Millisecond) // so that the next event has a later time
 		since := n.Now()
-		tell(t, n, "s", "new", "m1")
+		emit(t, n, "s", "new", "m1")
 		if count, err := n.Replay(t.Context(), "m1", since); err != nil || count != 1 {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
@@ -416,7 +420,7 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 		key := jobs.TargetKey(s.Claim(), "m1")
 		fill := func(rest string) {
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.Queueing(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})
+				return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})
 			})
 		}
 		fill("first")
@@ -424,7 +428,7 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
 			first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 			if err == nil {
-				emptying, err = jobs.AfterGiving(v, key, n.Now(), first, nil)
+				emptying, err = jobs.RecordAttempt(v, key, n.Now(), first, nil)
 			}
 			return emptying, err
 		})
@@ -439,7 +443,7 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 }
 
 // Queued and resent deliveries are rechecked against records in any shard. Only the withheld ones are dropped.
-func TestWhatWaitsIsJudgedAgain(t *testing.T) {
+func TestQueuedDeliveriesAreRechecked(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
 		n, p := postNode(t, func(c *Config) {
@@ -450,7 +454,7 @@ func TestWhatWaitsIsJudgedAgain(t *testing.T) {
 		})
 		p.shut("m1", true)
 		for _, person := range people {
-			tell(t, n, "s", string(person), "m1")
+			emit(t, n, "s", string(person), "m1")
 		}
 		delivered(t, n)
 		hide := func(person record.Subject) {
@@ -475,7 +479,7 @@ func TestWhatWaitsIsJudgedAgain(t *testing.T) {
 }
 
 // Late deliveries are rechecked too. Matching is delayed, for example, while the control group has no leader.
-func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
+func TestLateDeliveriesAreRechecked(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		matching, match := make(chan struct{}, 1), make(chan struct{})
 		n, _ := postNode(t, func(c *Config) {
@@ -493,7 +497,7 @@ func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
 			}
 		})
 		for _, late := range []time.Duration{0, time.Minute} {
-			tell(t, n, "s", "hidden", "m1")
+			emit(t, n, "s", "hidden", "m1")
 			<-matching
 			n.Clock.Offset.Add(int64(late))
 			match <- struct{}{}
@@ -506,21 +510,21 @@ func TestWhatIsGivenLateIsJudgedAgain(t *testing.T) {
 }
 
 // A delivery that Match cannot check, because that needs another shard, is checked even if it is sent immediately.
-func TestWhatMatchCannotJudgeIsJudged(t *testing.T) {
+func TestCrossShardDeliveriesAreChecked(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) {
 			match := c.Outbox.Match
 			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
 				made, err := match(v, e)
 				for i := range made {
-					made[i].Unjudged = strings.Contains(string(made[i].Body), "merged")
+					made[i].NeedsCheck = strings.Contains(string(made[i].Body), "merged")
 				}
 				return made, err
 			}
 			c.Outbox.Withheld = func(Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
 		})
 		for _, text := range []string{"plain", "merged"} {
-			tell(t, n, "s", text, "m1")
+			emit(t, n, "s", text, "m1")
 			delivered(t, n)
 		}
 		if lines := inbox(t, n, "m1"); len(lines) != 1 || !strings.Contains(lines[0], "plain") {

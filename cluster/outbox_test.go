@@ -26,8 +26,8 @@ const (
 	pictures  record.Table = 213
 )
 
-// post is a service that makes, matches and delivers events.
-type post struct {
+// testOutbox is a service that makes, matches and delivers events.
+type testOutbox struct {
 	mu     sync.Mutex
 	closed map[record.Subject]bool // mailboxes whose deliveries fail
 	refuse map[string]bool         // deliveries that are undeliverable, by body
@@ -35,18 +35,18 @@ type post struct {
 	resets int
 }
 
-func newPost() *post {
-	return &post{closed: map[record.Subject]bool{}, refuse: map[string]bool{}, known: map[string]string{}}
+func newPost() *testOutbox {
+	return &testOutbox{closed: map[record.Subject]bool{}, refuse: map[string]bool{}, known: map[string]string{}}
 }
 
-func (p *post) Reset() {
+func (p *testOutbox) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.resets++
 	clear(p.known)
 }
 
-func (p *post) Put(key record.Key, body []byte) {
+func (p *testOutbox) Put(key record.Key, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if body == nil {
@@ -56,13 +56,13 @@ func (p *post) Put(key record.Key, body []byte) {
 	p.known[string(key.Subject)] = string(body)
 }
 
-func (p *post) config(c *Config) {
+func (p *testOutbox) config(c *Config) {
 	c.Outbox = &Outbox{Match: p.match, Deliver: p.deliver}
-	c.Follow = map[record.Table]Follower{followed: p}
+	c.Follow = map[record.Table]TableCache{followed: p}
 }
 
 // match parses an event body of the form "text|mailbox mailbox". Mailboxes in the followed table receive every event.
-func (p *post) match(v record.Reader, e Event) (out []Delivery, err error) {
+func (p *testOutbox) match(v record.Reader, e Event) (out []Delivery, err error) {
 	text, to, _ := strings.Cut(string(e.Body), "|")
 	for _, m := range strings.Fields(to) {
 		out = append(out, Delivery{To: record.Subject(m), Kind: "letter", Body: []byte(string(e.Subject) + " " + text)})
@@ -81,7 +81,7 @@ func (p *post) match(v record.Reader, e Event) (out []Delivery, err error) {
 	return out, nil
 }
 
-func (p *post) deliver(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (m record.Mutation, err error) {
+func (p *testOutbox) deliver(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (m record.Mutation, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed[to] {
@@ -102,19 +102,19 @@ func (p *post) deliver(v record.Reader, to record.Subject, deliveries []Delivery
 	return m, nil
 }
 
-func (p *post) shut(to record.Subject, closed bool) {
+func (p *testOutbox) shut(to record.Subject, closed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed[to] = closed
 }
 
-// tell updates a subject and emits an event for the given mailboxes.
-func tell(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
+// emit updates a subject and emits an event for the given mailboxes.
+func emit(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
 	t.Helper()
-	decide(t, n, subject, record.RequestID{}, telling(subject, text, to...))
+	decide(t, n, subject, record.RequestID{}, emitRule(subject, text, to...))
 }
 
-func telling(subject record.Subject, text string, to ...string) shard.Rule {
+func emitRule(subject record.Subject, text string, to ...string) shard.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		m, err := put(subject, "ann", "leeds")(v)
 		m.Events = []record.Event{{Type: "told", Subject: subject, Body: []byte(text + "|" + strings.Join(to, " "))}}
@@ -126,7 +126,7 @@ func telling(subject record.Subject, text string, to ...string) shard.Rule {
 func inbox(t testing.TB, n *Node, mailbox record.Subject) (lines []string) {
 	t.Helper()
 	var v *View
-	whenLed(t, func() (err error) {
+	retryUntilLeader(t, func() (err error) {
 		v, err = n.View(t.Context(), mailbox, Freshness{})
 		return err
 	})
@@ -142,11 +142,11 @@ func inbox(t testing.TB, n *Node, mailbox record.Subject) (lines []string) {
 
 func delivered(t testing.TB, n *Node) {
 	t.Helper()
-	whenLed(t, func() error { return n.Delivered(t.Context()) })
+	retryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
 }
 
-// whenLed calls an idempotent function, retrying while a shard has no leader.
-func whenLed(t testing.TB, do func() error) {
+// retryUntilLeader calls an idempotent function, retrying while a shard has no leader.
+func retryUntilLeader(t testing.TB, do func() error) {
 	t.Helper()
 	until(t, "every shard is led", func() bool {
 		err := do()
@@ -157,7 +157,7 @@ func whenLed(t testing.TB, do func() error) {
 	})
 }
 
-func postNode(t *testing.T, changes ...func(*Config)) (*Node, *post) {
+func postNode(t *testing.T, changes ...func(*Config)) (*Node, *testOutbox) {
 	p := newPost()
 	config := testConfig(t.TempDir())
 	p.config(&config)
@@ -175,8 +175,8 @@ func TestEventsArriveOnceAndInOrder(t *testing.T) {
 		n, _ := postNode(t)
 		var want []string
 		for i := range 100 {
-			tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2", "m1")
-			tell(t, n, record.Subject(fmt.Sprint("s", i)), "x", "m3")
+			emit(t, n, "s", fmt.Sprint("e", i), "m1", "m2", "m1")
+			emit(t, n, record.Subject(fmt.Sprint("s", i)), "x", "m3")
 			want = append(want, fmt.Sprint("s e", i))
 		}
 		until(t, "delivered", func() bool { return len(inbox(t, n, "m2")) == 100 && len(inbox(t, n, "m3")) == 100 })
@@ -192,13 +192,13 @@ func TestEventsArriveOnceAndInOrder(t *testing.T) {
 
 // A delivery does not wait in its mailbox's transaction queue, and a round does not wait for the previous cursor
 // update. Each wait would cost a log entry.
-func TestDeliveriesWaitForNoLine(t *testing.T) {
+func TestDeliveriesBypassSubjectQueue(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
-		tell(t, n, "s", "e0", "m")
+		emit(t, n, "s", "e0", "m")
 		delivered(t, n)
 		s := n.ShardOf("s")
-		cursor := record.Key{Subject: s.Claim().Own("cursor"), Table: record.OutboxCursors}
+		cursor := record.Key{Subject: s.Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		until(t, "the cursor's record has moved", func() bool { // otherwise it would block the second round
 			v, err := n.View(t.Context(), cursor.Subject, Freshness{})
 			if err != nil {
@@ -216,17 +216,17 @@ func TestDeliveriesWaitForNoLine(t *testing.T) {
 			defer line.Leave(subject)
 		}
 		for i := range 2 {
-			tell(t, n, "s", fmt.Sprint("e", i+1), "m")
+			emit(t, n, "s", fmt.Sprint("e", i+1), "m")
 			until(t, "delivered", func() bool { return len(inbox(t, n, "m")) == i+2 })
 		}
 	})
 }
 
 // An update without deliveries costs one log entry, and the stored cursor still advances.
-func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
+func TestCursorUpdatesAreBatched(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
-		cursor := record.Key{Subject: n.ShardOf("s").Claim().Own("cursor"), Table: record.OutboxCursors}
+		cursor := record.Key{Subject: n.ShardOf("s").Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		moves := func() uint64 {
 			v, err := n.View(t.Context(), cursor.Subject, Freshness{})
 			if err != nil {
@@ -241,7 +241,7 @@ func TestTheCursorMovesSeldomBehindEventsForNobody(t *testing.T) {
 		}
 		began := time.Now()
 		for range 50 {
-			tell(t, n, "s", "for nobody")
+			emit(t, n, "s", "for nobody")
 			delivered(t, n)
 		}
 		until(t, "the cursor's record has moved", func() bool { return moves() > 0 })
@@ -256,7 +256,7 @@ func TestDeliveriesMakeEvents(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, _ := postNode(t)
 		for i := range 10 {
-			tell(t, n, record.Subject(fmt.Sprint("s", i)), "relay to m2", "m1")
+			emit(t, n, record.Subject(fmt.Sprint("s", i)), "relay to m2", "m1")
 		}
 		delivered(t, n)
 		if a, b := inbox(t, n, "m1"), inbox(t, n, "m2"); len(a) != 10 || len(b) != 10 {
@@ -267,7 +267,7 @@ func TestDeliveriesMakeEvents(t *testing.T) {
 
 // An event matches every subscription acknowledged before it, whichever node leads. It does not match deleted or wiped
 // ones.
-func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
+func TestSubscriptionAppliesToNextEvent(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
 		key := record.Key{Subject: record.ControlPrefix + "sub/1", Table: followed}
@@ -275,7 +275,7 @@ func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
 			decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: key, Version: uint64(i + 1), Body: fmt.Append(nil, "m", i)}}}, nil
 			})
-			tell(t, n, record.Subject(fmt.Sprint("s", i)), "hello")
+			emit(t, n, record.Subject(fmt.Sprint("s", i)), "hello")
 			delivered(t, n)
 			if lines := inbox(t, n, record.Subject(fmt.Sprint("m", i))); len(lines) != 1 {
 				t.Fatalf("m%d has %q", i, lines)
@@ -289,7 +289,7 @@ func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
 			t.Errorf("after a wipe %v", p.known)
 		}
 		p.mu.Unlock()
-		tell(t, n, "s", "again", "m0")
+		emit(t, n, "s", "again", "m0")
 		delivered(t, n)
 		if lines := inbox(t, n, "m0"); len(lines) != 1 {
 			t.Errorf("after a wipe m0 has %q", lines)
@@ -299,13 +299,13 @@ func TestWhatIsFollowedIsKnownToTheNextEvent(t *testing.T) {
 
 // lagging is a follower that applies control group changes slowly.
 type lagging struct {
-	*post
+	*testOutbox
 	t testing.TB
 }
 
 func (l lagging) Put(key record.Key, body []byte) {
 	pause(l.t, 100*time.Millisecond)
-	l.post.Put(key, body)
+	l.testOutbox.Put(key, body)
 }
 
 // Acknowledged subscriptions match even if the shard's leader lags behind the control group.
@@ -322,7 +322,7 @@ func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
 			decide(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(mailbox)}}}, nil
 			})
-			tell(t, nodes[0], record.Subject(fmt.Sprint("s", i)), "hello")
+			emit(t, nodes[0], record.Subject(fmt.Sprint("s", i)), "hello")
 			delivered(t, nodes[0])
 			if lines := inbox(t, nodes[0], mailbox); len(lines) != 1 {
 				t.Errorf("%s has %q", string(mailbox), lines)
@@ -354,7 +354,7 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 			key := jobs.TargetKey(from.Claim(), mailbox)
 			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				waits := []Delivery{{To: mailbox, Event: EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
-				return jobs.Queueing(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)
+				return jobs.EnqueueMutation(v, key, string(mailbox), n.Now(), time.Hour, []string{"1"}, waits)
 			})
 			registry := record.Key{Subject: record.ControlPrefix + mailbox, Table: followed}
 			decide(t, nodes[0], registry.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
@@ -364,7 +364,7 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			job, err := jobs.Of(n.ShardOf(key.Subject).Held.Load()).WorkOff(v, key, n.Now())
+			job, err := jobs.Of(n.ShardOf(key.Subject).Local.Load()).RetryQueued(v, key, n.Now())
 			v.Close()
 			if err != nil {
 				t.Fatal(err)
@@ -378,13 +378,13 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 }
 
 // A failing mailbox does not delay others. When it recovers, it receives queued and new deliveries in order.
-func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
+func TestFailingMailboxDoesNotBlockOthers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n, p := postNode(t)
 		p.shut("m1", true)
 		var want []string
 		for i := range 150 { // more than one transaction delivers
-			tell(t, n, "s", fmt.Sprint("e", i), "m1", "m2")
+			emit(t, n, "s", fmt.Sprint("e", i), "m1", "m2")
 			want = append(want, fmt.Sprint("s e", i))
 		}
 		delivered(t, n)
@@ -393,7 +393,7 @@ func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
 		}
 		p.shut("m1", false)
 		for i := 150; i < 200; i++ {
-			tell(t, n, "s", fmt.Sprint("e", i), "m1")
+			emit(t, n, "s", fmt.Sprint("e", i), "m1")
 			want = append(want, fmt.Sprint("s e", i))
 		}
 		until(t, "all there", func() bool { return len(inbox(t, n, "m1")) >= len(want) })
@@ -405,16 +405,16 @@ func TestAClosedMailboxHoldsUpNobody(t *testing.T) {
 
 // One event may produce more deliveries for a target than fit in a transaction. That must not delay other targets,
 // whether they are sent or queued.
-func TestAnEventWithTooMuchForOneTargetHoldsUpNobody(t *testing.T) {
+func TestLargeFanOutDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for _, closed := range []bool{false, true} {
 		runSimulated(t, fmt.Sprint("closed ", closed), func(t *testing.T) {
 			n, p := postNode(t)
 			p.shut("m1", closed)
 			text := strings.Repeat("x", 30_000)
-			tell(t, n, "s", text, slices.Repeat([]string{"m1"}, 45)...)
-			tell(t, n, "s", "small", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
-			tell(t, n, "s", "last", "m1", "m2")
+			emit(t, n, "s", text, slices.Repeat([]string{"m1"}, 45)...)
+			emit(t, n, "s", "small", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
+			emit(t, n, "s", "last", "m1", "m2")
 			delivered(t, n)
 			if lines := inbox(t, n, "m2"); !slices.Equal(lines, []string{"s last"}) {
 				t.Errorf("m2 has %q", lines)
@@ -444,11 +444,11 @@ func TestASlowTargetHasTheRestQueued(t *testing.T) {
 		n, _ := postNode(t, func(c *Config) {
 			deliver := c.Outbox.Deliver
 			c.Clock, c.Outbox.Deliver = clock, func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-				clock.ahead.Add(int64(jobs.DeliveryPatience))
+				clock.ahead.Add(int64(jobs.DeliveryTimeout))
 				return deliver(v, to, deliveries, now)
 			}
 		})
-		tell(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
+		emit(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
 		until(t, "all there", func() bool { return len(inbox(t, n, "m1")) == 3*jobs.DeliveryCount })
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(n.Outbox.Queued)
@@ -465,7 +465,7 @@ func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
 		p.shut("m1", true)
 		var want []string
 		for i := range 6 {
-			tell(t, n, "s", fmt.Sprint("with pictures ", i), "m1")
+			emit(t, n, "s", fmt.Sprint("with pictures ", i), "m1")
 			want = append(want, fmt.Sprint("s with pictures ", i))
 		}
 		delivered(t, n)
@@ -480,11 +480,11 @@ func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
 func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, newPost().config)
-		tellOnce(t, nodes[0], "s", "a")
-		tellOnce(t, nodes[0], "other", "b")
+		emitOnce(t, nodes[0], "s", "a")
+		emitOnce(t, nodes[0], "other", "b")
 		for i, n := range nodes {
 			var recent []RecentEvent
-			whenLed(t, func() (err error) {
+			retryUntilLeader(t, func() (err error) {
 				recent, err = n.RecentEvents(t.Context(), "s")
 				return err
 			})
@@ -525,7 +525,7 @@ func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
 						want[m] = append(want[m], line)
 					}
 					mu.Unlock()
-					tellOnce(t, nodes[(s+e)%3], subject, fmt.Sprint("e", e), slices.Compact([]string{a, b})...)
+					emitOnce(t, nodes[(s+e)%3], subject, fmt.Sprint("e", e), slices.Compact([]string{a, b})...)
 				}
 			})
 		}
@@ -548,14 +548,14 @@ func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
 	})
 }
 
-// tellOnce emits an event exactly once, retrying with the same request ID after an unknown outcome.
-func tellOnce(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
+// emitOnce emits an event exactly once, retrying with the same request ID after an unknown outcome.
+func emitOnce(t testing.TB, n *Node, subject record.Subject, text string, to ...string) {
 	t.Helper()
 	id := record.RequestID{1}
 	copy(id[1:], string(subject)+text)
-	rule := telling(subject, text, to...)
+	rule := emitRule(subject, text, to...)
 	for {
-		_, err := n.Decide(t.Context(), subject, id, func(v record.Reader) (record.Mutation, error) {
+		_, err := n.Update(t.Context(), subject, id, func(v record.Reader) (record.Mutation, error) {
 			m, err := rule(v)
 			m.Request, m.Outcome = id, record.Outcome{Status: 200, Subject: subject}
 			return m, err

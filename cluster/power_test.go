@@ -58,7 +58,7 @@ func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.C
 		writers.Go(func() {
 			subject := record.Subject(fmt.Sprint("s", w))
 			for i := 0; ctx.Err() == nil; i++ {
-				if _, err := n.Decide(ctx, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds")); err != nil {
+				if _, err := n.Update(ctx, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds")); err != nil {
 					return
 				}
 				l.note(subject)

@@ -20,7 +20,7 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 	nodes := startCluster(t, 3, append(changes, func(c *Config) { c.Shards, c.ReadLeases = 1, true })...)
 	until(t, "all know that there are read leases", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
-			r := n.Shards()[1].Held.Load()
+			r := n.Shards()[1].Local.Load()
 			return !r.MayBeLeased(r.Group().Members())
 		})
 	})
@@ -30,11 +30,11 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 // takeLease reads through a node until it holds a fresh lease.
 func takeLease(t *testing.T, n *Node, subject record.Subject) {
 	t.Helper()
-	r := n.Shards()[1].Held.Load()
+	r := n.Shards()[1].Local.Load()
 	until(t, "the node has a read lease", func() bool {
 		for range 100 {
 			get(t, n, subject, Freshness{})
-			if held := r.Lease.Held.Load(); held.Lasts(time.Now()) && time.Since(held.Since) < shard.LeaseHeld/4 {
+			if held := r.Lease.Held.Load(); held.ValidAt(time.Now()) && time.Since(held.Since) < shard.HolderLeaseDuration/4 {
 				return true
 			}
 		}
@@ -44,12 +44,12 @@ func takeLease(t *testing.T, n *Node, subject record.Subject) {
 
 // A partitioned node serves reads until its lease expires. No write becomes visible before then, whether or not the
 // leader changes.
-func TestNothingIsShownBehindALease(t *testing.T) {
+func TestWritesWaitForLeaseExpiry(t *testing.T) {
 	t.Parallel()
 	for name, another := range map[string]bool{"the same leader": false, "another leader": true} {
 		runSimulated(t, name, func(t *testing.T) {
 			lines := map[string]*cutLine{}
-			nodes := startLeasing(t, lined(lines))
+			nodes := startLeasing(t, withCuttableLinks(lines))
 			decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
 			settle(t, nodes[0])
 			writer, _ := leading(t, nodes)
@@ -59,7 +59,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			t.Cleanup(func() { lines[holder.identity.Node].set(false) })
 			lines[holder.identity.Node].set(true)
 			if another {
-				if err := writer.Shards()[1].Held.Load().Transfer(t.Context(), next.Server); err == nil {
+				if err := writer.Shards()[1].Local.Load().Transfer(t.Context(), next.Server); err == nil {
 					writer = next
 				} else { // the transfer can time out
 					t.Log("the same leads on:", err)
@@ -70,7 +70,7 @@ func TestNothingIsShownBehindALease(t *testing.T) {
 			go func() {
 				defer close(written)
 				for t.Context().Err() == nil {
-					if _, err := writer.Decide(t.Context(), "ann", record.RequestID{}, put("ann", "ann", "york")); err == nil {
+					if _, err := writer.Update(t.Context(), "ann", record.RequestID{}, put("ann", "ann", "york")); err == nil {
 						return
 					}
 					pause(t, time.Millisecond)
@@ -126,7 +126,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 		}
 		leased := 0
 		for _, n := range nodes {
-			if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
+			if n.Shards()[1].Local.Load().Lease.Held.Load() != nil {
 				leased++
 			}
 		}
@@ -137,7 +137,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 }
 
 // The holder times a lease from when it sent the request, which is before the leader starts timing it.
-func TestALeaseCountsFromItsQuestion(t *testing.T) {
+func TestLeaseStartsAtRequest(t *testing.T) {
 	t.Parallel()
 	nodes := startLeasing(t)
 	decide(t, nodes[0], "ann", record.RequestID{}, put("ann", "ann", "leeds"))
@@ -153,9 +153,9 @@ func TestALeaseCountsFromItsQuestion(t *testing.T) {
 // askStuck requests a lease from a leader whose response is delayed, and checks the expiry. It returns false if the
 // leader has changed.
 func askStuck(t *testing.T, asks, leader *Node) bool {
-	r, grants := asks.Shards()[1].Held.Load(), &leader.Shards()[1].Held.Load().Grants
+	r, grants := asks.Shards()[1].Local.Load(), &leader.Shards()[1].Local.Load().Grants
 	for _, s := range asks.Shards() { // another request could be mistaken for the lease request
-		held := s.Held.Load()
+		held := s.Local.Load()
 		until(t, "nobody else asks", func() bool { return held.Pulling.CompareAndSwap(false, true) })
 		defer held.Pulling.Store(false)
 	}
@@ -172,7 +172,7 @@ func askStuck(t *testing.T, asks, leader *Node) bool {
 		asks.Rounds.Mu.Lock()
 		defer asks.Rounds.Mu.Unlock()
 		at := asks.Rounds.To[leader.Server]
-		return len(answer) > 0 || at != nil && at.Flying > 0 && !at.Gathering
+		return len(answer) > 0 || at != nil && at.InFlight > 0 && !at.Gathering
 	})
 	asked, early := time.Now(), len(answer) > 0
 	grants.Mu.Unlock()
@@ -199,7 +199,7 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 			}
 		}
 		for _, n := range nodes {
-			if n.Shards()[1].Held.Load().Lease.Held.Load() != nil {
+			if n.Shards()[1].Local.Load().Lease.Held.Load() != nil {
 				t.Errorf("%s has a lease", n.identity.Node)
 			}
 			if !n.EarlierLeases() {
@@ -211,12 +211,12 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 
 // A waiter with an older applied index must not displace one that waits for a lease holder to reach a newer index. The
 // latter must wake immediately, not when the lease expires.
-func TestWhoWaitsForAHolderIsNotForgotten(t *testing.T) {
+func TestLeaseWaiterIsWoken(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
 		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
-		r := n.ShardOf("s").Held.Load()
+		r := n.ShardOf("s").Local.Load()
 		g, before := &r.Grants, r.Fed.Load()
 		term, marker, _ := r.Tenure()
 		r.Matches.Note("away", term, before)
@@ -228,16 +228,16 @@ func TestWhoWaitsForAHolderIsNotForgotten(t *testing.T) {
 		give(map[raft.ServerID]*shard.LeaseGrant{"away": {Until: time.Now().Add(time.Hour)}})
 		done := make(chan error, 1)
 		go func() {
-			_, err := n.Decide(t.Context(), "s", record.RequestID{}, put("s", "ann", "york"))
+			_, err := n.Update(t.Context(), "s", record.RequestID{}, put("s", "ann", "york"))
 			done <- err
 		}()
 		until(t, "it waits", func() bool { return r.Fed.Load() > before && g.Blocked.Load() })
-		r.RaiseAs(term, marker, before)
+		r.AdvanceAsLeader(term, marker, before)
 		if !g.Blocked.Load() {
 			t.Error("nobody looks when the holder has it")
 		}
 		give(nil)
-		r.Expose()
+		r.AdvanceVisible()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -256,7 +256,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		get(t, nodes[2], "ann", Freshness{}) // ensure that the write is in its log
 		closeNode(t, nodes[2])
 		again := restart(t, nodes[2], leases, nodes[:2])
-		if known := again.Shards()[1].Held.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
+		if known := again.Shards()[1].Local.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
 			t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
 		}
 	})
@@ -277,7 +277,7 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 		follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", auto))
 		until(t, "all know that there are read leases", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *Node) bool {
-				r := n.Shards()[1].Held.Load()
+				r := n.Shards()[1].Local.Load()
 				return !r.MayBeLeased(r.Group().Members())
 			})
 		})
@@ -294,7 +294,7 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 			if body, _ := get(t, reader, "ann", Freshness{}); body != fmt.Sprint(written, "|york") {
 				t.Fatalf("%q was read after write %d", body, written)
 			}
-			return leader.Shards()[1].Held.Load().Grants.Count(time.Now()) == 0
+			return leader.Shards()[1].Local.Load().Grants.Count(time.Now()) == 0
 		})
 	})
 }

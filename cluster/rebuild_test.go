@@ -15,14 +15,14 @@ import (
 
 // During an index rebuild, a search that needs the index fails instead of returning partial results. Writes and
 // searches by postings continue.
-func TestWhileTheIndexIsMadeAnew(t *testing.T) {
+func TestSearchDuringIndexRebuild(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
 		config.Shards = 1
 		n := startNode(t, config)
 		t.Cleanup(func() { closeNode(t, n) })
 		populate(t, n, 100)
-		r := n.Shards()[1].Held.Load()
+		r := n.Shards()[1].Local.Load()
 		if err := n.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
@@ -50,14 +50,14 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		narrowToo(&config)
 		n := startNode(t, config)
 		t.Cleanup(func() { closeNode(t, n) })
-		asks := make([]Ask, shard.WideFrom+100)
+		asks := make([]BatchTxn, shard.WideFrom+100)
 		for i := range asks {
 			subject := record.Subject(fmt.Sprint("s", i))
-			asks[i] = Ask{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
+			asks[i] = BatchTxn{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
 		}
-		n.DecideAll(t.Context(), asks)
-		r := n.Shards()[1].Held.Load()
-		until(t, "made", func() bool { return r.Jobs.IsMade(t.Context()) })
+		n.UpdateAll(t.Context(), asks)
+		r := n.Shards()[1].Local.Load()
+		until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
 		if err := n.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 		profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.Term{{Field: lot, Kind: index.TermExact}}}
 		config := testConfig(t.TempDir())
 		config.Shards = 1
-		config.Recalled = Recalled{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
+		config.RecallIndex = RecallIndexing{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
 			record.Immunisations: func(r record.Record) index.Document { return index.Document{}.With(lot, string(r.Body)) },
 		}}
 		n := startNode(t, config)
@@ -97,7 +97,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 			found, err := n.Search(t.Context(), &index.Query{
 				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
 				Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
-				Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Of: subject, Score: 1} }},
+				Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
 			}, Freshness{})
 			want := 0
 			for _, of := range given {
@@ -105,12 +105,12 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 					want++
 				}
 			}
-			if err != nil || len(found.Matches) != want || slices.ContainsFunc(found.Matches, func(m index.Match) bool { return given[record.Subject(m.Of)] != "bad" }) {
+			if err != nil || len(found.Matches) != want || slices.ContainsFunc(found.Matches, func(m index.Match) bool { return given[record.Subject(m.Subject)] != "bad" }) {
 				t.Fatalf("%s: %d found, %v; want %d", when, len(found.Matches), err, want)
 			}
 		}
 		settle := func() {
-			if err := n.Indexer.Settle(t.Context()); err != nil {
+			if err := n.Indexer.Sync(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}

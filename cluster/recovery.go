@@ -25,7 +25,7 @@ import (
 // becomes a new single-node cluster, to which other nodes are then added:
 //
 //   1. Copy the store with hard links, and record that a recovery is in progress, so that no node starts there.
-//   2. Make each replica the start of a new history of its shard (consensus.Refound).
+//   2. Make each replica the start of a new history of its shard (consensus.ForceNewGroup).
 //   3. Record in the control group that this node holds all shards and that the other nodes are removed.
 //   4. Store the new identity and clear the record of step 1, in one atomic write.
 //
@@ -36,10 +36,10 @@ import (
 // eraBits separates the histories of a cluster: the log indexes of era n start at n << eraBits. No log grows that long.
 const eraBits = 40
 
-// Remains describes the data that survives on a stopped node.
-type Remains struct {
+// SurvivingState describes the data that survives on a stopped node.
+type SurvivingState struct {
 	Identity folder.Identity
-	Shards   []ShardRemains
+	Shards   []SurvivingShard
 	// Others are the cluster's other nodes.
 	Others []placement.Node
 	// Removed are the ids of its former nodes.
@@ -50,8 +50,8 @@ type Remains struct {
 	Archives []string
 }
 
-// ShardRemains describes a stopped node's replica of one shard.
-type ShardRemains struct {
+// SurvivingShard describes a stopped node's replica of one shard.
+type SurvivingShard struct {
 	Shard ShardID
 	// Missing is true if the node has no replica, or only part of one.
 	Missing bool
@@ -61,34 +61,34 @@ type ShardRemains struct {
 	Term, Last uint64
 	// CompleteTo is the time of the newest committed change. The replica has every write acknowledged before it.
 	CompleteTo time.Time
-	// Seats is the shard's number of voters. Voters lists those that are still members of the cluster.
-	Seats  int
-	Voters []string
+	// VoterCount is the shard's number of voters. Voters lists those that are still members of the cluster.
+	VoterCount int `json:"Seats"`
+	Voters     []string
 }
 
 // errIncomplete means that a recovery is impossible because the directory lacks shards.
 var errIncomplete = errors.New("cluster: the data folder does not have all shards")
 
 // Inspect describes the data directory of a stopped node without changing it. It returns the errors of ReadIdentity.
-func Inspect(dir string, keys *sealed.Keyring) (Remains, error) {
-	return InspectOn(storage.MachineFS(), dir, keys)
+func Inspect(dir string, keys *sealed.Keyring) (SurvivingState, error) {
+	return InspectOn(storage.OSFS(), dir, keys)
 }
 
 // InspectOn is like Inspect on the given file system.
-func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains Remains, err error) {
+func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains SurvivingState, err error) {
 	err = folder.ReadOn(fs, dir, keys, func(store *storage.Store) error {
-		remains, err = remainsIn(store)
+		remains, err = inspectStore(store)
 		return err
 	})
 	return remains, err
 }
 
-func remainsIn(store *storage.Store) (r Remains, err error) {
+func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 	log := store.Log(0)
 	if r.Identity, err = folder.IdentityIn(log); err != nil {
 		return r, err
 	}
-	shards, err := control.ShardsFormed(log)
+	shards, err := control.InitialShardCount(log)
 	if err != nil {
 		return r, err
 	}
@@ -99,7 +99,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 	if err != nil {
 		return r, err
 	}
-	unfit, err := lackingMerges(store, stored)
+	unfit, err := unappliableMerges(store, stored)
 	if err != nil {
 		return r, err
 	}
@@ -114,14 +114,14 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 		states[ShardID(s.ID())] = s
 	}
 	for _, id := range slices.Sorted(maps.Keys(states)) {
-		remains := ShardRemains{Shard: id, Missing: true}
+		remains := SurvivingShard{Shard: id, Missing: true}
 		if state := states[id]; state != nil {
-			end, err := consensus.Remains(store.Log(uint32(id)), offline{state})
+			end, err := consensus.InspectReplica(store.Log(uint32(id)), offline{state})
 			if err != nil {
 				return r, fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
-			remains = ShardRemains{Shard: id, Missing: !end.Whole || unfit[id], Term: end.Term, Last: end.Last, CompleteTo: end.At}
-			if applied := time.UnixMicro(state.Time()); applied.After(end.At) {
+			remains = SurvivingShard{Shard: id, Missing: !end.Complete || unfit[id], Term: end.Term, Last: end.Last, CompleteTo: end.CommittedAt}
+			if applied := time.UnixMicro(state.Time()); applied.After(end.CommittedAt) {
 				remains.CompleteTo = applied
 			}
 		}
@@ -141,16 +141,16 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 			r.Others = append(r.Others, of)
 		}
 	}
-	r.Shards = slices.DeleteFunc(r.Shards, func(s ShardRemains) bool {
+	r.Shards = slices.DeleteFunc(r.Shards, func(s SurvivingShard) bool {
 		_, placed := known.Placement.Shard(placement.ShardID(s.Shard))
 		return states[s.Shard] == nil && !placed && known.Placement.Retired > 0
 	})
 	for _, of := range known.Placement.Shards {
 		if _, listed := states[ShardID(of.ID)]; !listed && !whole {
-			r.Shards = append(r.Shards, ShardRemains{Shard: ShardID(of.ID), Missing: true})
+			r.Shards = append(r.Shards, SurvivingShard{Shard: ShardID(of.ID), Missing: true})
 		}
 	}
-	slices.SortFunc(r.Shards, func(a, b ShardRemains) int { return int(a.Shard) - int(b.Shard) })
+	slices.SortFunc(r.Shards, func(a, b SurvivingShard) int { return int(a.Shard) - int(b.Shard) })
 	for i := range r.Shards {
 		s := &r.Shards[i]
 		if of, _ := known.Placement.Shard(placement.ShardID(s.Shard)); !s.Missing {
@@ -160,7 +160,7 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 			if replica.Role != placement.Voter {
 				continue
 			}
-			s.Seats++
+			s.VoterCount++
 			if of, _ := known.Node(replica.Server.Node); of.Server() == replica.Server && of.State != placement.Removed {
 				s.Voters = append(s.Voters, of.ID)
 			}
@@ -172,11 +172,11 @@ func remainsIn(store *storage.Store) (r Remains, err error) {
 // statesIn opens the states of a stopped node's shards. States are flushed only occasionally, so after a kill a young
 // shard may consist of nothing but its complete log.
 func statesIn(store *storage.Store) ([]*storage.Shard, error) {
-	states, err := store.Stored()
+	states, err := store.OpenAllShards()
 	if err != nil {
 		return nil, err
 	}
-	formed, err := control.ShardsFormed(store.Log(0))
+	formed, err := control.InitialShardCount(store.Log(0))
 	if err != nil {
 		return nil, err
 	}
@@ -200,12 +200,12 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 	return states, nil
 }
 
-// lackingMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed the
+// unappliableMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed the
 // freeze and had not yet received a snapshot of the merged shard.
-func lackingMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]bool, error) {
+func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]bool, error) {
 	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]ShardID{}
 	for _, s := range states {
-		frozen[record.Merge{With: uint16(s.ID()), Frozen: s.Bounds().Frozen}] = true
+		frozen[record.Merge{With: uint16(s.ID()), Frozen: s.Bounds().FrozenAt}] = true
 		log := store.Log(uint32(s.ID()))
 		first, last, err := log.Bounds()
 		for index := max(first, s.AppliedIndex()+1); index <= last && s.ID() > 0 && err == nil; index++ {
@@ -232,7 +232,7 @@ func lackingMerges(store *storage.Store, states []*storage.Shard) (map[ShardID]b
 
 // loggedCommands returns the commands in a log entry. Raft's internal entries have none.
 func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
-	logged, _, err := consensus.ReadLogged(log, index)
+	logged, _, err := consensus.ReadEntry(log, index)
 	if err != nil || len(logged.Data) == 0 {
 		return nil, err
 	}
@@ -247,9 +247,9 @@ func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	return entries[0].Commands, nil
 }
 
-// laterSettings returns the unapplied writes to control records in the control group's log. The state may still belong
+// unappliedSettings returns the unapplied writes to control records in the control group's log. The state may still belong
 // to the era before the log's.
-func laterSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
+func unappliedSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
 	first, last, err := log.Bounds()
 	for index := max(first, state.AppliedIndex()+1); index <= last && err == nil; index++ {
 		var commands []record.Command
@@ -262,24 +262,24 @@ func laterSettings(log *storage.Log, state *storage.Shard) (later []record.Write
 }
 
 // controlIn returns the nodes and the placement known to a stopped node, including unapplied log entries.
-func controlIn(log *storage.Log, state *storage.Shard) (control.Entries, error) {
-	later, err := laterSettings(log, state)
+func controlIn(log *storage.Log, state *storage.Shard) (control.ClusterState, error) {
+	later, err := unappliedSettings(log, state)
 	if err != nil {
-		return control.Entries{}, err
+		return control.ClusterState{}, err
 	}
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
-		return control.Entries{}, err
+		return control.ClusterState{}, err
 	}
 	defer view.Close()
-	return control.Stored(view, later...)
+	return control.ReadState(view, later...)
 }
 
 // Recover turns the data directory of a stopped node into a single-node cluster, after the majority has been lost for
 // good. beside names subdirectories that belong to the node's former identity, which are moved next to the copy of the
 // store. If the directory lacks a shard, Recover fails without changing anything.
 func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...string) error {
-	return RecoverOn(ctx, storage.MachineFS(), dir, keys, beside...)
+	return RecoverOn(ctx, storage.OSFS(), dir, keys, beside...)
 }
 
 // RecoverOn is like Recover on the given file system.
@@ -289,7 +289,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	remains, err := remainsIn(store)
+	remains, err := inspectStore(store)
 	if err != nil {
 		return err
 	}
@@ -310,7 +310,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.RecoveryBegun)
-	if states, err = refoundAll(store, goal, nil); err != nil {
+	if states, err = forceNewGroups(store, goal, nil); err != nil {
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.RecoveryRefounded)
@@ -329,9 +329,9 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	}
 	var notes map[string][]byte
 	err = changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
+		lone, err := control.MakeSoleNode(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
 		if err == nil {
-			notes, err = lone.Notes, lone.Succeed(v, goal.Cluster)
+			notes, err = lone.Notes, lone.BarPreviousCluster(v, goal.Cluster)
 		}
 		return lone.Change, err
 	})
@@ -345,10 +345,10 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	return goal.End(fs, store, dir, notes, beside...)
 }
 
-// refoundAll starts a new history for the given shards, or for all if only is nil, and returns the resulting states. It
+// forceNewGroups starts a new history for the given shards, or for all if only is nil, and returns the resulting states. It
 // makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the absorbed
 // shard's log has been applied.
-func refoundAll(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*storage.Shard, error) {
+func forceNewGroups(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*storage.Shard, error) {
 	done := map[storage.ShardID]bool{}
 	for {
 		states, err := statesIn(store)
@@ -361,7 +361,7 @@ func refoundAll(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*
 			if done[state.ID()] || !store.Has(state.ID()) || only != nil && !slices.Contains(only, ShardID(state.ID())) {
 				continue
 			}
-			if err := refound(store, ShardID(state.ID()), goal); errors.Is(err, storage.ErrNoNeighbour) {
+			if err := forceNewGroup(store, ShardID(state.ID()), goal); errors.Is(err, storage.ErrNoNeighbour) {
 				waits = fmt.Errorf("%w: shard %d: %w", errIncomplete, state.ID(), err)
 			} else if err != nil {
 				return nil, fmt.Errorf("cluster: shard %d: %w", state.ID(), err)
@@ -387,7 +387,7 @@ func thaw(states []*storage.Shard) error {
 }
 
 // nextEra returns the first era that no shard has used.
-func (r Remains) nextEra() (era uint64) {
+func (r SurvivingState) nextEra() (era uint64) {
 	for _, s := range r.Shards {
 		era = max(era, s.Last>>eraBits+1)
 	}
@@ -406,13 +406,13 @@ func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (conse
 	}, states[at], nil
 }
 
-// refound makes a replica the start of its shard's new history. It is idempotent.
-func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
+// forceNewGroup makes a replica the start of its shard's new history. It is idempotent.
+func forceNewGroup(store *storage.Store, id ShardID, goal folder.Recovery) error {
 	group, state, err := offlineGroup(store, id, goal.Self)
 	if err != nil {
 		return err
 	}
-	born, err := state.FirstServers()
+	born, err := state.InitialServers()
 	_, last, failed := group.Log.Bounds()
 	if err = errors.Join(err, failed); err == nil && born != nil && last == 0 { // created by a split and never opened
 		err = shard.SeedLog(store, state)
@@ -420,7 +420,7 @@ func refound(store *storage.Store, id ShardID, goal folder.Recovery) error {
 	if err != nil {
 		return err
 	}
-	return consensus.Refound(group, goal.Era<<eraBits)
+	return consensus.ForceNewGroup(group, goal.Era<<eraBits)
 }
 
 // changeControl commits a mutation through the log of a control group whose new history has just started.
@@ -447,7 +447,7 @@ func changeControl(ctx context.Context, store *storage.Store, self folder.Identi
 		return err
 	}
 	change.Time = time.Now().UnixMicro()
-	if err := state.Accepts(&change); err != nil {
+	if err := state.CheckMutation(&change); err != nil {
 		return err // applying it would stop the shard permanently
 	}
 	command := record.Command{Kind: record.KindMutation, Mutation: change}

@@ -14,7 +14,7 @@ import (
 )
 
 // readArchives sets Cluster and Archives from the control group of a stopped node.
-func (r *Remains) readArchives(log *storage.Log, state *storage.Shard) error {
+func (r *SurvivingState) readArchives(log *storage.Log, state *storage.Shard) error {
 	id, err := settingIn(log, state, control.ClusterIDKey())
 	r.Cluster = string(id)
 	raw, failed := settingIn(log, state, backup.PlanKey())
@@ -45,7 +45,7 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	later, err := laterSettings(log, state)
+	later, err := unappliedSettings(log, state)
 	for _, w := range later {
 		if w.Key == key && w.Version == stored.Version+1 { // any other write conflicts when it is applied
 			stored.Version, stored.Body = w.Version, w.Body
@@ -56,11 +56,11 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 
 // BehindArchive returns the cluster's newest point in time in an archive, and the shards for which it has entries that
 // the data directory lacks. If only is not empty, it compares just those shards.
-func (r Remains) BehindArchive(ctx context.Context, a *archive.Archive, only []ShardID) (archive.Moment, []ShardID, error) {
+func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, only []ShardID) (archive.Moment, []ShardID, error) {
 	if r.Cluster == "" {
 		return archive.Moment{}, nil, errors.New("the data directory does not record its cluster's id")
 	}
-	newest, err := new(Later).newestOf(ctx, a, r.Cluster)
+	newest, err := new(LaterChanges).newestOf(ctx, a, r.Cluster)
 	if err == nil && newest.Cut.Time.IsZero() {
 		err = archive.ErrDamaged
 	}
@@ -75,7 +75,7 @@ func (r Remains) BehindArchive(ctx context.Context, a *archive.Archive, only []S
 
 // isBehind reports whether a cut has committed entries that the replica lacks. A longer log of an earlier term ends in
 // entries that were never committed. A shard that is not in the cut was either created after it or merged before it.
-func (s ShardRemains) isBehind(cut archive.Cut) bool {
+func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 	for _, archived := range cut.Shards {
 		if ShardID(archived.Shard) == s.Shard {
 			return archived.Term > s.Term || archived.Index > s.Last
@@ -86,7 +86,7 @@ func (s ShardRemains) isBehind(cut archive.Cut) bool {
 
 // isAhead reports whether the replica could be recovered with entries that follow an archived one. A replica at the
 // first index of an era has just been restored, and has no entries of its own.
-func (s ShardRemains) isAhead(archived archive.ShardCut) bool {
+func (s SurvivingShard) isAhead(archived archive.ShardCut) bool {
 	return ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
 		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<eraBits) != 0
 }

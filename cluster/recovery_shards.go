@@ -30,7 +30,7 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	remains, err := remainsIn(store)
+	remains, err := inspectStore(store)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 		return err
 	}
 	log := store.Log(0)
-	if by, err := log.Stable(control.BarredNote); err != nil || len(by) > 0 {
+	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
 		return errors.Join(err, ErrRemoved)
 	}
 	has := holdings{}
@@ -53,14 +53,14 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 	if err := store.Copy(folder.BeforeRecovery(dir, goal.Era)); err != nil {
 		return err
 	}
-	if _, err := refoundAll(store, goal, append([]ShardID{}, ids...)); err != nil {
+	if _, err := forceNewGroups(store, goal, append([]ShardID{}, ids...)); err != nil {
 		return err
 	}
 	for _, id := range ids {
 		has[id] = holding{How: added, Move: has[id].Move}
 	}
 	if slices.Contains(ids, 0) {
-		err := changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) { return control.Without(v, lost) })
+		err := changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) { return control.RemoveLostNodes(v, lost) })
 		if err != nil {
 			return fmt.Errorf("cluster: the control group: %w", err)
 		}
@@ -72,7 +72,7 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 }
 
 // MayRecover returns the error with which RecoverShards would reject its arguments, or nil.
-func (r Remains) MayRecover(ids []ShardID, lost []string) error {
+func (r SurvivingState) MayRecover(ids []ShardID, lost []string) error {
 	if len(lost) > 0 && !slices.Contains(ids, 0) {
 		return errors.New("--lost needs --shard control: while the control group works, use `vertebra cluster remove --lost`")
 	}
@@ -82,7 +82,7 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 		}
 	}
 	for _, id := range ids {
-		at := slices.IndexFunc(r.Shards, func(s ShardRemains) bool { return s.Shard == id })
+		at := slices.IndexFunc(r.Shards, func(s SurvivingShard) bool { return s.Shard == id })
 		if at < 0 {
 			return fmt.Errorf("the cluster has no shard %d", id)
 		}
@@ -94,7 +94,7 @@ func (r Remains) MayRecover(ids []ShardID, lost []string) error {
 			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and its slots have changed since: use another node's replica", id)
 		}
 		left := slices.DeleteFunc(slices.Clone(s.Voters), func(node string) bool { return slices.Contains(lost, node) })
-		if err := lostMajority(id, left, s.Seats); err != nil {
+		if err := lostMajority(id, left, s.VoterCount); err != nil {
 			return err
 		}
 	}

@@ -83,7 +83,7 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 				t.Errorf("%s starts again: %v", was.identity.Node, err)
 			}
 		}
-		everyone(t, []*Node{one}, 10)
+		checkAllPatients(t, []*Node{one}, 10)
 	})
 }
 
@@ -97,7 +97,7 @@ func TestRecoverShards(t *testing.T) {
 			nodes := startCluster(t, 5, compactOften)
 			populate(t, nodes[0], people)
 			settle(t, nodes[0])
-			everyone(t, nodes, people)
+			checkAllPatients(t, nodes, people)
 			placed := nodes[0].Directory.Load().Placement
 			lost, left := fatalPair(t, placed, control)
 			byID := map[string]*Node{}
@@ -148,14 +148,14 @@ func TestRecoverShards(t *testing.T) {
 			for _, n := range living() {
 				ready(t, n)
 			}
-			everyone(t, living(), people)
+			checkAllPatients(t, living(), people)
 			populate(t, living()[0], 2*people)
 			first := mustResume(t, byID[lost[0]], living()...)
 			second := mustResume(t, byID[lost[1]], append(living(), first)...)
 			ends(t, first)
 			ends(t, second)
 			settle(t, living()[0])
-			everyone(t, living(), 2*people)
+			checkAllPatients(t, living(), 2*people)
 			compareAll(t, living()[0])
 		})
 	}
@@ -186,25 +186,25 @@ func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []s
 
 // A shard is recovered under its old server id, and the two other voters return. They are a majority of the former
 // group, but must not overwrite the writes acknowledged since.
-func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
+func TestAnEarlierHistoryIsRejected(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		oneShard := func(c *Config) { c.Shards = 1 }
 		nodes := startCluster(t, 3, compactOften, oneShard)
 		populate(t, nodes[0], 10)
 		settle(t, nodes[0])
-		former := []*consensus.Group{nodes[1].Numbered(1).Held.Load().Group(), nodes[2].Numbered(1).Held.Load().Group()}
+		former := []*consensus.Group{nodes[1].ShardByID(1).Local.Load().Group(), nodes[2].ShardByID(1).Local.Load().Group()}
 		_ = nodes[0].Close()
 		store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(refound(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+		if err := errors.Join(forceNewGroup(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
 		config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
 		one := startNode(t, config)
-		group := func() *consensus.Group { return one.Numbered(1).Held.Load().Group() }
+		group := func() *consensus.Group { return one.ShardByID(1).Local.Load().Group() }
 		if err := group().AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
 		// this node.
 		until(t, "the others follow the new history", func() bool {
 			return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
-				r := n.Numbered(1).Held.Load()
+				r := n.ShardByID(1).Local.Load()
 				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
 			})
 		})
@@ -222,6 +222,6 @@ func TestAnEarlierHistoryIsNotHeard(t *testing.T) {
 			}
 		}
 		settle(t, one)
-		everyone(t, []*Node{one, nodes[1], nodes[2]}, 10)
+		checkAllPatients(t, []*Node{one, nodes[1], nodes[2]}, 10)
 	})
 }

@@ -19,8 +19,8 @@ func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
 	// A write is acknowledged once two nodes have it, which may be the two that are lost.
 	for _, other := range nodes[1:] {
 		for i, s := range other.Shards() {
-			has := s.Held.Load().Visible.Load()
-			until(t, "the node that is left has all", func() bool { return nodes[0].Shards()[i].Held.Load().Visible.Load() >= has })
+			has := s.Local.Load().Visible.Load()
+			until(t, "the node that is left has all", func() bool { return nodes[0].Shards()[i].Local.Load().Visible.Load() >= has })
 		}
 	}
 	var ended error
@@ -72,7 +72,7 @@ func TestRecover(t *testing.T) {
 		if now := one.Identity(); now.Node != before.Node || now.Incarnation == before.Incarnation {
 			t.Errorf("it was %s and is %s", before, now)
 		}
-		everyone(t, []*Node{one}, people)
+		checkAllPatients(t, []*Node{one}, people)
 		populate(t, one, people)
 		nodes := []*Node{one}
 		for _, id := range []string{"n2", "n3"} {
@@ -80,7 +80,7 @@ func TestRecover(t *testing.T) {
 		}
 		settle(t, one)
 		until(t, "the new nodes have all shards", func() bool { return len(holds(nodes[1])) == 4 && len(holds(nodes[2])) == 4 })
-		everyone(t, nodes, people)
+		checkAllPatients(t, nodes, people)
 		compareAll(t, one)
 	})
 }
@@ -105,7 +105,7 @@ func TestRecoverRemovesTheLost(t *testing.T) {
 }
 
 // No node starts on a half-recovered directory, and a second attempt completes the recovery.
-func TestRecoverGoesOn(t *testing.T) {
+func TestRecoverResumes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 20
 		last, _ := loseTwo(t, people)
@@ -113,7 +113,7 @@ func TestRecoverGoesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		remains, err := remainsIn(store)
+		remains, err := inspectStore(store)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestRecoverGoesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(refound(store, 1, goal), store.Close()); err != nil {
+		if err := errors.Join(forceNewGroup(store, 1, goal), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		config := last.config
@@ -137,7 +137,7 @@ func TestRecoverGoesOn(t *testing.T) {
 		if got := one.Identity().Incarnation; got != goal.Self.Incarnation {
 			t.Errorf("the second try made %s of it, the first %s", got, goal.Self.Incarnation)
 		}
-		everyone(t, []*Node{one}, people)
+		checkAllPatients(t, []*Node{one}, people)
 	})
 }
 

@@ -40,11 +40,11 @@ func inLeeds(t testing.TB, n *Node) int {
 	return len(found.Matches)
 }
 
-// untilWhole waits until a node knows that all its shards are reindexed.
-func untilWhole(t testing.TB, n *Node) {
+// awaitReindexed waits until a node knows that all its shards are reindexed.
+func awaitReindexed(t testing.TB, n *Node) {
 	t.Helper()
 	until(t, "all shards are reindexed", func() bool {
-		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Held.Load()).IsWhole(t.Context()) })
+		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Local.Load()).HasAllTerms(t.Context()) })
 	})
 }
 
@@ -54,7 +54,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 150
 		config := testConfig(t.TempDir())
-		config.knows = shard.VersionSameDocument
+		config.maxVersion = shard.VersionSameDocument
 		n := startNode(t, config)
 		before := map[record.Subject]record.Record{}
 		move := func(from, to int, profile *index.Profile) {
@@ -78,12 +78,12 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 		}
 		closeNode(t, n)
 
-		config.knows = shard.VersionNewest
+		config.maxVersion = shard.VersionNewest
 		n = startNode(t, config)
-		untilWhole(t, n)
+		awaitReindexed(t, n)
 		found := 0
 		for _, s := range n.Shards()[1:] {
-			view, _, err := s.Held.Load().StateView(t.Context())
+			view, _, err := s.Local.Load().StateView(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -112,7 +112,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 			versionsFall(t, n, subject)
 		}
 		closeNode(t, n)
-		if _, err := storage.CheckStore(config.Dir, storage.CheckOptions{Found: func(f storage.Finding) { t.Error(f) }}); err != nil {
+		if _, err := storage.CheckStore(config.Dir, storage.CheckOptions{OnFinding: func(f storage.Finding) { t.Error(f) }}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -125,16 +125,16 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 		townToo(&config)
 		n := startNode(t, config)
 		defer closeNode(t, n)
-		untilWhole(t, n)
+		awaitReindexed(t, n)
 		if err := n.Wipe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range n.Shards()[1:] {
-			v, err := s.Held.Load().View(t.Context())
+			v, err := s.Local.Load().View(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			note, _, err := v.Get(jobs.Of(s.Held.Load()).CompositesKey())
+			note, _, err := v.Get(jobs.Of(s.Local.Load()).CompositesKey())
 			v.Close()
 			if err != nil || !jobs.HasAll(note.Body, n.config.jobs().Added()) {
 				t.Errorf("shard %d says that it has %v, %v", s.ID, note.Body, err)
@@ -148,7 +148,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		config := testConfig(t.TempDir())
-		config.knows = shard.VersionSameDocument
+		config.maxVersion = shard.VersionSameDocument
 		n := startNode(t, config)
 		const large = record.Subject("huge")
 		if n.ShardOf(large).ID != 1 {
@@ -166,19 +166,19 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		closeNode(t, n)
 
 		townToo(&config)
-		config.knows = shard.VersionNewest
+		config.maxVersion = shard.VersionNewest
 		n = startNode(t, config)
 		defer closeNode(t, n)
 		until(t, "the other shards are reindexed", func() bool {
 			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-				return s != n.ShardOf(large) && !jobs.Of(s.Held.Load()).IsWhole(t.Context())
+				return s != n.ShardOf(large) && !jobs.Of(s.Local.Load()).HasAllTerms(t.Context())
 			})
 		})
-		if jobs.Of(n.ShardOf(large).Held.Load()).IsWhole(t.Context()) {
+		if jobs.Of(n.ShardOf(large).Local.Load()).HasAllTerms(t.Context()) {
 			t.Error("the shard is said to be reindexed, and one record is not")
 		}
 		decide(t, n, large, record.RequestID{}, put(large, "bob", "leeds"))
-		untilWhole(t, n)
+		awaitReindexed(t, n)
 	})
 }
 
@@ -217,7 +217,7 @@ func versionsFall(t testing.TB, n *Node, subject record.Subject) {
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.knows = shard.VersionCovers })
+		nodes := startCluster(t, 3, func(c *Config) { c.maxVersion = shard.VersionCovers })
 		const people = 60
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))
@@ -235,7 +235,7 @@ func TestReindexingBesideChanges(t *testing.T) {
 			}
 		}
 		for _, n := range nodes {
-			untilWhole(t, n)
+			awaitReindexed(t, n)
 			if found := inLeeds(t, n); found != people {
 				t.Errorf("%s finds %d in Leeds", n.identity.Node, found)
 			}

@@ -17,13 +17,13 @@ func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
 			n := follow(t, nodes[(i+1)%3], networkConfig(t, t.TempDir(), old.config.NodeID, compactOften))
 			until(t, "the node has rejoined", func() bool { return n.Rejoining() == nil })
 			for _, s := range n.Shards() {
-				if r := s.Held.Load(); r == nil || !r.Votes() {
+				if r := s.Local.Load(); r == nil || !r.Votes() {
 					t.Fatalf("%s is ready, but does not vote in shard %d", old.config.NodeID, s.ID)
 				}
 			}
 			nodes[i] = n
 		}
-		everyone(t, nodes, people)
+		checkAllPatients(t, nodes, people)
 		waiting := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", compactOften))
 		until(t, "a node that waits to be added is ready", func() bool { return waiting.Rejoining() == nil })
 	})
@@ -47,7 +47,7 @@ func TestCheckAcceptsALogThatStartsAfterMembershipChanges(t *testing.T) {
 		for _, n := range joined {
 			noFindings(t, n)
 			for _, s := range n.Shards() {
-				if log := s.Held.Load().Group().Stats(); log.FirstIndex > log.AppliedIndex+1 {
+				if log := s.Local.Load().Group().Stats(); log.FirstIndex > log.AppliedIndex+1 {
 					gaps++
 				}
 			}

@@ -28,15 +28,15 @@ import (
 //
 //   1. Record that a restore is in progress, so that no node starts there.
 //   2. Import each shard's base, and apply its log up to the cut.
-//   3. Unless the restore is exact, reapply later restrictions, opt-outs and revocations (see [Later]).
+//   3. Unless the restore is exact, reapply later restrictions, opt-outs and revocations (see [LaterChanges]).
 //   4. Rewrite the control group to have only this node, a new cluster id and no backup schedule.
 //   5. Start each shard's log in a new era, above every index in the archive.
 //   6. Clear the record of step 1.
 //
 // After a crash the steps are repeated, and the parts and entries that are already on disk are kept.
 
-// Restoration holds the parameters of a restore.
-type Restoration struct {
+// RestoreOptions holds the parameters of a restore.
+type RestoreOptions struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
 	// Request identifies the options that selected Moment. folder.UnfinishedRestore returns it to a retry.
@@ -51,14 +51,14 @@ type Restoration struct {
 	Drop []record.Table
 	Set  map[record.Key][]byte
 	// If Later is nil, the cluster is restored exactly as it was.
-	Later *Later
-	// If set, Restored is called for each loaded shard, possibly concurrently.
-	Restored func(ShardID)
+	Later *LaterChanges
+	// If set, OnShardLoaded is called for each loaded shard, possibly concurrently.
+	OnShardLoaded func(ShardID)
 }
 
 // Restore restores a point in time from an archive. It checks the listings for missing objects before it writes
 // anything.
-func Restore(ctx context.Context, r Restoration) (err error) {
+func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	cut := r.Moment.Cut
 	chains, err := chainsOf(ctx, r.Archive, r.Moment, cut.Shards)
 	if err != nil {
@@ -87,8 +87,8 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	loading.SetLimit(min(runtime.GOMAXPROCS(0), 8))
 	for i, chain := range chains {
 		loading.Go(func() (err error) {
-			if states[i], err = loadShard(loadCtx, store, chain, cut.Shards[i]); err == nil && r.Restored != nil {
-				r.Restored(ShardID(cut.Shards[i].Shard))
+			if states[i], err = loadShard(loadCtx, store, chain, cut.Shards[i]); err == nil && r.OnShardLoaded != nil {
+				r.OnShardLoaded(ShardID(cut.Shards[i].Shard))
 			}
 			return err
 		})
@@ -110,7 +110,7 @@ func Restore(ctx context.Context, r Restoration) (err error) {
 	faultpoint.Reach(ctx, faultpoint.RestoreAdopted)
 	has := holdings{}
 	for _, state := range states {
-		if err := foundOn(store, state, goal.Self, goal.Era); err != nil {
+		if err := startEra(store, state, goal.Self, goal.Era); err != nil {
 			return err
 		}
 		faultpoint.Reach(ctx, faultpoint.RestoreShardFounded)
@@ -186,8 +186,8 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 		}
 		faultpoint.Reach(ctx, faultpoint.RestoreBaseImported)
 	}
-	err = chain.Replay(ctx, to, func(logged []consensus.Logged) error {
-		entries, err := backup.Decode(slices.DeleteFunc(slices.Clone(logged), func(l consensus.Logged) bool { return l.Index <= state.AppliedIndex() }))
+	err = chain.Replay(ctx, to, func(logged []consensus.RawEntry) error {
+		entries, err := backup.Decode(slices.DeleteFunc(slices.Clone(logged), func(l consensus.RawEntry) bool { return l.Index <= state.AppliedIndex() }))
 		if err == nil {
 			_, err = state.ApplyBatch(entries)
 		}
@@ -199,10 +199,10 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 	return state, state.Flush()
 }
 
-// changeBehind applies the mutation that decide returns to a restored state, and reports whether there was one. The
+// applyAfterCut applies the mutation that decide returns to a restored state, and reports whether there was one. The
 // mutation gets an index after the cut and bypasses the log, which is safe because other nodes receive this state as a
 // snapshot.
-func changeBehind(state *storage.Shard, cut archive.ShardCut, decide func(*storage.View) (record.Mutation, error)) (bool, error) {
+func applyAfterCut(state *storage.Shard, cut archive.ShardCut, decide func(*storage.View) (record.Mutation, error)) (bool, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
 		return false, err
@@ -220,13 +220,13 @@ func changeBehind(state *storage.Shard, cut archive.ShardCut, decide func(*stora
 	return true, err
 }
 
-// dropsAtOnce is how many records one mutation of a restore deletes.
-const dropsAtOnce = 1024
+// dropBatchSize is how many records one mutation of a restore deletes.
+const dropBatchSize = 1024
 
 // adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
-func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
+func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
 	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
-		return changeBehind(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
+		return applyAfterCut(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
 			m, err := decide(v)
 			if !m.IsZero() {
 				m.Subject = backup.PlanKey().Subject
@@ -238,7 +238,7 @@ func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal f
 		for more := true; more; {
 			more, err = change(func(v *storage.View) (m record.Mutation, _ error) {
 				for found, err := range v.Records(table, record.ControlSlot, record.ControlSlot) {
-					if err != nil || len(m.Writes) == dropsAtOnce {
+					if err != nil || len(m.Writes) == dropBatchSize {
 						return m, err
 					}
 					m.Writes = append(m.Writes, record.Write{Key: found.Key})
@@ -253,7 +253,7 @@ func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal f
 	self := placement.Node{ID: goal.Self.Node, Incarnation: goal.Self.Incarnation, DataCentre: r.DataCentre, State: placement.Active, Since: time.Now().UTC()}
 	self.Addresses.Peer = goal.Self.String() // a placeholder until the node starts and registers its addresses
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.Forget(v, self, r.Moment.Cut.Version)
+		lone, err := control.ResetMembers(v, self, r.Moment.Cut.Version)
 		if err != nil {
 			return record.Mutation{}, err
 		}
@@ -269,7 +269,7 @@ func (r Restoration) adopt(store *storage.Store, states []*storage.Shard, goal f
 		return nil, err
 	}
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.Alone(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
+		lone, err := control.MakeSoleNode(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
 		notes = lone.Notes
 		return lone.Change, err
 	})
@@ -287,7 +287,7 @@ func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject
 	if err != nil {
 		return err
 	}
-	store, err := storage.Open(dir, storage.Options{FS: sealed.New(storage.MachineFS(), keys, sealed.Options{})})
+	store, err := storage.Open(dir, storage.Options{FS: sealed.New(storage.OSFS(), keys, sealed.Options{})})
 	if err != nil {
 		return err
 	}

@@ -15,13 +15,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Later configures how a restore treats the changes after its point in time. The later shards are loaded one at a time
+// LaterChanges configures how a restore treats the changes after its point in time. The later shards are loaded one at a time
 // into a scratch store and compared with the restored ones. Reading only the log would be cheaper, but the log contains
 // rejected changes, and has gaps where a shard got a new base.
-type Later struct {
+type LaterChanges struct {
 	// Sources are compared in order: first the restored cluster itself, then its successors.
 	Sources []LaterSource
-	Tables  []Compared
+	Tables  []TableComparison
 	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
 	// that it cannot read in full.
 	Omissions []string
@@ -35,28 +35,28 @@ type LaterSource struct {
 	Since time.Time
 }
 
-// Compared is a table whose later changes are counted, and optionally reapplied.
-type Compared struct {
+// TableComparison is a table whose later changes are counted, and optionally reapplied.
+type TableComparison struct {
 	Table record.Table
-	// If set, Again returns the part of a change to reapply, and must be idempotent. later is the record's later state.
+	// If set, Reapply returns the part of a change to reapply, and must be idempotent. later is the record's later state.
 	// Its version is 0 if it was deleted, which is detected only in the control group.
-	Again func(restored record.Reader, later record.Record) (record.Mutation, error)
-	// Changed and MadeAgain are set by Restore.
-	Changed, MadeAgain int
+	Reapply func(restored record.Reader, later record.Record) (record.Mutation, error)
+	// Changed and Reapplied are set by Restore.
+	Changed, Reapplied int
 }
 
-// clocksApart is a generous bound on the clock skew between leaders.
-const clocksApart = time.Hour
+// maxLeaderSkew is a generous bound on the clock skew between leaders.
+const maxLeaderSkew = time.Hour
 
 // compareLater compares every shard of every later source with the restored shards.
-func (r Restoration) compareLater(ctx context.Context, states []*storage.Shard) error {
+func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shard) error {
 	if r.Later == nil {
 		return nil
 	}
 	for _, source := range r.Later.Sources {
 		for _, s := range source.Moment.Cut.Shards {
 			err := r.compareSlots(ctx, source, s, states)
-			if archive.IsFinding(err) {
+			if archive.IsDamage(err) {
 				err = r.compareIntact(ctx, source, s, states, err)
 			}
 			if err != nil {
@@ -69,7 +69,7 @@ func (r Restoration) compareLater(ctx context.Context, states []*storage.Shard) 
 
 // compareIntact falls back to the newest point in time at which the slots of a damaged shard can be read, and records
 // what that leaves out.
-func (r Restoration) compareIntact(
+func (r RestoreOptions) compareIntact(
 	ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard, damage error,
 ) error {
 	cluster, upTo := source.Moment.Backup.Cluster, r.Moment.Cut.Time
@@ -83,14 +83,14 @@ func (r Restoration) compareIntact(
 	return err
 }
 
-func (l *Later) omit(format string, args ...any) {
+func (l *LaterChanges) omit(format string, args ...any) {
 	l.Omissions = append(l.Omissions, fmt.Sprintf(format, args...))
 }
 
 func sharesSlots(a, b archive.ShardCut) bool { return a.Low <= b.High && b.Low <= a.High }
 
 // compareSlots loads each shard of a source that has some of the slots, and compares the records in those slots.
-func (r Restoration) compareSlots(ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard) error {
+func (r RestoreOptions) compareSlots(ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard) error {
 	for _, s := range source.Moment.Cut.Shards {
 		if !sharesSlots(s, slots) {
 			continue
@@ -117,8 +117,8 @@ func (r Restoration) compareSlots(ctx context.Context, source LaterSource, slots
 }
 
 // compare compares one table of a later shard with the restored shards, whose boundaries may differ.
-func (r Restoration) compare(
-	ctx context.Context, c *Compared, later *storage.View, slots archive.ShardCut, since time.Time, states []*storage.Shard,
+func (r RestoreOptions) compare(
+	ctx context.Context, c *TableComparison, later *storage.View, slots archive.ShardCut, since time.Time, states []*storage.Shard,
 ) error {
 	cuts, old := r.Moment.Cut.Shards, since.UnixMicro()
 	records := []iter.Seq2[record.Record, error]{later.Records(c.Table, slots.Low, slots.High)}
@@ -143,21 +143,21 @@ func (r Restoration) compare(
 			if at < 0 {
 				return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
 			}
-			made, err := changeBehind(states[at], cuts[at], func(restored *storage.View) (record.Mutation, error) {
+			made, err := applyAfterCut(states[at], cuts[at], func(restored *storage.View) (record.Mutation, error) {
 				was, _, err := restored.Get(now.Key)
 				if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
 					return record.Mutation{}, err
 				}
-				if c.Changed++; c.Again == nil {
+				if c.Changed++; c.Reapply == nil {
 					return record.Mutation{}, nil
 				}
-				return c.Again(restored, now)
+				return c.Reapply(restored, now)
 			})
 			if err != nil {
 				return err
 			}
 			if made {
-				c.MadeAgain++
+				c.Reapplied++
 			}
 		}
 	}

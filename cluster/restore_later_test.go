@@ -32,7 +32,7 @@ func laterChanges(t *testing.T, location, id string, confirmed ...string) (chang
 		t.Fatal(err)
 	}
 	var names []string
-	r.Later.Tables = []Compared{{Table: record.Demographics, Again: func(_ record.Reader, later record.Record) (record.Mutation, error) {
+	r.Later.Tables = []TableComparison{{Table: record.Demographics, Reapply: func(_ record.Reader, later record.Record) (record.Mutation, error) {
 		names = append(names, strings.TrimSuffix(string(later.Body), "|york"))
 		return record.Mutation{}, nil
 	}}}
@@ -48,7 +48,7 @@ func TestLaterChangesComeFromSuccessors(t *testing.T) {
 		first, location := aloneWithPeople(t, 1), t.TempDir()
 		early := backUpChange(t, first, location, "a", "replaced")
 		restoreEarly := func() *Node {
-			return restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: early}), backsUp)
+			return restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: early}), fastBackups)
 		}
 		wanted := backUpChange(t, first, location, "a", "current")
 		trial := restoreEarly()
@@ -150,7 +150,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 
 func TestARestoredClusterReportsTheOldNodes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		old, location := startCluster(t, 1, backsUp)[0], t.TempDir()
+		old, location := startCluster(t, 1, fastBackups)[0], t.TempDir()
 		until(t, "the node knows its cluster", func() bool { return hasRegistered(old) })
 		takeBackup(t, old, backup.Job{Archive: location})
 		restored := restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{}), func(c *Config) {

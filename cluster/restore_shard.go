@@ -16,9 +16,9 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// ShardRestoration holds the parameters for restoring one data shard into the directory of a stopped node, while the
+// ShardRestoreOptions holds the parameters for restoring one data shard into the directory of a stopped node, while the
 // rest of the cluster is unchanged. As after RecoverShards, the node becomes the shard's only voter.
-type ShardRestoration struct {
+type ShardRestoreOptions struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
 	Shard   ShardID
@@ -34,13 +34,13 @@ type ShardRestoration struct {
 // RestoreShard restores one shard. It rejects a shard that still has its majority, and a point in time before the
 // shard's last split or merge. It copies the store first, as Recover does. If it is interrupted, it can be called
 // again; a node that starts in between erases the partial shard.
-func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
+func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 	store, err := folder.OpenStopped(r.Dir, r.Keys)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	remains, err := remainsIn(store)
+	remains, err := inspectStore(store)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
 	}
 	era = max(era, remains.nextEra())
 	log, has := store.Log(0), holdings{}
-	note := func(what how) error {
+	note := func(what holdingState) error {
 		has[r.Shard] = holding{How: what, Move: has[r.Shard].Move}
 		raw, err := json.Marshal(has)
 		return errors.Join(err, log.SetStable(holdingsNote, raw))
@@ -76,16 +76,16 @@ func RestoreShard(ctx context.Context, r ShardRestoration) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := foundOn(store, state, remains.Identity, era); err != nil {
+	if err := startEra(store, state, remains.Identity, era); err != nil {
 		return err
 	}
 	return note(added)
 }
 
 // check validates the request, and returns the shard's chain and cut.
-func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remains Remains) (chain archive.Contents, cut archive.ShardCut, err error) {
+func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, remains SurvivingState) (chain archive.Contents, cut archive.ShardCut, err error) {
 	log := store.Log(0)
-	if by, err := log.Stable(control.BarredNote); err != nil || len(by) > 0 {
+	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
 		return chain, cut, errors.Join(err, ErrRemoved)
 	}
 	if r.Shard == 0 || remains.Shards[0].Missing {
@@ -94,7 +94,7 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 	if remains.Cluster != r.Moment.Backup.Cluster {
 		return chain, cut, fmt.Errorf("the backup is from cluster %s, but the directory belongs to another", r.Moment.Backup.Cluster)
 	}
-	known, err := controlIn(log, store.Opened(0))
+	known, err := controlIn(log, store.LookupShard(0))
 	if err != nil {
 		return chain, cut, err
 	}
@@ -130,17 +130,17 @@ func (r ShardRestoration) check(ctx context.Context, store *storage.Store, remai
 	if err != nil {
 		return chain, cut, err
 	}
-	if base := chains[0].Manifest; base.Generation != now.Generation || base.Into != 0 {
+	if base := chains[0].Manifest; base.Generation != now.Generation || base.MergeTarget != 0 {
 		return chain, cut, otherSlots
 	}
 	return chains[0], r.Moment.Cut.Shards[at], nil
 }
 
-// foundOn starts an era on a restored state, with self as the only voter.
-func foundOn(store *storage.Store, state *storage.Shard, self folder.Identity, era uint64) error {
+// startEra starts an era on a restored state, with self as the only voter.
+func startEra(store *storage.Store, state *storage.Shard, self folder.Identity, era uint64) error {
 	id := uint32(state.ID())
 	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}
-	if err := consensus.FoundOnState(group, era<<eraBits); err != nil {
+	if err := consensus.BootstrapFromState(group, era<<eraBits); err != nil {
 		return fmt.Errorf("shard %d: %w", id, err)
 	}
 	return nil

@@ -17,7 +17,7 @@ func TestRestoreShard(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 40
 		location := t.TempDir()
-		nodes := startCluster(t, 3, compactOften, backsUp, func(c *Config) { c.Voters = 1 })
+		nodes := startCluster(t, 3, compactOften, fastBackups, func(c *Config) { c.Voters = 1 })
 		populate(t, nodes[0], people)
 		settle(t, nodes[0])
 		takeBackup(t, nodes[0], backup.Job{Archive: location})
@@ -49,7 +49,7 @@ func TestRestoreShard(t *testing.T) {
 		moment := restorationOf(t, a, archive.Choice{}).Moment
 		restore := func(id ShardID, m archive.Moment, refusal string) {
 			t.Helper()
-			err := RestoreShard(t.Context(), ShardRestoration{Archive: a, Moment: m, Shard: id, Dir: host.config.Dir})
+			err := RestoreShard(t.Context(), ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: host.config.Dir})
 			if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 				t.Fatalf("shard %d: %v, want %q", id, err, refusal)
 			}
@@ -76,7 +76,7 @@ func TestRestoreShard(t *testing.T) {
 		host = mustResume(t, host, witness)
 		ready(t, host)
 		settle(t, witness)
-		everyone(t, []*Node{witness, host}, people)
+		checkAllPatients(t, []*Node{witness, host}, people)
 		if body, _ := get(t, host, later, Freshness{}); body != "kept|york" {
 			t.Errorf("another shard has %q", body)
 		}

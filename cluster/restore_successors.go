@@ -20,15 +20,15 @@ import (
 //
 // A descendant that ran alongside its ancestor is probably a test copy, whose passwords and revocations must not reach
 // production. It is listed as an omission, unless its id is among the confirmed successors.
-func FindLater(ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string) (*Later, error) {
-	later, end := &Later{}, m.Cut.Time
+func FindLater(ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string) (*LaterChanges, error) {
+	later, end := &LaterChanges{}, m.Cut.Time
 	if !isNewest {
 		newest, err := later.newestOf(ctx, a, m.Backup.Cluster)
 		if err != nil {
 			return nil, err
 		}
 		if newest.Cut.Time.After(end) {
-			later.Sources, end = []LaterSource{{newest, end.Add(-clocksApart)}}, newest.Cut.Time
+			later.Sources, end = []LaterSource{{newest, end.Add(-maxLeaderSkew)}}, newest.Cut.Time
 		}
 	}
 	candidates, err := later.candidates(ctx, a, m, confirmed)
@@ -67,7 +67,7 @@ const forkTolerance = 5 * time.Minute
 
 // candidates returns the oldest backup of each cluster that may descend from m's, in order of time. Every restore and
 // recovery starts a later era, which rules out most other clusters without reading their data.
-func (l *Later) candidates(ctx context.Context, a *archive.Archive, m archive.Moment, confirmed []string) (oldest []archive.Backup, _ error) {
+func (l *LaterChanges) candidates(ctx context.Context, a *archive.Archive, m archive.Moment, confirmed []string) (oldest []archive.Backup, _ error) {
 	backups, unreadable, err := a.Backups(ctx)
 	if err != nil {
 		return nil, err
@@ -96,9 +96,9 @@ func (l *Later) candidates(ctx context.Context, a *archive.Archive, m archive.Mo
 
 // newestOf returns a cluster's newest point in time. If the object that describes it is damaged, it records an omission
 // and returns the newest one whose description is readable.
-func (l *Later) newestOf(ctx context.Context, a *archive.Archive, cluster string) (archive.Moment, error) {
+func (l *LaterChanges) newestOf(ctx context.Context, a *archive.Archive, cluster string) (archive.Moment, error) {
 	m, err := a.Find(ctx, archive.Choice{Cluster: cluster})
-	if damage := err; archive.IsFinding(damage) {
+	if damage := err; archive.IsDamage(damage) {
 		m, _, err = a.Cluster(cluster).NewestIntact(ctx, time.Time{}, func(archive.ShardCut) bool { return false })
 		l.omit("cluster %s after %s, which cannot be read: %v", cluster, archive.Stamp(m.Cut.Time), damage)
 	}

@@ -16,7 +16,7 @@ import (
 func narrowProfile() *index.Profile {
 	profile := testProfile()
 	profile.Terms = append(profile.Terms, index.Term{Field: fieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
-	profile.Made = shard.VersionNarrows
+	profile.DocumentVersion = shard.VersionNarrows
 	return profile
 }
 
@@ -44,7 +44,7 @@ func inTown(name, town string) *index.Query {
 		Any:    [][]index.Criterion{{is(fieldName, name)}},
 		Narrow: [][]index.Criterion{{is(fieldName, name), is(fieldTown, town)}},
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Of: d.First(fieldSelf), Score: 1}, d.First(fieldTown) == town
+			return index.Match{Subject: d.First(fieldSelf), Score: 1}, d.First(fieldTown) == town
 		},
 	}
 }
@@ -55,22 +55,22 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = shard.WideFrom + 100
 		config := testConfig(t.TempDir())
-		config.knows = shard.VersionCompressed
+		config.maxVersion = shard.VersionCompressed
 		n := startNode(t, config)
-		asks := make([]Ask, people)
+		asks := make([]BatchTxn, people)
 		for i := range asks {
 			subject, name := record.Subject(fmt.Sprint("s", i)), "smith"
 			if i%100 == 0 {
 				name = "ann"
 			}
-			asks[i] = Ask{Subject: subject, Rule: put(subject, name, fmt.Sprint("town", i))}
+			asks[i] = BatchTxn{Subject: subject, Rule: put(subject, name, fmt.Sprint("town", i))}
 		}
-		for _, answer := range n.DecideAll(t.Context(), asks) {
+		for _, answer := range n.UpdateAll(t.Context(), asks) {
 			if answer.Err != nil {
 				t.Fatal(answer.Err)
 			}
 		}
-		if err := n.Indexer.Settle(t.Context()); err != nil { // otherwise the new version would index them from the queue
+		if err := n.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
 		closeNode(t, n)
@@ -92,11 +92,11 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 		found("beside an older build", "ANN", "town100", 0, false)
 		closeNode(t, n)
 
-		config.knows = shard.VersionNewest
+		config.maxVersion = shard.VersionNewest
 		n = startNode(t, config)
 		defer closeNode(t, n)
 		until(t, "all search records are made again", func() bool {
-			return shard.AreAll([]*shard.Replica{n.Shards()[1].Held.Load(), n.Shards()[len(n.Shards())-1].Held.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsMade(t.Context()) })
+			return shard.AreAll([]*shard.Replica{n.Shards()[1].Local.Load(), n.Shards()[len(n.Shards())-1].Local.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(t.Context()) })
 		})
 		found("made again", "smith", "town7", 1, true)
 		found("made again", "smith", "nowhere", 0, true)

@@ -13,10 +13,10 @@ import (
 )
 
 // Postings that a pattern such as sm*q rules out still count towards a search's work limit.
-func TestPostingsThatFitNobodyEndASearch(t *testing.T) {
+func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		profile := &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
-			{Number: 1, Parts: []index.Part{{Field: fieldName, First: 2}, {Field: fieldName}}, Covers: true}}}
+			{Number: 1, Parts: []index.Part{{Field: fieldName, PrefixLen: 2}, {Field: fieldName}}, Covers: true}}}
 		config := testConfig(t.TempDir())
 		config.Shards, config.Profiles = 1, map[record.Table]*index.Profile{record.Demographics: profile}
 		n := startNode(t, config)
@@ -56,14 +56,14 @@ func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startNode(t, testConfig(t.TempDir()))
 		made := decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
-		found := shard.Found{Position: made.Position}
+		found := shard.SearchResult{Position: made.Position}
 		ahead := made.Position.Of(n.ShardOf("a").ID)
 		ahead.Index += 1000
-		if _, err := n.ViewFound(t.Context(), shard.Found{Position: Position{}.With(ahead)}, "a"); !errors.Is(err, ErrBadPosition) {
+		if _, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: Position{}.With(ahead)}, "a"); !errors.Is(err, ErrBadPosition) {
 			t.Errorf("at a position that the replica has not reached: %v", err)
 		}
 		closeNode(t, n)
-		if _, err := n.ViewFound(t.Context(), found, "a"); !errors.Is(err, ErrClosed) {
+		if _, err := n.ViewAtSearch(t.Context(), found, "a"); !errors.Is(err, ErrClosed) {
 			t.Errorf("at a closed node: %v", err)
 		}
 	})

@@ -57,7 +57,7 @@ func beginSplit(t testing.TB, n *Node, id placement.ShardID) (planned placement.
 func beginResize(t testing.TB, n *Node, try func(now placement.Placement) error) {
 	t.Helper()
 	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
-	whenLed(t, func() error {
+	retryUntilLeader(t, func() error {
 		if err := n.AwaitControl(t.Context()); err != nil {
 			return err
 		}
@@ -78,24 +78,24 @@ func awaitSplit(t testing.TB, n *Node, planned placement.Split) {
 	})
 }
 
-// swept waits until every replica has removed the postings and documents of slots that it no longer owns, and checks
+// awaitSplitCleanup waits until every replica has removed the postings and documents of slots that it no longer owns, and checks
 // the nodes' consistency.
-func swept(t testing.TB, nodes ...*Node) {
+func awaitSplitCleanup(t testing.TB, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
 		ready(t, n)
 		until(t, n.identity.Node+" has removed what its shards gave away", func() bool {
 			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-				r := s.Held.Load()
+				r := s.Local.Load()
 				if r == nil {
 					return false
 				}
 				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a snapshot may briefly be ahead of the log
-				return copied || r.State.Bounds().Sorting() || !r.Searchable.Load()
+				return copied || r.State.Bounds().MigratingKeys() || !r.Searchable.Load()
 			})
 		})
 		ready(t, n)
-		report, err := n.Check(t.Context(), CheckOptions{Found: func(f string) { t.Error(n.identity.Node, f) }})
+		report, err := n.Check(t.Context(), CheckOptions{OnFinding: func(f string) { t.Error(n.identity.Node, f) }})
 		if err != nil || report.Indexed > report.Records {
 			t.Errorf("%s: %+v, %v", n.identity.Node, report, err)
 		}
@@ -120,7 +120,7 @@ func trafficSubject(i int) record.Subject { return record.Subject(fmt.Sprint("p"
 func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 	c := &traffic{t: t, nodes: nodes}
 	for i := range trafficPeople {
-		tell(t, nodes()[0], trafficSubject(i), "1", "m"+fmt.Sprint(i%3))
+		emit(t, nodes()[0], trafficSubject(i), "1", "m"+fmt.Sprint(i%3))
 		c.versions[i].Store(1)
 	}
 	for client := range trafficClients {
@@ -166,10 +166,10 @@ func (c *traffic) round(i int) {
 	ctx, subject, next := c.t.Context(), trafficSubject(i), c.versions[i].Load()+1
 	var id record.RequestID
 	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
-	var written Decided
+	var written TxnResult
 	c.do("write", func(n *Node) (err error) {
-		written, err = n.Decide(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
-			m, err := telling(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
+		written, err = n.Update(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
+			m, err := emitRule(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
 			m.Request = id
 			return m, err
 		})
@@ -205,7 +205,7 @@ func (c *traffic) round(i int) {
 		if len(found.Matches) != trafficPeople {
 			c.t.Errorf("%s finds %d of %d by %s", n.identity.Node, len(found.Matches), trafficPeople, q.Args)
 		}
-		return n.ViewFound(ctx, found, trafficSubject(other))
+		return n.ViewAtSearch(ctx, found, trafficSubject(other))
 	})
 }
 
@@ -254,7 +254,7 @@ func TestSplitOfALoneNode(t *testing.T) {
 	newPost().config(&config)
 	n := startNode(t, config)
 	t.Cleanup(func() { closeNode(t, n) })
-	remembered := func(subject record.Subject) shard.Rule {
+	remembered := func(subject record.Subject) shard.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
 		}
@@ -270,7 +270,7 @@ func TestSplitOfALoneNode(t *testing.T) {
 	split(t, n, 1, 2)
 	clients.goOn()
 	clients.verify()
-	swept(t, n)
+	awaitSplitCleanup(t, n)
 	closeNode(t, n)
 
 	n = startNode(t, config)
@@ -290,7 +290,7 @@ func TestSplitOfALoneNode(t *testing.T) {
 			t.Error("a request from before the splits is not remembered")
 		}
 	}
-	never := Position{}.With(Place{Shard: n.Shard("a0"), Generation: 3, Index: 1})
+	never := Position{}.With(LogPosition{Shard: n.Shard("a0"), Generation: 3, Index: 1})
 	if _, err := n.View(t.Context(), "a0", Freshness{Level: Positioned, Position: never}); !errors.Is(err, ErrBadPosition) {
 		t.Errorf("a position of a generation that there never was: %v", err)
 	}
@@ -303,12 +303,12 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		n, p := postNode(t, oneShard)
 		mailboxes := make([]string, 2) // one with its queue in each half
 		for i := 0; slices.Contains(mailboxes, ""); i++ {
-			mailboxes[jobs.TargetKey(n.Numbered(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
+			mailboxes[jobs.TargetKey(n.ShardByID(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
 		}
 		const people = 12
 		tellAll := func(text string) {
 			for i := range people {
-				tell(t, n, trafficSubject(i), text, mailboxes...)
+				emit(t, n, trafficSubject(i), text, mailboxes...)
 			}
 		}
 		shut := func(closed bool) {
@@ -359,12 +359,12 @@ func TestSplitOfThreeNodes(t *testing.T) {
 			clients.goOn()
 			split(t, nodes[2], 1, 2)
 			clients.goOn()
-			whenLed(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
-			whenLed(t, func() error { return nodes[0].SetReplicas(t.Context(), 4, false) })
+			retryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
+			retryUntilLeader(t, func() error { return nodes[0].SetReplicas(t.Context(), 4, false) })
 			until(t, "the fourth node has all shards", func() bool { return len(holds(nodes[3])) == 4 })
 			settle(t, nodes[0])
 			clients.verify()
-			swept(t, nodes...)
+			awaitSplitCleanup(t, nodes...)
 			compareAll(t, nodes[3])
 		})
 	}
@@ -388,9 +388,9 @@ func TestSplitWhileANodeIsAway(t *testing.T) {
 			populate(t, nodes[0], people)
 			config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
 			nodes[2] = follow(t, nodes[0], config)
-			everyone(t, nodes, people)
+			checkAllPatients(t, nodes, people)
 			until(t, "it has all shards", func() bool { return len(holds(nodes[2])) == 3 })
-			swept(t, nodes...)
+			awaitSplitCleanup(t, nodes...)
 			compareAll(t, nodes[2])
 			for _, n := range nodes {
 				closeNode(t, n)
@@ -402,7 +402,7 @@ func TestSplitWhileANodeIsAway(t *testing.T) {
 			alone := startNode(t, config)
 			defer closeNode(t, alone)
 			split(t, alone, 3)
-			everyone(t, []*Node{alone}, people)
+			checkAllPatients(t, []*Node{alone}, people)
 		})
 	}
 }
@@ -425,16 +425,16 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
 		}
 		populate(t, n, people)
-		parent := n.Numbered(1).Held.Load()
+		parent := n.ShardByID(1).Local.Load()
 		parent.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
-		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		crash("copied")
 		n.holder.mu.Lock() // keep the new shard from opening
 		parent.Searchable.Store(true)
-		until(t, "the split is visible", func() bool { return n.Numbered(2) != nil })
+		until(t, "the split is visible", func() bool { return n.ShardByID(2) != nil })
 		crash("split")
-		born, err := n.Store.Replica(2, n.Numbered(2).Claim().Bounds())
+		born, err := n.Store.Replica(2, n.ShardByID(2).Claim().Bounds())
 		if err == nil {
 			err = shard.SeedLog(n.Store, born)
 		}
@@ -454,8 +454,8 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 			n := startNode(t, config)
 			awaitSplit(t, n, planned)
 			ready(t, n)
-			everyone(t, []*Node{n}, people)
-			swept(t, n)
+			checkAllPatients(t, []*Node{n}, people)
+			awaitSplitCleanup(t, n)
 			closeNode(t, n)
 		}
 	})
@@ -469,12 +469,12 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		n, job := aloneWithPeople(t, people), backup.Job{Archive: t.TempDir()}
 		a := openArchive(t, job.Archive, nil)
 		takeBackup(t, n, job)
-		parent := n.Numbered(1).Held.Load()
+		parent := n.ShardByID(1).Local.Load()
 		parent.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
-		until(t, "the keys are copied", func() bool { return parent.State.Bounds().Next != 0 && !parent.State.Bounds().Sorting() })
+		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		during := takeBackup(t, n, job)
-		whenLed(t, func() error {
+		retryUntilLeader(t, func() error {
 			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
 		parent.Searchable.Store(true)
@@ -486,20 +486,20 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		for _, want := range []archive.Choice{{Backup: during.ID}, {}} {
 			restored := restoreAlone(t, restorationOf(t, a, want))
 			awaitSplit(t, restored, planned)
-			everyone(t, []*Node{restored}, people)
-			swept(t, restored)
-			if !slices.Equal(restored.Claims(), n.Claims()) || restored.Formed().Shards != 2 {
-				t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.Formed().Shards)
+			checkAllPatients(t, []*Node{restored}, people)
+			awaitSplitCleanup(t, restored)
+			if !slices.Equal(restored.Claims(), n.Claims()) || restored.BootstrapInfo().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.BootstrapInfo().Shards)
 			}
 		}
 	})
 }
 
-func TestWhatOperatorsAreRefused(t *testing.T) {
+func TestInvalidOperatorRequests(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 2, oneShard, func(c *Config) {
 			if c.Voters = 2; c.NodeID == "n2" {
-				c.knows = shard.VersionSplits - 1
+				c.maxVersion = shard.VersionSplits - 1
 			}
 		})
 		n := nodes[0]
@@ -521,7 +521,7 @@ func TestWhatOperatorsAreRefused(t *testing.T) {
 				t.Errorf("%v, want %q", err, want)
 			}
 		}
-		whenLed(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
+		retryUntilLeader(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
 		until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
 	})
 }
@@ -531,7 +531,7 @@ func TestComparingRightAfterASplit(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := startCluster(t, 1, func(c *Config) { c.Shards, c.Voters = 1, 1 })[0]
 		planned := beginSplit(t, n, 1)
-		until(t, "the shard is made", func() bool { return n.Numbered(ShardID(planned.New)) != nil })
+		until(t, "the shard is made", func() bool { return n.ShardByID(ShardID(planned.New)) != nil })
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if c.Err != nil {
 				t.Errorf("shard %d: %v", c.Shard, c.Err)
@@ -555,12 +555,12 @@ func TestSplitPartsAMutation(t *testing.T) {
 		for i := 0; halves[0] == "" || halves[1] == ""; i++ {
 			halves[trafficSubject(i).Slot()/(record.Slots/2)] = trafficSubject(i)
 		}
-		tell(t, n, halves[0], "1", "m")
-		if !n.Together(halves[0], halves[1]) {
+		emit(t, n, halves[0], "1", "m")
+		if !n.SameShard(halves[0], halves[1]) {
 			t.Fatal("two subjects of the only shard are not together")
 		}
 		apart, once := errors.New("apart"), sync.OnceFunc(func() { split(t, n, 1) })
-		_, err := n.Decide(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
+		_, err := n.Update(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
 			if !r.(*View).Covers(halves[1]) {
 				return m, apart
 			}
@@ -570,7 +570,7 @@ func TestSplitPartsAMutation(t *testing.T) {
 			}
 			return m, nil
 		})
-		if !errors.Is(err, apart) || n.Shard(halves[0]) == n.Shard(halves[1]) || n.Together(halves[0], halves[1]) {
+		if !errors.Is(err, apart) || n.Shard(halves[0]) == n.Shard(halves[1]) || n.SameShard(halves[0], halves[1]) {
 			t.Errorf("the decision came to %v in shard %d, beside %d", err, n.Shard(halves[0]), n.Shard(halves[1]))
 		}
 	})

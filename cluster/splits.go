@@ -17,8 +17,8 @@ import (
 // which creates the new shard's state. If that replica instead received a snapshot from after the split, or left the
 // node, the node opens an empty replica that has never voted, and the leader fills it.
 
-// holdLoop opens shards created by splits and erases shards absorbed by merges, until ctx is done.
-func (h *holder) holdLoop(ctx context.Context, split, placed <-chan struct{}) {
+// resizeLoop opens shards created by splits and erases shards absorbed by merges, until ctx is done.
+func (h *holder) resizeLoop(ctx context.Context, split, placed <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if h.Claims() != nil {
@@ -46,10 +46,10 @@ func (h *holder) holdNewShards(ctx context.Context) error {
 		return err
 	}
 	// Confirm that the placement is current. A stale one may list a replica that the node has since erased.
-	proving, cancel := context.WithTimeout(ctx, shard.LeaderPatience)
+	proving, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
 	defer cancel()
 	if h.AwaitControl(proving) != nil {
-		return nil // holdLoop will retry
+		return nil // resizeLoop will retry
 	}
 	_, err = h.openNewShards(ctx, true)
 	return err
@@ -68,7 +68,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 	for _, s := range h.Shards()[1:] {
 		claim := s.Claim()
 		// A replica that still owns the slots may apply the split at any time, so check this before Store.Has.
-		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.Store.Unclaimed(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 			continue
 		}
 		named := func(r placement.Replica) bool { return r.Server == self }
@@ -83,7 +83,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 			}
 		case !slices.ContainsFunc(h.Places.Replicas(s.ID), named):
 		case proved:
-			if _, err := h.beginAnew(ctx, s, holding{How: added}); err != nil {
+			if _, err := h.resetReplica(ctx, s, holding{How: added}); err != nil {
 				return false, err
 			}
 		default:
@@ -98,7 +98,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 func (h *holder) inherit(s *shard.Shard) error {
 	var parent *shard.Replica
 	for _, other := range h.Shards() {
-		if r := other.Held.Load(); r != nil && ShardID(r.State.Bounds().Gave) == s.ID {
+		if r := other.Local.Load(); r != nil && ShardID(r.State.Bounds().SplitChild) == s.ID {
 			parent = r
 		}
 	}
@@ -108,18 +108,18 @@ func (h *holder) inherit(s *shard.Shard) error {
 	}
 	if err = shard.SeedLog(h.Store, r.State); err == nil {
 		faultpoint.Reach(h.Ctx, faultpoint.SplitOpening)
-		err = h.noteHolding(s.ID, holding{How: added})
+		err = h.saveHolding(s.ID, holding{How: added})
 	}
 	if err == nil {
-		s.Held.Store(r)
+		s.Local.Store(r)
 		err = r.Join(nil)
 	}
 	if err != nil {
-		s.Held.Store(nil)
+		s.Local.Store(nil)
 		return errors.Join(err, r.Close())
 	}
 	if parent != nil && parent.Established() {
-		h.Run(shard.Splitter{Replica: r}.Stand)
+		h.Run(shard.Splitter{Replica: r}.Campaign)
 	}
 	return nil
 }

@@ -46,18 +46,18 @@ func heldNode(t *testing.T) (*Node, holdAt, func()) {
 	release := func() { once.Do(func() { close(h.release) }) }
 	t.Cleanup(func() { release(); _ = n.Close() })
 	for _, s := range n.Shards() { // wait until every group is in the window
-		until(t, "established", func() bool { return s.Held.Load().Established() })
+		until(t, "established", func() bool { return s.Local.Load().Established() })
 	}
 	return n, h, release
 }
 
 // A transaction may read between the start of a term and the advance of the visible index. The new term must not
 // confirm that read, because its view is stale.
-func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
+func TestReadOnlyTransactionInNewTerm(t *testing.T) {
 	t.Parallel()
 	n, _, release := heldNode(t)
 	seen := false
-	_, err := n.Decide(t.Context(), "s1", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := n.Update(t.Context(), "s1", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		_, seen, _ = v.Get(person("s1"))
 		release()
 		return record.Mutation{}, nil // a read-only result, such as "not found"
@@ -75,9 +75,9 @@ func TestARefusalOfANewTermSeesWhatWasAcknowledged(t *testing.T) {
 func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	t.Parallel()
 	n, _, _ := heldNode(t)
-	r := n.Shards()[1].Held.Load()
+	r := n.Shards()[1].Local.Load()
 	_, marker, _ := r.Tenure()
-	if s := r.Show("n2@x", 0, false); s.Verdict == shard.VerdictDone && s.Visible < marker {
+	if s := r.ReportVisible("n2@x", 0, false); s.Verdict == shard.StatusOK && s.Visible < marker {
 		t.Errorf("says that it shows %d of term %d, whose marker is %d", s.Visible, s.Term, marker)
 	}
 }

@@ -170,7 +170,7 @@ func TestThreeNodesLoseNoUpdate(t *testing.T) {
 }
 
 // Start returns on cancellation while it waits for peers, and releases the data directory.
-func TestStartEndsWithItsContextWhenNobodyComes(t *testing.T) {
+func TestStartIsCancelledWithoutPeers(t *testing.T) {
 	config := testConfig(t.TempDir())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -43,31 +43,31 @@ func client(ctx context.Context, id byte, flags trace.TraceFlags) context.Contex
 	}))
 }
 
-// took is a recorded span and its node.
-type took struct {
+// recordedSpan is a recorded span and its node.
+type recordedSpan struct {
 	node string
 	tracetest.SpanStub
 }
 
 // of drains the recorded spans and returns those of one trace. Spans of a hedged request may arrive later.
-func (c *tracedNodes) of(id byte) []took {
-	return slices.DeleteFunc(c.taken(), func(s took) bool { return s.SpanContext.TraceID() != trace.TraceID{id} })
+func (c *tracedNodes) of(id byte) []recordedSpan {
+	return slices.DeleteFunc(c.taken(), func(s recordedSpan) bool { return s.SpanContext.TraceID() != trace.TraceID{id} })
 }
 
 // taken drains the recorded spans and returns them in start order.
-func (c *tracedNodes) taken() (all []took) {
+func (c *tracedNodes) taken() (all []recordedSpan) {
 	for node, spans := range c.spans {
 		for _, s := range spans.GetSpans() {
-			all = append(all, took{node, s})
+			all = append(all, recordedSpan{node, s})
 		}
 		spans.Reset()
 	}
-	slices.SortFunc(all, func(a, b took) int { return a.StartTime.Compare(b.StartTime) })
+	slices.SortFunc(all, func(a, b recordedSpan) int { return a.StartTime.Compare(b.StartTime) })
 	return all
 }
 
 // attribute returns the value of a span attribute.
-func (s took) attribute(key string) string {
+func (s recordedSpan) attribute(key string) string {
 	for _, a := range s.Attributes {
 		if string(a.Key) == key {
 			return a.Value.String()
@@ -77,7 +77,7 @@ func (s took) attribute(key string) string {
 }
 
 // tree formats the descendants of the client span as an indented tree, with their nodes and peer requests.
-func tree(t *testing.T, all []took) string {
+func tree(t *testing.T, all []recordedSpan) string {
 	t.Helper()
 	var text strings.Builder
 	shown := 0
@@ -123,7 +123,7 @@ func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holde
 			return false
 		}
 		s := leader.ShardOf(subject)
-		s.Held.Load().Origins.Count(leader.config.DataCentre, 1000, leader.config.Clock.Now())
+		s.Local.Load().Origins.Count(leader.config.DataCentre, 1000, leader.config.Clock.Now())
 		return leader.Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.config.NodeID
 	})
 	return subject, leader, holder, outside
@@ -136,10 +136,10 @@ func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *
 		leader, holder, outside = nil, nil, nil
 		for _, n := range c.nodes {
 			switch s := n.ShardOf(subject); {
-			case s.Held.Load() == nil:
+			case s.Local.Load() == nil:
 				outside = n
 			case s.Serving() == nil:
-			case s.Held.Load().Established():
+			case s.Local.Load().Established():
 				leader = n
 			default:
 				holder = n
@@ -167,7 +167,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 			t.Errorf("%d spans of what nobody traces, the first %s", len(all), all[0].Name)
 		}
 		ctx := client(t.Context(), 0xc1, trace.FlagsSampled)
-		var all []took
+		var all []recordedSpan
 		// happens calls do and checks its trace. In want, L is the leader, H the follower, and O the node without a
 		// replica.
 		happens := func(what, want string, do func() error) {
@@ -175,12 +175,12 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 			if err := do(); err != nil {
 				t.Fatal(what, err)
 			}
-			var spans []took
+			var spans []recordedSpan
 			until(t, "the spans of "+what, func() bool { // a remote span may end after the response
 				spans = append(spans, c.taken()...)
 				return len(spans) >= strings.Count(want, "\n")
 			})
-			slices.SortFunc(spans, func(a, b took) int { return a.StartTime.Compare(b.StartTime) })
+			slices.SortFunc(spans, func(a, b recordedSpan) int { return a.StartTime.Compare(b.StartTime) })
 			all = append(all, spans...)
 			got := tree(t, spans)
 			for role, n := range map[string]*Node{"L": leader, "H": holder, "O": outside} {
@@ -197,7 +197,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
     L answer propose H
       L propose
 `, func() error {
-			_, err := holder.Decide(ctx, subject, record.RequestID{}, put(subject, "secretname", "york"))
+			_, err := holder.Update(ctx, subject, record.RequestID{}, put(subject, "secretname", "york"))
 			return err
 		})
 		happens("one that another gets before", `H decide
@@ -216,7 +216,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
       L propose
 `, func() error {
 			first := true
-			_, err := holder.Decide(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			_, err := holder.Update(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				m, err := put(subject, "secretname", "hull")(v)
 				if first {
 					first = false
@@ -231,7 +231,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
   L proof
 `, func() error {
 			refused := errors.New("secretname is refused")
-			_, err := leader.Decide(ctx, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+			_, err := leader.Update(ctx, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{}, refused
 			})
 			if !errors.Is(err, refused) {
@@ -245,7 +245,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 			if text := fmt.Sprintf("%+v", s); strings.Contains(text, "secret") {
 				t.Errorf("a person is in a span: %s", text)
 			}
-			if s.Name == shard.HopPropose && (s.attribute("vertebra.sync_ms") == "" || s.attribute("vertebra.quorum_ms") == "" || s.attribute("vertebra.shard") == "") {
+			if s.Name == shard.SpanPropose && (s.attribute("vertebra.sync_ms") == "" || s.attribute("vertebra.quorum_ms") == "" || s.attribute("vertebra.shard") == "") {
 				t.Errorf("a proposal does not say what it waited for: %v", s.Attributes)
 			}
 		}
@@ -267,7 +267,7 @@ func look(ctx context.Context, n *Node, subject record.Subject) error {
 }
 
 // readsOutside reads and searches on a node without a replica, and checks that some other node serves the requests.
-func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subject) (all []took) {
+func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subject) (all []recordedSpan) {
 	t.Helper()
 	id := byte(0xd0)
 	for what, do := range map[string]func(context.Context) error{
@@ -284,12 +284,12 @@ func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subjec
 		if err := do(client(t.Context(), id, trace.FlagsSampled)); err != nil {
 			t.Fatal(what, err)
 		}
-		var spans []took
+		var spans []recordedSpan
 		until(t, "the answer to "+what, func() bool {
 			spans = append(spans, c.of(id)...)
-			return slices.ContainsFunc(spans, func(s took) bool { return s.Name == shard.HopAnswer }) && hang(spans)
+			return slices.ContainsFunc(spans, func(s recordedSpan) bool { return s.Name == shard.SpanRPCServer }) && spansConnected(spans)
 		})
-		slices.SortFunc(spans, func(a, b took) int { return a.StartTime.Compare(b.StartTime) })
+		slices.SortFunc(spans, func(a, b recordedSpan) int { return a.StartTime.Compare(b.StartTime) })
 		self := at.config.NodeID
 		if got := tree(t, spans); !strings.HasPrefix(got, self+" "+what+"\n") || !strings.Contains(got, "\n  "+self+" peer "+what+" ") || !strings.Contains(got, " answer "+what+" dc-"+self) {
 			t.Errorf("%s outside:\n%s", what, got)
@@ -299,10 +299,10 @@ func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subjec
 	return all
 }
 
-// hang reports whether every span's parent is the client span or another of the spans.
-func hang(spans []took) bool {
+// spansConnected reports whether every span's parent is the client span or another of the spans.
+func spansConnected(spans []recordedSpan) bool {
 	for _, s := range spans {
-		in := func(other took) bool { return other.SpanContext.SpanID() == s.Parent.SpanID() }
+		in := func(other recordedSpan) bool { return other.SpanContext.SpanID() == s.Parent.SpanID() }
 		if s.Parent.SpanID() != (trace.SpanID{0xc1}) && !slices.ContainsFunc(spans, in) {
 			return false
 		}
@@ -354,7 +354,7 @@ func TestTracingThatIsOffAllocatesNothing(t *testing.T) {
 	} {
 		s := &shard.Shard{Host: &shard.Host{Tracer: test.tracer}}
 		made := testing.AllocsPerRun(100, func() {
-			ctx, hop := s.Hop(test.ctx, shard.HopView)
+			ctx, hop := s.StartSpan(test.ctx, shard.SpanView)
 			hop.Stages(nil)
 			hop.End(ErrStale)
 			if ctx != test.ctx || hop.On() {

@@ -72,7 +72,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		asking := make(chan struct{})
 		go func() {
 			defer close(asking)
-			(&shard.Decision{Shard: asks, Subject: "s"}).TakeTurn(client)
+			(&shard.Txn{Shard: asks, Subject: "s"}).TakeTurn(client)
 		}()
 		until(t, "the turn is waited for", func() bool {
 			return line.Waiting("s") == 1
@@ -102,13 +102,13 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 
 // Staleness must not decrease when the wall clock is set back. It must increase during a suspend, which only the wall
 // clock shows.
-func TestAnAgeIsOfTheClockThatShowsMore(t *testing.T) {
+func TestStalenessUsesBothClocks(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		for by, want := range map[time.Duration]time.Duration{0: time.Minute, -time.Hour: time.Minute, time.Hour: time.Hour + time.Minute} {
 			clock := simnet.NewClock()
 			asked := clock.Now()
 			r := &shard.Replica{Clock: &shard.ClusterClock{Base: clock}, Host: &shard.Host{Started: asked.Add(-time.Minute)}}
-			r.Freshened(asked)
+			r.MarkFresh(asked)
 			pause(t, time.Minute)
 			clock.Shift(by)
 			if age, known := r.Age(); !known || age != want {

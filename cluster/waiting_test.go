@@ -20,7 +20,7 @@ func (c hastyClock) After(d time.Duration) <-chan time.Time {
 }
 
 // A node that cannot find its cluster reports why.
-func TestStartSaysWhatItWaitsFor(t *testing.T) {
+func TestStartReportsWaitReason(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		join   string

@@ -14,7 +14,7 @@ func TestWatchdogTellsBusyCoresFromASlowDisk(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		coreWait, took time.Duration
-		want           shard.Cause
+		want           shard.QuarantineCause
 	}{
 		{"slow disk", 100 * time.Microsecond, 300 * time.Millisecond, shard.SlowAppend},
 		{"busy cores", 30 * time.Millisecond, 300 * time.Millisecond, ""},
@@ -28,9 +28,9 @@ func TestWatchdogTellsBusyCoresFromASlowDisk(t *testing.T) {
 				n.NoteCoreWait(test.coreWait)
 				began := n.watch.Starts(&appending)
 				time.Sleep(test.took)
-				n.watch.Ends(&appending, began, func(p *shard.Pacer) *shard.Latencies { return &p.Appends })
+				n.watch.Ends(&appending, began, func(p *shard.SlowDetector) *shard.Latencies { return &p.Appends })
 			}
-			if got, _ := n.watch.pacer.Look(time.Now()); got != test.want {
+			if got, _ := n.watch.pacer.Check(time.Now()); got != test.want {
 				t.Errorf("%s: the cause is %q, want %q", test.name, got, test.want)
 			}
 		})

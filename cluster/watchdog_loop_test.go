@@ -50,7 +50,7 @@ func (l *stuckLog) set() (end func()) {
 
 // A leader's raft loop stalls for a reason other than the disk. Its heartbeats continue and prevent an election, so it
 // must transfer leadership itself and report that it needs a restart.
-func TestALeaderWhoseLoopStandsStill(t *testing.T) {
+func TestStalledRaftLoop(t *testing.T) {
 	t.Parallel() // in real time, because raft holds the mutex of its logger while the log is stuck
 	logs := map[string]*stuckLog{}
 	nodes := startCluster(t, 3, func(c *Config) {
@@ -65,7 +65,7 @@ func TestALeaderWhoseLoopStandsStill(t *testing.T) {
 	end := logs[sick.identity.Node].set()
 	t.Cleanup(end) // before the node is closed
 	for _, s := range sick.Shards() {
-		if r := s.Held.Load(); r != nil && r.Established() {
+		if r := s.Local.Load(); r != nil && r.Established() {
 			asking, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			_ = r.Group().Transfer(asking, string(r.Successor().ID)) // makes the raft loop log a message
 			cancel()
@@ -80,10 +80,10 @@ func TestALeaderWhoseLoopStandsStill(t *testing.T) {
 		}
 		return count == 4
 	})
-	until(t, "the node says that it stands still", func() bool { return errors.Is(sick.StandsStill(), errStandsStill) })
+	until(t, "the node says that it stands still", func() bool { return errors.Is(sick.CheckStalled(), errRaftStalled) })
 	writeWithout(t, nodes, sick, subject)
 	end()
-	until(t, "it goes on", func() bool { return sick.StandsStill() == nil })
+	until(t, "it goes on", func() bool { return sick.CheckStalled() == nil })
 	gap, acked, errs := written()
 	t.Logf("longest gap between writes %v, %d written", gap.Round(time.Millisecond), acked)
 	if len(errs) > 0 {

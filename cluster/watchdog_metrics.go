@@ -26,7 +26,7 @@ func (m *nodeMetrics) collectWatch(gauge func(d *prometheus.Desc, v float64, lab
 		}
 	}
 	for _, s := range m.node.Shards() {
-		if r := s.Held.Load(); r != nil && r.Group() != nil {
+		if r := s.Local.Load(); r != nil && r.Group() != nil {
 			shard.EachLag(r, func(peer string, entries uint64) {
 				gauge(m.lag, float64(entries), strconv.Itoa(int(r.ID)), peer)
 			})

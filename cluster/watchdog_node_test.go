@@ -21,20 +21,20 @@ import (
 	"vertebra/storage/record"
 )
 
-// sickDisks gives each node a fault-injecting disk and short watchdog thresholds.
-type sickDisks struct {
+// faultyDisks gives each node a fault-injecting disk and short watchdog thresholds.
+type faultyDisks struct {
 	mu    sync.Mutex
 	disks map[string]*labdisk.Disk
 }
 
-func (s *sickDisks) config(c *Config) {
+func (s *faultyDisks) config(c *Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	disk := labdisk.New(nil, nil)
 	s.disks[c.NodeID] = disk
 	c.FS, c.Shards = disk.FS, 3
 	c.DiskFloorBytes = 1 << 20
-	c.pace = shard.PaceRules{
+	c.pace = shard.LatencyThresholds{
 		Append: 100 * time.Millisecond, Apply: 10 * time.Second, Stalled: time.Second,
 		Window: 3 * time.Second, Samples: 4,
 		Quarantine: 3 * time.Second, QuarantineMost: 6 * time.Second, Forgotten: time.Minute,
@@ -42,7 +42,7 @@ func (s *sickDisks) config(c *Config) {
 }
 
 // set injects faults into a node's disk, and clears them before the node closes.
-func (s *sickDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
+func (s *faultyDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
 	t.Helper()
 	disk := s.disks[n.identity.Node]
 	if err := disk.Set(f); err != nil {
@@ -54,7 +54,7 @@ func (s *sickDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
 // led counts the shards that a node leads, the control group too.
 func led(n *Node) (count int) {
 	for _, s := range n.Shards() {
-		if r := s.Held.Load(); r != nil && r.Established() {
+		if r := s.Local.Load(); r != nil && r.Established() {
 			count++
 		}
 	}
@@ -68,7 +68,7 @@ func leading(t testing.TB, nodes []*Node) (leader *Node, subject record.Subject)
 		for _, leader = range nodes {
 			for i := range 100 {
 				subject = record.Subject(fmt.Sprint("w", i))
-				if r := leader.ShardOf(subject).Leads(); r != nil && r.Established() {
+				if r := leader.ShardOf(subject).LocalLeader(); r != nil && r.Established() {
 					return true
 				}
 			}
@@ -125,10 +125,10 @@ func writes(nodes []*Node, subject record.Subject) (end func() (gap time.Duratio
 				return m, err
 			}
 			deadline, stop := context.WithTimeout(context.Background(), patience)
-			_, err := nodes[int(i)%len(nodes)].Decide(deadline, subject, id, remembered)
+			_, err := nodes[int(i)%len(nodes)].Update(deadline, subject, id, remembered)
 			stop()
 			if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) {
-				i-- // an election can outlast LeaderPatience: the client makes the same request again
+				i-- // an election can outlast LeaderTimeout: the client makes the same request again
 				continue
 			}
 			if err != nil {
@@ -156,7 +156,7 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 			nodes := startCluster(t, 3, disks.config)
 			populate(t, nodes[0], 30)
 			settle(t, nodes[0])
@@ -226,9 +226,9 @@ func slow(n *Node) {
 }
 
 // A slow node transfers its leaderships, unless all nodes are slow. Every shard keeps a leader and accepts writes.
-func TestAsSlowAsAllOthersLeads(t *testing.T) {
+func TestAllNodesSlow(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 		nodes := startCluster(t, 3, disks.config)
 		populate(t, nodes[0], 1)
 		settle(t, nodes[0])
@@ -261,7 +261,7 @@ func TestAsSlowAsAllOthersLeads(t *testing.T) {
 		until(t, "all shards are led", allLed)
 		for _, n := range nodes {
 			for _, s := range n.Shards() {
-				r := s.Leads()
+				r := s.LocalLeader()
 				if r == nil {
 					continue
 				}
@@ -281,7 +281,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 	little := uint64(1 << 19)
 	for name, faults := range map[string]labdisk.Faults{"hangs": {Hangs: true}, "full": {AvailableBytes: &little}} {
 		runWithFaults(t, name, faults, func(t *testing.T) {
-			disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 			nodes := startCluster(t, 3, disks.config)
 			populate(t, nodes[0], 1)
 			settle(t, nodes[0])
@@ -298,7 +298,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 			disks.set(t, sick, faults)
 			until(t, "another leads the shard", func() bool {
 				return slices.ContainsFunc(nodes, func(n *Node) bool {
-					r := n.ShardOf(subject).Leads()
+					r := n.ShardOf(subject).LocalLeader()
 					return n != sick && r != nil && r.Established()
 				})
 			})
@@ -315,7 +315,7 @@ func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
 		settle(t, nodes[0])
-		from := &shard.SnapshotSources{Replica: nodes[0].Shards()[1].Held.Load()}
+		from := &shard.SnapshotSources{Replica: nodes[0].Shards()[1].Local.Load()}
 		near := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.Server == from.Servers()[0] })]
 		slow(near)
 		until(t, "it is the last", func() bool {
@@ -335,7 +335,7 @@ func TestAFullDisk(t *testing.T) {
 		"quota": {WriteError: "ENOSPC", AvailableBytes: &much},
 	} {
 		runWithFaults(t, name, faults, func(t *testing.T) {
-			disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 			nodes := startCluster(t, 3, disks.config)
 			populate(t, nodes[0], 30)
 			settle(t, nodes[0])
@@ -386,14 +386,14 @@ func TestAFullDisk(t *testing.T) {
 // allowed another transfer.
 func TestAFullLeaderTriesAgain(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 		nodes := startCluster(t, 3, disks.config)
 		populate(t, nodes[0], 1)
 		settle(t, nodes[0])
 		sick, subject := leading(t, nodes)
 		for _, s := range sick.Shards() {
 			for _, other := range nodes {
-				s.Held.Load().Transfers.Note(other.Server, time.Now())
+				s.Local.Load().Transfers.Note(other.Server, time.Now())
 			}
 		}
 		end := writes(nodes, subject)
@@ -425,7 +425,7 @@ func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
 // A standalone node with a full disk reports that, serves reads, and accepts writes again once space is freed.
 func TestAFullDiskOfALoneNode(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 		config := testConfig(t.TempDir())
 		disks.config(&config)
 		n := startNode(t, config)
@@ -438,7 +438,7 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 			s, err := n.Status(t.Context())
 			return err == nil && slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "is read-only") })
 		})
-		_, err := n.Decide(t.Context(), "a", record.RequestID{}, put("a", "bob", "york"))
+		_, err := n.Update(t.Context(), "a", record.RequestID{}, put("a", "bob", "york"))
 		var again *RetryError
 		if !errors.Is(err, ErrReadOnly) || !errors.As(err, &again) || again.After <= 0 {
 			t.Fatalf("a write on a full disk: %v", err)
@@ -456,14 +456,14 @@ func TestAFullDiskOfALoneNode(t *testing.T) {
 func TestClosingOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	much := uint64(1 << 40)
-	disks := &sickDisks{disks: map[string]*labdisk.Disk{}}
+	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 	config := testConfig(t.TempDir())
 	disks.config(&config)
 	n := startNode(t, config)
 	decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
 	disks.set(t, n, labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
-	go func() { _, _ = n.Decide(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }()
-	until(t, "the write waits", n.watch.refused.Load)
+	go func() { _, _ = n.Update(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }()
+	until(t, "the write waits", n.watch.outOfSpace.Load)
 	if err := n.Close(); !errors.Is(err, storage.ErrNoSpace) {
 		t.Errorf("closing: %v", err)
 	}
@@ -502,13 +502,13 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		closing, cancel := context.WithCancel(t.Context())
 		cancel()
-		unwatched := watch{room: shard.RoomState{Full: true}} // a running watchdog would reset this state
-		if err := unwatched.RoomForLog(closing); !errors.Is(err, errFull) {
+		unwatched := watchdog{room: shard.DiskState{Full: true}} // a running watchdog would reset this state
+		if err := unwatched.WaitForLogSpace(closing); !errors.Is(err, errFull) {
 			t.Fatalf("appends to a full disk: %v", err)
 		}
 		n := startNode(t, testConfig(t.TempDir()))
 		defer closeNode(t, n)
-		r := n.Shards()[1].Held.Load()
+		r := n.Shards()[1].Local.Load()
 		w := &n.watch
 		w.mu.Lock()
 		w.room.Full = true
@@ -543,7 +543,7 @@ func (fs probedFS) Remove(name string) error {
 
 // A disk with free blocks may be out of inodes or quota, so free space is confirmed by writing. Another failed log
 // write would crash the node.
-func TestRoomIsWhatCanBeWritten(t *testing.T) {
+func TestFreeSpaceIsConfirmedByWriting(t *testing.T) {
 	t.Parallel()
 	much, tries := uint64(1<<40), 0
 	disk := labdisk.New(nil, nil)
@@ -559,7 +559,7 @@ func TestRoomIsWhatCanBeWritten(t *testing.T) {
 	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much}); err != nil {
 		t.Fatal(err)
 	}
-	n.watch.awaitRoom()
+	n.watch.awaitSpace()
 	if disk.Faults().WriteError != "" {
 		t.Error("it says that there is room, and nothing can be written")
 	}

@@ -21,9 +21,9 @@ func TestLoadOfCounters(t *testing.T) {
 }
 
 // The load is gossiped when it changes, and periodically otherwise.
-func TestLoadIsToldWhenItDiffers(t *testing.T) {
+func TestLoadIsGossipedOnChange(t *testing.T) {
 	at := time.Unix(1000, 0)
-	var teller loadTeller
+	var teller loadPublisher
 	base := membership.Load{WritesPerSecond: 1000, ReadsPerSecond: 1000, CPUPermille: 500, DiskFreeBytes: 10 << 30}
 	for _, step := range []struct {
 		name  string
@@ -40,7 +40,7 @@ func TestLoadIsToldWhenItDiffers(t *testing.T) {
 		{"and full", 100 * time.Millisecond, func(l *membership.Load) { l.Slow, l.ReadOnly = true, true }, true},
 		{"well", 100 * time.Millisecond, func(*membership.Load) {}, true},
 		{"less room", time.Second, func(l *membership.Load) { l.DiskFreeBytes = 7 << 30 }, true},
-		{"long after", loadTold, func(l *membership.Load) { l.DiskFreeBytes = 7 << 30 }, true},
+		{"long after", loadRefreshInterval, func(l *membership.Load) { l.DiskFreeBytes = 7 << 30 }, true},
 	} {
 		at = at.Add(step.after)
 		load := base

@@ -16,20 +16,20 @@ type backlog struct {
 	*core
 
 	mu      sync.Mutex
-	entries []handedOver
+	entries []backlogEntry
 	older   int // bytes in the entries that are not exempt
 	last    uint64
 	less    chan struct{} // capacity 1; signalled when the backlog shrinks
 }
 
-type handedOver struct {
+type backlogEntry struct {
 	index uint64
 	bytes int
 }
 
-// handOver accounts for an entry that raft has read, and blocks while the backlog is full. It ignores leaders: their
+// admit accounts for an entry that raft has read, and blocks while the backlog is full. It ignores leaders: their
 // backlog is bounded by their proposers, and their reads for replication must not block.
-func (b *backlog) handOver(l *raft.Log) {
+func (b *backlog) admit(l *raft.Log) {
 	if r := b.running.Load(); r == nil || l.Type != raft.LogCommand || r.State() != raft.Follower || l.Index > r.CommitIndex() {
 		return
 	}
@@ -37,7 +37,7 @@ func (b *backlog) handOver(l *raft.Log) {
 	defer b.mu.Unlock()
 	if l.Index > b.last {
 		b.last = l.Index
-		b.entries = append(b.entries, handedOver{l.Index, len(l.Data)})
+		b.entries = append(b.entries, backlogEntry{l.Index, len(l.Data)})
 		if n, spared := len(b.entries), b.config.Limits.AppendEntries; n > spared {
 			b.older += b.entries[n-1-spared].bytes
 		}

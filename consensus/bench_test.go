@@ -101,7 +101,7 @@ func BenchmarkProveLeaderAlone(b *testing.B) {
 	g := openLone(b, c)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := g.ProveLeader(context.Background()); err != nil {
+		if _, err := g.ConfirmLeadership(context.Background()); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -115,7 +115,7 @@ func BenchmarkEntryFootprint(b *testing.B) {
 	data := appendEntry(nil, proposals)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := EntryFootprint(data); err != nil {
+		if _, err := entryFootprint(data); err != nil {
 			b.Fatal(err)
 		}
 	}

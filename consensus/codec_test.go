@@ -41,7 +41,7 @@ func TestEntryRoundTrip(t *testing.T) {
 		if rapid.Bool().Draw(t, "compressed") {
 			data = compressed(data)
 		}
-		got, err := EntryFootprint(data)
+		got, err := entryFootprint(data)
 		if err != nil || got.Whole != want.Whole || !slices.Equal(got.Hashes, want.Hashes) {
 			t.Fatalf("footprint %v (%v), want %v", got, err, want)
 		}
@@ -96,11 +96,11 @@ func TestAnEntryOfANewerBuild(t *testing.T) {
 
 func TestTooManyHashesTouchTheWholeGroup(t *testing.T) {
 	data := appendEntry(nil, []Proposal{{Footprint: []uint64{1}}, {Footprint: make([]uint64, maxFootprint+1)}})
-	if f, err := EntryFootprint(data); err != nil || !f.Whole || !slices.Equal(f.Hashes, []uint64{1}) {
+	if f, err := entryFootprint(data); err != nil || !f.Whole || !slices.Equal(f.Hashes, []uint64{1}) {
 		t.Errorf("got %v, %v", f, err)
 	}
 	marker := appendEntry(nil, nil)
-	if f, err := EntryFootprint(marker); err != nil || f.Whole || f.Hashes != nil {
+	if f, err := entryFootprint(marker); err != nil || f.Whole || f.Hashes != nil {
 		t.Errorf("a marker touches %v, %v", f, err)
 	}
 }
@@ -144,7 +144,7 @@ func FuzzEntry(f *testing.F) {
 	f.Add([]byte{1, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	f.Add([]byte{1, 1, 0, 0x80, 0x80, 0x80, 0x80, 0x10})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		footprint, err := EntryFootprint(data)
+		footprint, err := entryFootprint(data)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
 		}

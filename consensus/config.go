@@ -26,8 +26,8 @@ type Log interface {
 	SetStable(key string, value []byte) error
 	// SetStables stores several values atomically.
 	SetStables(values map[string][]byte) error
-	// SetStableSoon is like SetStable, but the value need not be durable until the next synced write.
-	SetStableSoon(key string, value []byte) error
+	// SetStableNoSync is like SetStable, but the value need not be durable until the next synced write.
+	SetStableNoSync(key string, value []byte) error
 	// Stable returns a copy of a value, or nil if it was never set.
 	Stable(key string) ([]byte, error)
 }
@@ -108,15 +108,15 @@ type Observers struct {
 	Fsync func(d time.Duration, entries, bytes int)
 	// Apply reports the duration of a call to StateMachine.Apply.
 	Apply func(d time.Duration, entries, payloads int)
-	// Pack reports the size of a proposed entry and the time until its result.
-	Pack func(d time.Duration, payloads, bytes int)
-	// Proof reports the duration and result of a round of leadership confirmation.
-	Proof func(d time.Duration, proved bool)
+	// Batch reports the size of a proposed entry and the time until its result.
+	Batch func(d time.Duration, payloads, bytes int)
+	// Confirm reports the duration and result of a round of leadership confirmation.
+	Confirm func(d time.Duration, proved bool)
 }
 
 // Limits bounds a group's resource use. A zero field selects the default shown in its comment.
 type Limits struct {
-	PackPayloads    int           // payloads in one entry; 256
+	BatchPayloads   int           `json:"PackPayloads"` // payloads in one entry; 256
 	EntryBytes      int           // bytes of one entry; 1 MiB
 	QueuePayloads   int           // proposals waiting; 8192
 	QueueBytes      int           // bytes of proposals waiting; 64 MiB
@@ -128,10 +128,10 @@ type Limits struct {
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
 	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
 	TrailingBytes   uint64        // their approximate size; 64 MiB
-	HeldEntries     uint64        // most entries retained for KeepFrom or KeepForArchive; 262144
-	HeldBytes       uint64        // their approximate size; 512 MiB
+	RetainedEntries uint64        `json:"HeldEntries"` // most entries retained for KeepFrom or KeepForArchive; 262144
+	RetainedBytes   uint64        `json:"HeldBytes"`   // their approximate size; 512 MiB
 	UnappliedBytes  int           // a follower's unapplied entries in memory, plus one batch; 16 MiB
-	ProofRounds     int           // leadership confirmation rounds in flight; 2
+	ConfirmRounds   int           `json:"ProofRounds"` // leadership confirmation rounds in flight; 2
 	TransferWait    time.Duration // how long a proposal waits for a transfer of leadership to end; 2 s
 	RetryAfter      time.Duration // delay suggested by OverloadedError; 1 s
 }
@@ -176,20 +176,20 @@ type Config struct {
 	// OnAppended is called when the log is durable through an entry. The rules for LogHooks apply.
 	OnAppended func(index, term uint64)
 	// KeepFrom, if set, is called at each compaction. It returns the lowest index needed by a member that is receiving
-	// a snapshot, or 0. The log is retained from there, within Limits.HeldEntries and HeldBytes. It must not block or
+	// a snapshot, or 0. The log is retained from there, within Limits.RetainedEntries and RetainedBytes. It must not block or
 	// modify the group.
 	KeepFrom func() uint64
 	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
 	// separately.
 	KeepForArchive func() uint64
-	// Compresses is called for each entry, and reports whether all current and future replicas can read compressed
+	// CanCompress is called for each entry, and reports whether all current and future replicas can read compressed
 	// entries. Older releases cannot. If it is nil, entries are not compressed.
-	Compresses func() bool
-	// FirstState, if set, declares that the state cannot be built from the log alone. An empty state machine is
+	CanCompress func() bool
+	// InitialState, if set, declares that the state cannot be built from the log alone. An empty state machine is
 	// restored from this metadata before it receives any entry.
-	FirstState []byte
+	InitialState []byte
 	// OnLeadership is called with true when this node has established its term, before
-	// any ProveLeader in that term returns, and with false when that has ended. It is
+	// any ConfirmLeadership in that term returns, and with false when that has ended. It is
 	// called from one goroutine, in order; no term is established while it runs.
 	OnLeadership func(leader bool, term uint64)
 	// OnFailure is called once if the group stops itself, on a goroutine of its own; it
@@ -205,7 +205,7 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	l := &c.Limits
-	setDefault(&l.PackPayloads, 256)
+	setDefault(&l.BatchPayloads, 256)
 	setDefault(&l.EntryBytes, 1<<20)
 	setDefault(&l.QueuePayloads, 8192)
 	setDefault(&l.QueueBytes, 64<<20)
@@ -217,10 +217,10 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.SnapshotBytes, 256<<20)
 	setDefault(&l.TrailingEntries, 4096)
 	setDefault(&l.TrailingBytes, 64<<20)
-	setDefault(&l.HeldEntries, 1<<18)
-	setDefault(&l.HeldBytes, 512<<20)
+	setDefault(&l.RetainedEntries, 1<<18)
+	setDefault(&l.RetainedBytes, 512<<20)
 	setDefault(&l.UnappliedBytes, 16<<20)
-	setDefault(&l.ProofRounds, 2)
+	setDefault(&l.ConfirmRounds, 2)
 	setDefault(&l.TransferWait, 2*time.Second)
 	setDefault(&l.RetryAfter, time.Second)
 	setDefault(&c.ElectionTimeout, max(600*time.Millisecond, c.HeartbeatTimeout))
@@ -230,8 +230,8 @@ func (c Config) withDefaults() Config {
 	if c.Clock == nil {
 		c.Clock = systemClock{}
 	}
-	if c.Compresses == nil {
-		c.Compresses = func() bool { return false }
+	if c.CanCompress == nil {
+		c.CanCompress = func() bool { return false }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -248,7 +248,7 @@ func (c Config) validate() error {
 		return errors.New("consensus: config without a Machine")
 	case c.ServerID == "" || c.Address == "":
 		return errors.New("consensus: config without a ServerID or an Address")
-	case c.Limits.PackPayloads < 1 || c.Limits.PackPayloads > maxPayloads:
+	case c.Limits.BatchPayloads < 1 || c.Limits.BatchPayloads > maxPayloads:
 		return fmt.Errorf("consensus: PackPayloads must be 1 to %d", maxPayloads)
 	}
 	return nil

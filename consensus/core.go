@@ -15,7 +15,7 @@ type core struct {
 	servers   latestConfiguration
 	logs      *logStore
 	snapshots *snapshotStore
-	feed      *machineFeed
+	feed      *fsmAdapter
 	raft      *raft.Raft
 	// running is the raft instance for use by raft's own goroutines, which start before NewRaft returns.
 	running atomic.Pointer[raft.Raft]
@@ -26,16 +26,16 @@ type core struct {
 	lanes  sync.WaitGroup // goroutines that wait on raft futures
 	tasks  sync.WaitGroup // all other goroutines
 
-	ending  sync.Mutex
+	closeMu sync.Mutex
 	failure error           // first failure
 	closer  chan struct{}   // created by the first Close, and closed when it finishes
 	stop    func(why error) // stops the group after a failure; nil until it has started
 }
 
-// over returns an error if the group has failed or is closing.
-func (c *core) over() error {
-	c.ending.Lock()
-	defer c.ending.Unlock()
+// closedErr returns an error if the group has failed or is closing.
+func (c *core) closedErr() error {
+	c.closeMu.Lock()
+	defer c.closeMu.Unlock()
 	if c.failure != nil {
 		return c.failure
 	}
@@ -48,8 +48,8 @@ func (c *core) over() error {
 // beginLane starts a goroutine that waits on a raft future, or returns false if the group has failed or is closing.
 // Raft keeps running until the goroutine returns, because the future might otherwise never complete.
 func (c *core) beginLane(wait func()) bool {
-	c.ending.Lock()
-	defer c.ending.Unlock()
+	c.closeMu.Lock()
+	defer c.closeMu.Unlock()
 	if c.failure != nil || c.closer != nil {
 		return false
 	}
@@ -60,8 +60,8 @@ func (c *core) beginLane(wait func()) bool {
 // fail records the first failure and stops the group. It stops it asynchronously, because it is called on raft's
 // goroutines.
 func (c *core) fail(err error) {
-	c.ending.Lock()
-	defer c.ending.Unlock()
+	c.closeMu.Lock()
+	defer c.closeMu.Unlock()
 	if c.failure != nil {
 		return
 	}
@@ -71,9 +71,9 @@ func (c *core) fail(err error) {
 	}
 }
 
-// refusal returns the error for a request that this node cannot serve as leader.
-func (c *core) refusal() error {
-	if err := c.over(); err != nil {
+// notLeaderErr returns the error for a request that this node cannot serve as leader.
+func (c *core) notLeaderErr() error {
+	if err := c.closedErr(); err != nil {
 		return err
 	}
 	id, address := c.Leader()
@@ -107,13 +107,13 @@ func (c *core) WaitApplied(ctx context.Context, index uint64) error {
 	return c.feed.applied.wait(ctx, index, c.ctx.Done())
 }
 
-// AskLoop probes raft's main loop, and calls the function when the loop responds or the group closes. Heartbeats bypass
+// PingMainLoop probes raft's main loop, and calls the function when the loop responds or the group closes. Heartbeats bypass
 // that loop, so a leader whose loop is stalled accepts no writes and yet prevents an election.
 //
 // The probe is a bootstrap request, the only one that the loop handles in every state. It has no effect: a follower
 // immediately rejects a configuration in which it has no vote (see raft.liveBootstrap), and other states reject any
 // bootstrap.
-func (c *core) AskLoop(answered func()) {
+func (c *core) PingMainLoop(answered func()) {
 	go func() {
 		_ = c.raft.BootstrapCluster(raft.Configuration{}).Error()
 		answered()

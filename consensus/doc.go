@@ -5,7 +5,7 @@
 //
 //   - Propose returns once the payload is committed and applied locally. After [ErrOutcomeUnknown] the payload may or
 //     may not be applied; after any other error it will not be.
-//   - ProveLeader confirms that this node was the leader at some instant during the call. DESIGN.md explains how reads
+//   - ConfirmLeadership confirms that this node was the leader at some instant during the call. DESIGN.md explains how reads
 //     use it. Raft's lease and VerifyLeader give weaker guarantees and are not used.
 //   - Entries are synced before they are acknowledged, and compacted only once the resulting state is durable. After a
 //     crash, the state machine resumes from its own applied index.

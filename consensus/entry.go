@@ -20,7 +20,7 @@ const (
 	flagWhole = 1
 	// flagCompressed marks an entry in which everything after the hashes is a MinLZ block.
 	flagCompressed = 2
-	// maxPayloads limits the decoder's allocation. Limits.PackPayloads limits actual entries.
+	// maxPayloads limits the decoder's allocation. Limits.BatchPayloads limits actual entries.
 	maxPayloads = 1 << 14
 	// maxFootprint is the most hashes that a proposal can list. One with more is treated as affecting the whole group,
 	// which only delays readers.
@@ -43,7 +43,7 @@ type Proposal struct {
 	// Measure asks for Applied.Stages.
 	Measure bool
 
-	came time.Time // arrival time, if Measure is set
+	arrivedAt time.Time // arrival time, if Measure is set
 }
 
 // whole reports whether the proposal is treated as affecting the whole group.
@@ -115,9 +115,9 @@ func compressed(data []byte) []byte {
 	return append(out, block...)
 }
 
-// EntryFootprint returns an entry's footprint without decoding its payloads. It returns [ErrCorrupt] for malformed
+// entryFootprint returns an entry's footprint without decoding its payloads. It returns [ErrCorrupt] for malformed
 // data.
-func EntryFootprint(data []byte) (Footprint, error) {
+func entryFootprint(data []byte) (Footprint, error) {
 	flags, hashes, _, err := splitEntry(data)
 	if err != nil {
 		return Footprint{}, err

@@ -17,8 +17,8 @@ var (
 	ErrTooLarge = errors.New("consensus: payload too large")
 	// ErrNotLeader indicates that this node is not the leader. See [NotLeaderError].
 	ErrNotLeader = errors.New("consensus: not the leader")
-	// ErrNotProved indicates that a majority did not confirm this node's leadership in time.
-	ErrNotProved = errors.New("consensus: leadership not proved")
+	// ErrNotConfirmed indicates that a majority did not confirm this node's leadership in time.
+	ErrNotConfirmed = errors.New("consensus: leadership not proved")
 	// ErrClosed indicates that the group is closed.
 	ErrClosed = errors.New("consensus: group closed")
 	// ErrFailed indicates that the group stopped because its log or state machine failed.

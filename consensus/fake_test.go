@@ -109,7 +109,7 @@ func (l *memoryLog) SetStables(values map[string][]byte) error {
 	return nil
 }
 
-func (l *memoryLog) SetStableSoon(key string, value []byte) error {
+func (l *memoryLog) SetStableNoSync(key string, value []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stable[key], l.soon[key] = bytes.Clone(value), bytes.Clone(value)

@@ -6,20 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ownTerm tracks the term that raft has persisted. Only raft's main loop advances it.
-type ownTerm struct {
-	// turn is a lock, held while the term is being raised or must not change.
-	turn    chan struct{}
+// persistedTerm tracks the term that raft has persisted. Only raft's main loop advances it.
+type persistedTerm struct {
+	// lock is a lock, held while the term is being raised or must not change.
+	lock    chan struct{}
 	written atomic.Uint64
 }
 
 // raise persists a new term. Raft also rewrites its current term, which is skipped.
-func (t *ownTerm) raise(term uint64, write func() error) error {
+func (t *persistedTerm) raise(term uint64, write func() error) error {
 	if term == t.written.Load() {
 		return nil
 	}
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
+	t.lock <- struct{}{}
+	defer func() { <-t.lock }()
 	err := write()
 	if err == nil {
 		t.written.Store(term)
@@ -34,8 +34,8 @@ func (t *ownTerm) raise(term uint64, write func() error) error {
 // heartbeat's term, which could roll back a later term in which it has voted.
 func (g *Group) WhileFollowing(term uint64, do func()) bool {
 	select {
-	case g.term.turn <- struct{}{}:
-		defer func() { <-g.term.turn }()
+	case g.term.lock <- struct{}{}:
+		defer func() { <-g.term.lock }()
 	default:
 		return false
 	}

@@ -34,7 +34,7 @@ func (b *beating) SetHeartbeatHandler(handler func(raft.RPC)) { b.handler = hand
 
 // Node a accepts a heartbeat as a follower, but becomes a candidate and votes in a later term before raft handles it.
 // If that rolled its term back, a would help the old leader commit entries that the new one lacks.
-func TestAHeartbeatThatIsHeldUpTakesNoTermBack(t *testing.T) {
+func TestDelayedHeartbeatDoesNotRollBackTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const old, next = 5, 6
 		_, inner := raft.NewInmemTransport("a")

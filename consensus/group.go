@@ -27,12 +27,12 @@ type Group struct {
 	history
 	compactor
 	backlog backlog
-	term    ownTerm
+	term    persistedTerm
 }
 
 // Open starts a replica. It returns [ErrLogLost] if the log does not connect to the state, which means that
 // acknowledged entries are missing and the replica must be rebuilt from another. If a restore was interrupted (see
-// [Unfinished]), Open blocks to complete it, and returns [ErrNotRestored] on failure.
+// [RestorePending]), Open blocks to complete it, and returns [ErrNotRestored] on failure.
 func Open(c Config) (*Group, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -50,7 +50,7 @@ func newGroup(c Config) *Group {
 	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID, clock: c.Clock}}
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
 	proposals := &proposer{core: shared, queue: newProposalQueue(c.Limits, c.Clock), watch: stopwatch{now: c.Clock.Now}}
-	proposals.queue.beside = func() { shared.lanes.Go(proposals.runBeside) } // safe: shutDown closes the queue before it waits
+	proposals.queue.startExtraLane = func() { shared.lanes.Go(proposals.runExtraLane) } // safe: shutDown closes the queue before it waits
 	g := &Group{
 		core:       shared,
 		proposer:   proposals,
@@ -59,7 +59,7 @@ func newGroup(c Config) *Group {
 		history:    history{core: shared},
 		compactor:  compactor{core: shared, due: make(chan struct{}, 1)},
 		backlog:    backlog{core: shared, less: make(chan struct{}, 1)},
-		term:       ownTerm{turn: make(chan struct{}, 1)},
+		term:       persistedTerm{lock: make(chan struct{}, 1)},
 	}
 	g.tenure.set(0, 0, false)
 	return g
@@ -69,7 +69,7 @@ func (g *Group) start() error {
 	if err := g.openStores(); err != nil {
 		return err
 	}
-	if err := errors.Join(g.reconcile(), g.recallCommitted()); err != nil {
+	if err := errors.Join(g.reconcile(), g.loadCommitIndex()); err != nil {
 		return err
 	}
 	if tell := g.config.LogHooks.OnOpen; tell != nil {
@@ -101,10 +101,10 @@ func (g *Group) start() error {
 	g.lanes.Go(g.followLeadership)
 	g.tasks.Go(g.compactWhenDue)
 	if alone != nil {
-		g.tasks.Go(func() { g.standAtOnce(alone) })
+		g.tasks.Go(func() { g.campaignNow(alone) })
 	}
-	g.ending.Lock()
-	defer g.ending.Unlock()
+	g.closeMu.Lock()
+	defer g.closeMu.Unlock()
 	g.stop = g.stopAfterFailure
 	if g.failure != nil {
 		go g.stop(g.failure)
@@ -121,14 +121,14 @@ func (g *Group) openStores() (err error) {
 	if g.logs, err = openLogStore(c.Log, *c, g.snapshots.index, &g.servers); err != nil {
 		return err
 	}
-	g.feed = &machineFeed{
-		machine: c.Machine, note: &restoreNote{log: c.Log}, clock: c.Clock, observe: c.Observers.Apply,
+	g.feed = &fsmAdapter{
+		machine: c.Machine, note: &restoreMarker{log: c.Log}, clock: c.Clock, observe: c.Observers.Apply,
 		fail: g.fail, through: g.backlog.applied, withdraw: g.snapshots.withdraw, follow: g.followSnapshot,
-		firstState: c.FirstState, closing: g.ctx.Done(),
+		firstState: c.InitialState, closing: g.ctx.Done(),
 	}
 	g.feed.applied.raise(c.Machine.AppliedIndex(), c.Machine.AppliedTerm())
 	g.snapshots.logged = g.logs.has
-	g.logs.beforeAppend, g.logs.onDurable = g.noteCommitted, g.feed.note.reached
+	g.logs.beforeAppend, g.logs.onDurable = g.saveCommitIndex, g.feed.note.reached
 	g.logs.observe = func(last uint64, entries, bytes int) (done func()) {
 		began := c.Clock.Now()
 		return func() {
@@ -141,8 +141,8 @@ func (g *Group) openStores() (err error) {
 			g.watch.appended(last)
 		}
 	}
-	g.logs.spare, g.logs.committed = g.compactor.spare, g.history.committed
-	g.logs.onRead, g.logs.onFailure = g.backlog.handOver, g.fail
+	g.logs.compactionLimit, g.logs.committed = g.compactor.compactionLimit, g.history.committed
+	g.logs.onRead, g.logs.onFailure = g.backlog.admit, g.fail
 	return nil
 }
 
@@ -205,7 +205,7 @@ func (g *Group) followSnapshot() error {
 	if index == 0 {
 		return nil
 	}
-	return g.logs.follow(index, term)
+	return g.logs.alignWithSnapshot(index, term)
 }
 
 // bootstrap writes the initial configuration to an empty log. Raft sets the term to 1 before appending it, and treats
@@ -232,10 +232,10 @@ func (g *Group) bootstrap(conf *raft.Config, transport raft.Transport) error {
 	return nil
 }
 
-// standAtOnce makes a sole voter start an election immediately, by sending itself TimeoutNow, instead of waiting for a
+// campaignNow makes a sole voter start an election immediately, by sending itself TimeoutNow, instead of waiting for a
 // heartbeat timeout.
-func (g *Group) standAtOnce(t *raft.InmemTransport) {
-	if !g.IsAlone() {
+func (g *Group) campaignNow(t *raft.InmemTransport) {
+	if !g.IsSoleVoter() {
 		return
 	}
 	id, address := raft.ServerID(g.config.ServerID), t.LocalAddr()
@@ -249,13 +249,13 @@ func (g *Group) standAtOnce(t *raft.InmemTransport) {
 // context's error if raft does not stop in time. Once it returns nil, the log and state machine may be closed. Later
 // calls wait for the first.
 func (g *Group) Close(ctx context.Context) error {
-	g.ending.Lock()
+	g.closeMu.Lock()
 	first := g.closer == nil
 	if first {
 		g.closer = make(chan struct{})
 	}
 	done := g.closer
-	g.ending.Unlock()
+	g.closeMu.Unlock()
 	if first {
 		go g.shutDown(done)
 	}

@@ -49,7 +49,7 @@ func closeGroup(t testing.TB, g *Group) {
 	}
 }
 
-func propose(t testing.TB, g *Group, payload string) Applied {
+func propose(t testing.TB, g *Group, payload string) ApplyResult {
 	t.Helper()
 	a, err := g.Propose(timeout(t), Proposal{Payload: []byte(payload)})
 	if err != nil {
@@ -74,7 +74,7 @@ func TestLoneVoterLeadsAtOnceAndApplies(t *testing.T) {
 		if g.AppliedIndex() != machine.AppliedIndex() || g.AppliedIndex() != b.Index {
 			t.Errorf("applied %d here, %d in the machine, proposed at %d", g.AppliedIndex(), machine.AppliedIndex(), b.Index)
 		}
-		term, err := g.ProveLeader(timeout(t))
+		term, err := g.ConfirmLeadership(timeout(t))
 		if err != nil || term != b.Term || term != g.Term() {
 			t.Errorf("proved term %d: %v; want %d", term, err, b.Term)
 		}
@@ -134,7 +134,7 @@ func TestErrorsBeforeProposingAreDefinite(t *testing.T) {
 	if _, err := g.Propose(timeout(t), Proposal{}); !errors.Is(err, ErrClosed) {
 		t.Errorf("closed: %v", err)
 	}
-	if _, err := g.ProveLeader(timeout(t)); !errors.Is(err, ErrClosed) {
+	if _, err := g.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrClosed) {
 		t.Errorf("proof when closed: %v", err)
 	}
 }

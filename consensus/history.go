@@ -14,7 +14,7 @@ import (
 //
 //   - The leader tries to overwrite locally committed entries with entries of another term. The log store rejects this.
 //   - The group reuses a term, so that different entries have the same index and term, and raft does not notice. A
-//     follower therefore compares its latest entries' contents with the leader's; see [Meet].
+//     follower therefore compares its latest entries' contents with the leader's; see [CheckDivergence].
 //
 // In both cases the replica stops with a DivergedError, and its log and state are left intact.
 
@@ -32,8 +32,8 @@ type history struct {
 // because state becomes durable later than the log.
 const stableCommittedKey = "consensus/committed"
 
-// recallCommitted loads the persisted commit index.
-func (h *history) recallCommitted() error {
+// loadCommitIndex loads the persisted commit index.
+func (h *history) loadCommitIndex() error {
 	note, err := h.config.Log.Stable(stableCommittedKey)
 	if err != nil {
 		return fmt.Errorf("consensus: reading the commit index: %w", err)
@@ -45,8 +45,8 @@ func (h *history) recallCommitted() error {
 	return err
 }
 
-// noteCommitted persists the commit index. It is called before each append and shares its sync.
-func (h *history) noteCommitted() error {
+// saveCommitIndex persists the commit index. It is called before each append and shares its sync.
+func (h *history) saveCommitIndex() error {
 	r := h.running.Load()
 	if r == nil {
 		return nil
@@ -56,7 +56,7 @@ func (h *history) noteCommitted() error {
 		return nil
 	}
 	h.noted = committed
-	return h.config.Log.SetStableSoon(stableCommittedKey, binary.LittleEndian.AppendUint64(nil, committed))
+	return h.config.Log.SetStableNoSync(stableCommittedKey, binary.LittleEndian.AppendUint64(nil, committed))
 }
 
 // committed returns the index through which the local log is known to be committed.
@@ -150,15 +150,15 @@ func (h *history) sum(index uint64) (sum EntrySum, bytes int, found bool, err er
 	return EntrySum{l.Term, crc64.Update(crc64.Checksum([]byte{byte(l.Type)}, tailTable), tailTable, l.Data)}, len(l.Data), true, nil
 }
 
-// Meet compares this replica with a leader whose term is at least this node's. The extent must have been read before
-// the tail was requested. If the logs have diverged, Meet stops the group and returns a [DivergedError].
+// CheckDivergence compares this replica with a leader whose term is at least this node's. The extent must have been read before
+// the tail was requested. If the logs have diverged, CheckDivergence stops the group and returns a [DivergedError].
 //
 // It checks three properties of a healthy group:
 //
 //   - The leader has every committed entry, and so every entry applied anywhere.
 //   - The leader has every entry of its own term, because it created them.
 //   - Entries with the same index and term are identical.
-func (h *history) Meet(own Extent, leader Tail) error {
+func (h *history) CheckDivergence(own Extent, leader Tail) error {
 	sound := leader.Last >= own.Applied && (leader.Last >= own.Last || own.LastTerm < leader.Term)
 	committed := h.committed()
 	differs, err := h.differs(leader, committed)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var historySeeds = flag.Uint64("history-seeds", 10, "how many seeds TestReplicasNeverDifferInSilence runs")
+var historySeeds = flag.Uint64("history-seeds", 10, "how many seeds TestReplicasConvergeAfterRollback runs")
 
 // oldDisk is a backup of one node's disk.
 type oldDisk struct {
@@ -65,7 +65,7 @@ func historyRun(t *testing.T, seed uint64, blind bool) (replaced int, wrong erro
 	counts := make([]int, len(n.names))
 	var minding sync.WaitGroup
 	for i, name := range n.names {
-		minding.Go(func() { counts[i] = n.nodes[name].mind(over, blind) })
+		minding.Go(func() { counts[i] = n.nodes[name].supervise(over, blind) })
 	}
 	write("since")
 	<-time.After(5 * time.Second)
@@ -91,8 +91,8 @@ func historyRun(t *testing.T, seed uint64, blind bool) (replaced int, wrong erro
 	return replaced, wrong
 }
 
-// mind compares a replica with each new leader and rebuilds it if it has diverged.
-func (r *replica) mind(over <-chan struct{}, blind bool) (replaced int) {
+// supervise compares a replica with each new leader and rebuilds it if it has diverged.
+func (r *replica) supervise(over <-chan struct{}, blind bool) (replaced int) {
 	met := ""
 	for {
 		select {
@@ -101,9 +101,9 @@ func (r *replica) mind(over <-chan struct{}, blind bool) (replaced int) {
 		case <-time.After(20 * time.Millisecond):
 		}
 		g, _ := r.now()
-		if errors.As(g.over(), new(*DivergedError)) {
+		if errors.As(g.closedErr(), new(*DivergedError)) {
 			r.net.leader()
-			r.beginAnew()
+			r.rebuild()
 			replaced, met = replaced+1, ""
 			continue
 		}
@@ -121,14 +121,14 @@ func (r *replica) mind(over <-chan struct{}, blind bool) (replaced int) {
 		}
 		tail, err := at.Tail(at.Term(), own.Last)
 		must(r.net.t, err)
-		if g.Meet(own, tail) == nil {
+		if g.CheckDivergence(own, tail) == nil {
 			met = fmt.Sprint(id, term)
 		}
 	}
 }
 
 // Replicas converge after any disk rollback.
-func TestReplicasNeverDifferInSilence(t *testing.T) {
+func TestReplicasConvergeAfterRollback(t *testing.T) {
 	replaced := 0
 	for seed := range *historySeeds {
 		synctest.Test(t, func(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// wentBack returns three nodes whose majority has lost committed writes: b missed them and c was rolled back. Node a
+// rolledBackNetwork returns three nodes whose majority has lost committed writes: b missed them and c was rolled back. Node a
 // has them, the given number of terms ahead, and returns last after a stop or a power loss.
-func wentBack(t *testing.T, powerLost bool, terms int) (n *network, lost Applied) {
+func rolledBackNetwork(t *testing.T, powerLost bool, terms int) (n *network, lost ApplyResult) {
 	n = newNetwork(t, Limits{}, "a", "b", "c")
 	a, c := n.lead("a"), n.nodes["c"]
 	propose(t, a.group, "before")
@@ -43,21 +43,21 @@ func diverged(t *testing.T, g *Group) *DivergedError {
 	t.Helper()
 	var why *DivergedError
 	for range 3000 {
-		if errors.As(g.over(), &why) && errors.Is(g.over(), ErrFailed) {
+		if errors.As(g.closedErr(), &why) && errors.Is(g.closedErr(), ErrFailed) {
 			return why
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	t.Fatalf("the group goes on: %v, %v", g.over(), g.Stats())
+	t.Fatalf("the group goes on: %v, %v", g.closedErr(), g.Stats())
 	return nil
 }
 
 // A replica stops with its data intact rather than follow a group that lost committed entries. After a power loss, it
 // relies on the persisted commit index.
-func TestNothingCommittedIsTakenBack(t *testing.T) {
+func TestCommittedEntriesAreNeverTruncated(t *testing.T) {
 	for _, powerLost := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			n, lost := wentBack(t, powerLost, 0)
+			n, lost := rolledBackNetwork(t, powerLost, 0)
 			defer n.close()
 			a := n.nodes["a"]
 			n.setCut("a", false)
@@ -74,9 +74,9 @@ func TestNothingCommittedIsTakenBack(t *testing.T) {
 
 // Voters that continued without a do not elect it, although it has the newest log. As leader it would force both to
 // rebuild, leaving no majority.
-func TestAMajorityThatWentOnStays(t *testing.T) {
+func TestDivergedCandidateIsNotElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := wentBack(t, false, 2)
+		n, _ := rolledBackNetwork(t, false, 2)
 		defer n.close()
 		leader := n.leader()
 		<-time.After(time.Second) // until the follower learns the commit index
@@ -92,8 +92,8 @@ func TestAMajorityThatWentOnStays(t *testing.T) {
 	})
 }
 
-// beginAnew rebuilds a diverged replica as package cluster does.
-func (r *replica) beginAnew() {
+// rebuild rebuilds a diverged replica as package cluster does.
+func (r *replica) rebuild() {
 	r.close()
 	end := LogEnd{}
 	for _, other := range r.net.nodes {
@@ -108,14 +108,14 @@ func (r *replica) beginAnew() {
 }
 
 // A rebuilt replica receives the group's state and votes again.
-func TestADivergedReplicaBeginsAnew(t *testing.T) {
+func TestDivergedReplicaIsRebuilt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, _ := wentBack(t, false, 0)
+		n, _ := rolledBackNetwork(t, false, 0)
 		defer n.close()
 		a := n.nodes["a"]
 		n.setCut("a", false)
 		diverged(t, a.group)
-		a.beginAnew()
+		a.rebuild()
 		n.settle()
 		if got := a.machine.all(); !slices.Equal(got, []string{"before", "since"}) {
 			t.Errorf("it has %q", got)
@@ -126,7 +126,7 @@ func TestADivergedReplicaBeginsAnew(t *testing.T) {
 }
 
 // A leader that reused the replica's last term may have a shorter log, so the saved position must be lowered.
-func TestADivergedReplicaPromisesWhatItCanHaveAgain(t *testing.T) {
+func TestLeaveDivergedLowersSavedPosition(t *testing.T) {
 	log := newMemoryLog()
 	g := openLone(t, loneConfig(log, &ledger{}))
 	last := propose(t, g, "one")
@@ -142,7 +142,7 @@ func TestADivergedReplicaPromisesWhatItCanHaveAgain(t *testing.T) {
 	} {
 		left := log.crash()
 		must(t, LeaveDiverged(left, c.leader))
-		if p, err := recallPromises(left); err != nil || p.Last != c.want || p.LastTerm != last.Term || p.Term != last.Term {
+		if p, err := loadElectionState(left); err != nil || p.Last != c.want || p.LastTerm != last.Term || p.Term != last.Term {
 			t.Errorf("leader at %+v: it promises %+v, %v", c.leader, p, err)
 		}
 	}
@@ -150,7 +150,7 @@ func TestADivergedReplicaPromisesWhatItCanHaveAgain(t *testing.T) {
 
 // Entries with equal index and term but different contents are detected. They arise when a rolled-back group reuses a
 // term.
-func TestMeetingALeader(t *testing.T) {
+func TestCheckDivergence(t *testing.T) {
 	open := func(log *memoryLog, lines ...string) *Group {
 		g := openLone(t, loneConfig(log, &ledger{}))
 		for _, line := range lines {
@@ -186,7 +186,7 @@ func TestMeetingALeader(t *testing.T) {
 		must(t, err)
 		tail, err := leader.Tail(leader.Term(), own.Last)
 		must(t, err)
-		if err := follower.Meet(own, tail); (err == nil) != c.sound {
+		if err := follower.CheckDivergence(own, tail); (err == nil) != c.sound {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if !c.sound {
@@ -196,7 +196,7 @@ func TestMeetingALeader(t *testing.T) {
 }
 
 // The log as it was at Open is compared first, because entries received since then always match.
-func TestWhatWasThereAtTheStart(t *testing.T) {
+func TestExtentAtStart(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{}
 	g := openLone(t, loneConfig(log, machine))
 	last := propose(t, g, "one")

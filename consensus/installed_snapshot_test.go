@@ -43,7 +43,7 @@ func (r *replica) until(other *replica) {
 
 // Node a holds an uncommitted entry, installs a snapshot past it and becomes leader. It must not replicate that entry
 // to the lagging node e.
-func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
+func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 200}, "a", "b", "c", "d", "e")
 		defer n.close()
@@ -82,7 +82,7 @@ func TestASnapshotEndsWhatWasNeverCommitted(t *testing.T) {
 
 // Node c installs a snapshot, and the next leader truncates the entries after it. If old is set, c also has uncommitted
 // entries from before the snapshot.
-func TestAReplicaGoesOnFromASnapshot(t *testing.T) {
+func TestReplicationResumesAfterSnapshot(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprintf("old entries %v", old), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestAReplicaGoesOnFromASnapshot(t *testing.T) {
 				leader := n.leader()
 				propose(t, leader.group, "after")
 				c.until(leader)
-				if err := c.group.over(); err != nil {
+				if err := c.group.closedErr(); err != nil {
 					t.Error(err)
 				}
 				n.setCut("a", false)
@@ -154,7 +154,7 @@ func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 
 // Node c's acknowledgement is lost and the leader compacts those entries. The leader must learn from its snapshot offer
 // that c already has them.
-func TestALeaderGoesOnFromASnapshotThatIsNotNeeded(t *testing.T) {
+func TestReplicationResumesAfterUnneededSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{TrailingEntries: 2}, "a", "b", "c")
 		defer n.close()
@@ -206,7 +206,7 @@ func TestAnInterruptedRestoreIsTriedAgain(t *testing.T) {
 		defer n.nodes["c"].start()
 		interrupted := 0
 		for _, i := range images {
-			unfinished, err := Unfinished(i.log, i.machine)
+			unfinished, err := RestorePending(i.log, i.machine)
 			if must(t, err); !unfinished {
 				continue
 			}

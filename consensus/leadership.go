@@ -81,8 +81,8 @@ func (l *leadership) resign() {
 // establish commits a marker, retrying while this node is the leader. It establishes the marker's term, even if the
 // current term has since changed.
 func (l *leadership) establish() {
-	for l.IsLeader() && l.over() == nil {
-		entry, err := l.agree(appendEntry(nil, nil))
+	for l.IsLeader() && l.closedErr() == nil {
+		entry, err := l.replicate(appendEntry(nil, nil))
 		if err != nil {
 			l.config.Logger.Debug("marker not committed", "error", err)
 			select {
@@ -111,7 +111,7 @@ func (l *leadership) Established() bool {
 // Tenure returns the established term and the index of its marker. The result ok is false unless that is the current
 // term.
 //
-// All writes acknowledged in earlier terms precede the marker, so a read after ProveLeader must use an index at or
+// All writes acknowledged in earlier terms precede the marker, so a read after ConfirmLeadership must use an index at or
 // above it. Raising the visible index to AppliedIndex in OnLeadership ensures this.
 func (l *leadership) Tenure() (term, marker uint64, ok bool) {
 	t := l.tenure.state.Load()
@@ -122,7 +122,7 @@ func (l *leadership) Tenure() (term, marker uint64, ok bool) {
 // the context's error, [ErrClosed] or [ErrFailed].
 func (l *leadership) AwaitLeadership(ctx context.Context) error {
 	for {
-		if err := l.over(); err != nil {
+		if err := l.closedErr(); err != nil {
 			return err
 		}
 		term, changed := l.tenure.announcement()
@@ -142,8 +142,8 @@ func (l *leadership) AwaitLeadership(ctx context.Context) error {
 func (l *leadership) awaitTenure(ctx context.Context) (uint64, error) {
 	for {
 		term, changed := l.tenure.announcement()
-		if !l.IsLeader() || l.over() != nil {
-			return 0, l.refusal()
+		if !l.IsLeader() || l.closedErr() != nil {
+			return 0, l.notLeaderErr()
 		}
 		if term != 0 && term == l.raft.CurrentTerm() {
 			return term, nil
@@ -151,71 +151,71 @@ func (l *leadership) awaitTenure(ctx context.Context) (uint64, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return 0, notProved(ctx.Err())
+			return 0, notConfirmed(ctx.Err())
 		case <-l.ctx.Done():
-			return 0, l.refusal()
+			return 0, l.notLeaderErr()
 		}
 	}
 }
 
-// ProveLeader confirms that this node was the leader at some instant after the call began, and returns the term. It
+// ConfirmLeadership confirms that this node was the leader at some instant after the call began, and returns the term. It
 // requires that the term is established (see [Tenure]), and that a majority of voters, including this node, reported
 // exactly that term after the call began. A later leader would first have needed a majority to persist a higher term.
 //
 // A sole voter sends no messages. Otherwise concurrent callers share rounds, and one that arrives while the maximum
 // number of rounds is in flight joins the next.
 //
-// It may return [ErrNotLeader], [ErrNotProved] or [ErrClosed].
-func (l *leadership) ProveLeader(ctx context.Context) (uint64, error) {
+// It may return [ErrNotLeader], [ErrNotConfirmed] or [ErrClosed].
+func (l *leadership) ConfirmLeadership(ctx context.Context) (uint64, error) {
 	term, err := l.awaitTenure(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if l.IsAlone() {
+	if l.IsSoleVoter() {
 		return term, l.stillIn(term)
 	}
 	round := l.nextRound()
 	if round == nil {
-		return 0, l.refusal()
+		return 0, l.notLeaderErr()
 	}
 	select {
 	case <-round.done:
 		return round.term, round.err
 	case <-ctx.Done():
-		return 0, notProved(ctx.Err())
+		return 0, notConfirmed(ctx.Err())
 	}
 }
 
-// IsAlone reports whether this node is the only voter, in which case ProveLeader needs no round trip.
-func (l *leadership) IsAlone() bool {
+// IsSoleVoter reports whether this node is the only voter, in which case ConfirmLeadership needs no round trip.
+func (l *leadership) IsSoleVoter() bool {
 	now := l.servers.load()
 	return now.self && len(now.voters) == 1
 }
 
-func notProved(cause error) error { return fmt.Errorf("%w: %w", ErrNotProved, cause) }
+func notConfirmed(cause error) error { return fmt.Errorf("%w: %w", ErrNotConfirmed, cause) }
 
 // stillIn returns an error if the current term is no longer term. Having stepped down is harmless, because no other
 // node can lead in the same term.
 func (l *leadership) stillIn(term uint64) error {
 	if l.raft.CurrentTerm() != term {
-		return l.refusal()
+		return l.notLeaderErr()
 	}
 	return nil
 }
 
-// proofs batches concurrent ProveLeader calls into rounds. A caller never joins a round that has sent its queries,
+// proofs batches concurrent ConfirmLeadership calls into rounds. A caller never joins a round that has sent its queries,
 // because the responses could predate the call.
 type proofs struct {
 	mu      sync.Mutex
-	next    *proofRound // the round that callers join, or nil
-	begun   bool        // next has a goroutine but has not sent its queries
+	next    *confirmRound // the round that callers join, or nil
+	begun   bool          // next has a goroutine but has not sent its queries
 	running int
-	took    quickest // duration of a round
+	took    minLatency // duration of a round
 	closed  bool
 }
 
-// proofRound is one round of leadership confirmation. Its results are valid once done is closed.
-type proofRound struct {
+// confirmRound is one round of leadership confirmation. Its results are valid once done is closed.
+type confirmRound struct {
 	done chan struct{}
 	term uint64
 	err  error
@@ -223,7 +223,7 @@ type proofRound struct {
 
 // nextRound returns the round that will ask after this call began, nil when the group
 // is closing.
-func (l *leadership) nextRound() *proofRound {
+func (l *leadership) nextRound() *confirmRound {
 	p := &l.proofs
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -231,13 +231,13 @@ func (l *leadership) nextRound() *proofRound {
 		return nil
 	}
 	if p.next == nil {
-		p.next = &proofRound{done: make(chan struct{})}
+		p.next = &confirmRound{done: make(chan struct{})}
 	}
 	// Overlapping rounds hide the latency of distant nodes. For nearby nodes, one round at a time is cheaper and nearly
 	// as fast.
 	most := 1
 	if p.took == 0 || p.took.isFar() {
-		most = l.config.Limits.ProofRounds
+		most = l.config.Limits.ConfirmRounds
 	}
 	if !p.begun && p.running < most {
 		l.beginRound()
@@ -263,7 +263,7 @@ func (l *leadership) runRound() {
 	began := l.config.Clock.Now()
 	round.term, round.err = l.askMajority()
 	took := l.config.Clock.Now().Sub(began)
-	if tell := l.config.Observers.Proof; tell != nil {
+	if tell := l.config.Observers.Confirm; tell != nil {
 		tell(took, round.err == nil)
 	}
 	close(round.done)
@@ -281,7 +281,7 @@ func (l *leadership) runRound() {
 func (l *leadership) askMajority() (uint64, error) {
 	term, _, ok := l.Tenure()
 	if !ok {
-		return 0, l.refusal()
+		return 0, l.notLeaderErr()
 	}
 	type answer struct {
 		term uint64
@@ -298,7 +298,7 @@ func (l *leadership) askMajority() (uint64, error) {
 			agreed++
 			continue
 		case l.config.Peers == nil:
-			return 0, notProved(errors.New("no way to ask other nodes"))
+			return 0, notConfirmed(errors.New("no way to ask other nodes"))
 		}
 		asked++
 		l.tasks.Go(func() {
@@ -315,16 +315,16 @@ func (l *leadership) askMajority() (uint64, error) {
 			case a.err != nil:
 				last = a.err
 			case a.term > term:
-				return 0, l.refusal()
+				return 0, l.notLeaderErr()
 			case a.term == term:
 				agreed++
 			}
 		case <-timeout:
-			return 0, notProved(errors.New("no majority answered in time"))
+			return 0, notConfirmed(errors.New("no majority answered in time"))
 		}
 	}
 	if agreed < needed {
-		return 0, notProved(fmt.Errorf("%d of %d voters in term %d: %w", agreed, len(voters), term, last))
+		return 0, notConfirmed(fmt.Errorf("%d of %d voters in term %d: %w", agreed, len(voters), term, last))
 	}
 	return term, l.stillIn(term)
 }

@@ -53,7 +53,7 @@ func (c *compactor) compactWhenDue() {
 // Snapshot flushes the state and compacts the log, keeping a tail for slow followers. It runs automatically when the
 // log has grown by Limits.SnapshotEntries or SnapshotBytes. It returns nil if there is nothing new.
 func (c *compactor) Snapshot() error {
-	if err := c.over(); err != nil {
+	if err := c.closedErr(); err != nil {
 		return err
 	}
 	settings := c.raft.ReloadableConfig()
@@ -74,11 +74,11 @@ func (c *compactor) Snapshot() error {
 	return nil
 }
 
-// spare lowers raft's compaction point to retain the entries needed by the backup archive or by a member that is
+// compactionLimit lowers raft's compaction point to retain the entries needed by the backup archive or by a member that is
 // receiving a snapshot. Otherwise a slow transfer would be out of date on arrival and restart forever. Retention is
 // bounded, so that a stalled transfer cannot fill the disk. Beyond the bound nothing extra is kept, because a partial
 // range is useless.
-func (c *compactor) spare(to, last uint64) uint64 {
+func (c *compactor) compactionLimit(to, last uint64) uint64 {
 	c.mu.Lock()
 	average := c.average
 	c.mu.Unlock()
@@ -90,7 +90,7 @@ func (c *compactor) spare(to, last uint64) uint64 {
 		if from == 0 || from > to {
 			return to
 		}
-		if held := last - from + 1; held > c.config.Limits.HeldEntries || held*average > c.config.Limits.HeldBytes {
+		if held := last - from + 1; held > c.config.Limits.RetainedEntries || held*average > c.config.Limits.RetainedBytes {
 			c.config.Logger.Warn(givenUp, "from", from, "entries", held)
 			return to
 		}

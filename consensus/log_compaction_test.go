@@ -7,7 +7,7 @@ import (
 )
 
 // Entries needed by a member that is receiving a snapshot are retained, within limits.
-func TestTheLogIsKeptForWhoIsBeingFilled(t *testing.T) {
+func TestLogIsRetainedDuringSnapshotTransfer(t *testing.T) {
 	for name, c := range map[string]struct {
 		limits Limits
 		ago    uint64 // how far behind the end of the log the member is
@@ -15,9 +15,9 @@ func TestTheLogIsKeptForWhoIsBeingFilled(t *testing.T) {
 	}{
 		"nobody":                   {Limits{}, 0, false},
 		"far behind":               {Limits{}, 80, true},
-		"too many entries behind":  {Limits{HeldEntries: 79}, 80, false},
-		"too many bytes behind":    {Limits{HeldBytes: 80 * 500}, 80, false},
-		"fewer bytes than allowed": {Limits{HeldBytes: 80 * 2000}, 80, true},
+		"too many entries behind":  {Limits{RetainedEntries: 79}, 80, false},
+		"too many bytes behind":    {Limits{RetainedBytes: 80 * 500}, 80, false},
+		"fewer bytes than allowed": {Limits{RetainedBytes: 80 * 2000}, 80, true},
 		"nearly at the end":        {Limits{}, 2, false}, // within the normal trailing entries
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Mark identifies a log entry. By raft's log matching property, all logs that contain the entry agree on the preceding
+// EntryID identifies a log entry. By raft's log matching property, all logs that contain the entry agree on the preceding
 // ones.
-type Mark struct {
+type EntryID struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	// Sum is the entry's checksum, or 0 if unknown. It distinguishes histories that reused a term after a disk
@@ -18,24 +18,24 @@ type Mark struct {
 	Sum uint64 `json:"sum,omitempty,string"`
 }
 
-// Is reports whether two marks may identify the same entry.
-func (m Mark) Is(other Mark) bool {
+// Matches reports whether two marks may identify the same entry.
+func (m EntryID) Matches(other EntryID) bool {
 	return m.Index == other.Index && m.Term == other.Term && (m.Sum == other.Sum || m.Sum == 0 || other.Sum == 0)
 }
 
-// Logged is an entry read from a log, with its payloads still encoded.
-type Logged struct {
+// RawEntry is an entry read from a log, with its payloads still encoded.
+type RawEntry struct {
 	Index, Term uint64
 	// Data is the input for EntryPayloads. It is empty for raft's internal entries.
 	Data []byte
 }
 
-// Mark returns the entry's identity.
-func (l Logged) Mark() Mark {
+// ID returns the entry's identity.
+func (l RawEntry) ID() EntryID {
 	if len(l.Data) == 0 {
-		return Mark{Index: l.Index, Term: l.Term}
+		return EntryID{Index: l.Index, Term: l.Term}
 	}
-	return Mark{l.Index, l.Term, crc64.Checksum(l.Data, tailTable)}
+	return EntryID{l.Index, l.Term, crc64.Checksum(l.Data, tailTable)}
 }
 
 // The errors of ReadRange.
@@ -46,8 +46,8 @@ var (
 	ErrBehind = errors.New("consensus: the requested entries are not in the log yet")
 )
 
-// ReadLogged returns the entry at an index, committed or not.
-func ReadLogged(log Log, index uint64) (l Logged, found bool, err error) {
+// ReadEntry returns the entry at an index, committed or not.
+func ReadEntry(log Log, index uint64) (l RawEntry, found bool, err error) {
 	data, err := log.Get(index)
 	if err != nil || data == nil {
 		return l, false, err
@@ -56,7 +56,7 @@ func ReadLogged(log Log, index uint64) (l Logged, found bool, err error) {
 	if err := decodeLogEntry(data, index, &entry); err != nil {
 		return l, false, err
 	}
-	l = Logged{Index: index, Term: entry.Term}
+	l = RawEntry{Index: index, Term: entry.Term}
 	if entry.Type == raft.LogCommand {
 		l.Data = entry.Data
 	}
@@ -66,10 +66,10 @@ func ReadLogged(log Log, index uint64) (l Logged, found bool, err error) {
 // ReadRange returns the entries in (after, through], stopping early once they reach maxBytes. Both marks must be
 // committed. It may run concurrently with the group, on any replica: in a log that contains through, all earlier
 // entries are committed.
-func ReadRange(log Log, after, through Mark, maxBytes int) (entries []Logged, err error) {
-	has := func(m Mark, otherwise error) error {
-		l, found, err := ReadLogged(log, m.Index)
-		if err == nil && (!found || !l.Mark().Is(m)) {
+func ReadRange(log Log, after, through EntryID, maxBytes int) (entries []RawEntry, err error) {
+	has := func(m EntryID, otherwise error) error {
+		l, found, err := ReadEntry(log, m.Index)
+		if err == nil && (!found || !l.ID().Matches(m)) {
 			return fmt.Errorf("%w: entry %d", otherwise, m.Index)
 		}
 		return err
@@ -81,7 +81,7 @@ func ReadRange(log Log, after, through Mark, maxBytes int) (entries []Logged, er
 		return nil, err
 	}
 	for index, size := after.Index+1, 0; index <= through.Index && size < maxBytes; index++ {
-		l, found, err := ReadLogged(log, index)
+		l, found, err := ReadEntry(log, index)
 		if err != nil {
 			return nil, err
 		}
@@ -98,9 +98,9 @@ func ReadRange(log Log, after, through Mark, maxBytes int) (entries []Logged, er
 	return entries, nil
 }
 
-// FoundOnState creates a single-server group from a state that has no log, starting at log index first. [Refound] does
+// BootstrapFromState creates a single-server group from a state that has no log, starting at log index first. [ForceNewGroup] does
 // the same for a replica with a log. The call may be repeated until the group is first opened.
-func FoundOnState(c Config, first uint64) error {
+func BootstrapFromState(c Config, first uint64) error {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
 		return err

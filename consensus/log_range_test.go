@@ -16,15 +16,15 @@ func TestReadRange(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name           string
-		after, through Mark
+		after, through EntryID
 		entries        int
 		err            error
 	}{
-		{"both ends", Mark{Index: 3, Term: 1}, Mark{Index: 5, Term: 1}, 2, nil},
-		{"an end that another leader wrote", Mark{Index: 4, Term: 1}, Mark{Index: 6, Term: 2}, 0, ErrBehind},
-		{"an end that has not come", Mark{Index: 4, Term: 1}, Mark{Index: 7, Term: 1}, 0, ErrBehind},
-		{"a start that is compacted", Mark{Index: 1, Term: 1}, Mark{Index: 5, Term: 1}, 0, ErrCompacted},
-		{"a start of another history", Mark{Index: 3, Term: 2}, Mark{Index: 5, Term: 1}, 0, ErrCompacted},
+		{"both ends", EntryID{Index: 3, Term: 1}, EntryID{Index: 5, Term: 1}, 2, nil},
+		{"an end that another leader wrote", EntryID{Index: 4, Term: 1}, EntryID{Index: 6, Term: 2}, 0, ErrBehind},
+		{"an end that has not come", EntryID{Index: 4, Term: 1}, EntryID{Index: 7, Term: 1}, 0, ErrBehind},
+		{"a start that is compacted", EntryID{Index: 1, Term: 1}, EntryID{Index: 5, Term: 1}, 0, ErrCompacted},
+		{"a start of another history", EntryID{Index: 3, Term: 2}, EntryID{Index: 5, Term: 1}, 0, ErrCompacted},
 	} {
 		if entries, err := ReadRange(log, c.after, c.through, 1<<20); len(entries) != c.entries || !errors.Is(err, c.err) {
 			t.Errorf("%s: %d entries, %v; want %d, %v", c.name, len(entries), err, c.entries, c.err)

@@ -13,7 +13,7 @@ import (
 // and reads on many.
 //
 // It deliberately does not implement raft.MonotonicLogStore. Raft would then delete the whole log when it installs a
-// snapshot, including later entries that this replica has acknowledged. The method [follow] handles installed snapshots
+// snapshot, including later entries that this replica has acknowledged. The method [alignWithSnapshot] handles installed snapshots
 // instead.
 //
 // The log always contains the snapshot's last entry. Raft matches logs by the entry that precedes an append, so a
@@ -29,11 +29,11 @@ type logStore struct {
 	committed    func() uint64
 	beforeAppend func() error    // before each durable append
 	onRead       func(*raft.Log) // after each entry that raft has read
-	// spare lowers a compaction point to retain entries that are still needed.
-	spare     func(to, last uint64) uint64
-	onFailure func(error)             // called on the first failed write
-	onDurable func(last uint64) error // after each durable append
-	servers   *latestConfiguration
+	// compactionLimit lowers a compaction point to retain entries that are still needed.
+	compactionLimit func(to, last uint64) uint64
+	onFailure       func(error)             // called on the first failed write
+	onDurable       func(last uint64) error // after each durable append
+	servers         *latestConfiguration
 
 	// writing is held while the log and the bounds below change together. An append may wait for a throttle or for disk space.
 	writing condlock.Mutex
@@ -57,7 +57,7 @@ func openLogStore(log Log, c Config, compactable func() uint64, servers *latestC
 	}
 	s := &logStore{log: log, hooks: c.LogHooks, onAppended: c.OnAppended,
 		compactable: compactable, servers: servers, first: first, last: last,
-		spare: func(to, _ uint64) uint64 { return to }}
+		compactionLimit: func(to, _ uint64) uint64 { return to }}
 	s.cache = logCache{maxEntries: c.Limits.CacheEntries, maxBytes: c.Limits.CacheBytes}
 	return s, nil
 }
@@ -176,7 +176,7 @@ func (s *logStore) announce(logs []*raft.Log) error {
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		footprint, err := EntryFootprint(l.Data)
+		footprint, err := entryFootprint(l.Data)
 		if err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if low <= s.first && high <= s.compactable() {
-		return s.drop(low, min(s.spare(high, s.last), s.compactable()-1)) // keep the snapshot's last entry
+		return s.drop(low, min(s.compactionLimit(high, s.last), s.compactable()-1)) // keep the snapshot's last entry
 	}
 	if committed := s.committed(); low <= committed {
 		return s.fail(&DivergedError{Committed: committed})
@@ -256,13 +256,13 @@ func (s *logStore) drop(low, high uint64) error {
 	return nil
 }
 
-// follow makes the log consistent with a snapshot. If the log contains the snapshot's last entry, it already is.
+// alignWithSnapshot makes the log consistent with a snapshot. If the log contains the snapshot's last entry, it already is.
 // Otherwise the snapshot came from another node and the local prefix may hold uncommitted entries, which this replica
 // could later replicate as leader. That prefix is deleted, as in figure 13 of the Raft paper, and a no-op with the
 // right term replaces the snapshot's last entry.
 //
 // Entries after the snapshot are kept. Raft truncates them if they conflict.
-func (s *logStore) follow(index, term uint64) error {
+func (s *logStore) alignWithSnapshot(index, term uint64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if has, err := s.has(index, term); err != nil || has {

@@ -158,7 +158,7 @@ func TestLogStoreAgainstModel(t *testing.T) {
 				if term == 0 || rapid.Bool().Draw(rt, "another") {
 					term = uint64(step + 1)
 				}
-				must(t, h.follow(h.snapshot, term))
+				must(t, h.alignWithSnapshot(h.snapshot, term))
 				if model[h.snapshot] != term {
 					for i := range h.snapshot {
 						delete(model, i)

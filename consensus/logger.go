@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// ofPeers returns the prefixes of messages that raft logs repeatedly while a peer is unreachable, hundreds per second
+// peerMessagePrefixes returns the prefixes of messages that raft logs repeatedly while a peer is unreachable, hundreds per second
 // on a node with many shards. They are demoted to debug level, since the transport reports an outage once and
 // OnLeadership reports elections.
-func ofPeers() []string {
+func peerMessagePrefixes() []string {
 	return []string{
 		"failed to heartbeat to", "failed to contact", "failed to appendEntries to", "failed to pipeline appendEntries",
 		"failed to start pipeline replication to", "failed to make requestVote RPC", "failed to send snapshot to", "failed to install snapshot",
@@ -38,7 +38,7 @@ type slogSink struct{ to *slog.Logger }
 // Accept implements hclog.SinkAdapter.
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	at := slog.LevelDebug
-	if !slices.ContainsFunc(ofPeers(), func(begins string) bool { return strings.HasPrefix(msg, begins) }) {
+	if !slices.ContainsFunc(peerMessagePrefixes(), func(begins string) bool { return strings.HasPrefix(msg, begins) }) {
 		switch level {
 		case hclog.Error:
 			at = slog.LevelWarn

@@ -35,7 +35,7 @@ func TestRaftChatterIsQuiet(t *testing.T) {
 }
 
 // Every demoted message prefix occurs in the raft version in use.
-func TestRaftSaysSoOfPeers(t *testing.T) {
+func TestPeerMessagePrefixesExistInRaft(t *testing.T) {
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/raft").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestRaftSaysSoOfPeers(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
-	for _, begins := range ofPeers() {
+	for _, begins := range peerMessagePrefixes() {
 		if !bytes.Contains(source, []byte(`("`+begins)) {
 			t.Errorf("raft does not say %q", begins)
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// machineFeed is raft's BatchingFSM over a StateMachine. Raft calls it from one
+// fsmAdapter is raft's BatchingFSM over a StateMachine. Raft calls it from one
 // goroutine, snapshots' Persist and Release from another.
-type machineFeed struct {
+type fsmAdapter struct {
 	machine StateMachine
 	applied appliedIndex
-	note    *restoreNote
+	note    *restoreMarker
 	clock   Clock
 	observe func(took time.Duration, entries, payloads int) // Observers.Apply
 	fail    func(error)                                     // called on the first failure
@@ -26,7 +26,7 @@ type machineFeed struct {
 	through func(index uint64) // called when entries up to index are applied or abandoned
 	over    atomic.Bool        // stops further applies during shutdown
 
-	firstState []byte // Config.FirstState
+	firstState []byte // Config.InitialState
 	closing    <-chan struct{}
 
 	failure  error // set once, then nothing is applied any more
@@ -43,11 +43,11 @@ type appliedEntry struct {
 }
 
 // Apply implements raft.FSM.
-func (f *machineFeed) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
+func (f *fsmAdapter) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements raft.BatchingFSM. After a failure every response is the error, because no entry may be applied
 // after a skipped one.
-func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
+func (f *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if f.failure == nil && f.over.Load() {
 		f.failure = ErrClosed // permanent, so that no later entry is applied
@@ -80,7 +80,7 @@ func (f *machineFeed) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
-func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
+func (f *fsmAdapter) apply(logs []*raft.Log, responses []any) error {
 	// Skip applied commands. After a restart, raft replays everything since the last snapshot.
 	clear(f.entries)
 	clear(f.payloads)
@@ -130,7 +130,7 @@ func (f *machineFeed) apply(logs []*raft.Log, responses []any) error {
 }
 
 // Snapshot implements raft.FSM.
-func (f *machineFeed) Snapshot() (raft.FSMSnapshot, error) {
+func (f *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failure != nil {
 		return nil, f.failure
 	}
@@ -143,7 +143,7 @@ func (f *machineFeed) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore implements raft.FSM: another node's snapshot has arrived. One that this
 // replica's state is already past changes nothing.
-func (f *machineFeed) Restore(source io.ReadCloser) error {
+func (f *fsmAdapter) Restore(source io.ReadCloser) error {
 	data, err := io.ReadAll(io.LimitReader(source, maxSnapshotMeta+1))
 	if err != nil {
 		return fmt.Errorf("consensus: reading a snapshot: %w", err)
@@ -166,7 +166,7 @@ func (f *machineFeed) Restore(source io.ReadCloser) error {
 	return err
 }
 
-func (f *machineFeed) restore(data []byte) error {
+func (f *fsmAdapter) restore(data []byte) error {
 	applied, meta, err := decodeSnapshotData(data)
 	if err != nil || applied <= f.applied.load() {
 		return err

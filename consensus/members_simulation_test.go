@@ -128,8 +128,8 @@ func (s *memberSimulation) change(g *Group, leader string) {
 
 // add erases a server and adds it again, after confirming that it is not a member.
 func (s *memberSimulation) add(ctx context.Context, g *Group, id string, now Members) error {
-	if _, err := g.ProveLeader(ctx); err != nil || !now.Committed || g.Members().Index != now.Index {
-		return ErrNotProved
+	if _, err := g.ConfirmLeadership(ctx); err != nil || !now.Committed || g.Members().Index != now.Index {
+		return ErrNotConfirmed
 	}
 	s.net.nodes[id].comeBack()
 	<-s.aWhile()
@@ -191,7 +191,7 @@ func TestMemberSimulationFindsAPlantedBug(t *testing.T) {
 		t.Skip("runs at full size only; TestSimulationFindsAPlantedBug plants the same bug")
 	}
 	findsPlantedBug(t, 20, func(t *testing.T, seed uint64) error {
-		_, found := simulateMembers(t, seed, takeOwnWord)
+		_, found := simulateMembers(t, seed, skipConfirmation)
 		return found
 	})
 }

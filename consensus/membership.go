@@ -106,7 +106,7 @@ func (m *membership) Transfer(ctx context.Context, id string) error {
 func (m *membership) change(ctx context.Context, begin func(limit time.Duration) raft.Future) error {
 	result := make(chan error, 1)
 	if !m.IsLeader() || !m.beginLane(func() { result <- begin(m.config.ElectionTimeout).Error() }) {
-		return m.refusal()
+		return m.notLeaderErr()
 	}
 	var err error
 	select {
@@ -120,7 +120,7 @@ func (m *membership) change(ctx context.Context, begin func(limit time.Duration)
 	case err == nil:
 		return nil
 	case errors.Is(err, raft.ErrNotLeader):
-		return m.refusal()
+		return m.notLeaderErr()
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return outcomeUnknown(err)
 	default:
@@ -128,12 +128,12 @@ func (m *membership) change(ctx context.Context, begin func(limit time.Duration)
 	}
 }
 
-// Urge asks a voter, possibly this node, to start an election immediately, as the last step of a leadership transfer
+// TriggerElection asks a voter, possibly this node, to start an election immediately, as the last step of a leadership transfer
 // does. Unlike Transfer, it bypasses the local raft loop, so a leader that is blocked on its disk can use it. It does
 // not wait for or guarantee the result. The target must be up to date in order to win, and must not be the current
 // leader, which would step down.
-func (m *membership) Urge(ctx context.Context, id string) error {
-	if err := m.over(); err != nil {
+func (m *membership) TriggerElection(ctx context.Context, id string) error {
+	if err := m.closedErr(); err != nil {
 		return err
 	}
 	transport := m.config.Transport

@@ -80,7 +80,7 @@ func TestMembersFollowEveryChange(t *testing.T) {
 
 // A change made by a leader without a majority shows as uncommitted, and is discarded when the others continue without
 // it.
-func TestAChangeThatIsTakenBack(t *testing.T) {
+func TestUncommittedChangeIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
 		defer n.close()

@@ -30,7 +30,7 @@ type network struct {
 	overshoots bool
 	// forgetful injects a bug: removed servers do not call Leave.
 	forgetful bool
-	// distrusts injects a bug: vote requests bypass [Vouch].
+	// distrusts injects a bug: vote requests bypass [ScreenVoteRequest].
 	distrusts bool
 	// liar, if set, injects a bug: it supplies a peer's term without querying the peer.
 	liar  func(asker string) uint64
@@ -103,7 +103,7 @@ type link struct {
 	net *network
 }
 
-// RequestVote passes the request through the voter's [Vouch].
+// RequestVote passes the request through the voter's [ScreenVoteRequest].
 func (l link) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	asked := *args
 	l.net.vouch(id, &asked)
@@ -123,7 +123,7 @@ func (n *network) vouch(voter raft.ServerID, request any) {
 	n.mu.Unlock()
 	if r := n.nodes[string(voter)]; r != nil && !distrusts {
 		if g, _ := r.now(); g != nil {
-			g.Vouch(request, n.tail)
+			g.ScreenVoteRequest(request, n.tail)
 		}
 	}
 }
@@ -338,7 +338,7 @@ func (n *network) leader() *replica {
 	}
 	for _, name := range n.names {
 		g, _ := n.nodes[name].now()
-		owed, _ := recallPromises(n.nodes[name].log)
+		owed, _ := loadElectionState(n.nodes[name].log)
 		n.t.Logf("%s: servers %s; %v; owes %+v", name, show(g.Members()), g.Stats(), owed)
 	}
 	n.t.Fatal("no leader")
@@ -390,7 +390,7 @@ func (n *network) settleOf(names ...string) {
 
 // agreeMarker commits a marker, which advances every applied index without adding a line.
 func (g *Group) agreeMarker(context.Context) (*appliedEntry, error) {
-	return g.agree(appendEntry(nil, nil))
+	return g.replicate(appendEntry(nil, nil))
 }
 
 // errorName returns an error's name in transcripts.
@@ -399,7 +399,7 @@ func errorName(err error) string {
 		err  error
 		name string
 	}{
-		{ErrOutcomeUnknown, "outcome unknown"}, {ErrNotLeader, "not leader"}, {ErrNotProved, "not proved"},
+		{ErrOutcomeUnknown, "outcome unknown"}, {ErrNotLeader, "not leader"}, {ErrNotConfirmed, "not proved"},
 		{ErrOverloaded, "overloaded"}, {ErrClosed, "closed"}, {ErrFailed, "failed"}, {context.DeadlineExceeded, "timed out"},
 	} {
 		if errors.Is(err, e.err) {

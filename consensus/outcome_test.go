@@ -12,7 +12,7 @@ import (
 func gated(t *testing.T) (*Group, *ledger, chan struct{}) {
 	machine := &ledger{}
 	c := loneConfig(newMemoryLog(), machine)
-	c.Limits = Limits{PackPayloads: 1, QueuePayloads: 2, DeepQueue: 100}
+	c.Limits = Limits{BatchPayloads: 1, QueuePayloads: 2, DeepQueue: 100}
 	g := openLone(t, c)
 	gate := make(chan struct{})
 	machine.mu.Lock()
@@ -72,7 +72,7 @@ func TestAFullQueueRefuses(t *testing.T) {
 	})
 }
 
-func TestCloseAnswersEverybody(t *testing.T) {
+func TestCloseCompletesAllProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _, gate := gated(t)
 		sent, waiting, applied := make(chan error, 1), make(chan error, 1), make(chan error, 1)
@@ -143,7 +143,7 @@ func TestAFailedAppendEndsTheGroup(t *testing.T) {
 			t.Errorf("its proposer got %v", err)
 		}
 		synctest.Wait()
-		if _, err := g.ProveLeader(timeout(t)); !errors.Is(err, ErrFailed) {
+		if _, err := g.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrFailed) {
 			t.Errorf("a proof got %v", err)
 		}
 		closeGroup(t, g)
@@ -176,7 +176,7 @@ func TestATransferIsWaitedFor(t *testing.T) {
 	})
 }
 
-func TestFollowersSayWhoLeads(t *testing.T) {
+func TestFollowersReportLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
 		n.lead("a")
@@ -190,7 +190,7 @@ func TestFollowersSayWhoLeads(t *testing.T) {
 }
 
 // The group closes while an entry is queued behind an append. synctest detects a proposer that is left waiting.
-func TestClosingAnswersWhatNeverGotIntoTheLog(t *testing.T) {
+func TestCloseCompletesUnloggedProposals(t *testing.T) {
 	for range 10 { // raft may see the shutdown or the entry first
 		synctest.Test(t, func(t *testing.T) {
 			c := loneConfig(newMemoryLog(), &ledger{})

@@ -5,14 +5,14 @@ import "time"
 const (
 	// paceTick is the interval between paced entries.
 	paceTick = 5 * time.Millisecond
-	// paceCrowd is the batch size at which an entry is sent without further delay.
-	paceCrowd = 16
+	// paceBatchSize is the batch size at which an entry is sent without further delay.
+	paceBatchSize = 16
 
-	// The concurrency score rises by companyGain when a proposal overlaps another, and falls by 1 otherwise. It stays
+	// The concurrency score rises by overlapGain when a proposal overlaps another, and falls by 1 otherwise. It stays
 	// high while more than one in five overlap, and a single overlap does not start pacing.
-	companyGain   = 4
-	companyEnough = 12
-	companyMost   = 16
+	overlapGain      = 4
+	overlapThreshold = 12
+	overlapMax       = 16
 	// pacePause is the idle time after which pacing stops, because there are too few writers to batch.
 	pacePause = 10 * paceTick
 
@@ -33,8 +33,8 @@ const (
 //
 // Clock skew between nodes affects only performance. The queue's lock guards all fields.
 type pace struct {
-	last    time.Time // of the latest arrival
-	company int       // concurrency score
+	last         time.Time // of the latest arrival
+	overlapScore int       // concurrency score
 
 	// State of the current period.
 	probed, since int // arrivals in the probe and after it
@@ -50,9 +50,9 @@ func (p *pace) arrive(now time.Time, met bool) time.Time {
 	p.gaveUp = p.gaveUp || now.Sub(p.last) > pacePause
 	p.last = now
 	if met {
-		p.company = min(p.company+companyGain, companyMost)
+		p.overlapScore = min(p.overlapScore+overlapGain, overlapMax)
 	} else {
-		p.company = max(p.company-1, 0)
+		p.overlapScore = max(p.overlapScore-1, 0)
 	}
 	holding := now.Sub(period) - paceProbe
 	if holding < 0 {
@@ -61,7 +61,7 @@ func (p *pace) arrive(now time.Time, met bool) time.Time {
 	}
 	p.since++
 	p.gaveUp = p.gaveUp || float64(p.since) < float64(p.probed)*(holding*pacePercent/100-paceSlack).Seconds()/paceProbe.Seconds()
-	if p.gaveUp || p.company < companyEnough {
+	if p.gaveUp || p.overlapScore < overlapThreshold {
 		return now
 	}
 	return now.Add(paceTick - now.Sub(now.Truncate(paceTick)))

@@ -36,7 +36,7 @@ func runPaced(t *testing.T, groups int, holding bool, clients func(*pacedGroups,
 					flight := around(random, time.Millisecond)
 					<-time.After(flight)
 					g.entries.Add(1)
-					q.landed(len(pack), flight)
+					q.complete(len(pack), flight)
 					for _, p := range pack {
 						p.answer <- answer{}
 					}
@@ -63,7 +63,7 @@ func around(random *rand.Rand, d time.Duration) time.Duration {
 
 func (g *pacedGroups) write(group int) {
 	began := time.Now()
-	<-g.queues[group].push(make([]Proposal, 1), make([]Answer, 1))[0].answer
+	<-g.queues[group].push(make([]Proposal, 1), make([]ProposalResult, 1))[0].answer
 	g.writes.Add(1)
 	g.took.Add(int64(time.Since(began)))
 }
@@ -151,16 +151,16 @@ func TestQueueKnowsFarFromASlowDisk(t *testing.T) {
 	for _, c := range []struct {
 		flight, sync time.Duration
 		flying       int
-	}{{7 * ms, 3 * ms, 1}, {22 * ms, 10 * ms, 1}, {22 * ms, ms / 2, maxFlying}, {26 * ms, 3 * ms, 6}} {
+	}{{7 * ms, 3 * ms, 1}, {22 * ms, 10 * ms, 1}, {22 * ms, ms / 2, maxInFlight}, {26 * ms, 3 * ms, 6}} {
 		q := newTestQueue()
 		q.synced(c.sync)
-		q.landed(1, c.flight)
-		q.flying = 0
-		for ok := true; ok; _, ok = q.takeBeside(nil) {
+		q.complete(1, c.flight)
+		q.inFlight = 0
+		for ok := true; ok; _, ok = q.tryTake(nil) {
 			pushed(t, q, 1)
 		}
-		if q.flying != c.flying {
-			t.Errorf("%d entries of %v under way with syncs of %v, want %d", q.flying, c.flight, c.sync, c.flying)
+		if q.inFlight != c.flying {
+			t.Errorf("%d entries of %v under way with syncs of %v, want %d", q.inFlight, c.flight, c.sync, c.flying)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 // Calls that arrive during a round join the next, so many readers cost only two rounds.
 func TestProofsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, Limits{ProofRounds: 1}, "a", "b", "c")
+		n := newNetwork(t, Limits{ConfirmRounds: 1}, "a", "b", "c")
 		a := n.lead("a")
 		n.mu.Lock()
 		n.asked = 0
 		n.mu.Unlock()
 		var readers sync.WaitGroup
 		prove := func() {
-			if _, err := a.group.ProveLeader(timeout(t)); err != nil {
+			if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -43,13 +43,13 @@ func TestProofsAreShared(t *testing.T) {
 // not wait for its end.
 func TestRoundsOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, Limits{ProofRounds: 2}, "a", "b", "c")
+		n := newNetwork(t, Limits{ConfirmRounds: 2}, "a", "b", "c")
 		a := n.lead("a")
 		var first sync.WaitGroup
-		first.Go(func() { _, _ = a.group.ProveLeader(timeout(t)) })
+		first.Go(func() { _, _ = a.group.ConfirmLeadership(timeout(t)) })
 		<-time.After(5 * time.Millisecond)
 		start := time.Now()
-		if _, err := a.group.ProveLeader(timeout(t)); err != nil || time.Since(start) != 10*time.Millisecond {
+		if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil || time.Since(start) != 10*time.Millisecond {
 			t.Errorf("took %v: %v", time.Since(start), err)
 		}
 		first.Wait()
@@ -63,11 +63,11 @@ func TestOneOfTwoOthersIsEnough(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
 		a := n.lead("a")
 		n.setCut("c", true)
-		if _, err := a.group.ProveLeader(timeout(t)); err != nil {
+		if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil {
 			t.Error(err)
 		}
 		n.setCut("b", true)
-		if _, err := a.group.ProveLeader(timeout(t)); !errors.Is(err, ErrNotProved) {
+		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("alone: %v", err)
 		}
 		n.close()
@@ -82,13 +82,13 @@ func TestAHigherTermEndsTheProof(t *testing.T) {
 		n.mu.Lock()
 		n.liar = func(string) uint64 { return a.group.Term() + 1 }
 		n.mu.Unlock()
-		if _, err := a.group.ProveLeader(timeout(t)); !errors.Is(err, ErrNotLeader) {
+		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("got %v", err)
 		}
 		n.mu.Lock()
 		n.liar = func(string) uint64 { return a.group.Term() - 1 }
 		n.mu.Unlock()
-		if _, err := a.group.ProveLeader(timeout(t)); !errors.Is(err, ErrNotProved) {
+		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("a majority in an earlier term: %v", err)
 		}
 		n.close()
@@ -117,7 +117,7 @@ func TestNoProofBeforeLeadershipIsAnnounced(t *testing.T) {
 			t.Error("told of a leadership that is not established")
 		}
 		proved := make(chan error, 1)
-		go func() { _, err := g.ProveLeader(timeout(t)); proved <- err }()
+		go func() { _, err := g.ConfirmLeadership(timeout(t)); proved <- err }()
 		synctest.Wait()
 		select {
 		case err := <-proved:

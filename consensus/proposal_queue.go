@@ -14,7 +14,7 @@ type pending struct {
 }
 
 type answer struct {
-	applied Applied
+	applied ApplyResult
 	err     error
 }
 
@@ -31,20 +31,20 @@ type proposalQueue struct {
 	limits Limits
 	clock  Clock
 
-	mu      sync.Mutex
-	ready   sync.Cond // signalled when a lane may take a batch
-	waiting []*pending
-	bytes   int
-	flying  int      // entries in flight
-	idle    int      // waiting lanes
-	flight  quickest // time from proposing an entry to its result
-	syncing quickest // duration of a local append
-	pace    pace
-	due     time.Time // earliest time that pace allows the next entry
-	crowd   int       // recent peak of proposals queued and in flight
-	beside  func()    // starts a temporary extra lane; called with mu held
-	closed  error
-	free    sync.Pool
+	mu             sync.Mutex
+	ready          sync.Cond // signalled when a lane may take a batch
+	waiting        []*pending
+	bytes          int
+	inFlight       int        // entries in flight
+	idle           int        // waiting lanes
+	flight         minLatency // time from proposing an entry to its result
+	syncing        minLatency // duration of a local append
+	pace           pace
+	due            time.Time // earliest time that pace allows the next entry
+	recentPeak     int       // recent peak of proposals queued and in flight
+	startExtraLane func()    // starts a temporary extra lane; called with mu held
+	closed         error
+	free           sync.Pool
 
 	gathering bool          // a lane waits for its entry to fill up
 	enough    int           // queue length that ends gathering
@@ -60,11 +60,11 @@ func newProposalQueue(limits Limits, clock Clock) *proposalQueue {
 
 // push queues proposals together and returns a waiter for each. A rejected proposal has a nil waiter, and its result
 // holds ErrTooLarge, an *OverloadedError or the error with which the queue was closed.
-func (q *proposalQueue) push(proposals []Proposal, answers []Answer) []*pending {
+func (q *proposalQueue) push(proposals []Proposal, answers []ProposalResult) []*pending {
 	waiters := make([]*pending, len(proposals))
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if due := q.pace.arrive(q.clock.Now(), q.flying+len(q.waiting) > 0); len(q.waiting) == 0 {
+	if due := q.pace.arrive(q.clock.Now(), q.inFlight+len(q.waiting) > 0); len(q.waiting) == 0 {
 		q.due = due
 	}
 	for i, p := range proposals {
@@ -97,8 +97,8 @@ func (q *proposalQueue) dispatch() {
 	case !q.mayTake():
 	case q.idle > 0:
 		q.ready.Signal()
-	case q.beside != nil:
-		q.beside()
+	case q.startExtraLane != nil:
+		q.startExtraLane()
 	}
 }
 
@@ -130,7 +130,7 @@ const (
 
 // distance estimates network latency by subtracting two syncs, the leader's and a follower's, from an entry's time. It
 // assumes similar disks. Pipelining hides network latency, but only adds syncs to a slow disk.
-func (q *proposalQueue) distance() quickest { return q.flight - 2*q.syncing }
+func (q *proposalQueue) distance() minLatency { return q.flight - 2*q.syncing }
 
 // synced notes how long an append to this node's log took.
 func (q *proposalQueue) synced(took time.Duration) {
@@ -141,11 +141,11 @@ func (q *proposalQueue) synced(took time.Duration) {
 
 func (q *proposalQueue) mayTake() bool {
 	switch far := int(time.Duration(q.distance()) / max(farBetween, time.Duration(q.syncing))); {
-	case len(q.waiting) == 0 || q.flying >= maxFlying || q.gathering:
+	case len(q.waiting) == 0 || q.inFlight >= maxInFlight || q.gathering:
 		return false
-	case q.flying == 0, q.distance().isFar() && q.flying < far:
+	case q.inFlight == 0, q.distance().isFar() && q.inFlight < far:
 		return true
-	case q.flying == 1:
+	case q.inFlight == 1:
 		return len(q.waiting) >= q.limits.DeepQueue || q.bytes >= q.limits.EntryBytes
 	default:
 		return false
@@ -153,7 +153,7 @@ func (q *proposalQueue) mayTake() bool {
 }
 
 // take blocks until an entry may be sent, and appends its proposals to pack. It returns false if the queue is closed.
-// Each successful call must be followed by a call to [landed].
+// Each successful call must be followed by a call to [complete].
 func (q *proposalQueue) take(pack []*pending) ([]*pending, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -172,10 +172,10 @@ func (q *proposalQueue) take(pack []*pending) ([]*pending, bool) {
 	return nil, false
 }
 
-// An entry lingers for at most lingerMost, and at most 1/lingerShare of the flight time. That is how long a proposal
+// An entry lingers for at most maxLinger, and at most 1/lingerShare of the flight time. That is how long a proposal
 // already waits for the previous entry, on average.
 const (
-	lingerMost  = time.Millisecond
+	maxLinger   = time.Millisecond
 	lingerShare = 2
 )
 
@@ -184,7 +184,7 @@ const (
 // instead, and a single client never waits. The caller must hold q.mu, which is released while waiting.
 func (q *proposalQueue) gather() {
 	q.gathering = true
-	q.enough = min(q.crowd/2, q.limits.PackPayloads)
+	q.enough = min(q.recentPeak/2, q.limits.BatchPayloads)
 	defer func() { q.gathering = false }()
 	for more := true; more; {
 		before := len(q.waiting)
@@ -193,12 +193,12 @@ func (q *proposalQueue) gather() {
 		q.mu.Lock()
 		more = len(q.waiting) > before && len(q.waiting) < q.enough
 	}
-	if q.flying > 0 || q.distance().isFar() || q.closed != nil || q.bytes >= q.limits.EntryBytes {
+	if q.inFlight > 0 || q.distance().isFar() || q.closed != nil || q.bytes >= q.limits.EntryBytes {
 		return
 	}
-	linger := min(time.Duration(q.flight)/lingerShare, lingerMost)
-	if held := q.due.Sub(q.clock.Now()); held > 0 && q.crowd < paceCrowd {
-		linger, q.enough = min(held, paceTick), min(paceCrowd, q.limits.PackPayloads)
+	linger := min(time.Duration(q.flight)/lingerShare, maxLinger)
+	if held := q.due.Sub(q.clock.Now()); held > 0 && q.recentPeak < paceBatchSize {
+		linger, q.enough = min(held, paceTick), min(paceBatchSize, q.limits.BatchPayloads)
 	}
 	if len(q.waiting) >= q.enough || linger <= 0 {
 		return
@@ -223,8 +223,8 @@ func (q *proposalQueue) fill() {
 	}
 }
 
-// takeBeside is a non-blocking take for extra lanes.
-func (q *proposalQueue) takeBeside(pack []*pending) ([]*pending, bool) {
+// tryTake is a non-blocking take for extra lanes.
+func (q *proposalQueue) tryTake(pack []*pending) ([]*pending, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed != nil || !q.mayTake() {
@@ -238,7 +238,7 @@ func (q *proposalQueue) pack(pack []*pending) []*pending {
 	count := 0
 	for _, p := range q.waiting {
 		size := p.proposal.size()
-		if count == q.limits.PackPayloads || size > room {
+		if count == q.limits.BatchPayloads || size > room {
 			break
 		}
 		room -= size
@@ -247,19 +247,19 @@ func (q *proposalQueue) pack(pack []*pending) []*pending {
 	}
 	pack = append(pack, q.waiting[:count]...)
 	q.waiting = slices.Delete(q.waiting, 0, count)
-	q.flying++
+	q.inFlight++
 	q.dispatch() // for the proposals that did not fit
 	return pack
 }
 
-// landed records that an entry has completed, with its size and duration.
-func (q *proposalQueue) landed(payloads int, took time.Duration) {
+// complete records that an entry has completed, with its size and duration.
+func (q *proposalQueue) complete(payloads int, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.flying--
+	q.inFlight--
 	q.flight = q.flight.after(took)
 	now := payloads + len(q.waiting)
-	q.crowd = max(now, q.crowd-max(1, q.crowd/8))
+	q.recentPeak = max(now, q.recentPeak-max(1, q.recentPeak/8))
 	q.dispatch()
 }
 

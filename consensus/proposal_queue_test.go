@@ -13,7 +13,7 @@ func newTestQueue() *proposalQueue {
 func pushed(t *testing.T, q *proposalQueue, n int) (waiters []*pending) {
 	t.Helper()
 	for range n {
-		answers := make([]Answer, 1)
+		answers := make([]ProposalResult, 1)
 		waiters = append(waiters, q.push([]Proposal{{Payload: []byte("p")}}, answers)...)
 		if answers[0].Err != nil {
 			t.Fatal(answers[0].Err)
@@ -39,7 +39,7 @@ func takeSoon(q *proposalQueue) <-chan taken {
 }
 
 // Sequential proposals are sent without delay.
-func TestQueueHoldsNobodyBackWhoIsAlone(t *testing.T) {
+func TestQueueDoesNotDelaySingleClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
 		for range 3 {
@@ -47,7 +47,7 @@ func TestQueueHoldsNobodyBackWhoIsAlone(t *testing.T) {
 			if got := <-takeSoon(q); got != (taken{1, 0}) {
 				t.Errorf("took %+v", got)
 			}
-			q.landed(1, 2*time.Millisecond)
+			q.complete(1, 2*time.Millisecond)
 		}
 	})
 }
@@ -61,7 +61,7 @@ func TestQueueGathers(t *testing.T) {
 		if got := <-takeSoon(q); got != (taken{crowd, 0}) {
 			t.Fatalf("took %+v", got)
 		}
-		q.landed(crowd, flight)
+		q.complete(crowd, flight)
 
 		pushed(t, q, 1)
 		full := takeSoon(q)
@@ -70,16 +70,16 @@ func TestQueueGathers(t *testing.T) {
 		if got := <-full; got != (taken{crowd / 2, flight / 4}) {
 			t.Errorf("took %+v, want half of the crowd as soon as it is there", got)
 		}
-		q.landed(crowd/2, flight)
+		q.complete(crowd/2, flight)
 
 		pushed(t, q, 1)
 		if got := <-takeSoon(q); got != (taken{1, flight / lingerShare}) {
 			t.Errorf("took %+v, want the one who came", got)
 		}
 		for range 100 {
-			q.landed(1, flight)
+			q.complete(1, flight)
 		}
-		q.flying = 0
+		q.inFlight = 0
 		<-time.After(time.Second)
 		pushed(t, q, 1)
 		if got := <-takeSoon(q); got != (taken{1, 0}) {
@@ -92,8 +92,8 @@ func TestQueueGathers(t *testing.T) {
 func TestQueueIsClosedWhileItGathers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
-		q.landed(20, time.Millisecond)
-		q.flying = 0
+		q.complete(20, time.Millisecond)
+		q.inFlight = 0
 		waiter := pushed(t, q, 1)[0]
 		done := takeSoon(q)
 		synctest.Wait()
@@ -108,11 +108,11 @@ func TestQueueIsClosedWhileItGathers(t *testing.T) {
 }
 
 // If all proposals are withdrawn during gathering, the lane waits for another rather than sending an empty entry.
-func TestQueueGathersNobody(t *testing.T) {
+func TestQueueSendsNoEmptyEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newTestQueue()
-		q.landed(20, time.Millisecond)
-		q.flying = 0
+		q.complete(20, time.Millisecond)
+		q.inFlight = 0
 		waiter := pushed(t, q, 1)[0]
 		done := takeSoon(q)
 		synctest.Wait()
@@ -131,18 +131,18 @@ func TestQueueGathersNobody(t *testing.T) {
 // Proposals that do not fit go in the next entry, which is sent immediately if the nodes are distant.
 func TestQueueSendsAllThatWaits(t *testing.T) {
 	q := newTestQueue()
-	q.landed(1, 20*time.Millisecond)
-	q.flying, q.crowd = 0, 0
+	q.complete(1, 20*time.Millisecond)
+	q.inFlight, q.recentPeak = 0, 0
 	beside := 0
-	q.beside = func() { beside++ }
+	q.startExtraLane = func() { beside++ }
 	entries := 4
-	answers := make([]Answer, entries*q.limits.PackPayloads)
+	answers := make([]ProposalResult, entries*q.limits.BatchPayloads)
 	q.push(make([]Proposal, len(answers)), answers)
 	for begun := range entries {
 		if beside != begun+1 {
 			t.Fatalf("%d lanes were begun for %d entries", beside, begun+1)
 		}
-		q.takeBeside(nil)
+		q.tryTake(nil)
 	}
 	if len(q.waiting) > 0 || beside != entries {
 		t.Errorf("%d wait; %d lanes for %d entries", len(q.waiting), beside, entries)
@@ -163,15 +163,15 @@ func TestQueueKnowsFarFromBusy(t *testing.T) {
 				if i%16 == 0 {
 					took = c.least
 				}
-				q.landed(1, took)
+				q.complete(1, took)
 			}
-			q.flying, q.crowd = 0, 0
+			q.inFlight, q.recentPeak = 0, 0
 			pushed(t, q, 1)
 			if pack, ok := q.take(nil); !ok || len(pack) != 1 {
 				t.Fatalf("took %d", len(pack))
 			}
 			pushed(t, q, 1)
-			if pack, ok := q.takeBeside(nil); ok != c.beside {
+			if pack, ok := q.tryTake(nil); ok != c.beside {
 				t.Errorf("%d went out beside: %v", len(pack), ok)
 			}
 		})

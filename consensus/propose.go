@@ -11,12 +11,12 @@ const (
 	// lanes is the number of permanent goroutines that propose entries, and so the limit on entries in flight between
 	// nearby nodes.
 	lanes = 2
-	// maxFlying is the limit on entries in flight between distant nodes.
-	maxFlying = 16
+	// maxInFlight is the limit on entries in flight between distant nodes.
+	maxInFlight = 16
 )
 
-// Applied describes an applied payload: its entry, its position in that entry, and the state machine's result.
-type Applied struct {
+// ApplyResult describes an applied payload: its entry, its position in that entry, and the state machine's result.
+type ApplyResult struct {
 	Index, Term uint64
 	Ordinal     int
 	Result      any
@@ -37,24 +37,24 @@ type proposer struct {
 //
 // If the payload was not proposed, the error is [ErrNotLeader], [ErrOverloaded], [ErrTooLarge], [ErrClosed],
 // [ErrFailed] or the context's error. If it may still be applied, the error wraps [ErrOutcomeUnknown] and the cause.
-func (p *proposer) Propose(ctx context.Context, proposal Proposal) (Applied, error) {
+func (p *proposer) Propose(ctx context.Context, proposal Proposal) (ApplyResult, error) {
 	answer := p.ProposeAll(ctx, []Proposal{proposal})[0]
-	return answer.Applied, answer.Err
+	return answer.ApplyResult, answer.Err
 }
 
-// Answer is the result of one proposal in ProposeAll.
-type Answer struct {
-	Applied
+// ProposalResult is the result of one proposal in ProposeAll.
+type ProposalResult struct {
+	ApplyResult
 	Err error
 }
 
 // ProposeAll is like Propose for several payloads. They usually share an entry, but neither that nor their order is
 // guaranteed.
-func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []Answer {
-	answers := make([]Answer, len(proposals))
+func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []ProposalResult {
+	answers := make([]ProposalResult, len(proposals))
 	err := ctx.Err()
 	if err == nil && !p.IsLeader() {
-		err = p.refusal()
+		err = p.notLeaderErr()
 	}
 	if err != nil {
 		for i := range answers {
@@ -64,13 +64,13 @@ func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []Answe
 	}
 	for i := range proposals {
 		if proposals[i].Measure {
-			proposals[i].came = p.config.Clock.Now()
+			proposals[i].arrivedAt = p.config.Clock.Now()
 		}
 	}
 	waiters := p.queue.push(proposals, answers)
 	for i, waiter := range waiters {
 		if waiter != nil {
-			answers[i].Applied, answers[i].Err = p.await(ctx, waiter)
+			answers[i].ApplyResult, answers[i].Err = p.await(ctx, waiter)
 		}
 	}
 	return answers
@@ -83,13 +83,13 @@ func (p *proposer) Repeat(proposal Proposal, times int) error {
 	for range times - 1 {
 		p.raft.Apply(data, 0) // waiting for the last entry covers this one
 	}
-	_, err := p.agree(data)
+	_, err := p.replicate(data)
 	return err
 }
 
 // await waits for a proposal's result. A proposal that is abandoned after it joined an entry may still commit, and its
 // waiter is not recycled because a result may still arrive.
-func (p *proposer) await(ctx context.Context, waiter *pending) (Applied, error) {
+func (p *proposer) await(ctx context.Context, waiter *pending) (ApplyResult, error) {
 	var cause error
 	select {
 	case a := <-waiter.answer:
@@ -102,14 +102,14 @@ func (p *proposer) await(ctx context.Context, waiter *pending) (Applied, error) 
 	}
 	if p.queue.withdraw(waiter) {
 		p.queue.recycle(waiter)
-		return Applied{}, cause
+		return ApplyResult{}, cause
 	}
 	select {
 	case a := <-waiter.answer:
 		p.queue.recycle(waiter)
 		return a.applied, a.err
 	default:
-		return Applied{}, outcomeUnknown(cause)
+		return ApplyResult{}, outcomeUnknown(cause)
 	}
 }
 
@@ -128,10 +128,10 @@ func (p *proposer) runLane() {
 	}
 }
 
-// runBeside is a temporary lane that exits when no entry may be sent.
-func (p *proposer) runBeside() {
+// runExtraLane is a temporary lane that exits when no entry may be sent.
+func (p *proposer) runExtraLane() {
 	for {
-		pack, ok := p.queue.takeBeside(nil)
+		pack, ok := p.queue.tryTake(nil)
 		if !ok {
 			return
 		}
@@ -147,16 +147,16 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 		size += waiter.proposal.size()
 	}
 	data := appendEntry(make([]byte, 0, size), proposals)
-	if p.config.Compresses() {
+	if p.config.CanCompress() {
 		data = compressed(data)
 	}
 	taken, measured := p.watch.measure(pack)
 	defer measured()
 	began := p.config.Clock.Now()
-	entry, err := p.agree(data)
+	entry, err := p.replicate(data)
 	took := p.config.Clock.Now().Sub(began)
-	p.queue.landed(len(pack), took)
-	if tell := p.config.Observers.Pack; tell != nil {
+	p.queue.complete(len(pack), took)
+	if tell := p.config.Observers.Batch; tell != nil {
 		tell(took, len(pack), len(data))
 	}
 	for i, waiter := range pack {
@@ -164,17 +164,17 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 			waiter.answer <- answer{err: err}
 			continue
 		}
-		waiter.answer <- answer{applied: Applied{entry.index, entry.term, i, entry.results[i], p.watch.stages(waiter.proposal, taken, entry)}}
+		waiter.answer <- answer{applied: ApplyResult{entry.index, entry.term, i, entry.results[i], p.watch.stages(waiter.proposal, taken, entry)}}
 	}
 	return proposals
 }
 
-// agree proposes an entry and waits until it is applied. It retries during a leadership transfer, when raft rejects
+// replicate proposes an entry and waits until it is applied. It retries during a leadership transfer, when raft rejects
 // entries but may remain leader.
 //
 // Only two of raft's errors guarantee that the entry is not in the log. After any other, even a failed write on the
 // leader, a later leader may commit it.
-func (p *proposer) agree(data []byte) (*appliedEntry, error) {
+func (p *proposer) replicate(data []byte) (*appliedEntry, error) {
 	deadline := p.config.Clock.Now().Add(p.config.Limits.TransferWait)
 	future := p.raft.Apply(data, 0)
 	err := future.Error()
@@ -182,14 +182,14 @@ func (p *proposer) agree(data []byte) (*appliedEntry, error) {
 		select {
 		case <-p.config.Clock.After(retryPause):
 		case <-p.ctx.Done():
-			return nil, p.refusal()
+			return nil, p.notLeaderErr()
 		}
 		future = p.raft.Apply(data, 0)
 		err = future.Error()
 	}
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return nil, p.refusal()
+		return nil, p.notLeaderErr()
 	case err != nil:
 		return nil, outcomeUnknown(err)
 	}

@@ -145,7 +145,7 @@ func TestALogLostAfterARestoreIsLost(t *testing.T) {
 // After a failed restore, progress comes from the log, so a short log indicates data loss.
 func TestAFailedRestoreLeavesNoNote(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{alone: true}
-	feed := &machineFeed{machine: machine, note: &restoreNote{log: log}, through: func(uint64) {}}
+	feed := &fsmAdapter{machine: machine, note: &restoreMarker{log: log}, through: func(uint64) {}}
 	if err := feed.restore(encodeSnapshotData(10, []byte{0, 10})); err == nil {
 		t.Fatal("restored from nobody")
 	}
@@ -163,7 +163,7 @@ func TestAFailedRestoreLeavesNoNote(t *testing.T) {
 // A failed restore preserves the marker of an earlier one that left the state ahead of the log.
 func TestAFailedRestoreKeepsAnEarlierNote(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{pull: (&ledger{applied: 20}).byNow}
-	feed := &machineFeed{machine: machine, note: &restoreNote{log: log}, through: func(uint64) {}}
+	feed := &fsmAdapter{machine: machine, note: &restoreMarker{log: log}, through: func(uint64) {}}
 	must(t, feed.restore(encodeSnapshotData(10, []byte{0, 10})))
 	machine.setAlone(true)
 	if err := feed.restore(encodeSnapshotData(30, []byte{0, 30})); !errors.Is(err, ErrNotRestored) {

@@ -42,8 +42,8 @@ func firstSnapshot(index, term uint64, servers []raft.Server, data []byte) ([]by
 	}})
 }
 
-// restoreAgain is the retry interval of restoreUntilDone.
-const restoreAgain = time.Second
+// restoreRetryInterval is the retry interval of restoreUntilDone.
+const restoreRetryInterval = time.Second
 
 // NeedsStateError is returned by StateMachine.Apply, along with the results of the preceding entries, for an entry that
 // only other replicas can apply. The group restores a state that includes the entry and then continues.
@@ -60,14 +60,14 @@ func (e *NeedsStateError) Error() string {
 
 // restoreUntilDone restores a state at or above index, retrying until it succeeds or the group stops. Raft itself sends
 // a snapshot only when the entries have been compacted. Entries covered by the new state are skipped afterwards.
-func (f *machineFeed) restoreUntilDone(index uint64, meta []byte) error {
+func (f *fsmAdapter) restoreUntilDone(index uint64, meta []byte) error {
 	for {
 		err := f.restore(encodeSnapshotData(index, meta))
 		if err == nil || errors.Is(err, ErrFailed) {
 			return err
 		}
 		select {
-		case <-f.clock.After(restoreAgain):
+		case <-f.clock.After(restoreRetryInterval):
 		case <-f.closing:
 			return ErrClosed
 		}

@@ -73,7 +73,7 @@ func (s *simulation) read(r *replica) {
 		s.mu.Unlock()
 		g, machine := r.now()
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-		_, err := g.ProveLeader(ctx)
+		_, err := g.ConfirmLeadership(ctx)
 		cancel()
 		if err != nil {
 			continue
@@ -180,8 +180,8 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// takeOwnWord injects a bug: leaders confirm their leadership without asking peers.
-func takeOwnWord(n *network) {
+// skipConfirmation injects a bug: leaders confirm their leadership without asking peers.
+func skipConfirmation(n *network) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.liar = func(asker string) uint64 { g, _ := n.nodes[asker].now(); return g.Term() }
@@ -190,7 +190,7 @@ func takeOwnWord(n *network) {
 // The simulation detects a leader that skips confirmation. crash_test.go covers an unsynced log.
 func TestSimulationFindsAPlantedBug(t *testing.T) {
 	findsPlantedBug(t, 20, func(t *testing.T, seed uint64) error {
-		_, found := simulate(t, seed, takeOwnWord)
+		_, found := simulate(t, seed, skipConfirmation)
 		return found
 	})
 }

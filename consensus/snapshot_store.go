@@ -198,8 +198,8 @@ func encodeSnapshotData(applied uint64, meta []byte) []byte {
 	return append(data, meta...)
 }
 
-// Unfinished reports whether the replica stopped while restoring a snapshot.
-func Unfinished(log Log, m StateMachine) (bool, error) {
+// RestorePending reports whether the replica stopped while restoring a snapshot.
+func RestorePending(log Log, m StateMachine) (bool, error) {
 	s, err := openSnapshotStore(log, &latestConfiguration{clock: systemClock{}})
 	if err != nil || s.newest == nil {
 		return false, err

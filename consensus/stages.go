@@ -34,9 +34,9 @@ type synced struct {
 	at   time.Time
 }
 
-// syncsKept exceeds the number of appends between an entry's own and its result, which is at most maxFlying plus a few
+// syncsKept exceeds the number of appends between an entry's own and its result, which is at most maxInFlight plus a few
 // markers.
-const syncsKept = 4 * maxFlying
+const syncsKept = 4 * maxInFlight
 
 // read returns the current time, or zero if nothing is being measured.
 func (w *stopwatch) read() time.Time {
@@ -90,7 +90,7 @@ func (w *stopwatch) stages(p Proposal, taken time.Time, entry *appliedEntry) *St
 		durable = entry.began
 	}
 	return &Stages{
-		Queue: taken.Sub(p.came), Sync: durable.Sub(taken),
+		Queue: taken.Sub(p.arrivedAt), Sync: durable.Sub(taken),
 		Quorum: entry.began.Sub(durable), Apply: entry.ended.Sub(entry.began),
 	}
 }

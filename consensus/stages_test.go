@@ -24,10 +24,10 @@ func TestStagesOfALoneVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, machine := newMemoryLog(), &ledger{}
 		c := loneConfig(log, machine)
-		c.Machine, c.Limits = slowLedger{machine, 5 * ms}, Limits{PackPayloads: 1, DeepQueue: 100}
+		c.Machine, c.Limits = slowLedger{machine, 5 * ms}, Limits{BatchPayloads: 1, DeepQueue: 100}
 		g := openLone(t, c)
 		log.slow(10 * ms)
-		before := make(chan Applied, 1)
+		before := make(chan ApplyResult, 1)
 		go func() { before <- propose(t, g, "before") }()
 		<-time.After(4 * ms)
 		a, err := g.Propose(timeout(t), Proposal{Payload: []byte("timed"), Measure: true})

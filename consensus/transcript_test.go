@@ -63,7 +63,7 @@ func (s *transcript) ask(d *datadriven.TestData) string {
 	defer cancel()
 	g := s.net.nodes[at].group
 	if d.Cmd == "prove" {
-		term, err := g.ProveLeader(ctx)
+		term, err := g.ConfirmLeadership(ctx)
 		if err == nil && term != g.Term() {
 			return fmt.Sprintf("proved term %d while in %d", term, g.Term())
 		}

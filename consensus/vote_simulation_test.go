@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var voteSeeds = flag.Uint64("vote-seeds", 6, "how many seeds TestNoVoteIsLostWithThePower runs")
+var voteSeeds = flag.Uint64("vote-seeds", 6, "how many seeds TestElectionsSurvivePowerLoss runs")
 
 // voteRun runs elections among three nodes with message loss. One node loses power right after a durable write and
 // restarts immediately. It must run in a synctest bubble.
@@ -209,7 +209,7 @@ func (run *voteRun) urge(by, name string) {
 	g := run.nodes[by].group
 	run.mu.Unlock()
 	if g != nil {
-		_ = g.Urge(context.Background(), name)
+		_ = g.TriggerElection(context.Background(), name)
 	}
 }
 
@@ -336,7 +336,7 @@ func (run *voteRun) vote(transfer bool, behind, full, third string) {
 // audit checks that every acknowledged write is present.
 func (run *voteRun) audit(acknowledged []string) error {
 	var leader *votingNode
-	var last Applied
+	var last ApplyResult
 	for i := range 100 {
 		var err error
 		if leader, err = run.leader(""); err != nil {
@@ -384,7 +384,7 @@ func voteAll(t *testing.T, seed uint64, transfer, tears bool) (cuts int, wrong e
 
 // No acknowledged write is lost when power fails after any write of an election or transfer. Transfers are included
 // because they skip pre-vote, which hides most bugs.
-func TestNoVoteIsLostWithThePower(t *testing.T) {
+func TestElectionsSurvivePowerLoss(t *testing.T) {
 	cuts := 0
 	for seed := range *voteSeeds {
 		for _, transfer := range []bool{false, true} {

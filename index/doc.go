@@ -8,12 +8,12 @@
 //     scans the entries.
 //   - The [Engine], one per node, is an inverted index for open-ended queries. It receives visible changes
 //     asynchronously and queues them until bleve has indexed them. To search, call Begin, open views of the shards,
-//     Append any changes that the engine lacks, and call [Reading.Candidates]. The candidates are then complete for
+//     Append any changes that the engine lacks, and call [Searcher.Candidates]. The candidates are then complete for
 //     those views.
 //
 // Both kinds return only candidates. [Query.Matches] and Query.Check then test the document at the visible index, so
 // results do not depend on the index used and stale candidates are discarded.
 //
-// [Fold], [Sound], [Nicknames] and the similarity functions normalise values before they are proposed, and score
+// [Fold], [PhoneticCodes], [Nicknames] and the similarity functions normalise values before they are proposed, and score
 // candidates. Everything except the Engine is stateless and safe for concurrent use.
 package index

@@ -74,7 +74,7 @@ func TestPostings(t *testing.T) {
 // Combining different values of one field would push a patient with many names over maxPostings, and the last names
 // would not be found.
 func TestPartsOfOneFieldAreOfOneValue(t *testing.T) {
-	p := Profile{Composites: []Composite{{Number: 1, Parts: []Part{{Field: past, First: 2}, {Field: birth}, {Field: past}}}}}
+	p := Profile{Composites: []Composite{{Number: 1, Parts: []Part{{Field: past, PrefixLen: 2}, {Field: birth}, {Field: past}}}}}
 	var d Document
 	for i := range 40 {
 		d = d.With(past, fmt.Sprintf("%c%cxley", 'a'+i/2, 'a'+i%2))

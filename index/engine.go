@@ -115,11 +115,11 @@ type Engine struct {
 	positions  map[uint16]uint64 // by shard, as of done
 	closed     bool
 
-	failure atomic.Pointer[error]
-	tell    sync.Once     // guards the call to OnBroken
-	kick    chan struct{} // there may be work
-	stop    chan struct{}
-	over    chan struct{}
+	failure    atomic.Pointer[error]
+	brokenOnce sync.Once     // guards the call to OnBroken
+	kick       chan struct{} // there may be work
+	stop       chan struct{}
+	stopped    chan struct{}
 }
 
 // Open opens the index in options.Dir, verifies its checksums and starts background indexing. The caller must then
@@ -131,7 +131,7 @@ func Open(options Options) (*Engine, error) {
 		positions: map[uint16]uint64{},
 		kick:      make(chan struct{}, 1),
 		stop:      make(chan struct{}),
-		over:      make(chan struct{}),
+		stopped:   make(chan struct{}),
 	}
 	e.log, e.done = e.options.Logger, &step{}
 	e.tail = e.done
@@ -141,7 +141,7 @@ func Open(options Options) (*Engine, error) {
 		}
 		e.profiles[p.Number] = p
 	}
-	if err := takeSum(e.options.Dir); err != nil {
+	if err := verifyRootSum(e.options.Dir); err != nil {
 		return nil, err
 	}
 	if err := e.openBleve(); err != nil {
@@ -186,7 +186,7 @@ func (e *Engine) openBleve() error {
 	registration.Unlock()
 	if err == nil {
 		e.index = index
-		err = guarded(e.openSound)
+		err = guarded(e.openVerified)
 	}
 	if err != nil {
 		e.analysis.Close()
@@ -196,9 +196,9 @@ func (e *Engine) openBleve() error {
 	return nil
 }
 
-// openSound verifies the files before bleve's background loops start, and reads the engine's name and the shards'
+// openVerified verifies the files before bleve's background loops start, and reads the engine's name and the shards'
 // positions. It returns ErrOutdated if the index has another layout or other profile formats.
-func (e *Engine) openSound() (err error) {
+func (e *Engine) openVerified() (err error) {
 	if err := e.scorch().OpenMeta(); err != nil {
 		return err
 	}
@@ -312,7 +312,7 @@ func (e *Engine) Close() error {
 		late = time.After(failurePause)
 	}
 	select {
-	case <-e.over:
+	case <-e.stopped:
 	case <-late:
 	}
 	err := e.index.Close()

@@ -13,7 +13,7 @@ import (
 
 // run indexes batches until the engine is closed.
 func (e *Engine) run() {
-	defer close(e.over)
+	defer close(e.stopped)
 	for e.waitForWork() {
 		work := startWork(e.options.Spend)
 		err := guarded(func() error { return e.indexBatch(work) })

@@ -14,17 +14,17 @@ import (
 // people is how many documents the search benchmarks look through.
 var people = flag.Int("people", 50_000, "documents in the index of the benchmarks")
 
-// crowd generates synthetic patients with a realistically skewed distribution of names.
-type crowd struct {
+// patientGenerator generates synthetic patients with a realistically skewed distribution of names.
+type patientGenerator struct {
 	random   *rand.Rand
 	zipf     *rand.Zipf
 	families []string
 	givens   []string
 }
 
-func newCrowd() *crowd {
+func newPatientGenerator() *patientGenerator {
 	r := rand.New(rand.NewPCG(1, 2))
-	c := &crowd{random: r, zipf: rand.NewZipf(r, 1.2, 40, 19_999)}
+	c := &patientGenerator{random: r, zipf: rand.NewZipf(r, 1.2, 40, 19_999)}
 	for range 20_000 {
 		c.families = append(c.families, c.word(5, 9))
 	}
@@ -36,7 +36,7 @@ func newCrowd() *crowd {
 }
 
 // word returns a pronounceable word.
-func (c *crowd) word(least, most int) string {
+func (c *patientGenerator) word(least, most int) string {
 	letters := []string{"bdfghjklmnprstvw", "aeiouaei"}
 	n := least + c.random.IntN(most-least+1)
 	w := make([]byte, n)
@@ -47,12 +47,12 @@ func (c *crowd) word(least, most int) string {
 	return string(w)
 }
 
-func (c *crowd) date() string {
+func (c *patientGenerator) date() string {
 	return fmt.Sprintf("%04d%02d%02d", 1930+c.random.IntN(94), 1+c.random.IntN(12), 1+c.random.IntN(28))
 }
 
 // person returns a document with only the fields that a fuzzy trace needs.
-func (c *crowd) person() Document {
+func (c *patientGenerator) person() Document {
 	name := c.families[c.zipf.Uint64()]
 	d := Document(nil).With(family, name).With(birth, c.date())
 	for range 1 + c.random.IntN(2) {
@@ -61,13 +61,13 @@ func (c *crowd) person() Document {
 	if c.random.IntN(5) == 0 {
 		d = d.With(past, c.families[c.zipf.Uint64()])
 	}
-	for _, code := range Sound(name) {
+	for _, code := range PhoneticCodes(name) {
 		d = d.With(sound, code)
 	}
 	return d.With(postcode, fmt.Sprintf("%s%d%d%s", c.word(2, 2), 1+c.random.IntN(30), c.random.IntN(10), c.word(2, 2)))
 }
 
-func (c *crowd) fill(b testing.TB, e *Engine, from, to int) {
+func (c *patientGenerator) fill(b testing.TB, e *Engine, from, to int) {
 	for i := from; i < to; i++ {
 		if i%1000 == 0 {
 			waitUntil(b, func() bool { return e.Lag().Queued < 30_000 })
@@ -98,7 +98,7 @@ func openBench(b *testing.B) *Engine {
 
 // BenchmarkIndexing indexes b.N documents, including merges, and reports documents per CPU second.
 func BenchmarkIndexing(b *testing.B) {
-	e, c := openBench(b), newCrowd()
+	e, c := openBench(b), newPatientGenerator()
 	b.ReportAllocs()
 	cpu := cpuSeconds()
 	b.ResetTimer()
@@ -121,7 +121,7 @@ func reportMemory(b *testing.B, e *Engine) {
 }
 
 func BenchmarkCandidates(b *testing.B) {
-	e, c := openBench(b), newCrowd()
+	e, c := openBench(b), newPatientGenerator()
 	c.fill(b, e, 0, *people)
 	fmt.Fprint(os.Stderr, e.Metrics())
 	date := func() string { return c.date() }
@@ -134,7 +134,7 @@ func BenchmarkCandidates(b *testing.B) {
 			return []Criterion{is(family, name()), is(birth, date())}
 		}},
 		{"sound and birth date", func() []Criterion {
-			return []Criterion{is(sound, Sound(name())...), is(birth, date())}
+			return []Criterion{is(sound, PhoneticCodes(name())...), is(birth, date())}
 		}},
 		{"wildcard and year", func() []Criterion {
 			year := date()[:4]
@@ -144,7 +144,7 @@ func BenchmarkCandidates(b *testing.B) {
 			return []Criterion{{Fields: []Field{family}, Op: Prefix, Values: []string{name()[:3]}}, {Fields: []Field{birth}, Op: Range, Values: []string{"19700310", "19720420"}}}
 		}},
 		{"sounds of both names, either order", func() []Criterion {
-			codes := Sound(name())
+			codes := PhoneticCodes(name())
 			return []Criterion{{Fields: []Field{sound, family}, Op: Equal, Values: codes}, is(given, c.givens[c.zipf.Uint64()]), is(birth, date())}
 		}},
 	} {

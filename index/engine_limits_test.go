@@ -32,7 +32,7 @@ func TestWhenBatchesAreMade(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidInputIsRejected(t *testing.T) {
 	e := open(t, Options{})
 	if err := e.Append([]Update{{Profile: 9}}, Position{}); !errors.Is(err, ErrUnknownProfile) {
 		t.Errorf("unknown profile: %v", err)
@@ -68,7 +68,7 @@ func (f failures) Write(line []byte) (int, error) {
 }
 
 // A disk can stay full for hours, so failed writes must not be retried in a busy loop.
-func TestWhatCannotBeWrittenIsTriedAfterAPause(t *testing.T) {
+func TestFailedWritesAreRetriedAfterPause(t *testing.T) {
 	failed := make(failures, 3)
 	e := open(t, Options{BatchDocuments: 1, Logger: slog.New(slog.NewTextHandler(failed, nil))})
 	away := e.options.Dir + "-away"

@@ -16,9 +16,9 @@ type Update struct {
 	Profile uint8
 	// Document is the new content, or empty for a deletion. The caller must not modify it afterwards.
 	Document Document
-	// Skips indicates that intermediate states of the document were omitted. While such an update is queued, the
+	// SkipsStates indicates that intermediate states of the document were omitted. While such an update is queued, the
 	// document is a candidate for every search.
-	Skips bool
+	SkipsStates bool
 }
 
 // Position is the log index through which a shard's changes have been appended.

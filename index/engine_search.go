@@ -13,9 +13,9 @@ import (
 // checkEvery is the number of queued updates that a search scans between checks of its context.
 const checkEvery = 1024
 
-// Reading is a snapshot of the index taken by Begin, plus all updates appended since. It serves one search on one
+// Searcher is a snapshot of the index taken by Begin, plus all updates appended since. It serves one search on one
 // goroutine and must be closed.
-type Reading struct {
+type Searcher struct {
 	engine *Engine
 	reader *scorch.IndexSnapshot
 	done   *step
@@ -24,7 +24,7 @@ type Reading struct {
 // Begin starts a search. The caller then opens views of the shards, appends any visible changes that the engine lacks,
 // and calls Candidates. The bleve snapshot holds only changes that were visible before Begin, so it is never newer than
 // the views. All later changes are in the queue.
-func (e *Engine) Begin() (*Reading, error) {
+func (e *Engine) Begin() (*Searcher, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.usable(); err != nil {
@@ -35,11 +35,11 @@ func (e *Engine) Begin() (*Reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reading{engine: e, reader: reader.(*scorch.IndexSnapshot), done: e.done}, nil
+	return &Searcher{engine: e, reader: reader.(*scorch.IndexSnapshot), done: e.done}, nil
 }
 
 // Close releases the snapshot.
-func (r *Reading) Close() error { return r.reader.Close() }
+func (r *Searcher) Close() error { return r.reader.Close() }
 
 // Candidate is a document that may match.
 type Candidate struct {
@@ -52,7 +52,7 @@ type Candidate struct {
 // Candidates calls yield once for each document of q.Profile that may match q.Any, until yield returns false. It never
 // omits a match, but may include stale, deleted or approximate ones. It does not call q.Check. It returns the context's
 // error or a read error, which is [ErrDamaged] if a mapped page is unreadable.
-func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
+func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
 	r.engine.counts.searches.Add(1)
 	yielded := map[Candidate]bool{} // false if changed but not matching
 	certain, matcher, passed := q.Certain, q.Matcher(), 0
@@ -66,7 +66,7 @@ func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate
 			if u.Profile != q.Profile.Number {
 				continue
 			}
-			c, matches := Candidate{Slot: u.Slot, ID: u.ID}, u.Skips || len(u.Document) > 0 && matcher.Matches(u.Document)
+			c, matches := Candidate{Slot: u.Slot, ID: u.ID}, u.SkipsStates || len(u.Document) > 0 && matcher.Matches(u.Document)
 			if (matches || certain) && !yielded[c] {
 				if yielded[c] = matches; matches && !yield(c) {
 					return nil
@@ -85,7 +85,7 @@ func (r *Reading) Candidates(ctx context.Context, q *Query, yield func(Candidate
 			}
 			e, found := evaluation{segment: segment}, roaring.New()
 			for _, needed := range conjunctions {
-				meeting, err := e.meeting(needed)
+				meeting, err := e.evaluate(needed)
 				if err != nil {
 					return err
 				}
@@ -121,9 +121,9 @@ type evaluation struct {
 	iterator segments.PostingsIterator
 }
 
-// meeting returns the live documents that meet all the requirements, which must be sorted by number of terms. With no
+// evaluate returns the live documents that meet all the requirements, which must be sorted by number of terms. With no
 // requirements it returns every live document.
-func (e *evaluation) meeting(needed []requirement) (*roaring.Bitmap, error) {
+func (e *evaluation) evaluate(needed []requirement) (*roaring.Bitmap, error) {
 	if len(needed) == 0 {
 		return e.segment.DocNumbersLive(), nil
 	}
@@ -162,7 +162,7 @@ func (e *evaluation) meeting(needed []requirement) (*roaring.Bitmap, error) {
 func (e *evaluation) intersect(needed []requirement) (*roaring.Bitmap, error) {
 	lists := make([]postings, 0, len(needed))
 	for _, r := range needed {
-		terms, ok, err := r.found(e.dictionary)
+		terms, ok, err := r.expand(e.dictionary)
 		if err != nil {
 			return roaring.New(), err
 		}

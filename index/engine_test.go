@@ -30,15 +30,15 @@ func person() *Profile {
 		Composites: []Composite{
 			{Number: 1, Parts: []Part{{Field: family}, {Field: birth}}},
 			{Number: 2, Parts: []Part{{Field: past}, {Field: birth}}},
-			{Number: 3, Parts: []Part{{Field: family, First: 2}, {Field: birth}}},
+			{Number: 3, Parts: []Part{{Field: family, PrefixLen: 2}, {Field: birth}}},
 			{Number: 4, Parts: []Part{{Field: sound}, {Field: birth}}},
 			{Number: 5, Parts: []Part{{Field: postcode}}},
 			{Number: 6, Parts: []Part{{Field: given}, {Field: past}, {Field: birth}}},
 			{Number: 7, Parts: []Part{{Field: birth}}, Since: 2},
 		},
 		Terms: []Term{
-			{Field: family, Kind: TermExact}, {Field: family, Kind: TermStart}, {Field: given, Kind: TermExact}, {Field: given, Kind: TermStart},
-			{Field: past, Kind: TermExact, First: 2}, {Field: sound, Kind: TermExact}, {Field: birth, Kind: TermDate}, {Field: postcode, Kind: TermStart},
+			{Field: family, Kind: TermExact}, {Field: family, Kind: TermPrefix}, {Field: given, Kind: TermExact}, {Field: given, Kind: TermPrefix},
+			{Field: past, Kind: TermExact, PrefixLen: 2}, {Field: sound, Kind: TermExact}, {Field: birth, Kind: TermDate}, {Field: postcode, Kind: TermPrefix},
 			{Field: notes, Kind: TermWords}, {Field: given, Kind: TermWords}, {Field: past, Kind: TermWords, As: given},
 		},
 	}
@@ -197,7 +197,7 @@ func TestCertainCandidates(t *testing.T) {
 		entry{Shard: 1, Index: 2, ID: "changes", Profile: 1, Document: named("jones", "19700314")},
 		entry{Shard: 1, Index: 3, ID: "goes", Profile: 1},
 		entry{Shard: 1, Index: 4, ID: "comes", Profile: 1, Document: named("smith", "19700314")})
-	if err := e.Append([]Update{{Slot: 1, ID: "skips", Profile: 1, Document: named("jones", "19700314"), Skips: true}}, Position{1, 5}); err != nil {
+	if err := e.Append([]Update{{Slot: 1, ID: "skips", Profile: 1, Document: named("jones", "19700314"), SkipsStates: true}}, Position{1, 5}); err != nil {
 		t.Fatal(err)
 	}
 	certain(map[string]bool{"stays": true, "changes": false, "goes": false, "comes": false, "skips": false})

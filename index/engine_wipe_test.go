@@ -59,7 +59,7 @@ func wantIn(t testing.TB, got []string, want ...string) {
 func BenchmarkWipe(b *testing.B) {
 	for _, documents := range []int{0, 2000} {
 		b.Run(fmt.Sprint(documents), func(b *testing.B) {
-			e, c, index := openBench(b), newCrowd(), uint64(0)
+			e, c, index := openBench(b), newPatientGenerator(), uint64(0)
 			for b.Loop() {
 				b.StopTimer()
 				for i := range documents {

@@ -46,7 +46,7 @@ func (e *Engine) guarded(read func() error) error {
 
 // broken calls OnBroken at most once.
 func (e *Engine) broken(err error) {
-	e.tell.Do(func() { e.options.OnBroken(err) })
+	e.brokenOnce.Do(func() { e.options.OnBroken(err) })
 }
 
 // guardLoop is bleve's event callback. It makes memory faults recoverable on the merger and persister goroutines.

@@ -56,7 +56,7 @@ func TestPageThatCannotBeRead(t *testing.T) {
 }
 
 // An unreadable page in a background loop fails the engine but not the process.
-func TestLoopsMeetAPageThatCannotBeRead(t *testing.T) {
+func TestUnreadablePageInBackgroundLoop(t *testing.T) {
 	for name, meet := range map[string]func(e *Engine){
 		"a batch that removes documents": func(e *Engine) { _ = e.Wipe(1, 1, Position{1, 4001}) },
 		"a merge":                        func(e *Engine) { go func() { _ = e.scorch().ForceMerge(context.Background(), nil) }() },

@@ -8,35 +8,35 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// The results of Fold and [Spell] are stored in search documents, postings and terms. Changing them requires raising
-// each profile's [Made], which regenerates the stored documents in the background (see cluster/jobs/reindex.go).
+// The results of Fold and [NormalisePunctuation] are stored in search documents, postings and terms. Changing them requires raising
+// each profile's [DocumentVersion], which regenerates the stored documents in the background (see cluster/jobs/reindex.go).
 
-// Typed normalises user input for storage. It applies NFC, replaces typographic apostrophes and dashes with their ASCII
+// NormaliseInput normalises user input for storage. It applies NFC, replaces typographic apostrophes and dashes with their ASCII
 // forms, and collapses and trims white space. Letters and joining characters are preserved. It is idempotent.
-func Typed(s string) string {
-	if isSpelled(s) {
+func NormaliseInput(s string) string {
+	if isPlainASCII(s) {
 		return s
 	}
 	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
 		if r == 'ς' || unicode.Is(unicode.Cf, r) {
 			return r
 		}
-		return typed(r)
+		return plainRune(r)
 	}, norm.NFC.String(s))), " ")
 }
 
-// Spell normalises punctuation for comparison. It maps apostrophe-like characters to ', dashes to - and the Greek final
+// NormalisePunctuation normalises punctuation for comparison. It maps apostrophe-like characters to ', dashes to - and the Greek final
 // sigma to σ, drops invisible characters, and collapses and trims white space. Other letters are unchanged. It is
 // idempotent.
-func Spell(s string) string {
-	if isSpelled(s) {
+func NormalisePunctuation(s string) string {
+	if isPlainASCII(s) {
 		return s
 	}
-	return strings.Join(strings.Fields(strings.Map(typed, s)), " ")
+	return strings.Join(strings.Fields(strings.Map(plainRune, s)), " ")
 }
 
-// isSpelled is a fast path that reports whether s is ASCII that needs no normalisation.
-func isSpelled(s string) bool {
+// isPlainASCII is a fast path that reports whether s is ASCII that needs no normalisation.
+func isPlainASCII(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		if c >= utf8.RuneSelf || c < ' ' || c == '`' || c == ' ' && (i == 0 || i == len(s)-1 || s[i-1] == ' ') {
@@ -46,8 +46,8 @@ func isSpelled(s string) bool {
 	return true
 }
 
-// typed returns the plain keyboard equivalent of r, or -1 if r is invisible.
-func typed(r rune) rune {
+// plainRune returns the plain keyboard equivalent of r, or -1 if r is invisible.
+func plainRune(r rune) rune {
 	switch {
 	case r < utf8.RuneSelf && r != '`':
 		return r
@@ -78,7 +78,7 @@ func Fold(s string) string {
 	b.Grow(len(s))
 	space := false
 	// Map apostrophes first, because NFKD decomposes a standalone acute accent into a space and a combining mark.
-	for _, r := range norm.NFKD.String(strings.Map(typed, s)) {
+	for _, r := range norm.NFKD.String(strings.Map(plainRune, s)) {
 		folded, together := foldRune(r)
 		if folded == "" {
 			space = space || !together

@@ -59,7 +59,7 @@ func TestSpell(t *testing.T) {
 		"Γιώργος":                           "Γιώργοσ",
 		"\u202aAnne\u202c\u2009\u2003Marie": "Anne Marie",
 	} {
-		if got := Spell(in); got != want {
+		if got := NormalisePunctuation(in); got != want {
 			t.Errorf("Spell(%q) = %q, want %q", in, got, want)
 		}
 	}
@@ -68,8 +68,8 @@ func TestSpell(t *testing.T) {
 func TestSpellTwiceIsSpellOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.OneOf(nameText(), rapid.StringOf(rapid.SampledFrom([]rune("aΣς’`´ʼ \u00a0\u00ad–-")))).Draw(t, "text")
-		once := Spell(s)
-		if twice := Spell(once); twice != once {
+		once := NormalisePunctuation(s)
+		if twice := NormalisePunctuation(once); twice != once {
 			t.Fatalf("Spell(%q) = %q, spelled again %q", s, once, twice)
 		}
 		if Fold(once) != Fold(s) {
@@ -108,15 +108,15 @@ func FuzzFold(f *testing.F) {
 		if !utf8.ValidString(name) {
 			return
 		}
-		for form, of := range map[string]func(string) string{"Typed": Typed, "Spell": Spell, "Fold": Fold} {
+		for form, of := range map[string]func(string) string{"Typed": NormaliseInput, "Spell": NormalisePunctuation, "Fold": Fold} {
 			once := of(name)
 			if again := of(once); again != once || !utf8.ValidString(once) {
 				t.Fatalf("%s of %q is %q, and of that %q", form, name, once, again)
 			}
 		}
-		if Fold(Typed(name)) != Fold(name) || Fold(Spell(name)) != Fold(name) {
-			t.Fatalf("%q folds to %q, as it is stored to %q, as a keyboard has it to %q", name, Fold(name), Fold(Typed(name)), Fold(Spell(name)))
+		if Fold(NormaliseInput(name)) != Fold(name) || Fold(NormalisePunctuation(name)) != Fold(name) {
+			t.Fatalf("%q folds to %q, as it is stored to %q, as a keyboard has it to %q", name, Fold(name), Fold(NormaliseInput(name)), Fold(NormalisePunctuation(name)))
 		}
-		_ = Sound(name)
+		_ = PhoneticCodes(name)
 	})
 }

@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	// ErrSealed indicates that a file is encrypted but no Sealer is configured.
-	ErrSealed = errors.New("index: the file is encrypted, and there is no key")
+	// ErrNoKey indicates that a file is encrypted but no Sealer is configured.
+	ErrNoKey = errors.New("index: the file is encrypted, and there is no key")
 	// ErrDamaged indicates that a file is corrupt.
 	ErrDamaged = errors.New("index: the file is damaged")
 	// ErrNotSealed indicates that a Sealer is configured but a file is not encrypted.
@@ -33,7 +33,7 @@ const (
 	maxIDBytes  = 1024
 )
 
-// Verify checks the checksum and encryption of every segment on disk. It returns [ErrDamaged], [ErrSealed] or
+// Verify checks the checksum and encryption of every segment on disk. It returns [ErrDamaged], [ErrNoKey] or
 // [ErrNotSealed] with the path of the first bad file. If pace is not nil, it is called before each read.
 //
 // Bleve does not verify data as it reads, so corruption would silently hide documents. The values in root.bolt are
@@ -66,9 +66,9 @@ const (
 	rootSum  = "root.sum"
 )
 
-// takeSum verifies rootFile against rootSum, and removes the checksum before the file changes. It reads the file even
+// verifyRootSum verifies rootFile against rootSum, and removes the checksum before the file changes. It reads the file even
 // if there is no checksum, to detect unreadable pages before bleve maps it.
-func takeSum(dir string) error {
+func verifyRootSum(dir string) error {
 	content, unread := os.ReadFile(filepath.Join(dir, rootFile))
 	if unread != nil && !errors.Is(unread, os.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrDamaged, unread)
@@ -128,7 +128,7 @@ func verifySegment(ctx context.Context, name string, s Sealer, pace func(context
 	case id == "" && s != nil:
 		return ErrNotSealed
 	case id != "" && s == nil:
-		return ErrSealed
+		return ErrNoKey
 	case id != "":
 		_, err := s.OpenFile(id)
 		return err
@@ -196,7 +196,7 @@ func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(resealPatience):
+		case <-time.After(resealPollInterval):
 		}
 		if rewritten {
 			return nil
@@ -209,5 +209,5 @@ func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 	}
 }
 
-// resealPatience is how long bleve has to remove files that it no longer uses.
-const resealPatience = time.Second
+// resealPollInterval is how long bleve has to remove files that it no longer uses.
+const resealPollInterval = time.Second

@@ -34,7 +34,7 @@ func TestVerifyWhileFilesAreMerged(t *testing.T) {
 }
 
 // A power loss soon after shutdown can leave an empty checksum file and an intact index.
-func TestSumThatPowerCutOff(t *testing.T) {
+func TestEmptyChecksumAfterPowerLoss(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir})
 	feed(t, e, entry{Shard: 1, Index: 1, ID: "a", Profile: 1, Document: named("smith", "19700314")})

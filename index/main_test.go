@@ -15,7 +15,7 @@ func ExampleFold() {
 }
 
 func ExampleSound() {
-	fmt.Println(Sound("Smith"), Sound("Smythe"))
+	fmt.Println(PhoneticCodes("Smith"), PhoneticCodes("Smythe"))
 	// Output: [sm0 xmt s530] [sm0 xmt s530]
 }
 

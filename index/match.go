@@ -12,12 +12,12 @@ import (
 // use, provided that the query is not modified.
 type Matcher struct {
 	query *Query
-	asked []askedOf
+	asked []fieldCriterion
 	needs []uint64 // for each conjunction, a bit mask of its criteria
 }
 
-// askedOf associates a criterion with one of its fields.
-type askedOf struct {
+// fieldCriterion associates a criterion with one of its fields.
+type fieldCriterion struct {
 	field     Field
 	bit       uint64
 	criterion *Criterion
@@ -33,7 +33,7 @@ func (q *Query) Matcher() *Matcher {
 			bit := uint64(1) << bits // 0 from the 65th on
 			for c := range all[i].alternatives() {
 				for _, f := range c.Fields {
-					m.asked = append(m.asked, askedOf{f, bit, c})
+					m.asked = append(m.asked, fieldCriterion{f, bit, c})
 				}
 			}
 			need |= bit
@@ -102,10 +102,10 @@ func (c *Criterion) fits(value string) bool {
 		return slices.Contains(c.Values, value)
 	case Range:
 		return inRange(value, c.Values)
-	case Near, Start:
+	case Near, WordPrefix:
 		for word := range wordsOf(value) {
 			for _, asked := range c.Values {
-				if word == asked || c.Op == Start && strings.HasPrefix(word, asked) || c.Edits > 0 && Edits(word, asked) <= c.Edits {
+				if word == asked || c.Op == WordPrefix && strings.HasPrefix(word, asked) || c.Edits > 0 && EditDistance(word, asked) <= c.Edits {
 					return true
 				}
 			}

@@ -14,7 +14,7 @@ func TestSoundsLike(t *testing.T) {
 		{"Philip", "Filip"}, {"Attsön", "Attison"}, {"O'Brien", "OBrian"}, {"Stephen", "Steven"}, {"MacDonald", "McDonald"},
 	} {
 		if !SoundsLike(pair[0], pair[1]) {
-			t.Errorf("%s %q does not sound like %s %q", pair[0], Sound(pair[0]), pair[1], Sound(pair[1]))
+			t.Errorf("%s %q does not sound like %s %q", pair[0], PhoneticCodes(pair[0]), pair[1], PhoneticCodes(pair[1]))
 		}
 	}
 	for _, pair := range [][2]string{{"Smith", "Jones"}, {"Taylor", "Brown"}, {"", ""}, {"Anna", ""}} {
@@ -26,7 +26,7 @@ func TestSoundsLike(t *testing.T) {
 
 func TestSoundTakesAnything(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		codes := Sound(rapid.String().Draw(t, "name"))
+		codes := PhoneticCodes(rapid.String().Draw(t, "name"))
 		if len(codes) > 3 || slices.Contains(codes, "") {
 			t.Fatalf("codes %q", codes)
 		}
@@ -82,7 +82,7 @@ func TestEdits(t *testing.T) {
 		{"smith", "smythe", 2}, {"smith", "jones", 3}, {"", "ab", 2}, {"", "abc", 3}, {"ab", "ba", 1}, {"abcd", "badc", 2},
 		{strings.Repeat("a", 65), strings.Repeat("a", 64), 3},
 	} {
-		if got, back := Edits(c.a, c.b), Edits(c.b, c.a); got != c.want || back != c.want {
+		if got, back := EditDistance(c.a, c.b), EditDistance(c.b, c.a); got != c.want || back != c.want {
 			t.Errorf("Edits(%q, %q) = %d and %d, want %d", c.a, c.b, got, back, c.want)
 		}
 	}
@@ -106,7 +106,7 @@ func TestOneMistakeIsOneEdit(t *testing.T) {
 		if string(a) == string(b) {
 			want = 0
 		}
-		if got := Edits(string(a), string(b)); got != want {
+		if got := EditDistance(string(a), string(b)); got != want {
 			t.Fatalf("Edits(%q, %q) = %d, want %d", a, b, got, want)
 		}
 	})

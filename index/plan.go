@@ -31,9 +31,9 @@ type partTest struct {
 	criterion Criterion
 }
 
-// Admits reports whether a posting within the scan may match, judging by its value alone. This avoids reading most
+// MayMatch reports whether a posting within the scan may match, judging by its value alone. This avoids reading most
 // candidate documents for a pattern such as Sm*t*.
-func (s *Scan) Admits(value []byte) bool {
+func (s *Scan) MayMatch(value []byte) bool {
 	if len(s.tests) == 0 {
 		return true
 	}
@@ -78,15 +78,15 @@ func (p *Profile) plan(all []Criterion) plan {
 // plan is a set of scans that evaluates a conjunction.
 type plan struct {
 	scans []Scan
-	// narrowed scores the plan's selectivity: 2 for each equality, 1 for a prefix or range, and 1 if the composite is
-	// marked [Few]. It is 0 if there is no plan.
-	narrowed int
-	few      bool
+	// score scores the plan's selectivity: 2 for each equality, 1 for a prefix or range, and 1 if the composite is
+	// marked [Selective]. It is 0 if there is no plan.
+	score int
+	few   bool
 }
 
 func (a plan) betterThan(b plan) bool {
-	if a.narrowed != b.narrowed {
-		return a.narrowed > b.narrowed
+	if a.score != b.score {
+		return a.score > b.score
 	}
 	if a.few != b.few {
 		return a.few
@@ -105,11 +105,11 @@ func (p *Profile) planSplit(all []Criterion, split []int) plan {
 		choice := slices.Clone(all)
 		choice[split[0]].Fields = []Field{field}
 		part := p.planSplit(choice, split[1:])
-		if part.narrowed == 0 || len(whole.scans)+len(part.scans) > maxScans {
+		if part.score == 0 || len(whole.scans)+len(part.scans) > maxScans {
 			return plan{}
 		}
-		if i == 0 || part.narrowed < whole.narrowed {
-			whole.narrowed = part.narrowed
+		if i == 0 || part.score < whole.score {
+			whole.score = part.score
 		}
 		whole.scans = append(whole.scans, part.scans...)
 	}
@@ -122,10 +122,10 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	best, by := plan{}, (*Composite)(nil)
 	for i := range p.Composites {
 		candidate := p.Composites[i].cover(all)
-		if p.Composites[i].Few && candidate.narrowed > 1 {
-			candidate.narrowed, candidate.few = candidate.narrowed+1, true
+		if p.Composites[i].Selective && candidate.score > 1 {
+			candidate.score, candidate.few = candidate.score+1, true
 		}
-		if candidate.narrowed < 2 && len(p.Terms) > 0 {
+		if candidate.score < 2 && len(p.Terms) > 0 {
 			continue // a lone prefix or range: the engine's intersection is narrower
 		}
 		if candidate.betterThan(best) {
@@ -139,7 +139,7 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	// one that passes all the filters.
 	var tests []partTest
 	for i, part := range by.Parts {
-		if asked := part.asked(all); part.First == 0 && asked != nil {
+		if asked := part.criterionFor(all); part.PrefixLen == 0 && asked != nil {
 			tests = append(tests, partTest{i, *asked})
 		}
 	}
@@ -149,9 +149,9 @@ func (p *Profile) planComposite(all []Criterion) plan {
 	return best
 }
 
-// asked returns the first single-field criterion on the part's field, or nil. Only one can be used, because several
+// criterionFor returns the first single-field criterion on the part's field, or nil. Only one can be used, because several
 // criteria may be met by different values and a posting holds just one.
-func (p Part) asked(all []Criterion) *Criterion {
+func (p Part) criterionFor(all []Criterion) *Criterion {
 	for i := range all {
 		if c := &all[i]; len(c.Fields) == 1 && c.Fields[0] == p.Field && c.Op != Words {
 			return c
@@ -162,13 +162,13 @@ func (p Part) asked(all []Criterion) *Criterion {
 
 // cover plans scans over the longest prefix of the composite's parts that the criteria constrain.
 func (c *Composite) cover(all []Criterion) plan {
-	if len(c.Parts) == 0 || c.Parts[0].asked(all) == nil {
+	if len(c.Parts) == 0 || c.Parts[0].criterionFor(all) == nil {
 		return plan{} // the common case; avoid allocating
 	}
 	heads, narrowed := [][]byte{nil}, 0
 	for i, part := range c.Parts {
 		last := i == len(c.Parts)-1
-		asked := part.asked(all)
+		asked := part.criterionFor(all)
 		if values, ok := part.equalTo(asked); ok {
 			// Each head is extended by each value, and by the separator unless this is the last part.
 			longer := make([][]byte, 0, len(heads)*len(values))
@@ -193,15 +193,15 @@ func (c *Composite) cover(all []Criterion) plan {
 			return plan{}
 		}
 		if spans == nil {
-			return plan{scans: c.scans(heads, nil), narrowed: narrowed}
+			return plan{scans: c.scans(heads, nil), score: narrowed}
 		}
-		return plan{scans: c.scans(heads, spans), narrowed: narrowed + 1}
+		return plan{scans: c.scans(heads, spans), score: narrowed + 1}
 	}
 	scans := make([]Scan, 0, len(heads)) // heads are whole values now
 	for _, key := range heads {
 		scans = append(scans, Scan{Field: c.Number, Low: key, High: slices.Concat(key, []byte{0})})
 	}
-	return plan{scans: scans, narrowed: narrowed}
+	return plan{scans: scans, score: narrowed}
 }
 
 // span is a run of values of one part.
@@ -272,7 +272,7 @@ func (p Part) equalTo(c *Criterion) ([]string, bool) {
 
 // decidedBy reports whether all values with this prefix are truncated to the same string.
 func (p Part) decidedBy(start string) bool {
-	return p.First > 0 && utf8.RuneCountInString(start) >= p.First
+	return p.PrefixLen > 0 && utf8.RuneCountInString(start) >= p.PrefixLen
 }
 
 // spans returns the ranges of the part's values that c allows, or nil if c does not restrict them.

@@ -21,9 +21,9 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 	for i, all := range q.Any {
 		plans[i] = profile.plan(all)
 		switch {
-		case plans[i].narrowed == 0:
+		case plans[i].score == 0:
 			open = append(open, all)
-		case widest < 0 || plans[i].narrowed < plans[widest].narrowed:
+		case widest < 0 || plans[i].score < plans[widest].score:
 			widest = i
 		}
 	}
@@ -34,7 +34,7 @@ func (q *Query) Plan(whole bool) (scans []Scan, open [][]Criterion) {
 			return a.Field == b.Field && bytes.Equal(a.Low, b.Low) && bytes.Equal(a.High, b.High)
 		}
 		for i, all := range q.Any {
-			if i == widest || plans[i].narrowed == 0 || !slices.EqualFunc(profile.Composites[at].cover(all).scans, wide, sameRun) {
+			if i == widest || plans[i].score == 0 || !slices.EqualFunc(profile.Composites[at].cover(all).scans, wide, sameRun) {
 				continue
 			}
 			plans[i].scans = nil

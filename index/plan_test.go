@@ -38,7 +38,7 @@ func TestPlan(t *testing.T) {
 				all = append(all, parseCriterion(t, line))
 			}
 			found := p.plan(all)
-			return explain(p, found.scans, found.narrowed > 0)
+			return explain(p, found.scans, found.score > 0)
 		case "query":
 			return explainQuery(t, &Query{Profile: p}, d)
 		}
@@ -77,8 +77,8 @@ func (c Composite) describe() string {
 	var parts []string
 	for _, part := range c.Parts {
 		name := nameOfField(part.Field)
-		if part.First > 0 {
-			name = fmt.Sprintf("%s[:%d]", name, part.First)
+		if part.PrefixLen > 0 {
+			name = fmt.Sprintf("%s[:%d]", name, part.PrefixLen)
 		}
 		parts = append(parts, name)
 	}

@@ -28,7 +28,7 @@ type Posting struct {
 // A document with no value for the first part has no entries. A missing later part is left empty, since a search may
 // omit it.
 func (p *Profile) Postings(d Document) []Posting {
-	m := maker{all: make([]Posting, 0, 2*len(p.Composites)), room: make([]byte, 0, 2*len(d))}
+	m := postingBuilder{all: make([]Posting, 0, 2*len(p.Composites)), buf: make([]byte, 0, 2*len(d))}
 	var few [32]fieldValue // enough for most patients
 	document := few[:0]
 	for f, v := range d.All() { // decode once for all parts
@@ -43,11 +43,11 @@ func (p *Profile) Postings(d Document) []Posting {
 	return m.all
 }
 
-// maker collects the postings of one document.
-type maker struct {
+// postingBuilder collects the postings of one document.
+type postingBuilder struct {
 	all []Posting
-	// room is a shared buffer for posting values, which avoids an allocation per posting.
-	room []byte
+	// buf is a shared buffer for posting values, which avoids an allocation per posting.
+	buf []byte
 }
 
 type fieldValue struct {
@@ -57,14 +57,14 @@ type fieldValue struct {
 
 // combine appends a posting for each combination of values for the remaining parts, until the total reaches most. The
 // values chosen so far are encoded in head.
-func (m *maker) combine(c *Composite, most int, head []byte, chosen []string, document []fieldValue) {
+func (m *postingBuilder) combine(c *Composite, most int, head []byte, chosen []string, document []fieldValue) {
 	if len(chosen) == len(c.Parts) {
-		if cap(m.room)-len(m.room) < len(head) {
-			m.room = make([]byte, 0, max(len(head), cap(m.room)))
+		if cap(m.buf)-len(m.buf) < len(head) {
+			m.buf = make([]byte, 0, max(len(head), cap(m.buf)))
 		}
-		from := len(m.room)
-		m.room = append(m.room, head...)
-		m.all = append(m.all, Posting{Field: c.Number, Value: m.room[from:len(m.room):len(m.room)], Covers: c.Covers})
+		from := len(m.buf)
+		m.buf = append(m.buf, head...)
+		m.all = append(m.all, Posting{Field: c.Number, Value: m.buf[from:len(m.buf):len(m.buf)], Covers: c.Covers})
 		return
 	}
 	var few [4]string // enough for most patients
@@ -109,10 +109,10 @@ func (c *Composite) isOf(value string, field Field, chosen []string) bool {
 
 // cut truncates a value to p.First characters, if that is set.
 func (p Part) cut(value string) string {
-	if p.First == 0 {
+	if p.PrefixLen == 0 {
 		return value
 	}
-	return firstCharacters(value, p.First)
+	return firstCharacters(value, p.PrefixLen)
 }
 
 // firstCharacters returns the first n characters of s, or all of a shorter s.

@@ -12,10 +12,10 @@ type Profile struct {
 	Composites []Composite
 	// Terms lists the fields that bleve indexes.
 	Terms []Term
-	// Made is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
+	// DocumentVersion is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
 	// regenerated in the background. Until then, old documents and older releases must keep working, so a change may
 	// add values but must not remove any.
-	Made int
+	DocumentVersion int `json:"Made"`
 	// Format is the version of documents that each node derives from records by itself. Raise it when the derivation
 	// changes: Open then returns ErrOutdated for an existing index, and the node rebuilds the index.
 	Format uint8
@@ -31,9 +31,9 @@ type Composite struct {
 	// Covers stores the document in each posting, which saves a read per candidate but enlarges the index. Use it for
 	// lookups with many candidates.
 	Covers bool
-	// Few marks the first part as highly selective. The planner then prefers this composite to one that is also
+	// Selective marks the first part as highly selective. The planner then prefers this composite to one that is also
 	// constrained by a range, such as several years of birth dates.
-	Few bool
+	Selective bool `json:"Few"`
 	// Since is the cluster version from which every node writes this composite, or 0 for an original one. Older
 	// documents are backfilled, and Query.Plan ignores the composite until that is complete. All releases must
 	// therefore agree on the composites of each version.
@@ -43,8 +43,8 @@ type Composite struct {
 // Part is one field of a composite.
 type Part struct {
 	Field Field
-	// First, if nonzero, truncates values to this many characters.
-	First int
+	// PrefixLen, if nonzero, truncates values to this many characters.
+	PrefixLen int `json:"First"`
 }
 
 // Term describes how bleve indexes a field.
@@ -54,9 +54,9 @@ type Term struct {
 	// As, if nonzero, indexes the values under another field. One lookup then serves both fields, and a value in both
 	// is stored once, but a candidate may have the value in either.
 	As Field
-	// First, if nonzero, truncates TermExact values to this many characters, which reduces the number of distinct
+	// PrefixLen, if nonzero, truncates TermExact values to this many characters, which reduces the number of distinct
 	// terms.
-	First int
+	PrefixLen int `json:"First"`
 	// Since is the cluster version that added the term. See Composite.Since.
 	Since int
 }
@@ -71,9 +71,9 @@ type TermKind uint8
 const (
 	// TermExact indexes the whole value.
 	TermExact TermKind = iota + 1
-	// TermStart indexes the prefixes of one to four characters, so that a wildcard's literal prefix needs only one
+	// TermPrefix indexes the prefixes of one to four characters, so that a wildcard's literal prefix needs only one
 	// term.
-	TermStart
+	TermPrefix
 	// TermDate indexes a date's year, month and day, so that a range needs only a few terms.
 	TermDate
 	// TermWords indexes each word of folded free text.

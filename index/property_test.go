@@ -56,7 +56,7 @@ func criterionValue(documents map[string]Document) *rapid.Generator[Criterion] {
 		if known := knownValues(documents, c.Fields[0]); len(known) > 0 {
 			value = rapid.OneOf(rapid.SampledFrom(known), rapid.SampledFrom(known), value)
 		}
-		c.Op = Op(rapid.IntRange(int(Equal), int(Start)).Draw(t, "op"))
+		c.Op = Op(rapid.IntRange(int(Equal), int(WordPrefix)).Draw(t, "op"))
 		switch c.Op {
 		case Range:
 			c.Values = []string{rapid.OneOf(value, rapid.Just("")).Draw(t, "low"), rapid.OneOf(value, rapid.Just("")).Draw(t, "high")}
@@ -126,7 +126,7 @@ func scanned(postings []postingKey, scans []Scan) map[string]bool {
 	ids := map[string]bool{}
 	for _, s := range scans {
 		for _, k := range postings {
-			if k.field == s.Field && bytes.Compare(k.value, s.Low) >= 0 && (s.High == nil || bytes.Compare(k.value, s.High) < 0) && s.Admits(k.value) {
+			if k.field == s.Field && bytes.Compare(k.value, s.Low) >= 0 && (s.High == nil || bytes.Compare(k.value, s.High) < 0) && s.MayMatch(k.value) {
 				ids[k.id] = true
 			}
 		}

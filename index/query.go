@@ -19,8 +19,8 @@ const (
 	Words
 	// Near matches text with a word within Criterion.Edits edits of one of Values.
 	Near
-	// Start matches text with a word that starts with one of Values.
-	Start
+	// WordPrefix matches text with a word that starts with one of Values.
+	WordPrefix
 )
 
 // Criterion is a condition on a document. It holds if any value of any of Fields matches Values under Op.
@@ -37,8 +37,8 @@ type Criterion struct {
 
 // Match describes a document accepted by Query.Check.
 type Match struct {
-	// Of is the subject that the hit refers to. For a superseded NHS number, it is the surviving number.
-	Of string
+	// Subject is the subject that the hit refers to. For a superseded NHS number, it is the surviving number.
+	Subject string
 	// Score is in (0, 1], where 1 means that every search term matched.
 	Score float64
 }
@@ -59,13 +59,13 @@ type Query struct {
 	Certain bool
 	// Owner, if set, determines each hit's Match, overriding the one from Check.
 	Owner *Owner
-	// In, if set, restricts the search to this subject's shard.
-	In string
+	// ShardOf, if set, restricts the search to this subject's shard.
+	ShardOf string `json:"In"`
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
 	Limit int
-	// Passed, if nonzero, lowers the node's limit on the postings that a search may scan before it is rejected as too
+	// MaxPostings, if nonzero, lowers the node's limit on the postings that a search may scan before it is rejected as too
 	// broad.
-	Passed int
+	MaxPostings int `json:"Passed"`
 	// Name and Args let another node rebuild the query, since Check cannot be serialised: it calls the QueryMaker
 	// registered under Name with Args. If Name is empty, the query can run only on local shards.
 	Name string
@@ -77,10 +77,10 @@ type Query struct {
 type Owner struct {
 	// Table is the table that holds the subject's own record.
 	Table uint8
-	// Unusual is a posting field that lists the subjects needing special treatment. Once the named Backfill is
+	// ExceptionField is a posting field that lists the subjects needing special treatment. Once the named Backfill is
 	// complete, only their records are read, so Match must treat any other record the same as a missing one.
-	Unusual  uint16
-	Backfill string
+	ExceptionField uint16 `json:"Unusual"`
+	Backfill       string
 	// Match receives the attributes of the subject's record, or nil if there is none.
 	Match func(subject string, attributes []byte) Match
 }

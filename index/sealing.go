@@ -58,7 +58,7 @@ func openFile(id string, path []byte) (open func([]byte) ([]byte, error), err er
 	}
 	s := optionsOf(path).Sealer
 	if s == nil {
-		return nil, ErrSealed
+		return nil, ErrNoKey
 	}
 	return s.OpenFile(id)
 }

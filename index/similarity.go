@@ -17,10 +17,10 @@ const maxEditBytes = 64
 // tooManyEdits represents any distance above 2.
 const tooManyEdits = 3
 
-// Edits returns the edit distance between two folded values, counting insertions, deletions, substitutions and adjacent
+// EditDistance returns the edit distance between two folded values, counting insertions, deletions, substitutions and adjacent
 // transpositions. It returns 3 for any distance above 2, and for unequal values longer than 64 bytes. It compares
 // bytes, since folded values are almost always ASCII.
-func Edits(a, b string) int {
+func EditDistance(a, b string) int {
 	if a == b {
 		return 0
 	}

@@ -10,13 +10,13 @@ import (
 // maxSoundBytes limits how much of a name is encoded. It is ample for a four-character code.
 const maxSoundBytes = 64
 
-// Sound returns up to three lower-case phonetic codes for a name: its Double Metaphone codes, then its Soundex code.
+// PhoneticCodes returns up to three lower-case phonetic codes for a name: its Double Metaphone codes, then its Soundex code.
 // Two names sound alike if they share a code. A name with no Latin letters has none.
 //
 // The algorithms complement each other. Double Metaphone matches Knight with Night and Catherine with Kathryn, while
 // Soundex defines the homophones that a demographic search must match, such as Smith and Smythe. Their codes cannot
 // collide: Soundex is a letter and three digits, and the only digit in Double Metaphone is 0, for "th".
-func Sound(name string) []string {
+func PhoneticCodes(name string) []string {
 	letters := strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' {
 			return r - 'a' + 'A'
@@ -40,6 +40,6 @@ func Sound(name string) []string {
 
 // SoundsLike reports whether two names share a code of Sound.
 func SoundsLike(a, b string) bool {
-	codes := Sound(b)
-	return slices.ContainsFunc(Sound(a), func(code string) bool { return slices.Contains(codes, code) })
+	codes := PhoneticCodes(b)
+	return slices.ContainsFunc(PhoneticCodes(a), func(code string) bool { return slices.Contains(codes, code) })
 }

@@ -11,7 +11,7 @@ import (
 //
 //	profile | field | kind | value
 
-// maxStart is the length in characters of the longest term of TermStart.
+// maxStart is the length in characters of the longest term of TermPrefix.
 const maxStart = 4
 
 // maxTermBytes is the length to which a term's value is truncated. Longer values are still found as candidates.
@@ -52,8 +52,8 @@ func (p *Profile) termsOf(d Document, add func(string)) {
 func (t Term) of(profile uint8, value string, add func(string)) {
 	switch t.Kind {
 	case TermExact:
-		add(term(profile, t.field(), kindExact, Part{First: t.First}.cut(value)))
-	case TermStart:
+		add(term(profile, t.field(), kindExact, Part{PrefixLen: t.PrefixLen}.cut(value)))
+	case TermPrefix:
 		for n := 1; n <= maxStart; n++ {
 			start := firstCharacters(value, n)
 			add(term(profile, t.field(), kindStart, start))
@@ -129,18 +129,18 @@ func (p *Profile) require(needed []requirement, c *Criterion) []requirement {
 // termsFor returns a requirement met by every document whose field f satisfies c, using the most precise applicable
 // kind of term. It returns false if no kind applies.
 func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
-	for _, kind := range []TermKind{TermExact, TermDate, TermStart, TermWords} {
+	for _, kind := range []TermKind{TermExact, TermDate, TermPrefix, TermWords} {
 		at := slices.IndexFunc(p.Terms, func(t Term) bool { return t.Field == f && t.Kind == kind })
 		if at < 0 {
 			continue
 		}
-		a := asking{p.Number, p.Terms[at].field(), p.Terms[at].First}
-		if c.Op == Near || c.Op == Start {
+		a := termBuilder{p.Number, p.Terms[at].field(), p.Terms[at].PrefixLen}
+		if c.Op == Near || c.Op == WordPrefix {
 			if kind == TermWords {
 				var r requirement
 				for _, v := range c.Values {
 					switch {
-					case c.Op == Start:
+					case c.Op == WordPrefix:
 						r.lookups = append(r.lookups, lookup{head: a.term(kindWord, v)})
 					case c.Edits == 0:
 						r.terms = append(r.terms, a.term(kindWord, v))
@@ -150,7 +150,7 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 							return requirement{}, false
 						}
 						head := a.term(kindWord, "")
-						r.lookups = append(r.lookups, lookup{head: head, word: v, edits: c.Edits, automaton: behind{head, dfa}})
+						r.lookups = append(r.lookups, lookup{head: head, word: v, edits: c.Edits, automaton: prefixAutomaton{head, dfa}})
 					}
 				}
 				return r, true
@@ -164,8 +164,8 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 	return requirement{}, false
 }
 
-// asking builds the query terms for one field.
-type asking struct {
+// termBuilder builds the query terms for one field.
+type termBuilder struct {
 	profile uint8
 	field   Field
 	first   int
@@ -173,11 +173,11 @@ type asking struct {
 
 // terms returns terms of the given kind such that every document satisfying c has at least one. It returns false if the
 // kind cannot express c.
-func (a asking) terms(kind TermKind, c *Criterion) ([]string, bool) {
+func (a termBuilder) terms(kind TermKind, c *Criterion) ([]string, bool) {
 	switch {
 	case kind == TermDate:
 		return a.dates(c)
-	case c.Op == Equal, kind == TermStart && (c.Op == Prefix || c.Op == Wildcard), kind == TermWords && c.Op == Words:
+	case c.Op == Equal, kind == TermPrefix && (c.Op == Prefix || c.Op == Wildcard), kind == TermWords && c.Op == Words:
 	default:
 		return nil, false
 	}
@@ -185,8 +185,8 @@ func (a asking) terms(kind TermKind, c *Criterion) ([]string, bool) {
 	for _, v := range c.Values {
 		switch kind {
 		case TermExact:
-			terms = append(terms, a.term(kindExact, Part{First: a.first}.cut(v)))
-		case TermStart:
+			terms = append(terms, a.term(kindExact, Part{PrefixLen: a.first}.cut(v)))
+		case TermPrefix:
 			if c.Op == Wildcard {
 				v = literalStart(v)
 			}
@@ -208,4 +208,6 @@ func (a asking) terms(kind TermKind, c *Criterion) ([]string, bool) {
 	return terms, true
 }
 
-func (a asking) term(kind byte, value string) string { return term(a.profile, a.field, kind, value) }
+func (a termBuilder) term(kind byte, value string) string {
+	return term(a.profile, a.field, kind, value)
+}

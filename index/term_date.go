@@ -35,7 +35,7 @@ func number(digits string) int {
 
 // dates returns the date terms for a criterion. Values that are not dates carry the
 // irregular term, so it is always among those that a range or prefix asks for.
-func (a asking) dates(c *Criterion) ([]string, bool) {
+func (a termBuilder) dates(c *Criterion) ([]string, bool) {
 	irregular := a.term(kindIrregular, "")
 	switch c.Op {
 	case Equal:
@@ -72,7 +72,7 @@ func (a asking) dates(c *Criterion) ([]string, bool) {
 
 // cover returns terms that cover a date range: whole years, with months at the ends. It uses days only within a single
 // month, because an extra month of candidates is cheaper than thirty more lookups per segment.
-func (a asking) cover(bounds []string) (terms []string, ok bool) {
+func (a termBuilder) cover(bounds []string) (terms []string, ok bool) {
 	if len(bounds) != 2 {
 		return nil, false
 	}

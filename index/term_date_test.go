@@ -11,7 +11,7 @@ import (
 func TestDateTermsCoverTheirRange(t *testing.T) {
 	date := rapid.OneOf(rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])(0[1-9]|[12][0-9]|3[01])`), dateValue())
 	low := rapid.OneOf(date, rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])?`)) // a lower bound may be a year or month
-	ask := asking{profile: 1, field: birth}
+	ask := termBuilder{profile: 1, field: birth}
 	rapid.Check(t, func(t *rapid.T) {
 		value, bounds := date.Draw(t, "value"), []string{low.Draw(t, "low"), date.Draw(t, "high")}
 		terms, ok := ask.dates(&Criterion{Op: Range, Values: bounds})

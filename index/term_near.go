@@ -20,7 +20,7 @@ type lookup struct {
 }
 
 // automata returns the Levenshtein automaton builders for distances 1 and 2. They count characters rather than bytes,
-// so they accept slightly more than [Edits] does.
+// so they accept slightly more than [EditDistance] does.
 var automata = sync.OnceValue(func() []*levenshtein.LevenshteinAutomatonBuilder {
 	builders := make([]*levenshtein.LevenshteinAutomatonBuilder, tooManyEdits-1)
 	for i := range builders {
@@ -32,26 +32,26 @@ var automata = sync.OnceValue(func() []*levenshtein.LevenshteinAutomatonBuilder 
 	return builders
 })
 
-// behind is an automaton that matches a literal prefix and then delegates to another.
-type behind struct {
+// prefixAutomaton is an automaton that matches a literal prefix and then delegates to another.
+type prefixAutomaton struct {
 	head string
 	segments.Automaton
 }
 
-// strayed is the dead state for a term without the prefix. Within the prefix, the state is the negated number of bytes
+// deadState is the dead state for a term without the prefix. Within the prefix, the state is the negated number of bytes
 // remaining.
-const strayed = math.MinInt
+const deadState = math.MinInt
 
 // Start implements segments.Automaton.
-func (b behind) Start() int { return -len(b.head) }
+func (b prefixAutomaton) Start() int { return -len(b.head) }
 
 // Accept implements segments.Automaton.
-func (b behind) Accept(state int, c byte) int {
+func (b prefixAutomaton) Accept(state int, c byte) int {
 	switch {
 	case state >= 0:
 		return b.Automaton.Accept(state, c)
-	case state == strayed || b.head[len(b.head)+state] != c:
-		return strayed
+	case state == deadState || b.head[len(b.head)+state] != c:
+		return deadState
 	case state == -1:
 		return b.Automaton.Start()
 	}
@@ -59,21 +59,21 @@ func (b behind) Accept(state int, c byte) int {
 }
 
 // IsMatch implements segments.Automaton.
-func (b behind) IsMatch(state int) bool { return state >= 0 && b.Automaton.IsMatch(state) }
+func (b prefixAutomaton) IsMatch(state int) bool { return state >= 0 && b.Automaton.IsMatch(state) }
 
 // CanMatch implements segments.Automaton.
-func (b behind) CanMatch(state int) bool {
-	return state >= 0 && b.Automaton.CanMatch(state) || state < 0 && state != strayed
+func (b prefixAutomaton) CanMatch(state int) bool {
+	return state >= 0 && b.Automaton.CanMatch(state) || state < 0 && state != deadState
 }
 
 // WillAlwaysMatch implements segments.Automaton.
-func (b behind) WillAlwaysMatch(state int) bool {
+func (b prefixAutomaton) WillAlwaysMatch(state int) bool {
 	return state >= 0 && b.Automaton.WillAlwaysMatch(state)
 }
 
-// found expands the requirement against a segment's dictionary. It returns false if there are more than maxAlternatives
+// expand expands the requirement against a segment's dictionary. It returns false if there are more than maxAlternatives
 // terms.
-func (r requirement) found(dictionary segments.TermDictionary) (terms []string, ok bool, err error) {
+func (r requirement) expand(dictionary segments.TermDictionary) (terms []string, ok bool, err error) {
 	terms = slices.Clone(r.terms)
 	for _, l := range r.lookups {
 		head := []byte(l.head)

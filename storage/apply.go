@@ -70,14 +70,14 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	if _, absorbs := entries[0].Absorption(); absorbs {
 		s.store.merging.Lock()
 		defer s.store.merging.Unlock()
-	} else if s.Bounds().Into != 0 {
+	} else if s.Bounds().MergeTarget != 0 {
 		s.store.merging.RLock()
 		defer s.store.merging.RUnlock()
 	}
 	a := &applier{
-		shard: s, indexed: isUpkeep(entries[0].Commands),
+		shard: s, indexed: isMaintenance(entries[0].Commands),
 		heads: make(map[string]*head), outcomes: make(map[string]outcomeAt),
-		next: bookkeeping{
+		next: shardMeta{
 			Bounds: *s.Bounds(), index: s.AppliedIndex(), term: s.AppliedTerm(),
 			time: s.Time(), floor: s.Floor(),
 		},
@@ -95,7 +95,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	}
 	s.prepareRecent()
 	for i := range entries {
-		if i > 0 && (a.indexed || isUpkeep(entries[i].Commands) || a.batch.Len() > batchBytes) {
+		if i > 0 && (a.indexed || isMaintenance(entries[i].Commands) || a.batch.Len() > batchBytes) {
 			break
 		}
 		done, err := a.entry(&entries[i])
@@ -107,12 +107,12 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	return results, a.commit()
 }
 
-// isUpkeep reports whether an entry collects, wipes, splits or merges. Such an entry reads its own writes, so it gets
+// isMaintenance reports whether an entry collects, wipes, splits or merges. Such an entry reads its own writes, so it gets
 // an indexed batch to itself. Other entries avoid indexed batches, which cost an extra skiplist insertion per key.
-func isUpkeep(commands []record.Command) bool {
+func isMaintenance(commands []record.Command) bool {
 	for i := range commands {
 		switch commands[i].Kind {
-		case record.KindCollect, record.KindWipe, record.KindSort, record.KindSplit, record.KindFreeze, record.KindAbsorb:
+		case record.KindCollect, record.KindWipe, record.KindMigrateKeys, record.KindSplit, record.KindFreeze, record.KindAbsorb:
 			return true
 		}
 	}
@@ -130,8 +130,8 @@ type applier struct {
 	it      *pebble.Iterator
 	tables  *pebble.Iterator // skips the memtables
 
-	next     bookkeeping
-	born     *bookkeeping     // shard created by a split in this batch
+	next     shardMeta
+	child    *shardMeta       // shard created by a split in this batch
 	absorbed *Shard           // shard absorbed by a merge in this batch
 	heads    map[string]*head // by record key without version
 	written  []newVersion     // updates for the store's readCache
@@ -178,7 +178,7 @@ func (a *applier) commit() error {
 	a.shard.floor.Store(a.next.floor)
 	var err error
 	switch {
-	case a.born != nil:
+	case a.child != nil:
 		err = a.commitSplit()
 	case a.absorbed != nil:
 		err = a.commitAbsorb()
@@ -190,12 +190,12 @@ func (a *applier) commit() error {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	if a.wiped {
-		a.shard.store.reads.began(a.shard, a.next.index)
+		a.shard.store.reads.markAllWritten(a.shard, a.next.index)
 		a.shard.store.reads.forget()
 	}
-	a.shard.store.reads.wrote(a.shard, a.written, a.next.index)
+	a.shard.store.reads.applyWrites(a.shard, a.written, a.next.index)
 	a.shard.publish(a.next)
-	a.keep()
+	a.cacheHeads()
 	if a.shard.recent.at = a.next.index; a.absorbed != nil {
 		a.shard.recent = recentKeys{} // the filter lacks the neighbour's writes
 	}
@@ -208,7 +208,7 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 	results := make([]record.Result, len(e.Commands))
 	for i := range e.Commands {
 		results[i] = record.Result{Index: e.Index, Ordinal: i}
-		if a.next.Into != 0 && e.Commands[i].Kind != record.KindMarker {
+		if a.next.MergeTarget != 0 && e.Commands[i].Kind != record.KindMarker {
 			results[i].Conflict = &record.Conflict{}
 			continue
 		}
@@ -223,10 +223,10 @@ func (a *applier) entry(e *Entry) ([]record.Result, error) {
 			err = a.wipe(c.Keep)
 		case record.KindTrim:
 			err = a.trim(c.Floor)
-		case record.KindDivide:
-			a.divide(&c.Split, &results[i])
-		case record.KindSort:
-			err = a.sort()
+		case record.KindPrepareSplit:
+			a.prepareSplit(&c.Split, &results[i])
+		case record.KindMigrateKeys:
+			err = a.migrateKeys()
 		case record.KindSplit:
 			err = a.split(c, &results[i])
 		case record.KindFreeze:
@@ -326,7 +326,7 @@ func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 			return nil, err
 		}
 		if h.touched == a.next.index || h.version != m.Reads[i].Version {
-			return &record.Conflict{Key: m.Reads[i].Key, Have: h.version}, nil
+			return &record.Conflict{Key: m.Reads[i].Key, CurrentVersion: h.version}, nil
 		}
 	}
 	for i := range m.Writes {
@@ -335,7 +335,7 @@ func (a *applier) conflict(m *record.Mutation) (*record.Conflict, error) {
 			return nil, err
 		}
 		if h.touched == a.next.index || !replaces(&m.Writes[i], h.index) || writesTwice(m.Writes[:i], m.Writes[i].Key) {
-			return &record.Conflict{Key: m.Writes[i].Key, Have: h.version}, nil
+			return &record.Conflict{Key: m.Writes[i].Key, CurrentVersion: h.version}, nil
 		}
 	}
 	return nil, nil

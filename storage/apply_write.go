@@ -37,9 +37,9 @@ func (a *applier) writeRecord(w *record.Write) error {
 	// Queue only changed documents. Most updates leave the document alone, and reindexing it on every replica would be
 	// about a third of the cost of a write.
 	switch {
-	case w.Key.Table.IsRecalled() && h.version == 0:
+	case w.Key.Table.FeedsRecallIndex() && h.version == 0:
 		err = a.putQueued(queuedDeletion, w.Key, []byte{1})
-	case w.Key.Table.IsRecalled():
+	case w.Key.Table.FeedsRecallIndex():
 		err = a.putQueued(queuedDeletion, w.Key, nil)
 	case same:
 	case w.Version != 0 && len(w.Document) > 0:
@@ -151,7 +151,7 @@ func (a *applier) writePostings(k record.Key, before []record.Posting, d documen
 		switch {
 		case p.Covers:
 			cover = a.value
-		case compared && carries(before, p):
+		case compared && containsPosting(before, p):
 			continue
 		}
 		if err := a.setPosting(k, p, cover); err != nil {
@@ -166,8 +166,8 @@ func (a *applier) setPosting(k record.Key, p record.Posting, cover []byte) error
 	return a.set(k.Subject, a.key, cover)
 }
 
-// carries reports whether postings contains p, ignoring Covers.
-func carries(postings []record.Posting, p record.Posting) bool {
+// containsPosting reports whether postings contains p, ignoring Covers.
+func containsPosting(postings []record.Posting, p record.Posting) bool {
 	for _, q := range postings {
 		if q.Field == p.Field && bytes.Equal(q.Value, p.Value) {
 			return true

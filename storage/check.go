@@ -21,10 +21,10 @@ type CheckOptions struct {
 	FS FS
 	// CacheBytes is the size of the block cache. Zero means DefaultCacheBytes.
 	CacheBytes int64
-	// MaxFindings limits the calls to [Found], but not the count in the report. Zero means DefaultFindings.
+	// MaxFindings limits the calls to [OnFinding], but not the count in the report. Zero means DefaultFindings.
 	MaxFindings int
-	// Found, if set, is called for each finding.
-	Found func(Finding)
+	// OnFinding, if set, is called for each finding.
+	OnFinding func(Finding)
 }
 
 // Finding describes an inconsistency. It identifies the record by slot, table and redacted subject.
@@ -105,7 +105,7 @@ func (s *Store) Check(o CheckOptions) (report CheckReport, err error) {
 	state := s.state.NewSnapshot()
 	defer func() { err = errors.Join(err, state.Close()) }()
 	c := &checker{db: state, options: o}
-	if err := errors.Join(orDamage(StateFolder, c.shards()), orDamage(LogFolder, c.logs(s.logs))); err != nil {
+	if err := errors.Join(orDamage(StateDir, c.shards()), orDamage(LogDir, c.logs(s.logs))); err != nil {
 		return c.report, fmt.Errorf("storage: check: %w", err)
 	}
 	return c.report, nil
@@ -117,28 +117,28 @@ type checker struct {
 	report  CheckReport
 	applied map[ShardID]uint64
 
-	shard   ShardID
-	kept    bookkeeping
-	seek    *pebble.Iterator // for point lookups
-	carried []carriedPosting // postings waiting to be looked up
-	owed    uint64           // number of postings listed by search documents
-	cover   []byte           // expected value of the current document's covering postings
+	shard         ShardID
+	meta          shardMeta
+	seek          *pebble.Iterator  // for point lookups
+	carried       []expectedPosting // postings waiting to be looked up
+	expectedCount uint64            // number of postings listed by search documents
+	cover         []byte            // expected value of the current document's covering postings
 }
 
-// carriedPosting is a posting that must exist. Its value must be empty or equal to cover, which is set only if the
+// expectedPosting is a posting that must exist. Its value must be empty or equal to cover, which is set only if the
 // record's newest version lists the posting.
-type carriedPosting struct{ key, cover []byte }
+type expectedPosting struct{ key, cover []byte }
 
-func (c *checker) found(p Problem, k record.Key, index uint64) {
+func (c *checker) addFinding(p Problem, k record.Key, index uint64) {
 	c.report.Findings++
-	if c.options.Found == nil || c.report.Findings > uint64(c.options.MaxFindings) {
+	if c.options.OnFinding == nil || c.report.Findings > uint64(c.options.MaxFindings) {
 		return
 	}
 	f := Finding{Shard: c.shard, Problem: p, Table: k.Table, Subject: k.Subject, Index: index}
 	if k.Subject != "" {
 		f.Slot = k.Slot()
 	}
-	c.options.Found(f)
+	c.options.OnFinding(f)
 }
 
 func (c *checker) shards() error {
@@ -148,12 +148,12 @@ func (c *checker) shards() error {
 		if err != nil {
 			return err
 		}
-		kept, err := cutBookkeeping(kv.value)
+		kept, err := decodeShardMeta(kv.value)
 		if err != nil || len(kv.key) != 3 {
-			c.found(ProblemValue, record.Key{}, 0)
+			c.addFinding(ProblemValue, record.Key{}, 0)
 			continue
 		}
-		c.shard, c.kept = shardOfState(kv.key), kept
+		c.shard, c.meta = shardOfState(kv.key), kept
 		c.applied[c.shard] = kept.index
 		c.report.Shards++
 		at = append(at, slotSpan(kept.Low, kept.High))
@@ -171,7 +171,7 @@ func (c *checker) shards() error {
 				return err
 			}
 			k, index, _ := cutRecord(kv.key)
-			c.found(ProblemSlot, k, index)
+			c.addFinding(ProblemSlot, k, index)
 		}
 		between.low = s.high
 	}
@@ -183,14 +183,14 @@ func (c *checker) oneShard() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.seek.Close()) }()
-	c.owed = 0
+	c.expectedCount = 0
 	if err := c.records(); err != nil {
 		return err
 	}
 	if err := c.lookUp(); err != nil {
 		return err
 	}
-	return errors.Join(c.postings(), c.upkeep())
+	return errors.Join(c.postings(), c.logOrderedSpaces())
 }
 
 // records checks every version of every record and search document.
@@ -198,7 +198,7 @@ func (c *checker) records() error {
 	var prefix []byte
 	var of []record.Posting // postings listed by any version of the current document
 	var last record.Key
-	for kv, err := range scan(c.db, slotSpan(c.kept.Low, c.kept.High)) {
+	for kv, err := range scan(c.db, slotSpan(c.meta.Low, c.meta.High)) {
 		if err != nil {
 			return err
 		}
@@ -210,17 +210,17 @@ func (c *checker) records() error {
 			}
 		}
 		if err != nil {
-			c.found(ProblemKey, record.Key{}, 0)
+			c.addFinding(ProblemKey, record.Key{}, 0)
 			continue
 		}
 		if k.Slot() != slotOf(kv.key) {
-			c.found(ProblemSlot, k, index)
+			c.addFinding(ProblemSlot, k, index)
 		}
-		if index > c.kept.index {
-			c.found(ProblemAhead, k, index)
+		if index > c.meta.index {
+			c.addFinding(ProblemAhead, k, index)
 		}
 		if p := kv.key[:len(kv.key)-versionLen]; !bytes.Equal(p, prefix) {
-			if err := c.owe(last, of); err != nil {
+			if err := c.expectPostings(last, of); err != nil {
 				return err
 			}
 			prefix, of, last, c.cover = append(prefix[:0], p...), of[:0], k, nil
@@ -237,7 +237,7 @@ func (c *checker) records() error {
 			return err
 		}
 	}
-	return c.owe(last, of)
+	return c.expectPostings(last, of)
 }
 
 // version checks a record version and the presence of its search document.
@@ -245,7 +245,7 @@ func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	c.report.Versions++
 	h, _, _, err := cutVersionValue(value)
 	if err != nil || h.deleted() != (h.version == 0) {
-		c.found(ProblemValue, k, index)
+		c.addFinding(ProblemValue, k, index)
 		return nil
 	}
 	if h.flags&(flagDocument|flagNoDocument) == 0 {
@@ -254,7 +254,7 @@ func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	d, at, err := seekDocument(c.seek, k, index)
 	switch {
 	case errors.Is(err, ErrCorrupt):
-		c.found(ProblemValue, k, index)
+		c.addFinding(ProblemValue, k, index)
 		return nil
 	case err != nil:
 		return err
@@ -269,7 +269,7 @@ func (c *checker) version(k record.Key, index uint64, value []byte) error {
 		fits = at == index && d.version == h.version
 	}
 	if !fits {
-		c.found(ProblemDocument, k, index)
+		c.addFinding(ProblemDocument, k, index)
 	}
 	return nil
 }
@@ -279,16 +279,16 @@ func (c *checker) document(k record.Key, index uint64, value []byte, of []record
 	c.report.Documents++
 	d, err := cutDocumentValue(value)
 	if err != nil {
-		c.found(ProblemValue, k, index)
+		c.addFinding(ProblemValue, k, index)
 		return of, nil
 	}
 	owner, err := documentOf(k)
 	if err != nil {
-		c.found(ProblemKey, k, index)
+		c.addFinding(ProblemKey, k, index)
 		return of, nil
 	}
-	if had, err := c.isHad(owner, index); err != nil || !had {
-		c.found(ProblemDocument, owner, index)
+	if had, err := c.documentInUse(owner, index); err != nil || !had {
+		c.addFinding(ProblemDocument, owner, index)
 		return of, err
 	}
 	carried := clonedPostings(d.postings)
@@ -302,9 +302,9 @@ func (c *checker) document(k record.Key, index uint64, value []byte, of []record
 	return append(of, without(carried, of)...), nil
 }
 
-// isHad reports whether a retained version uses the search document written at the given index: either the version
+// documentInUse reports whether a retained version uses the search document written at the given index: either the version
 // written with it, or the next retained one, by inheritance.
-func (c *checker) isHad(owner record.Key, at uint64) (bool, error) {
+func (c *checker) documentInUse(owner record.Key, at uint64) (bool, error) {
 	prefix := appendRecord(nil, owner)
 	if !c.seek.SeekLT(appendVersion(bytes.Clone(prefix), at-1)) || !bytes.HasPrefix(c.seek.Key(), prefix) {
 		return false, c.seek.Error()
@@ -325,8 +325,8 @@ func (c *checker) isHad(owner record.Key, at uint64) (bool, error) {
 	return of == at, err
 }
 
-// owe queues a search document's postings to be checked for existence.
-func (c *checker) owe(k record.Key, postings []record.Posting) error {
+// expectPostings queues a search document's postings to be checked for existence.
+func (c *checker) expectPostings(k record.Key, postings []record.Posting) error {
 	const atOnce = 1 << 14
 	if len(postings) == 0 {
 		return nil
@@ -336,9 +336,9 @@ func (c *checker) owe(k record.Key, postings []record.Posting) error {
 		return nil // already reported
 	}
 	for i, p := range postings {
-		if !carries(postings[:i], p) { // one version may name a posting twice
-			c.owed++
-			carried := carriedPosting{key: appendPosting(nil, c.shard, p, owner)}
+		if !containsPosting(postings[:i], p) { // one version may name a posting twice
+			c.expectedCount++
+			carried := expectedPosting{key: appendPosting(nil, c.shard, p, owner)}
 			if p.Covers {
 				carried.cover = c.cover
 			}
@@ -353,7 +353,7 @@ func (c *checker) owe(k record.Key, postings []record.Posting) error {
 
 // lookUp checks the queued postings in key order, so that the iterator only moves forward.
 func (c *checker) lookUp() error {
-	slices.SortFunc(c.carried, func(a, b carriedPosting) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(c.carried, func(a, b expectedPosting) int { return bytes.Compare(a.key, b.key) })
 	it, err := c.db.NewIter(within([]byte{spacePosting}).options())
 	if err != nil {
 		return err
@@ -362,14 +362,14 @@ func (c *checker) lookUp() error {
 	has := func(key []byte) bool { return it.SeekGE(key) && bytes.Equal(it.Key(), key) }
 	for _, carried := range c.carried {
 		problem := ProblemPostingMissing
-		if has(carried.key) || c.kept.Folding() && has(renumbered(carried.key, c.kept.Took)) {
+		if has(carried.key) || c.meta.Folding() && has(renumbered(carried.key, c.meta.Absorbed)) {
 			if cover := it.Value(); len(cover) == 0 || bytes.Equal(cover, carried.cover) {
 				continue
 			}
 			problem = ProblemPostingCover
 		}
 		_, p, _ := cutPosting(carried.key)
-		c.found(problem, p.Key, 0)
+		c.addFinding(problem, p.Key, 0)
 	}
 	c.carried = c.carried[:0]
 	return it.Error()
@@ -378,8 +378,8 @@ func (c *checker) lookUp() error {
 // space yields the shard's keys in one key space, including those still under an absorbed shard's ID.
 func (c *checker) space(space byte) iter.Seq2[pair, error] {
 	return func(yield func(pair, error) bool) {
-		for _, s := range append([]span{spaceSpan(space, c.shard)}, c.kept.otherSpans()...) {
-			if s.low[0] != space || shardOfState(s.low) != c.shard && !c.kept.Folding() {
+		for _, s := range append([]span{spaceSpan(space, c.shard)}, c.meta.otherSpans()...) {
+			if s.low[0] != space || shardOfState(s.low) != c.shard && !c.meta.Folding() {
 				continue
 			}
 			for kv, err := range scan(c.db, s) {
@@ -401,11 +401,11 @@ func (c *checker) postings() error {
 		}
 		there++
 		if _, _, err := cutPosting(kv.key); err != nil {
-			c.found(ProblemKey, record.Key{}, 0)
+			c.addFinding(ProblemKey, record.Key{}, 0)
 		}
 	}
 	c.report.Postings += there
-	if there == c.owed {
+	if there == c.expectedCount {
 		return nil
 	}
 	for kv, err := range c.space(spacePosting) {
@@ -413,19 +413,19 @@ func (c *checker) postings() error {
 			return err
 		}
 		field, p, err := cutPosting(kv.key)
-		if err != nil || c.kept.Sorting() && c.kept.gave(p.Key.Subject) {
+		if err != nil || c.meta.MigratingKeys() && c.meta.movedAway(p.Key.Subject) {
 			continue
 		}
 		carried := false
 		for ok := c.seek.SeekPrefixGE(appendRecord(nil, documentKey(p.Key))); ok && !carried; ok = c.seek.Next() {
 			d, err := cutDocumentValue(c.seek.Value())
-			carried = err == nil && carries(d.postings, record.Posting{Field: field, Value: p.Value})
+			carried = err == nil && containsPosting(d.postings, record.Posting{Field: field, Value: p.Value})
 		}
 		if err := c.seek.Error(); err != nil {
 			return err
 		}
-		if !carried || c.kept.gave(p.Key.Subject) {
-			c.found(ProblemPostingDead, p.Key, 0)
+		if !carried || c.meta.movedAway(p.Key.Subject) {
+			c.addFinding(ProblemPostingDead, p.Key, 0)
 		}
 	}
 	return nil

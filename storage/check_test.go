@@ -70,7 +70,7 @@ func TestCheckFindsPlantedDamage(t *testing.T) {
 			must(t, errors.Join(err, r.store.Log(1).Append(1, entriesFor(1, 1, 3)), c.damage(r.store)))
 			r.close(t)
 			found := map[Problem]bool{}
-			report, err := CheckStore("data", CheckOptions{FS: r.fs, Found: func(f Finding) {
+			report, err := CheckStore("data", CheckOptions{FS: r.fs, OnFinding: func(f Finding) {
 				found[f.Problem] = true
 				if strings.Contains(f.String(), string(k.Subject)) {
 					t.Errorf("a finding with a subject in it: %v", f)
@@ -92,7 +92,7 @@ func TestCheckSeesOneState(t *testing.T) {
 	if _, err := r.shard.ApplyBatch(changes(1, 20)); err != nil {
 		t.Fatal(err)
 	}
-	report, err := r.store.Check(CheckOptions{Found: func(Finding) {
+	report, err := r.store.Check(CheckOptions{OnFinding: func(Finding) {
 		if r.shard.AppliedIndex() == 20 {
 			if _, err := r.shard.ApplyBatch(changes(21, 40)); err != nil {
 				t.Error(err)

@@ -26,13 +26,13 @@ func (a *applier) collect(floor uint64) error {
 	if a.next.Folding() {
 		return nil
 	}
-	a.shard.releaseTaken()
+	a.shard.releaseAbsorbed()
 	if err := a.closeIterator(); err != nil { // it would still see the dropped keys
 		return err
 	}
 	a.next.floor = max(a.next.floor, min(floor, a.next.index))
 	left := collectSteps
-	for kv, err := range scan(a.reader, a.shard.notes(a.next.floor)) {
+	for kv, err := range scan(a.reader, a.shard.garbageSpan(a.next.floor)) {
 		if err != nil {
 			return err
 		}
@@ -59,16 +59,16 @@ func (a *applier) collect(floor uint64) error {
 	return a.collectOutcomes(&left)
 }
 
-// notes returns the span of garbage markers up to floor. It starts where the last collection ended, to avoid scanning
+// garbageSpan returns the span of garbage markers up to floor. It starts where the last collection ended, to avoid scanning
 // tombstones that have not been compacted yet.
-func (s *Shard) notes(floor uint64) span {
+func (s *Shard) garbageSpan(floor uint64) span {
 	return indexSpan(spaceGarbage, s.id, s.collected.Load(), floor)
 }
 
 // drop removes a replaced version. If it was replaced by a deletion and no older version remains, the deletion is
 // removed too.
 func (a *applier) drop(g garbage, at uint64, left *int) error {
-	if a.next.gave(g.key.Subject) {
+	if a.next.movedAway(g.key.Subject) {
 		return nil // the record's new shard has a copy of the marker
 	}
 	if err := a.dropVersion(g.key, g.replaced, at, left); err != nil || !g.deletion {
@@ -215,7 +215,7 @@ func (a *applier) collectOutcomes(left *int) error {
 		}
 		key := appendRecord(nil, outcomeKey(e.subject, e.request))
 		delete(a.outcomes, string(key))
-		if err = a.delete(e.subject, kv.key); err == nil && !a.next.gave(e.subject) {
+		if err = a.delete(e.subject, kv.key); err == nil && !a.next.movedAway(e.subject) {
 			err = a.batch.Delete(appendVersion(key, index), nil)
 		}
 		if err != nil {
@@ -228,10 +228,10 @@ func (a *applier) collectOutcomes(left *int) error {
 
 // Collectable reports whether garbage remains below the floor because the last collect command reached its work limit.
 func (s *Shard) Collectable() (bool, error) {
-	if b := s.Bounds(); b.Folding() || b.Into != 0 {
+	if b := s.Bounds(); b.Folding() || b.MergeTarget != 0 {
 		return false, nil // collection is suspended during a merge
 	}
-	for _, err := range scan(s.db, s.notes(s.Floor())) {
+	for _, err := range scan(s.db, s.garbageSpan(s.Floor())) {
 		return err == nil, err
 	}
 	return false, nil

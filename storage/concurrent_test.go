@@ -11,7 +11,7 @@ import (
 )
 
 // Each view stays consistent during concurrent apply, garbage collection and flushes.
-func TestReadersBesideApply(t *testing.T) {
+func TestReadsConcurrentWithApply(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
 	_, err := r.shard.ApplyBatch(changes(1, 20))

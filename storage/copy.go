@@ -12,12 +12,12 @@ import (
 // files are hard links, so it is made quickly and takes disk space only as the store replaces its own files.
 func (s *Store) Copy(dir string) error {
 	draft := dir + ".draft"
-	err := errors.Join(s.fs.RemoveAll(draft), MakeFolder(s.fs, draft), s.state.Flush())
+	err := errors.Join(s.fs.RemoveAll(draft), MakeDir(s.fs, draft), s.state.Flush())
 	if err == nil {
-		err = s.state.Checkpoint(filepath.Join(draft, StateFolder))
+		err = s.state.Checkpoint(filepath.Join(draft, StateDir))
 	}
 	if err == nil { // log last: the state must never be ahead of it
-		err = s.logs.Checkpoint(filepath.Join(draft, LogFolder), pebble.WithFlushedWAL())
+		err = s.logs.Checkpoint(filepath.Join(draft, LogDir), pebble.WithFlushedWAL())
 	}
 	if err == nil {
 		err = errors.Join(syncDir(s.fs, draft), s.fs.RemoveAll(dir))

@@ -24,7 +24,7 @@ func TestCopyIntoNewDirectoriesIsDurable(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := restarted.Stat(dir + "/" + storage.StateFolder); err != nil {
+		if _, err := restarted.Stat(dir + "/" + storage.StateDir); err != nil {
 			t.Errorf("the copy in %s was lost: %v", dir, err)
 		}
 	}

@@ -18,15 +18,15 @@ var ErrDamaged = errors.New("storage: a file is damaged")
 
 // The subdirectories of a store. The first two each hold a database.
 const (
-	StateFolder = "state"
-	LogFolder   = "log"
-	// ImportFolder holds the received parts of snapshots that are not yet installed.
-	ImportFolder = "import"
+	StateDir = "state"
+	LogDir   = "log"
+	// ImportDir holds the received parts of snapshots that are not yet installed.
+	ImportDir = "import"
 )
 
 // DamageError identifies a corrupt file. It wraps [ErrDamaged].
 type DamageError struct {
-	// Folder is StateFolder or LogFolder.
+	// Folder is StateDir or LogDir.
 	Folder string
 	// File is the file's path, or the directory if the file is unknown.
 	File string
@@ -55,7 +55,7 @@ func damageOf(folder string, err error) *DamageError {
 	}
 	var header *sealed.FileError
 	switch {
-	case errors.As(err, &header) && (errors.Is(err, sealed.ErrHeader) || errors.Is(err, sealed.ErrPlain)):
+	case errors.As(err, &header) && (errors.Is(err, sealed.ErrHeader) || errors.Is(err, sealed.ErrNotEncrypted)):
 		return &DamageError{folder, header.Path, header.Err.Error()}
 	case pebble.IsCorruptionError(err):
 		return &DamageError{folder, folder, err.Error()} // from a WAL or manifest; contains no keys
@@ -68,9 +68,9 @@ func damageOf(folder string, err error) *DamageError {
 // damagedTable returns the error for a corrupt sstable. It infers the database from the path, because some callers
 // operate on both databases at once.
 func damagedTable(path string) *DamageError {
-	folder := StateFolder
-	if filepath.Base(filepath.Dir(path)) == LogFolder {
-		folder = LogFolder
+	folder := StateDir
+	if filepath.Base(filepath.Dir(path)) == LogDir {
+		folder = LogDir
 	}
 	return &DamageError{folder, path, "block checksum mismatch, or the file is missing"}
 }

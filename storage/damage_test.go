@@ -57,9 +57,9 @@ func interrupted(t *testing.T) *CrashableFS {
 }
 
 // Losing a synced manifest record is corruption, even if it is the last. The unsynced tail may be torn anywhere.
-func TestDamageIsToldFromATornWrite(t *testing.T) {
+func TestCorruptionIsDistinguishedFromTornWrite(t *testing.T) {
 	whole := interrupted(t)
-	for _, folder := range []string{StateFolder, LogFolder} {
+	for _, folder := range []string{StateDir, LogDir} {
 		list := fileOf(t, whole, "data/"+folder, "MANIFEST-", "")
 		content, err := ReadFile(whole, list)
 		must(t, err)
@@ -82,7 +82,7 @@ func TestDamageIsToldFromATornWrite(t *testing.T) {
 
 // Sync markers are removed with their manifests. Each Open creates a manifest, and may reuse the name of one lost in a
 // crash.
-func TestNotesGoWithTheirLists(t *testing.T) {
+func TestSyncMarkersAreRemovedWithManifests(t *testing.T) {
 	fs := interrupted(t)
 	for range 5 {
 		openReplica(t, fs).close(t)
@@ -94,15 +94,15 @@ func TestNotesGoWithTheirLists(t *testing.T) {
 	}
 
 	const list = "data/log/MANIFEST-999999"
-	must(t, writeFile(fs, notePrefix(fs, list)+"500", nil))
-	must(t, writeFile(noting{fs}, list, make([]byte, 70)))
-	if notes, err := notesOf(fs, list); err != nil || len(notes) != 1 || notes[notePrefix(fs, list)+"70"] != 70 {
+	must(t, writeFile(fs, syncMarkerPrefix(fs, list)+"500", nil))
+	must(t, writeFile(manifestMarkerFS{fs}, list, make([]byte, 70)))
+	if notes, err := syncMarkers(fs, list); err != nil || len(notes) != 1 || notes[syncMarkerPrefix(fs, list)+"70"] != 70 {
 		t.Errorf("notes %v, %v", notes, err)
 	}
 }
 
 // After a clean shutdown, corruption is detected in the files that are not sstables.
-func TestClosedStoreIsHeldAgainstItsSums(t *testing.T) {
+func TestOpenVerifiesShutdownChecksums(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	_, err := r.shard.ApplyBatch(changes(1, 20))
 	must(t, err)
@@ -143,7 +143,7 @@ func TestDamagedStateHidesNoDamagedLog(t *testing.T) {
 		fs := CrashClone(r.fs, 100, 1)
 		damage(fs)
 		var d *DamageError
-		if _, err := Open("data", Options{FS: fs}); !errors.As(err, &d) || d.Folder != LogFolder {
+		if _, err := Open("data", Options{FS: fs}); !errors.As(err, &d) || d.Folder != LogDir {
 			t.Errorf("state is %s: %v", name, err)
 		}
 	}
@@ -170,7 +170,7 @@ func TestScrubFindsADamagedTable(t *testing.T) {
 			s.logs.Close()
 		}
 		var d *DamageError
-		if !errors.As(err, &d) || d.Folder != StateFolder {
+		if !errors.As(err, &d) || d.Folder != StateDir {
 			t.Fatalf("byte %d of %d: %v (told %v)", at, info.Size(), err, told.Load())
 		}
 	}
@@ -216,7 +216,7 @@ func withoutPage(content []byte, from int) []byte {
 }
 
 // Pages reach the disk in any order, so no state of a manifest's unsynced tail counts as corruption.
-func TestPowerLostInAListOfTables(t *testing.T) {
+func TestPowerLossDuringManifestWrite(t *testing.T) {
 	whole := interrupted(t)
 	for _, folder := range []string{"data/state", "data/log"} {
 		fs := CrashClone(whole, 100, 1)
@@ -239,7 +239,7 @@ func TestPowerLostInAListOfTables(t *testing.T) {
 }
 
 // A busy node's manifest grows by 20 MB a day.
-func TestDamageInALongListOfTables(t *testing.T) {
+func TestCorruptionInLongManifest(t *testing.T) {
 	fs := interrupted(t)
 	name := fileOf(t, fs, "data/log", "MANIFEST-", "")
 	list, err := ReadFile(fs, name)
@@ -253,7 +253,7 @@ func TestDamageInALongListOfTables(t *testing.T) {
 }
 
 // Pebble retries loading table properties in the background, which must not become a busy loop on a corrupt table.
-func TestDamageTakesNoCore(t *testing.T) {
+func TestCorruptionCausesNoBusyLoop(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	r.close(t)
 	table := fileOf(t, r.fs, "data/state", "", ".sst")

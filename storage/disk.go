@@ -24,7 +24,7 @@ func (s *Store) DiskUsage() (DiskUsage, error) {
 // system's file system is used.
 func DiskUsageOf(fs FS, dir string) (DiskUsage, error) {
 	if fs == nil {
-		fs = MachineFS()
+		fs = OSFS()
 	}
 	u, err := statDisk(fs)(dir)
 	if err != nil {
@@ -44,15 +44,15 @@ func statDisk(fs FS) func(dir string) (DiskUsage, error) {
 // probeBytes is more than the log writes at once.
 const probeBytes = 1 << 20
 
-// TryRoom writes and removes a temporary file in dir, returning [ErrNoSpace] if it does not fit. This detects an
+// ProbeFreeSpace writes and removes a temporary file in dir, returning [ErrNoSpace] if it does not fit. This detects an
 // exhausted quota or inode table, which DiskUsage may not show. If fs is nil, the operating system's file system is
 // used.
-func TryRoom(fs FS, dir string) error {
+func ProbeFreeSpace(fs FS, dir string) error {
 	if fs == nil {
-		fs = MachineFS()
+		fs = OSFS()
 	}
 	name := fs.PathJoin(dir, "probe.tmp")
-	err := writeFile(namesFull{fs}, name, make([]byte, probeBytes))
+	err := writeFile(enospcFS{fs}, name, make([]byte, probeBytes))
 	if removed := fs.Remove(name); err == nil {
 		err = removed
 	}

@@ -112,7 +112,7 @@ func fullDiskStopsImport(t *testing.T, on func(FS) FS) {
 }
 
 // Files can be removed while writes are waiting for space.
-func TestFilesGoWhileTheDiskIsFull(t *testing.T) { plainAndEncrypted(t, filesGoWhileTheDiskIsFull) }
+func TestRemoveWorksOnFullDisk(t *testing.T) { plainAndEncrypted(t, filesGoWhileTheDiskIsFull) }
 
 func filesGoWhileTheDiskIsFull(t *testing.T, on func(FS) FS) {
 	_, snapshot, _ := filled(t)
@@ -120,7 +120,7 @@ func filesGoWhileTheDiskIsFull(t *testing.T, on func(FS) FS) {
 	waiting, room := make(chan struct{}), make(chan struct{})
 	s, err := Open("data", Options{
 		FS: on(fullDisk(&full, func(path string) bool { return strings.Contains(path, "state/") })),
-		AwaitRoom: func() {
+		WaitForSpace: func() {
 			close(waiting)
 			<-room
 			full.Store(false)

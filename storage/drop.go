@@ -27,7 +27,7 @@ func (s *Store) DropShard(id ShardID) error {
 	s.mu.Unlock()
 	if shard != nil {
 		shard.dropped.Store(true)
-		shard.releaseTaken()
+		shard.releaseAbsorbed()
 	}
 	if log == nil {
 		log = &Log{db: s.logs, group: uint32(id), sync: s.logSync}
@@ -70,13 +70,13 @@ func (l *Log) drop() error {
 
 // dropState removes the shard's state and then the drop marker.
 func (s *Store) dropState(log *Log, id ShardID) error {
-	kept, found, err := s.keptOf(id)
+	kept, found, err := s.readShardMeta(id)
 	if err != nil {
 		return err
 	}
-	spans := ownSpans(id)
+	spans := localSpans(id)
 	if found {
-		spans = append(spans, sharedSpans(id, &kept.Bounds)...)
+		spans = append(spans, replicatedSpans(id, &kept.Bounds)...)
 	} else if empty, err := s.empty(spans); err != nil || empty {
 		return errors.Join(err, s.fs.RemoveAll(s.importDir(id)), s.logs.Delete(log.key(logDropped), s.logSync))
 	}

@@ -31,8 +31,8 @@ var (
 	ErrInUse = errors.New("storage: another process has the folder open")
 	// ErrCopiedOver indicates that a directory mixes the files of two stores, because one was copied over the other.
 	ErrCopiedOver = errors.New("storage: the folder was copied over another: empty it, and copy it again")
-	// ErrTakenAway indicates that a directory of the open store was deleted, moved or replaced, or its disk unmounted.
-	ErrTakenAway = errors.New("storage: the data folder was deleted or replaced, or its disk unmounted, while it was in use")
+	// ErrDirReplaced indicates that a directory of the open store was deleted, moved or replaced, or its disk unmounted.
+	ErrDirReplaced = errors.New("storage: the data folder was deleted or replaced, or its disk unmounted, while it was in use")
 
 	// ErrPart indicates that a snapshot part is missing or does not match the manifest.
 	ErrPart = errors.New("storage: wrong part of a snapshot")

@@ -14,19 +14,19 @@ import (
 type databaseLogger struct {
 	logger *slog.Logger
 	fatal  func(error)
-	errors *errorPace
+	errors *errorLimiter
 }
 
-// errorPace limits the errors logged per errorSpan. Pebble retries a failed flush indefinitely and logs each failure.
-type errorPace struct {
+// errorLimiter limits the errors logged per errorSpan. Pebble retries a failed flush indefinitely and logs each failure.
+type errorLimiter struct {
 	mu    sync.Mutex
 	began time.Time
-	said  int
+	count int
 }
 
 const (
-	errorSpan  = 10 * time.Second
-	errorsSaid = 10
+	errorSpan       = 10 * time.Second
+	maxLoggedErrors = 10
 )
 
 // Infof implements pebble.Logger.
@@ -38,15 +38,15 @@ func (l databaseLogger) Infof(format string, args ...any) {
 func (l databaseLogger) Errorf(format string, args ...any) {
 	l.errors.mu.Lock()
 	if now := time.Now(); now.Sub(l.errors.began) >= errorSpan {
-		l.errors.began, l.errors.said = now, 0
+		l.errors.began, l.errors.count = now, 0
 	}
-	l.errors.said++
-	said := l.errors.said
+	l.errors.count++
+	said := l.errors.count
 	l.errors.mu.Unlock()
-	if said <= errorsSaid {
+	if said <= maxLoggedErrors {
 		l.logger.Error("storage engine error", "database", fmt.Sprintf(format, args...))
 	}
-	if said == errorsSaid {
+	if said == maxLoggedErrors {
 		l.logger.Error("storage: too many errors; suppressing further ones for up to 10 seconds")
 	}
 }

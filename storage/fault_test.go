@@ -69,7 +69,7 @@ func TestFlushOutlivesFaults(t *testing.T) {
 }
 
 // Failed background work is retried after a pause.
-func TestFaultsTakeNoCore(t *testing.T) {
+func TestFaultsCauseNoBusyLoop(t *testing.T) {
 	const tries = 20
 	f := &faults{hit: func(op errorfs.Op) bool { return op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") }}
 	s, shard := faultyShard(t, f, Events{BackgroundError: func(error) { f.on.Store(f.count.Load() < tries) }})
@@ -163,7 +163,7 @@ func TestApplyStopsAtMisplacedKeys(t *testing.T) {
 			r := openReplica(t, NewCrashableMemFS())
 			defer r.close(t)
 			m := record.Mutation{Subject: "9000000009", Writes: []record.Write{{Key: k, Version: 1}}}
-			if err := r.shard.Accepts(&m); !errors.Is(err, ErrMisplaced) {
+			if err := r.shard.CheckMutation(&m); !errors.Is(err, ErrMisplaced) {
 				t.Fatalf("accepted: %v", err)
 			}
 			bad := []record.Command{{Kind: record.KindMutation, Mutation: m}}

@@ -10,7 +10,7 @@ import (
 
 // Looking up an absent record uses cached Bloom filters and reads no data blocks, at any level.
 func TestAbsentReadsNoData(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // Compact waits for flushPatience
+	synctest.Test(t, func(t *testing.T) { // Compact waits for flushWait
 		const asked = 1000
 		r := openReplica(t, NewCrashableMemFS())
 		defer r.close(t)

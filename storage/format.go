@@ -16,8 +16,8 @@ type format struct {
 	of    pebble.FormatMajorVersion
 }
 
-// AllKnow upgrades the store's file format to that of the given cluster version, which every node must support.
-func (s *Store) AllKnow(version int) error {
+// UpgradeFormat upgrades the store's file format to that of the given cluster version, which every node must support.
+func (s *Store) UpgradeFormat(version int) error {
 	if s.readOnly {
 		return nil
 	}

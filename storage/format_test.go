@@ -28,7 +28,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 		must(t, err)
 		part, err := snapshot.Part(0)
 		must(t, err)
-		table, err := unseal(part)
+		table, err := stripChecksum(part)
 		must(t, err)
 		reader, err := sstable.NewMemReader(table, r.store.tables.MakeReaderOptions())
 		must(t, err)
@@ -43,12 +43,12 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 		r = openReplica(t, r.fs)
 	}
 	expect("new", pebble.FormatColumnarBlocks)
-	must(t, r.store.AllKnow(6))
+	must(t, r.store.UpgradeFormat(6))
 	reopen()
 	expect("while a node has the build before", pebble.FormatColumnarBlocks)
-	must(t, r.store.AllKnow(7))
+	must(t, r.store.UpgradeFormat(7))
 	expect("when all have this one", pebble.FormatValueSeparation)
-	must(t, r.store.AllKnow(6)) // a late report of an older version
+	must(t, r.store.UpgradeFormat(6)) // a late report of an older version
 	reopen()
 	expect("opened again", pebble.FormatValueSeparation)
 	r.close(t)

@@ -13,16 +13,16 @@ type FS = vfs.FS
 // CrashableFS is an in-memory file system that tracks which data has been synced.
 type CrashableFS = vfs.MemFS
 
-// MachineFS returns the operating system's file system.
-func MachineFS() FS { return zeroing{vfs.Default} }
+// OSFS returns the operating system's file system.
+func OSFS() FS { return zeroFillFS{vfs.Default} }
 
-// ordered is a file system that syncs the directory before a pebble marker file is created or removed. Unsynced
+// markerSyncFS is a file system that syncs the directory before a pebble marker file is created or removed. Unsynced
 // directory entries can reach the disk in any order, so a power loss could otherwise leave a marker that names a
 // missing file, or no marker at all, and the database would look corrupt or absent.
-type ordered struct{ vfs.FS }
+type markerSyncFS struct{ vfs.FS }
 
 // Create implements vfs.FS.
-func (o ordered) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (o markerSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := o.settle(name); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (o ordered) Create(name string, category vfs.DiskWriteCategory) (vfs.File, 
 }
 
 // Remove implements vfs.FS.
-func (o ordered) Remove(name string) error {
+func (o markerSyncFS) Remove(name string) error {
 	if err := o.settle(name); err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (o ordered) Remove(name string) error {
 }
 
 // settle syncs the parent directory if name is a marker file.
-func (o ordered) settle(name string) error {
+func (o markerSyncFS) settle(name string) error {
 	if !strings.HasPrefix(o.PathBase(name), "marker.") {
 		return nil
 	}
@@ -46,7 +46,7 @@ func (o ordered) settle(name string) error {
 }
 
 // Unwrap implements vfs.FS.
-func (o ordered) Unwrap() vfs.FS { return o.FS }
+func (o markerSyncFS) Unwrap() vfs.FS { return o.FS }
 
 // NewMemFS returns an empty in-memory file system.
 func NewMemFS() FS { return vfs.NewMem() }

@@ -33,11 +33,11 @@ func crowdedDisk(full *atomic.Bool) FS {
 	}))
 }
 
-// roomyWhenAsked opens a store whose AwaitRoom callback frees the disk, and returns a count of its calls.
+// roomyWhenAsked opens a store whose WaitForSpace callback frees the disk, and returns a count of its calls.
 func roomyWhenAsked(t *testing.T, fs FS, full *atomic.Bool) (*Store, *atomic.Int64) {
 	t.Helper()
 	awaited := new(atomic.Int64)
-	s, err := Open("data", Options{FS: fs, AwaitRoom: func() { awaited.Add(1); full.Store(false) }})
+	s, err := Open("data", Options{FS: fs, WaitForSpace: func() { awaited.Add(1); full.Store(false) }})
 	must(t, err)
 	return s, awaited
 }
@@ -103,7 +103,7 @@ func TestOpenAwaitsRoom(t *testing.T) {
 }
 
 // Pebble recognises a disk-full error from every operation, however a lower layer wraps it.
-func TestEveryOperationNamesAFullDisk(t *testing.T) {
+func TestEveryOperationReportsENOSPC(t *testing.T) {
 	other := errors.New("and the file could not be closed")
 	for name, of := range map[string]func(error) error{
 		"alone":  func(err error) error { return err },
@@ -118,7 +118,7 @@ func TestEveryOperationNamesAFullDisk(t *testing.T) {
 					return op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose
 				})
 				awaited := 0
-				above := awaitRoom(namesFull{disk}, func() { awaited++; full.Store(false) })
+				above := withWaitForSpace(enospcFS{disk}, func() { awaited++; full.Store(false) })
 				f, err := above.Create("a", vfs.WriteCategoryUnspecified)
 				must(t, err)
 				for what, do := range map[string]func() error{

@@ -1,9 +1,9 @@
 package storage
 
-// headCacheBytes is the approximate total size of a store's head caches. headCacheLeast is the minimum size per shard.
+// headCacheBytes is the approximate total size of a store's head caches. minHeadCacheBytes is the minimum size per shard.
 const (
-	headCacheBytes = 32 << 20
-	headCacheLeast = 1 << 20
+	headCacheBytes    = 32 << 20
+	minHeadCacheBytes = 1 << 20
 )
 
 // headCache caches the newest versions of recently written or checked records, without their bodies. Only the applying
@@ -63,15 +63,15 @@ func (c *headCache) put(key string, h cachedHead, most int) {
 // forget empties the cache.
 func (c *headCache) forget() { *c = headCache{} }
 
-// keep adds the heads of a committed batch to the cache.
-func (a *applier) keep() {
+// cacheHeads adds the heads of a committed batch to the cache.
+func (a *applier) cacheHeads() {
 	if a.wiped {
 		a.shard.heads.forget()
 		return
 	}
 	store := a.shard.store
 	store.mu.Lock()
-	most := max(headCacheBytes/max(len(store.shards), 1), headCacheLeast)
+	most := max(headCacheBytes/max(len(store.shards), 1), minHeadCacheBytes)
 	store.mu.Unlock()
 	a.shard.heads.at = a.next.index
 	for key, h := range a.heads {

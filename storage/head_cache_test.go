@@ -71,7 +71,7 @@ func TestAppendedRecordIsChangedInItsBatch(t *testing.T) {
 }
 
 // After an import, preconditions are checked against the imported state and not the cache.
-func TestHeadCacheIsOfOneState(t *testing.T) {
+func TestImportInvalidatesHeadCache(t *testing.T) {
 	k := record.Key{Subject: "90", Table: record.Demographics}
 	version := func(v uint64) Entry {
 		return Entry{Index: v, Term: 1, Commands: []record.Command{{Kind: record.KindMutation, Mutation: record.Mutation{

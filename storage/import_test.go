@@ -16,21 +16,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// blackout captures the result of a power loss at one chosen file system operation.
-type blackout struct {
+// powerLossFS captures the result of a power loss at one chosen file system operation.
+type powerLossFS struct {
 	fs   *CrashableFS
 	seed uint64
 	left atomic.Int64 // operations until the crash; negative when not armed
 	dark atomic.Pointer[CrashableFS]
 }
 
-func newBlackout(seed uint64) *blackout {
-	b := &blackout{fs: newDisk(seed), seed: seed}
+func newBlackout(seed uint64) *powerLossFS {
+	b := &powerLossFS{fs: newDisk(seed), seed: seed}
 	b.left.Store(-1)
 	return b
 }
 
-func (b *blackout) wrapped() FS {
+func (b *powerLossFS) wrapped() FS {
 	return onto(b.fs, errorfs.Wrap(b.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if b.left.Load() >= 0 && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && b.left.Add(-1) == -1 {
 			b.strike()
@@ -39,7 +39,7 @@ func (b *blackout) wrapped() FS {
 	})))
 }
 
-func (b *blackout) strike() { b.dark.Store(CrashClone(b.fs, int(b.seed*37%101), b.seed)) }
+func (b *powerLossFS) strike() { b.dark.Store(CrashClone(b.fs, int(b.seed*37%101), b.seed)) }
 
 func openOn(t failer, fs FS) *replica {
 	t.Helper()
@@ -184,7 +184,7 @@ func TestPartRefused(t *testing.T) {
 		}
 	}
 	for name, bad := range map[string][]byte{
-		"cut": part[:len(part)-9], "empty": nil, "no table": seal([]byte("table")), "nothing": seal(nil),
+		"cut": part[:len(part)-9], "empty": nil, "no table": appendChecksum([]byte("table")), "nothing": appendChecksum(nil),
 	} {
 		if err := i.Add(1, bad); !errors.Is(err, ErrPart) {
 			t.Errorf("%s: %v", name, err)
@@ -246,8 +246,8 @@ func TestManifestRefused(t *testing.T) {
 }
 
 // A part's contents are unaffected by later entries, garbage collection, wipes and compactions.
-func TestPartsAreMadeAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // Compact waits for flushPatience
+func TestPartsAreReproducible(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // Compact waits for flushWait
 		r, snapshot, m := filled(t)
 		want := sharedContents(t, r)
 		var first [][]byte
@@ -343,7 +343,7 @@ func TestImportResumes(t *testing.T) {
 }
 
 // Snapshots can be read concurrently with Apply.
-func TestSnapshotBesideApply(t *testing.T) {
+func TestSnapshotConcurrentWithApply(t *testing.T) {
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)
 	_, err := r.shard.ApplyBatch(changes(1, 20))
@@ -468,13 +468,13 @@ func TestNeighbour(t *testing.T) {
 
 // holds reports whether key belongs to the shard.
 func holds(s *Shard, key []byte) bool {
-	return slices.ContainsFunc(append(sharedSpans(s.id, s.Bounds()), ownSpans(s.id)...), func(r span) bool {
+	return slices.ContainsFunc(append(replicatedSpans(s.id, s.Bounds()), localSpans(s.id)...), func(r span) bool {
 		return bytes.Compare(r.low, key) <= 0 && bytes.Compare(key, r.high) < 0
 	})
 }
 
 // A transfer that resumes from another source at a different index reuses the unmodified parts.
-func TestImportKeepsWhatIsAlike(t *testing.T) {
+func TestImportReusesIdenticalParts(t *testing.T) {
 	from, to := openReplica(t, NewCrashableMemFS()), openReplica(t, NewCrashableMemFS())
 	defer from.close(t)
 	defer to.close(t)

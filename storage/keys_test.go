@@ -45,7 +45,7 @@ func Example_layout() {
 }
 
 // Keys formatted by pebble must not reveal subjects or search terms.
-func TestKeysPrintNobody(t *testing.T) {
+func TestFormattedKeysAreRedacted(t *testing.T) {
 	k := record.Key{Subject: "9000000009", Table: record.Demographics}
 	for want, key := range map[string][]byte{
 		`d\x0a\xb1`: appendRecord(nil, k),

@@ -17,9 +17,9 @@ import (
 // longer than pebble would: from before any file is read until Close has written the checksums (see sums.go). It
 // returns nil if readOnly is set and the store does not exist.
 func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
-	folder := filepath.Join(dir, StateFolder)
+	folder := filepath.Join(dir, StateDir)
 	if !readOnly {
-		if err := errors.Join(makeFolder(fs, folder), makeFolder(fs, filepath.Join(dir, LogFolder))); err != nil {
+		if err := errors.Join(makeFolder(fs, folder), makeFolder(fs, filepath.Join(dir, LogDir))); err != nil {
 			return nil, fmt.Errorf("storage: make folder: %w", noSpace(err))
 		}
 	} else if _, err := fs.Stat(folder); errors.Is(err, os.ErrNotExist) {
@@ -35,8 +35,8 @@ func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
 	return lock, nil
 }
 
-// InUse returns [ErrInUse] if another process has a store open in dir.
-func InUse(fs FS, dir string) error {
+// CheckNotInUse returns [ErrInUse] if another process has a store open in dir.
+func CheckNotInUse(fs FS, dir string) error {
 	lock, err := lockStore(fs, dir, true)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func lockFiles(fs FS, dir string) (files []lockFile, err error) {
 	if vfs.Root(fs) != vfs.Default {
 		return nil, nil
 	}
-	for _, folder := range []string{StateFolder, LogFolder} {
+	for _, folder := range []string{StateDir, LogDir} {
 		path := filepath.Join(dir, folder, "LOCK")
 		info, err := os.Stat(path)
 		if err != nil {
@@ -73,13 +73,13 @@ func lockFiles(fs FS, dir string) (files []lockFile, err error) {
 	return files, nil
 }
 
-// InPlace returns [ErrTakenAway] if the store's directories have been removed or replaced since it was opened. Writes
+// CheckDirs returns [ErrDirReplaced] if the store's directories have been removed or replaced since it was opened. Writes
 // to the open files would still succeed, but would be lost on close.
-func (s *Store) InPlace() error {
+func (s *Store) CheckDirs() error {
 	for _, f := range s.lockFiles {
 		now, err := os.Stat(f.path)
 		if errors.Is(err, os.ErrNotExist) && !hasTables(filepath.Dir(f.path)) || err == nil && !os.SameFile(f.info, now) {
-			return fmt.Errorf("%w: %s", ErrTakenAway, filepath.Dir(f.path))
+			return fmt.Errorf("%w: %s", ErrDirReplaced, filepath.Dir(f.path))
 		}
 	}
 	return nil // reads and writes report other errors

@@ -23,7 +23,7 @@ func (f noticingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 
 // The lock is held until Close has written the checksums. Otherwise they could describe files that a second process is
 // modifying, which would look corrupt after a crash.
-func TestAStoreIsInUseUntilItsEnd(t *testing.T) {
+func TestLockIsHeldUntilCloseCompletes(t *testing.T) {
 	disk, ended := NewMemFS(), false
 	s, err := Open("data", Options{FS: noticingFS{disk, func(name string) {
 		if !strings.HasPrefix(name, "data/"+sumsFile) {
@@ -47,12 +47,12 @@ func TestAStoreIsInUseUntilItsEnd(t *testing.T) {
 }
 
 // Other local users cannot read the store, regardless of the umask.
-func TestOnlyTheNodesUserLooksIntoAStore(t *testing.T) {
+func TestStoreIsPrivateToOwner(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
 	must(t, err)
 	must(t, s.Close())
-	for _, folder := range []string{StateFolder, LogFolder} {
+	for _, folder := range []string{StateDir, LogDir} {
 		info, err := os.Stat(filepath.Join(dir, folder))
 		must(t, err)
 		if others := info.Mode().Perm() & 0o077; others != 0 {
@@ -93,9 +93,9 @@ func TestAStoreIsInPlaceWithoutItsLockFile(t *testing.T) {
 	dir := t.TempDir()
 	s, err := Open(dir, Options{})
 	must(t, err)
-	must(t, os.Remove(filepath.Join(dir, StateFolder, "LOCK")))
-	must(t, os.Remove(filepath.Join(dir, LogFolder, "LOCK")))
-	must(t, s.InPlace())
+	must(t, os.Remove(filepath.Join(dir, StateDir, "LOCK")))
+	must(t, os.Remove(filepath.Join(dir, LogDir, "LOCK")))
+	must(t, s.CheckDirs())
 	must(t, s.Close())
 }
 
@@ -103,10 +103,10 @@ func TestAStoreIsInPlaceWithoutItsLockFile(t *testing.T) {
 func TestAStoreNoticesThatItsFolderIsGone(t *testing.T) {
 	for name, take := range map[string]func(dir string) error{
 		"all is deleted":       os.RemoveAll,
-		"the state is deleted": func(dir string) error { return os.RemoveAll(filepath.Join(dir, StateFolder)) },
-		"the log is deleted":   func(dir string) error { return os.RemoveAll(filepath.Join(dir, LogFolder)) },
+		"the state is deleted": func(dir string) error { return os.RemoveAll(filepath.Join(dir, StateDir)) },
+		"the log is deleted":   func(dir string) error { return os.RemoveAll(filepath.Join(dir, LogDir)) },
 		"its files are deleted": func(dir string) error {
-			files, err := filepath.Glob(filepath.Join(dir, StateFolder, "*"))
+			files, err := filepath.Glob(filepath.Join(dir, StateDir, "*"))
 			for _, file := range files {
 				err = errors.Join(err, os.RemoveAll(file))
 			}
@@ -121,13 +121,13 @@ func TestAStoreNoticesThatItsFolderIsGone(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
 			s, err := Open(dir, Options{})
 			must(t, err)
-			must(t, s.InPlace())
+			must(t, s.CheckDirs())
 			must(t, take(dir))
 			must(t, s.Log(1).SetStable("vote", []byte("n1"))) // writes still succeed, hence the check
-			if err := s.InPlace(); !errors.Is(err, ErrTakenAway) {
+			if err := s.CheckDirs(); !errors.Is(err, ErrDirReplaced) {
 				t.Errorf("in place: %v", err)
 			}
-			if err := s.Close(); !errors.Is(err, ErrTakenAway) {
+			if err := s.Close(); !errors.Is(err, ErrDirReplaced) {
 				t.Errorf("closed: %v", err)
 			}
 		})

@@ -175,8 +175,8 @@ func (l *Log) SetStables(values map[string][]byte) error {
 	return nil
 }
 
-// SetStableSoon is like SetStable but does not sync. The value becomes durable with the next synced write.
-func (l *Log) SetStableSoon(name string, value []byte) error {
+// SetStableNoSync is like SetStable but does not sync. The value becomes durable with the next synced write.
+func (l *Log) SetStableNoSync(name string, value []byte) error {
 	if err := l.db.Set(append(l.key(logStable), name...), value, pebble.NoSync); err != nil {
 		return fmt.Errorf("storage: log: %w", err)
 	}

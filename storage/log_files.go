@@ -14,35 +14,35 @@ const zeroAhead = 256 << 10
 // that survived a power loss without it would look like a corrupt header.
 const zeroFrom = 4 << 10
 
-// zeroing is a file system that zero-fills pebble's WAL files ahead of the write position, so that a sync has only data
+// zeroFillFS is a file system that zero-fills pebble's WAL files ahead of the write position, so that a sync has only data
 // to write and no metadata. Pebble's preallocation does not achieve this: it reserves blocks without setting the size,
 // and the first write to each block still updates the extents. Its WAL recycling helps only from the third full file
 // after startup, and only up to the file's previous length.
 //
 // Pebble treats zeros after the last record like the stale contents of a recycled file. This layer must be below
 // encryption, because encrypted zeros would reveal the key stream for the data that overwrites them.
-type zeroing struct{ vfs.FS }
+type zeroFillFS struct{ vfs.FS }
 
 // Create implements vfs.FS.
-func (z zeroing) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (z zeroFillFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := z.FS.Create(name, category)
 	return zeroed(file, category, err)
 }
 
 // ReuseForWrite implements vfs.FS.
-func (z zeroing) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (z zeroFillFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := z.FS.ReuseForWrite(oldname, newname, category)
 	return zeroed(file, category, err)
 }
 
 // OpenReadWrite implements vfs.FS. The encryption layer uses it to recycle a file.
-func (z zeroing) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+func (z zeroFillFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	file, err := z.FS.OpenReadWrite(name, category, opts...)
 	return zeroed(file, category, err)
 }
 
 // Unwrap implements vfs.FS.
-func (z zeroing) Unwrap() vfs.FS { return z.FS }
+func (z zeroFillFS) Unwrap() vfs.FS { return z.FS }
 
 // logCategory is the category with which pebble opens WAL files.
 const logCategory vfs.DiskWriteCategory = "pebble-wal"

@@ -26,10 +26,10 @@ func logSizes(t *testing.T, fs FS) (sum int64) {
 }
 
 // Most appends do not change the size of the WAL file, whether it is new or recycled.
-func TestAppendsLeaveTheFileItsSize(t *testing.T) {
+func TestAppendsDoNotGrowZeroFilledFile(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, on func(FS) FS) {
 		disk := NewCrashableMemFS()
-		s := openLog(t, on(zeroing{disk}), false)
+		s := openLog(t, on(zeroFillFS{disk}), false)
 		defer s.Close()
 		last := uint64(0)
 		write := func(size int) {
@@ -58,7 +58,7 @@ func TestAppendsLeaveTheFileItsSize(t *testing.T) {
 
 // No zeros are written before the encryption header is synced.
 func TestZerosFollowTheHeader(t *testing.T) {
-	file, err := encrypted(zeroing{NewMemFS()}).Create("1.log", logCategory)
+	file, err := encrypted(zeroFillFS{NewMemFS()}).Create("1.log", logCategory)
 	must(t, err)
 	defer file.Close()
 	if info, err := file.Stat(); err != nil || info.Size() != 0 {
@@ -70,7 +70,7 @@ func TestZerosFollowTheHeader(t *testing.T) {
 func TestZerosNeedNoRoom(t *testing.T) {
 	var full atomic.Bool
 	disk := NewMemFS()
-	file, err := zeroing{errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	file, err := zeroFillFS{errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileWriteAt && full.Load() {
 			return syscall.ENOSPC
 		}

@@ -116,7 +116,7 @@ func crashLog(t *testing.T, seed uint64, skipSync bool) (lost string) {
 	fs := newDisk(seed)
 	on := on
 	if seed%4 >= 2 {
-		on = func(disk *CrashableFS) FS { return onto(disk, zeroing{disk}) }
+		on = func(disk *CrashableFS) FS { return onto(disk, zeroFillFS{disk}) }
 	}
 	s := openLog(t, on(fs), skipSync)
 	for life := range uint64(2) {

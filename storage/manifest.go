@@ -38,10 +38,10 @@ func verifyManifest(fs FS, folder, path string) error {
 		return orDamage(folder, err)
 	}
 	end := wholeRecords(content)
-	if end < len(content) && followed(content[end:], end) {
+	if end < len(content) && hasLaterRecord(content[end:], end) {
 		return &DamageError{folder, file, "checksum mismatch in the middle of the manifest"}
 	}
-	notes, err := notesOf(fs, file)
+	notes, err := syncMarkers(fs, file)
 	if err != nil {
 		return orDamage(folder, err)
 	}
@@ -78,9 +78,9 @@ const (
 	checksumDelta = 0xa282ead8
 )
 
-// followed reports whether rest, which starts at file offset from, contains a valid chunk that begins a later record.
+// hasLaterRecord reports whether rest, which starts at file offset from, contains a valid chunk that begins a later record.
 // Continuation chunks do not count: they may belong to the torn record, whose pages can reach the disk in any order.
-func followed(rest []byte, from int) bool {
+func hasLaterRecord(rest []byte, from int) bool {
 	table := crc32.MakeTable(crc32.Castagnoli)
 	torn := 0 // start of the torn record, after any block padding
 	if left := blockBytes - from%blockBytes; left < chunkHeader {

@@ -18,7 +18,7 @@ import (
 //   2. KindAbsorb, at a higher index in the neighbour's log. One batch widens the neighbour and removes the frozen
 //     shard's metadata. The postings, markers and events stored under the frozen shard's ID now belong to the
 //     neighbour.
-//   3. KindSort, repeated. Those keys are folded in, that is, moved to the neighbour's ID. Each posting is always under
+//   3. KindMigrateKeys, repeated. Those keys are folded in, that is, moved to the neighbour's ID. Each posting is always under
 //     exactly one of the two IDs, and views read both. Garbage collection is suspended, because it must process a
 //     record's markers in order.
 //
@@ -55,11 +55,11 @@ func (e *Entry) Absorption() (record.Merge, bool) {
 func (a *applier) freeze(c *record.Command, result *record.Result) error {
 	b, into := &a.next.Bounds, ShardID(c.Merge.With)
 	late, err := a.hasEventAbove(c.Floor)
-	if late || c.Merge.Generation != b.Generation || b.Next != 0 || b.Sorting() || into == 0 || into == a.shard.id || a.shard.id == 0 {
+	if late || c.Merge.Generation != b.Generation || b.PendingChild != 0 || b.MigratingKeys() || into == 0 || into == a.shard.id || a.shard.id == 0 {
 		result.Conflict = &record.Conflict{}
 		return err
 	}
-	b.Into, b.Frozen = into, a.next.index
+	b.MergeTarget, b.FrozenAt = into, a.next.index
 	return err
 }
 
@@ -67,12 +67,12 @@ func (a *applier) freeze(c *record.Command, result *record.Result) error {
 // the neighbour's versions, or if its mutation conflicts. The caller must hold store.merging.
 func (a *applier) absorb(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
-	if c.Merge.Generation != b.Generation || b.Next != 0 || b.Sorting() || a.next.index <= c.Merge.Frozen {
+	if c.Merge.Generation != b.Generation || b.PendingChild != 0 || b.MigratingKeys() || a.next.index <= c.Merge.Frozen {
 		result.Conflict = &record.Conflict{}
 		return nil
 	}
-	other := a.shard.store.Opened(ShardID(c.Merge.With))
-	if other == nil || other.Bounds().Into != a.shard.id || other.Bounds().Frozen != c.Merge.Frozen {
+	other := a.shard.store.LookupShard(ShardID(c.Merge.With))
+	if other == nil || other.Bounds().MergeTarget != a.shard.id || other.Bounds().FrozenAt != c.Merge.Frozen {
 		return ErrNoNeighbour
 	}
 	was, took := *b, other.Bounds()
@@ -82,7 +82,7 @@ func (a *applier) absorb(c *record.Command, result *record.Result) error {
 	}
 	*b = Bounds{
 		Low: min(b.Low, took.Low), High: max(b.High, took.High), Generation: max(b.Generation, took.Generation) + 1, Since: a.next.index,
-		Took: other.id, tookLow: took.Low, tookHigh: took.High, home: b.Home(), sorted: string(appendSpace(nil, spaceEvent, other.id)),
+		Absorbed: other.id, absorbedLow: took.Low, absorbedHigh: took.High, base: b.Base(), migrationCursor: string(appendSpace(nil, spaceEvent, other.id)),
 	}
 	if !c.Mutation.IsZero() {
 		if err := a.mutation(&c.Mutation, result); err != nil || result.Conflict != nil {
@@ -102,13 +102,13 @@ func (a *applier) commitAbsorb() error {
 	if err := a.batch.Commit(pebble.NoSync); err != nil {
 		return err
 	}
-	store.reads.began(a.absorbed, ^uint64(0)) // its views miss later writes and must not fill the cache
-	store.reads.began(s, a.next.index)
+	store.reads.markAllWritten(a.absorbed, ^uint64(0)) // its views miss later writes and must not fill the cache
+	store.reads.markAllWritten(s, a.next.index)
 	s.heads.forget() // may be stale for slots that were split off and now return
 	s.collected.Store(0)
 	s.expired.Store(0)
-	s.releaseTaken()
-	a.absorbed.releaseTaken()
+	s.releaseAbsorbed()
+	a.absorbed.releaseAbsorbed()
 	a.absorbed.absorbed.Store(true)
 	s.taken.Store(a.absorbed)
 	widened := a.next.Bounds
@@ -122,9 +122,9 @@ func (a *applier) fold() error {
 	b := &a.next.Bounds
 	var spans []span
 	for _, space := range foldedSpaces() {
-		spans = append(spans, spaceSpan(space, b.Took))
+		spans = append(spans, spaceSpan(space, b.Absorbed))
 	}
-	return a.sortOn(spans, func(kv pair) error {
+	return a.migrateSpans(spans, func(kv pair) error {
 		key := renumbered(kv.key, a.shard.id)
 		if key[0] != spacePosting {
 			_, ordinal, err := cutIndexed(key)
@@ -132,19 +132,19 @@ func (a *applier) fold() error {
 				return err
 			}
 			if ordinal>>originShift == 0 {
-				binary.BigEndian.PutUint32(key[len(key)-4:], uint32(b.Took)<<originShift|ordinal)
+				binary.BigEndian.PutUint32(key[len(key)-4:], uint32(b.Absorbed)<<originShift|ordinal)
 			}
 		}
 		return errors.Join(a.batch.Set(key, kv.value, nil), a.batch.Delete(kv.key, nil))
 	})
 }
 
-// Taken returns the most recently absorbed shard, or nil. It serves reads that began before the merge, at its own log
+// AbsorbedShard returns the most recently absorbed shard, or nil. It serves reads that began before the merge, at its own log
 // indexes, until this shard next collects garbage.
-func (s *Shard) Taken() *Shard { return s.taken.Load() }
+func (s *Shard) AbsorbedShard() *Shard { return s.taken.Load() }
 
-// releaseTaken invalidates the absorbed shard. It must be called before removing versions that its views may need.
-func (s *Shard) releaseTaken() {
+// releaseAbsorbed invalidates the absorbed shard. It must be called before removing versions that its views may need.
+func (s *Shard) releaseAbsorbed() {
 	if taken := s.taken.Swap(nil); taken != nil {
 		taken.released.Store(true)
 	}
@@ -153,11 +153,11 @@ func (s *Shard) releaseTaken() {
 // Thaw durably unfreezes the shard. The change is not replicated, so Thaw may be used only when this store holds the
 // sole replica of both the shard and its neighbour, as after a recovery or restore.
 func (s *Shard) Thaw() error {
-	kept, _, err := s.store.keptOf(s.id)
-	if err != nil || kept.Into == 0 {
+	kept, _, err := s.store.readShardMeta(s.id)
+	if err != nil || kept.MergeTarget == 0 {
 		return err
 	}
-	kept.Into, kept.Frozen = 0, 0
+	kept.MergeTarget, kept.FrozenAt = 0, 0
 	if err := s.db.Set(appendSpace(nil, spaceState, s.id), kept.append(nil), pebble.NoSync); err != nil {
 		return fmt.Errorf("storage: thaw: %w", err)
 	}
@@ -167,9 +167,9 @@ func (s *Shard) Thaw() error {
 
 // bothPostings yields a span of postings during folding, merging the keys under both shard IDs in order.
 func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
-	there := span{renumbered(s.low, v.bounds.Took), renumbered(s.high, v.bounds.Took)}
+	there := span{renumbered(s.low, v.bounds.Absorbed), renumbered(s.high, v.bounds.Absorbed)}
 	if !bytes.Equal(s.low[:3], s.high[:3]) { // the last field ends where the next shard's keys begin
-		there.high = spaceSpan(spacePosting, v.bounds.Took).high
+		there.high = spaceSpan(spacePosting, v.bounds.Absorbed).high
 	}
 	var both [2]*pebble.Iterator
 	for i, r := range []span{s, there} {

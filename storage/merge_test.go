@@ -21,7 +21,7 @@ func (r *splitRun) on(id ShardID, c record.Command) record.Result {
 	encoded, err := c.AppendBinary(nil)
 	c, failed := record.DecodeCommand(encoded)
 	r.index++
-	results, refused := r.split.store.Opened(id).Apply(r.index, 1, []record.Command{c})
+	results, refused := r.split.store.LookupShard(id).Apply(r.index, 1, []record.Command{c})
 	if err := errors.Join(err, failed, refused); err != nil {
 		r.t.Fatal(err)
 	}
@@ -36,8 +36,8 @@ func (r *splitRun) must(id ShardID, c record.Command) {
 }
 
 func (r *splitRun) sortOn(id ShardID, between func()) (commands int) {
-	for ; r.split.store.Opened(id).Bounds().Sorting(); commands++ {
-		r.on(id, record.Command{Kind: record.KindSort})
+	for ; r.split.store.LookupShard(id).Bounds().MigratingKeys(); commands++ {
+		r.on(id, record.Command{Kind: record.KindMigrateKeys})
 		between()
 	}
 	return commands
@@ -45,21 +45,21 @@ func (r *splitRun) sortOn(id ShardID, between func()) (commands int) {
 
 // halve runs every step of a split.
 func (r *splitRun) halve(id, makes ShardID) {
-	generation := r.split.store.Opened(id).Bounds().Generation
-	for _, kind := range []record.Kind{record.KindDivide, record.KindSplit} {
+	generation := r.split.store.LookupShard(id).Bounds().Generation
+	for _, kind := range []record.Kind{record.KindPrepareSplit, record.KindSplit} {
 		r.must(id, splitCommand(kind, generation, uint16(makes)))
 		r.sortOn(id, func() {})
 	}
 }
 
 func (r *splitRun) freeze(id, into ShardID) record.Command {
-	merge := record.Merge{Generation: r.split.store.Opened(id).Bounds().Generation, With: uint16(into)}
+	merge := record.Merge{Generation: r.split.store.LookupShard(id).Bounds().Generation, With: uint16(into)}
 	return record.Command{Kind: record.KindFreeze, Floor: math.MaxUint64, Merge: merge}
 }
 
 func (r *splitRun) absorb(id, into ShardID) record.Command {
 	store := r.split.store
-	merge := record.Merge{Generation: store.Opened(into).Bounds().Generation, With: uint16(id), Frozen: store.Opened(id).Bounds().Frozen}
+	merge := record.Merge{Generation: store.LookupShard(into).Bounds().Generation, With: uint16(id), Frozen: store.LookupShard(id).Bounds().FrozenAt}
 	return record.Command{Kind: record.KindAbsorb, Merge: merge}
 }
 
@@ -96,8 +96,8 @@ func TestMergedShardsEqualTheWhole(t *testing.T) {
 			t.Fatalf("seed %d: %d sort commands leave no change between two", seed, commands)
 		}
 		r.agree()
-		if b := r.split.shard.Bounds(); b.Low != 0 || b.High != record.Slots-1 || b.Home().High != record.Slots/4-1 || len(r.split.store.OpenedIDs()) != 1 {
-			t.Errorf("in the end the shard is %+v, among %v", b, r.split.store.OpenedIDs())
+		if b := r.split.shard.Bounds(); b.Low != 0 || b.High != record.Slots-1 || b.Base().High != record.Slots/4-1 || len(r.split.store.ShardIDs()) != 1 {
+			t.Errorf("in the end the shard is %+v, among %v", b, r.split.store.ShardIDs())
 		}
 	}
 }
@@ -111,7 +111,7 @@ func versionWrite(subject record.Subject, version uint64) record.Command {
 	}}
 }
 
-func TestWhatAMergeRefuses(t *testing.T) {
+func TestMergePreconditions(t *testing.T) {
 	r := newSplitRun(t, 1)
 	r.halve(1, 2)
 	r.halve(1, 3) // slot order is now 1, 3, 2
@@ -129,11 +129,11 @@ func TestWhatAMergeRefuses(t *testing.T) {
 	refused("a second freeze", 2, r.freeze(2, 1))
 	refused("a write to a frozen shard", 2, versionWrite(upper(), 2))
 	refused("a collection in a frozen shard", 2, record.Command{Kind: record.KindCollect, Floor: r.index})
-	refused("a division of a frozen shard", 2, splitCommand(record.KindDivide, 1, 4))
+	refused("a division of a frozen shard", 2, splitCommand(record.KindPrepareSplit, 1, 4))
 
 	absorb, conflicting := r.absorb(2, 3), r.absorb(2, 3)
 	conflicting.Mutation = versionWrite(upper(), 7).Mutation
-	results, err := r.split.store.Opened(3).Apply(absorb.Merge.Frozen, 1, []record.Command{absorb})
+	results, err := r.split.store.LookupShard(3).Apply(absorb.Merge.Frozen, 1, []record.Command{absorb})
 	if err != nil || results[0].Conflict == nil {
 		t.Fatalf("a merge that is not above the freeze: %+v, %v", results, err)
 	}
@@ -141,14 +141,14 @@ func TestWhatAMergeRefuses(t *testing.T) {
 	other := absorb
 	other.Merge.Frozen--
 	marker := []record.Command{{Kind: record.KindMarker}}
-	done, err := r.split.store.Opened(3).ApplyBatch([]Entry{{r.index + 1, 1, marker}, {r.index + 2, 1, []record.Command{other}}})
+	done, err := r.split.store.LookupShard(3).ApplyBatch([]Entry{{r.index + 1, 1, marker}, {r.index + 2, 1, []record.Command{other}}})
 	if r.index++; len(done) != 1 || !errors.Is(err, ErrNoNeighbour) {
 		t.Fatalf("a merge with a state that is not here: %v, %v", done, err)
 	}
 	r.must(3, absorb)
 	refused("the merge again", 3, absorb)
 	refused("a freeze before the keys are folded in", 3, r.freeze(3, 1))
-	refused("a division before the keys are folded in", 3, splitCommand(record.KindDivide, 3, 4))
+	refused("a division before the keys are folded in", 3, splitCommand(record.KindPrepareSplit, 3, 4))
 	r.must(3, versionWrite(upper(), 2))
 }
 
@@ -200,7 +200,7 @@ func TestViewsOutlastAMerge(t *testing.T) {
 	r := newSplitRun(t, 1)
 	r.halve(1, 2)
 	r.must(2, versionWrite(upper(), 1))
-	ends, at := r.split.store.Opened(2), r.index
+	ends, at := r.split.store.LookupShard(2), r.index
 	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index + 1})
 	version := func(v *View, err error) uint64 {
 		if err != nil {
@@ -220,11 +220,11 @@ func TestViewsOutlastAMerge(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.sortOn(1, func() {})
-	if got := []uint64{version(old, err), version(r.split.shard.Taken().View(at)), version(r.split.shard.PointView(r.index))}; !slices.Equal(got, []uint64{1, 1, 2}) {
+	if got := []uint64{version(old, err), version(r.split.shard.AbsorbedShard().View(at)), version(r.split.shard.PointView(r.index))}; !slices.Equal(got, []uint64{1, 1, 2}) {
 		t.Errorf("the views show the versions %v", got)
 	}
 	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index})
-	stored, err := r.split.store.Stored()
+	stored, err := r.split.store.OpenAllShards()
 	if _, gone := ends.View(at); err != nil || len(stored) != 1 || !errors.Is(gone, ErrDropped) {
 		t.Errorf("%d shards are stored (%v), and a view of the one that ended is %v", len(stored), err, gone)
 	}
@@ -261,8 +261,8 @@ func TestAMergeSurvivesALossOfPower(t *testing.T) {
 	if err := r.split.store.DropShard(2); err != nil {
 		t.Fatal(err)
 	}
-	for r.split.shard.Bounds().Sorting() {
-		take(1, record.Command{Kind: record.KindSort})
+	for r.split.shard.Bounds().MigratingKeys() {
+		take(1, record.Command{Kind: record.KindMigrateKeys})
 	}
 	for _, crashed := range crashes {
 		store, err := Open(r.split.store.dir, Options{FS: crashed})
@@ -271,13 +271,13 @@ func TestAMergeSurvivesALossOfPower(t *testing.T) {
 		}
 		r.check(store)
 		for _, s := range steps {
-			if of := store.Opened(s.shard); of != nil && of.AppliedIndex() < s.entry.Index {
+			if of := store.LookupShard(s.shard); of != nil && of.AppliedIndex() < s.entry.Index {
 				if _, err := of.ApplyBatch([]Entry{s.entry}); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		sameContents(t, sharedContents(t, &replica{store: store, shard: store.Opened(1)}), sharedContents(t, r.split))
+		sameContents(t, sharedContents(t, &replica{store: store, shard: store.LookupShard(1)}), sharedContents(t, r.split))
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -297,12 +297,12 @@ func TestCopiesAcrossAMerge(t *testing.T) {
 	}
 	r.work(40)
 	step()
-	r.must(1, splitCommand(record.KindDivide, 0, 2))
+	r.must(1, splitCommand(record.KindPrepareSplit, 0, 2))
 	r.sortOn(1, func() {})
 	step()
 	r.must(1, splitCommand(record.KindSplit, 0, 2))
 	r.sortOn(1, func() {})
-	halves := []*Snapshot{snapshotOf(t, r.split.shard), snapshotOf(t, r.split.store.Opened(2))}
+	halves := []*Snapshot{snapshotOf(t, r.split.shard), snapshotOf(t, r.split.store.LookupShard(2))}
 	r.merge(2, 1)
 	step()
 	r.sortOn(1, step)

@@ -19,7 +19,7 @@ type model struct {
 	records  map[record.Key][]modelVersion // oldest first
 	appended []record.Key
 	outcomes map[record.Key]modelOutcome
-	queue    []Queued
+	queue    []IndexUpdate
 	events   []modelEvent
 	time     int64
 	floor    uint64
@@ -92,14 +92,14 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 	}
 	for _, read := range mu.Reads {
 		if have := m.newest(read.Key).write.Version; have != read.Version || written[read.Key] {
-			r.Conflict = &record.Conflict{Key: read.Key, Have: have}
+			r.Conflict = &record.Conflict{Key: read.Key, CurrentVersion: have}
 			return
 		}
 	}
 	mine := map[record.Key]bool{}
 	for _, w := range mu.Writes {
 		if written[w.Key] || mine[w.Key] || !replaces(&w, m.newest(w.Key).index) {
-			r.Conflict = &record.Conflict{Key: w.Key, Have: m.newest(w.Key).write.Version}
+			r.Conflict = &record.Conflict{Key: w.Key, CurrentVersion: m.newest(w.Key).write.Version}
 			return
 		}
 		mine[w.Key] = true
@@ -126,9 +126,9 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 		switch {
 		case same && len(w.Document) > 0 && bytes.Equal(w.Document, before.Document):
 		case w.Version != 0 && len(w.Document) > 0:
-			m.queue = append(m.queue, Queued{Index: m.applied, Key: w.Key, Document: w.Document})
+			m.queue = append(m.queue, IndexUpdate{Index: m.applied, Key: w.Key, Document: w.Document})
 		case before.Version != 0 && len(before.Document) > 0:
-			m.queue = append(m.queue, Queued{Index: m.applied, Key: w.Key})
+			m.queue = append(m.queue, IndexUpdate{Index: m.applied, Key: w.Key})
 		}
 	}
 	for _, a := range mu.Appends {
@@ -167,12 +167,12 @@ func (m *model) collect(floor uint64) {
 }
 
 func (m *model) wipe(keep []record.Table, written map[record.Key]bool) {
-	m.queue = []Queued{{Index: m.applied, Wipe: true}}
+	m.queue = []IndexUpdate{{Index: m.applied, Wipe: true}}
 	for k := range m.records {
 		if !slices.Contains(keep, k.Table) {
 			delete(m.records, k)
 		} else if n := m.newest(k); len(n.write.Document) > 0 && n.write.Version != 0 {
-			m.queue = append(m.queue, Queued{Index: m.applied, Key: k, Document: n.write.Document})
+			m.queue = append(m.queue, IndexUpdate{Index: m.applied, Key: k, Document: n.write.Document})
 		}
 	}
 	for k := range written {
@@ -425,7 +425,7 @@ func (w world) compareView(v *View) {
 		posting := record.Posting{Field: 1, Value: p.Value}
 		postings[string(appendPosting(nil, 1, posting, p.Key))] = true
 		if want, there := w.model.at(p.Key, v.At()); p.Document != nil &&
-			(!there || !carries(want.write.Postings, posting) || !bytes.Equal(p.Document, want.write.Document)) {
+			(!there || !containsPosting(want.write.Postings, posting) || !bytes.Equal(p.Document, want.write.Document)) {
 			w.Fatalf("at %d: posting %q covers %q, want %q", v.At(), p.Value, p.Document, want.write.Document)
 		}
 	}
@@ -467,8 +467,8 @@ func (w world) compareView(v *View) {
 func (w world) compareCarries(v *View, k record.Key, want modelVersion) {
 	for _, value := range []string{"x", "x\x00", "xy", "y"} {
 		p := record.Posting{Field: 1, Value: []byte(value)}
-		version, carried, err := v.Carries(k, p)
-		if has := carries(want.write.Postings, p); err != nil || carried != has || carried && version != want.write.Version {
+		version, carried, err := v.HasPosting(k, p)
+		if has := containsPosting(want.write.Postings, p); err != nil || carried != has || carried && version != want.write.Version {
 			w.Fatalf("at %d: carries %q: %v of version %d, %v; want %v of %d", v.At(), value, carried, version, err, has, want.write.Version)
 		}
 	}
@@ -553,7 +553,7 @@ func (w world) compareEvents(v *View) {
 
 func (w world) compareQueue(s *Shard) {
 	// A wipe requeues documents in key order, which the model does not track.
-	line := func(q Queued) string {
+	line := func(q IndexUpdate) string {
 		return fmt.Sprintf("%d %q %q %v", q.Index, string(q.Key.Subject)+q.Key.Rest, q.Document, q.Wipe)
 	}
 	var want, got []string

@@ -18,8 +18,8 @@ const (
 	queuedWipe     = 3
 )
 
-// Queued is a pending update to the search index.
-type Queued struct {
+// IndexUpdate is a pending update to the search index.
+type IndexUpdate struct {
 	Index   uint64 // log index
 	Ordinal int    // position within the entry
 	Key     record.Key
@@ -38,14 +38,14 @@ func (a *applier) putQueued(kind byte, k record.Key, document []byte) error {
 	return a.putOrdered(spaceQueue, "", &a.queued, value)
 }
 
-func cutQueued(key, value []byte) (q Queued, err error) {
+func cutQueued(key, value []byte) (q IndexUpdate, err error) {
 	index, ordinal, err := cutIndexed(key)
 	if err != nil {
 		return q, err
 	}
-	r := valueReader{record.Cutter{Rest: value}}
+	r := valueReader{record.Decoder{Rest: value}}
 	kind := r.Byte()
-	q = Queued{Index: index, Ordinal: int(ordinal), Key: r.key(), Wipe: kind == queuedWipe}
+	q = IndexUpdate{Index: index, Ordinal: int(ordinal), Key: r.key(), Wipe: kind == queuedWipe}
 	q.First = kind == queuedDeletion && len(r.Rest) > 0
 	if kind == queuedDocument {
 		q.Document = cloned(r.Rest)
@@ -58,10 +58,10 @@ func cutQueued(key, value []byte) (q Queued, err error) {
 
 // Queue yields the search index updates for log indexes in (from, to], in log order. The queue is local to this replica
 // and is not covered by checksums.
-func (s *Shard) Queue(from, to uint64) iter.Seq2[Queued, error] {
-	return func(yield func(Queued, error) bool) {
+func (s *Shard) Queue(from, to uint64) iter.Seq2[IndexUpdate, error] {
+	return func(yield func(IndexUpdate, error) bool) {
 		for kv, err := range scan(s.db, indexSpan(spaceQueue, s.id, from, to)) {
-			var q Queued
+			var q IndexUpdate
 			if err == nil {
 				q, err = cutQueued(kv.key, kv.value)
 			}

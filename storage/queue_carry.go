@@ -15,32 +15,34 @@ import (
 // A split or merge passes the value on in its own batch, along with the queue entries for the slots that move. The
 // indexed documents are unaffected.
 
-// continuesNote names the local value that holds a shard generation and the base index for that generation.
-const continuesNote = "index.continues"
+// queueBaseName names the local value that holds a shard generation and the base index for that generation.
+const queueBaseName = "index.continues"
 
 // maxCarried limits the queue entries that a split or merge passes on. Above it, the slots are reindexed instead.
 const maxCarried = 50_000
 
-// QueueContinues returns the name of the search index that, together with the queue, covers the whole shard. It returns
+// QueueBaseIndex returns the name of the search index that, together with the queue, covers the whole shard. It returns
 // "" if there is none.
-func (s *Shard) QueueContinues() (string, error) { return continued(s.db, s.id, s.Bounds().Generation) }
-
-// SetQueueContinues sets the name returned by QueueContinues. It has effect only while the shard has the given
-// generation.
-func (s *Shard) SetQueueContinues(name string, generation uint32) error {
-	return s.SetLocal(continuesNote, continuesValue(name, generation))
+func (s *Shard) QueueBaseIndex() (string, error) {
+	return readQueueBase(s.db, s.id, s.Bounds().Generation)
 }
 
-func continuesValue(name string, generation uint32) []byte {
+// SetQueueBaseIndex sets the name returned by QueueBaseIndex. It has effect only while the shard has the given
+// generation.
+func (s *Shard) SetQueueBaseIndex(name string, generation uint32) error {
+	return s.SetLocal(queueBaseName, queueBaseValue(name, generation))
+}
+
+func queueBaseValue(name string, generation uint32) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, generation), name...)
 }
 
-func continuesKey(id ShardID) []byte {
-	return append(appendSpace(nil, spaceLocal, id), continuesNote...)
+func queueBaseKey(id ShardID) []byte {
+	return append(appendSpace(nil, spaceLocal, id), queueBaseName...)
 }
 
-func continued(from pebble.Reader, id ShardID, generation uint32) (string, error) {
-	note, closer, err := from.Get(continuesKey(id))
+func readQueueBase(from pebble.Reader, id ShardID, generation uint32) (string, error) {
+	note, closer, err := from.Get(queueBaseKey(id))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return "", nil
 	}
@@ -48,7 +50,7 @@ func continued(from pebble.Reader, id ShardID, generation uint32) (string, error
 		return "", err
 	}
 	defer closer.Close()
-	name, valid := bytes.CutPrefix(note, continuesValue("", generation))
+	name, valid := bytes.CutPrefix(note, queueBaseValue("", generation))
 	if !valid {
 		return "", nil
 	}
@@ -57,29 +59,29 @@ func continued(from pebble.Reader, id ShardID, generation uint32) (string, error
 
 // giveQueue copies the new shard's queue entries during a split. The old shard's consumer skips the originals.
 func (a *applier) giveQueue(born *Bounds) error {
-	name, err := continued(a.reader, a.shard.id, born.Generation-1)
+	name, err := readQueueBase(a.reader, a.shard.id, born.Generation-1)
 	if name == "" {
 		return err
 	}
-	note := continuesValue(name, born.Generation)
+	note := queueBaseValue(name, born.Generation)
 	carried, _, err := a.carried(a.shard.id, born)
 	if err == nil && len(carried) <= maxCarried {
 		for i, value := range carried {
-			err = errors.Join(err, a.batch.Set(appendIndexed(nil, spaceQueue, a.next.Gave, a.next.index, uint32(i)), value, nil))
+			err = errors.Join(err, a.batch.Set(appendIndexed(nil, spaceQueue, a.next.SplitChild, a.next.index, uint32(i)), value, nil))
 		}
-		err = errors.Join(err, a.batch.Set(continuesKey(a.next.Gave), note, nil))
+		err = errors.Join(err, a.batch.Set(queueBaseKey(a.next.SplitChild), note, nil))
 	}
-	return errors.Join(err, a.batch.Set(continuesKey(a.shard.id), note, nil))
+	return errors.Join(err, a.batch.Set(queueBaseKey(a.shard.id), note, nil))
 }
 
 // takeQueue copies the absorbed shard's queue during a merge. It does nothing if either queue holds a wipe, which would
 // clear both halves.
 func (a *applier) takeQueue(generation uint32, other *Shard) error {
-	name, err := continued(a.reader, a.shard.id, generation)
+	name, err := readQueueBase(a.reader, a.shard.id, generation)
 	if name == "" {
 		return err
 	}
-	if same, err := continued(a.reader, other.id, other.Bounds().Generation); same != name {
+	if same, err := readQueueBase(a.reader, other.id, other.Bounds().Generation); same != name {
 		return err
 	}
 	for kv, err := range scan(a.reader, spaceSpan(spaceQueue, a.shard.id)) {
@@ -97,7 +99,7 @@ func (a *applier) takeQueue(generation uint32, other *Shard) error {
 			return err
 		}
 	}
-	return a.batch.Set(continuesKey(a.shard.id), continuesValue(name, a.next.Generation), nil)
+	return a.batch.Set(queueBaseKey(a.shard.id), queueBaseValue(name, a.next.Generation), nil)
 }
 
 // carried returns up to maxCarried+1 of a shard's queue entries for the given slots, and reports whether they include a

@@ -90,8 +90,8 @@ func (g *gaps) add(queue []byte, found gap) {
 	g.of[string(queue)] = known
 }
 
-// behind returns the end of the gap that contains key, or nil.
-func behind(known []gap, key []byte) []byte {
+// gapEnd returns the end of the gap that contains key, or nil.
+func gapEnd(known []gap, key []byte) []byte {
 	for i := range known {
 		if bytes.Compare(key, known[i].low) < 0 {
 			return nil
@@ -161,7 +161,7 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 			}
 			w.empty = next
 		}
-		if behind(w.known, next) != nil {
+		if gapEnd(w.known, next) != nil {
 			ok = w.enter(next)
 		} else {
 			ok = w.it.NextPrefix()
@@ -175,7 +175,7 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 
 // enter seeks to key, or to the end of the gap that contains it.
 func (w *queueWalk) enter(key []byte) bool {
-	if end := behind(w.known, key); end != nil {
+	if end := gapEnd(w.known, key); end != nil {
 		key = end
 	}
 	return w.it.SeekGE(key)

@@ -11,19 +11,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// postbox is a replica with a queue table whose expected contents are tracked.
-type postbox struct {
+// queueFixture is a replica with a queue table whose expected contents are tracked.
+type queueFixture struct {
 	*replica
 	index   uint64
 	waits   []record.Key
 	subject record.Subject
 }
 
-func openPostbox(t testing.TB) *postbox {
-	return &postbox{replica: openReplica(t, NewCrashableMemFS()), subject: "mailbox/a"}
+func openPostbox(t testing.TB) *queueFixture {
+	return &queueFixture{replica: openReplica(t, NewCrashableMemFS()), subject: "mailbox/a"}
 }
 
-func (p *postbox) apply(t testing.TB, commands ...record.Command) {
+func (p *queueFixture) apply(t testing.TB, commands ...record.Command) {
 	t.Helper()
 	p.index++
 	results, err := p.shard.Apply(p.index, 1, commands)
@@ -36,7 +36,7 @@ func (p *postbox) apply(t testing.TB, commands ...record.Command) {
 }
 
 // add appends count records to the queue.
-func (p *postbox) add(t testing.TB, count int) {
+func (p *queueFixture) add(t testing.TB, count int) {
 	t.Helper()
 	m := record.Mutation{Subject: p.subject}
 	for i := range count {
@@ -48,7 +48,7 @@ func (p *postbox) add(t testing.TB, count int) {
 }
 
 // take deletes the queued records between two positions.
-func (p *postbox) take(t testing.TB, from, to int) {
+func (p *queueFixture) take(t testing.TB, from, to int) {
 	t.Helper()
 	m := record.Mutation{Subject: p.subject}
 	for _, k := range p.waits[from:to] {
@@ -59,7 +59,7 @@ func (p *postbox) take(t testing.TB, from, to int) {
 }
 
 // collect collects all garbage and returns the number of commands needed.
-func (p *postbox) collect(t testing.TB) (steps int) {
+func (p *queueFixture) collect(t testing.TB) (steps int) {
 	t.Helper()
 	for more := true; more; steps++ {
 		p.apply(t, record.Command{Kind: record.KindCollect, Floor: p.index})
@@ -71,7 +71,7 @@ func (p *postbox) collect(t testing.TB) (steps int) {
 }
 
 // keysIn scans the queue starting at from, and returns its keys and the number of iterator steps taken.
-func (p *postbox) keysIn(t testing.TB, at uint64, from string) (keys []record.Key, passed int) {
+func (p *queueFixture) keysIn(t testing.TB, at uint64, from string) (keys []record.Key, passed int) {
 	t.Helper()
 	v, err := p.shard.View(at)
 	must(t, err)
@@ -94,7 +94,7 @@ func (p *postbox) keysIn(t testing.TB, at uint64, from string) (keys []record.Ke
 }
 
 // A scan skips ranges that an earlier scan found empty, whether or not they were collected, even after a live record.
-func TestQueueForgetsWhatWasTaken(t *testing.T) {
+func TestQueueScanSkipsDeletedRanges(t *testing.T) {
 	for _, collected := range []bool{false, true} {
 		for _, left := range []int{0, 1} {
 			t.Run(fmt.Sprintf("collected=%v, %d waits", collected, left), func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestQueueForgetsWhatWasTaken(t *testing.T) {
 }
 
 // After any sequence of deletions, scans and collections, each view sees the queue as of its log index.
-func TestQueueIsReadAsItIs(t *testing.T) {
+func TestQueueScanMatchesModel(t *testing.T) {
 	for seed := range uint64(4) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		p := openPostbox(t)
@@ -157,7 +157,7 @@ func TestQueueIsReadAsItIs(t *testing.T) {
 }
 
 // A collect command does not rescan the tombstones left by earlier ones.
-func TestCollectionGoesOnWhereItEnded(t *testing.T) {
+func TestCollectionResumes(t *testing.T) {
 	p := openPostbox(t)
 	defer p.close(t)
 	for range 20 {
@@ -171,7 +171,7 @@ func TestCollectionGoesOnWhereItEnded(t *testing.T) {
 	}
 	p.add(t, 1)
 	p.take(t, 0, 1)
-	it, err := p.store.state.NewIter(p.shard.notes(p.index).options())
+	it, err := p.store.state.NewIter(p.shard.garbageSpan(p.index).options())
 	must(t, err)
 	if !it.First() {
 		t.Fatal("there is no note of what was taken last")

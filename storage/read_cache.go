@@ -19,9 +19,9 @@ import (
 // Once the cache is full, a record is admitted only on its second recent read, so that a full scan does not evict the
 // working set.
 type readCache struct {
-	seed  maphash.Seed
-	most  int // approximate capacity of a stripe, in bytes
-	epoch atomic.Uint64
+	seed        maphash.Seed
+	stripeBytes int // approximate capacity of a stripe, in bytes
+	epoch       atomic.Uint64
 	// stripes are chosen by the low bits of a key's hash.
 	stripes [readStripes]readStripe
 }
@@ -37,13 +37,13 @@ const (
 // readStripe is one partition of the cache. Like headCache, it has two generations.
 type readStripe struct {
 	mu         sync.Mutex
-	young, old map[uint64]keptVersion
+	young, old map[uint64]cachedVersion
 	bytes      int // approximate size of young
 	seen       [readSeen]uint32
 }
 
-// keptVersion is a cached record version. Its value is immutable, and is nil if the record is absent at index.
-type keptVersion struct {
+// cachedVersion is a cached record version. Its value is immutable, and is nil if the record is absent at index.
+type cachedVersion struct {
 	key   string // without the version
 	index uint64
 	value []byte
@@ -53,7 +53,7 @@ type keptVersion struct {
 // is empty.
 type newVersion struct {
 	hash uint64
-	keptVersion
+	cachedVersion
 }
 
 // stripeWrites holds, for each stripe, an upper bound on the index of a shard's last write to it. Each element is
@@ -96,24 +96,24 @@ func (c *readCache) offer(hash uint64, key []byte, v *View, value []byte, index 
 	if value == nil {
 		index = v.at
 	}
-	s.keep(hash, keptVersion{string(key), index, cloned(value)}, c.most)
+	s.keep(hash, cachedVersion{string(key), index, cloned(value)}, c.stripeBytes)
 }
 
 // fits reports whether a version is small enough to cache without displacing many others.
 func (c *readCache) fits(key, value []byte) bool {
-	return len(key)+len(value)+readOverhead <= c.most/8
+	return len(key)+len(value)+readOverhead <= c.stripeBytes/8
 }
 
-func (v keptVersion) size() int { return len(v.key) + len(v.value) + readOverhead }
+func (v cachedVersion) size() int { return len(v.key) + len(v.value) + readOverhead }
 
 // keep inserts or replaces a version, keeping the stripe's size near the given limit.
-func (s *readStripe) keep(hash uint64, v keptVersion, most int) {
+func (s *readStripe) keep(hash uint64, v cachedVersion, most int) {
 	s.drop(hash)
 	if s.bytes+v.size() > most/2 {
 		s.old, s.young, s.bytes = s.young, nil, 0
 	}
 	if s.young == nil {
-		s.young = make(map[uint64]keptVersion)
+		s.young = make(map[uint64]cachedVersion)
 	}
 	s.young[hash] = v
 	s.bytes += v.size()
@@ -127,7 +127,7 @@ func (s *readStripe) drop(hash uint64) {
 	delete(s.old, hash)
 }
 
-// version prepares the update to pass to [wrote] for a version being written to the database.
+// version prepares the update to pass to [applyWrites] for a version being written to the database.
 func (c *readCache) version(key []byte, index uint64, value []byte) newVersion {
 	w := newVersion{hash: c.hash(key)}
 	if !c.fits(key, value) {
@@ -141,19 +141,19 @@ func (c *readCache) version(key []byte, index uint64, value []byte) newVersion {
 	}
 	s.mu.Unlock()
 	if ok && kept.key == string(key) {
-		w.keptVersion = keptVersion{kept.key, index, cloned(value)}
+		w.cachedVersion = cachedVersion{kept.key, index, cloned(value)}
 	}
 	return w
 }
 
-// wrote updates the cache with the writes of a batch that ends at index. It must be called after the batch is committed
+// applyWrites updates the cache with the writes of a batch that ends at index. It must be called after the batch is committed
 // and before index is published.
-func (c *readCache) wrote(shard *Shard, versions []newVersion, index uint64) {
+func (c *readCache) applyWrites(shard *Shard, versions []newVersion, index uint64) {
 	for _, w := range versions {
 		s := &c.stripes[w.hash%readStripes]
 		s.mu.Lock()
 		if w.key != "" {
-			s.keep(w.hash, w.keptVersion, c.most)
+			s.keep(w.hash, w.cachedVersion, c.stripeBytes)
 		} else {
 			s.drop(w.hash)
 		}
@@ -162,9 +162,9 @@ func (c *readCache) wrote(shard *Shard, versions []newVersion, index uint64) {
 	}
 }
 
-// began records that any of the shard's keys may have been written as late as index, so that older views cannot fill
+// markAllWritten records that any of the shard's keys may have been written as late as index, so that older views cannot fill
 // the cache.
-func (c *readCache) began(shard *Shard, index uint64) {
+func (c *readCache) markAllWritten(shard *Shard, index uint64) {
 	for i := range c.stripes {
 		c.stripes[i].mu.Lock()
 		shard.writes[i] = index

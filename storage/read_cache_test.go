@@ -36,19 +36,19 @@ func TestReadCacheIsBounded(t *testing.T) {
 	bytes := 0
 	for i := range r.store.reads.stripes {
 		s := &r.store.reads.stripes[i]
-		for _, kept := range []map[uint64]keptVersion{s.young, s.old} {
+		for _, kept := range []map[uint64]cachedVersion{s.young, s.old} {
 			for _, v := range kept {
 				bytes += v.size()
 			}
 		}
 	}
-	if most := r.store.reads.most * readStripes; bytes < most/4 || bytes > most {
+	if most := r.store.reads.stripeBytes * readStripes; bytes < most/4 || bytes > most {
 		t.Errorf("%d bytes are kept, want %d at most, and a good part of that", bytes, most)
 	}
 }
 
 // An older view still sees a record after it has been deleted, collected and cached as absent.
-func TestReadCacheTellsNoOlderViewOfAnAbsence(t *testing.T) {
+func TestCachedAbsenceDoesNotAffectOlderViews(t *testing.T) {
 	k := record.Key{Subject: "90", Table: record.Demographics}
 	r := openReplica(t, NewCrashableMemFS())
 	defer r.close(t)

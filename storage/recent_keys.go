@@ -5,9 +5,9 @@ import "github.com/cockroachdb/pebble/v2"
 // The size of a recentKeys generation, in words, is the shard's share of recentWords, clamped to these bounds. The
 // largest holds as many keys as a memtable.
 const (
-	recentWords      = 4 << 20 / 8
-	recentWordsLeast = 32 << 10 / 8
-	recentWordsMost  = 1 << 20 / 8
+	recentWords    = 4 << 20 / 8
+	minRecentWords = 32 << 10 / 8
+	maxRecentWords = 1 << 20 / 8
 	// recentKeysInWord allots 16 bits per key, for a false positive rate of about 1%.
 	recentKeysInWord = 4
 	// recentAskEvery is the number of batches between checks of the durable index while the filter waits for a flush.
@@ -69,7 +69,7 @@ func (s *Shard) prepareRecent() {
 		return
 	}
 	r.pause = recentAskEvery
-	durable, _, err := s.bookkeeping(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
+	durable, _, err := s.readMeta(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
 	if err != nil {
 		return // the read that needs the file reports it
 	}
@@ -84,7 +84,7 @@ func (s *Store) recentGeneration() []uint64 {
 	s.mu.Lock()
 	shards := max(len(s.shards), 1)
 	s.mu.Unlock()
-	return make([]uint64, min(max(recentWords/shards, recentWordsLeast), recentWordsMost))
+	return make([]uint64, min(max(recentWords/shards, minRecentWords), maxRecentWords))
 }
 
 // absent reports whether the record in a.key certainly has no version. False is inconclusive, because a key in the

@@ -63,7 +63,7 @@ func TestRecentKeysForgetOnlyWhatIsFlushed(t *testing.T) {
 func TestRecentKeysAcrossSplitsAndMerges(t *testing.T) {
 	r := newSplitRun(t, 1)
 	owner := func(n int) *Shard {
-		if upper := r.split.store.Opened(2); upper != nil && upper.Bounds().Owns(benchSubject(n).Slot()) {
+		if upper := r.split.store.LookupShard(2); upper != nil && upper.Bounds().Owns(benchSubject(n).Slot()) {
 			return upper
 		}
 		return r.split.shard

@@ -80,7 +80,7 @@ func (r *replica) apply(t failer, entries []Entry, want [][]record.Result) {
 func (r *replica) check(t failer) {
 	t.Helper()
 	r.close(t)
-	report, err := CheckStore("data", CheckOptions{FS: on(r.fs), Found: func(f Finding) { t.Logf("%v", f) }})
+	report, err := CheckStore("data", CheckOptions{FS: on(r.fs), OnFinding: func(f Finding) { t.Logf("%v", f) }})
 	if err != nil || report.Findings != 0 {
 		t.Fatalf("check: %+v, %v", report, err)
 	}

@@ -12,9 +12,9 @@ const (
 	// grantEvery is the interval at which the scheduler checks for a waiting compaction.
 	grantEvery = 5 * time.Second
 	// Compaction waits for smallFlushes small flushes plus a random number up to moreFlushes, so that a shard's
-	// replicas do not all compact at once. It waits at most flushPatience for each.
+	// replicas do not all compact at once. It waits at most flushWait for each.
 	smallFlushes, moreFlushes = 4, 4
-	flushPatience             = 20 * time.Second
+	flushWait                 = 20 * time.Second
 )
 
 // scheduler schedules the compactions of one database. It differs from pebble's default in two ways:
@@ -60,7 +60,7 @@ func (s *scheduler) flushed(bytes uint64) {
 	}
 	s.flushes, s.bytes, s.until = s.flushes+1, s.bytes+bytes, time.Time{}
 	if bytes < s.memTable/2 && s.bytes < 2*s.memTable && s.flushes < s.wanted {
-		s.until = time.Now().Add(flushPatience)
+		s.until = time.Now().Add(flushWait)
 		return
 	}
 	select {
@@ -122,8 +122,8 @@ func (d scheduled) GetAllowedWithoutPermission() int {
 	return d.DBForCompaction.GetAllowedWithoutPermission()
 }
 
-// Behind reports whether the L0 compaction backlog is large enough that optional flushes should be postponed. Each
+// CompactionBacklogged reports whether the L0 compaction backlog is large enough that optional flushes should be postponed. Each
 // flush slows reads further, and at twice this backlog pebble stalls all writes.
-func (s *Store) Behind() bool {
+func (s *Store) CompactionBacklogged() bool {
 	return s.state.Metrics().Levels[0].Sublevels >= stateL0Deepest/2
 }

@@ -64,7 +64,7 @@ func TestCompactionsWaitForMoreSmallFlushes(t *testing.T) {
 		if f.flush(2); f.flush(2) != 2 {
 			t.Fatal("two small flushes were compacted at once")
 		}
-		if <-time.After(flushPatience + grantEvery); f.depth() != 0 {
+		if <-time.After(flushWait + grantEvery); f.depth() != 0 {
 			t.Error("they wait for ever for a third")
 		}
 	})
@@ -86,11 +86,11 @@ func TestAStoreIsBehindLongBeforeItHoldsBackWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlusher(t, false)
 		for depth := 0; depth < stateL0Deepest/2; depth = f.flush(2) {
-			if f.Behind() {
+			if f.CompactionBacklogged() {
 				t.Fatalf("behind at a depth of %d", depth)
 			}
 		}
-		if !f.Behind() {
+		if !f.CompactionBacklogged() {
 			t.Error("not behind")
 		}
 	})

@@ -152,7 +152,7 @@ func (s *script) applyLines(d *datadriven.TestData) string {
 	for _, r := range results {
 		switch {
 		case r.Conflict != nil:
-			fmt.Fprintf(&b, "%d.%d: conflict, %s has version %d\n", r.Index, r.Ordinal, string(r.Conflict.Key.Subject), r.Conflict.Have)
+			fmt.Fprintf(&b, "%d.%d: conflict, %s has version %d\n", r.Index, r.Ordinal, string(r.Conflict.Key.Subject), r.Conflict.CurrentVersion)
 		case r.Replay != nil:
 			fmt.Fprintf(&b, "%d.%d: replay of %d, status %d\n", r.Index, r.Ordinal, r.ReplayIndex, r.Replay.Status)
 		default:
@@ -176,7 +176,7 @@ func scriptKey(s string) record.Key {
 	return k
 }
 
-// scriptCommand reads `put key version [read=N] [keep] [doc=D] [post=A,B] [time=T] [request=N] [event=E]`,
+// scriptCommand reads `put key version [read=N] [cacheHeads] [doc=D] [post=A,B] [time=T] [request=N] [event=E]`,
 // `delete key ...`, `append key body`, `collect floor`, `wipe [table ...]` or `marker`.
 func scriptCommand(words []string) record.Command {
 	number := func(s string) uint64 { n, _ := strconv.ParseUint(s, 10, 64); return n }

@@ -15,10 +15,10 @@ import (
 // [DamageError] for the first mismatch, or [ErrClosed] if the store is closed. If pace is not nil, it is called before
 // each file is read.
 func (s *Store) Scrub(ctx context.Context, pace func(ctx context.Context, bytes int) error) error {
-	if err := s.scrubFolder(ctx, StateFolder, s.state, pace); err != nil {
+	if err := s.scrubFolder(ctx, StateDir, s.state, pace); err != nil {
 		return err
 	}
-	return s.scrubFolder(ctx, LogFolder, s.logs, pace)
+	return s.scrubFolder(ctx, LogDir, s.logs, pace)
 }
 
 func (s *Store) scrubFolder(ctx context.Context, folder string, db *pebble.DB, pace func(context.Context, int) error) error {
@@ -82,7 +82,7 @@ func (s *Store) scrubTable(ctx context.Context, folder, path string, pace func(c
 		return errors.Join(err, f.Close())
 	}
 	options := s.tables.MakeReaderOptions()
-	if folder == LogFolder {
+	if folder == LogDir {
 		options = s.logTables.MakeReaderOptions()
 	}
 	table, err := sstable.NewReader(ctx, readable, options)

@@ -20,7 +20,7 @@ func TestScrubLeavesUnfinishedTables(t *testing.T) {
 	if names, err := r.store.tableFiles(r.store.state); err != nil || len(names) == 0 {
 		t.Fatal("no tables", err)
 	}
-	write(t, fs, path.Join("data", StateFolder, "999999.sst"), []byte("the beginning"))
+	write(t, fs, path.Join("data", StateDir, "999999.sst"), []byte("the beginning"))
 	must(t, r.store.Scrub(t.Context(), nil))
 }
 

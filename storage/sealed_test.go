@@ -84,7 +84,7 @@ func TestLogOutlivesNewKeys(t *testing.T) {
 	}
 	write(5, 100)
 	must(t, keys.Reload(t.Context(), nil))
-	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"data"}, Draft: "draft"}); err != nil || left != 0 {
+	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"data"}, TempPath: "draft"}); err != nil || left != 0 {
 		t.Fatalf("%d left, %v", left, err)
 	}
 	write(5, 100)

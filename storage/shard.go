@@ -26,7 +26,7 @@ type Shard struct {
 	queued                        atomic.Uint64 // index up to which the queue was dropped since Open
 	collected, expired            atomic.Uint64 // indexes up to which garbage and expiry markers were removed since Open
 	dropped                       atomic.Bool   // DropShard was called
-	absorbed, released            atomic.Bool   // see [Taken]
+	absorbed, released            atomic.Bool   // see [AbsorbedShard]
 	taken                         atomic.Pointer[Shard]
 	failed                        error        // permanent error from Apply
 	heads                         headCache    // used only by Apply
@@ -37,13 +37,13 @@ type Shard struct {
 // shardOfState returns the shard ID in a per-shard key.
 func shardOfState(key []byte) ShardID { return ShardID(uint16(key[1])<<8 | uint16(key[2])) }
 
-// Stored opens and returns every shard that has state in the store.
-func (s *Store) Stored() (shards []*Shard, err error) {
+// OpenAllShards opens and returns every shard that has state in the store.
+func (s *Store) OpenAllShards() (shards []*Shard, err error) {
 	for kv, err := range scan(s.state, within([]byte{spaceState})) {
 		if err != nil {
 			return nil, fmt.Errorf("storage: %w", err)
 		}
-		kept, err := cutBookkeeping(kv.value)
+		kept, err := decodeShardMeta(kv.value)
 		if err != nil {
 			return nil, err
 		}
@@ -56,8 +56,8 @@ func (s *Store) Stored() (shards []*Shard, err error) {
 	return shards, nil
 }
 
-// bookkeeping reads the shard's metadata using the given iterator options.
-func (s *Shard) bookkeeping(o *pebble.IterOptions) (k bookkeeping, found bool, err error) {
+// readMeta reads the shard's metadata using the given iterator options.
+func (s *Shard) readMeta(o *pebble.IterOptions) (k shardMeta, found bool, err error) {
 	it, err := s.db.NewIter(o)
 	if err != nil {
 		return k, false, fmt.Errorf("storage: %w", err)
@@ -70,12 +70,12 @@ func (s *Shard) bookkeeping(o *pebble.IterOptions) (k bookkeeping, found bool, e
 	if err != nil {
 		return k, false, err
 	}
-	k, err = cutBookkeeping(value)
+	k, err = decodeShardMeta(value)
 	return k, true, err
 }
 
 // publish makes the applied state visible to readers.
-func (s *Shard) publish(k bookkeeping) {
+func (s *Shard) publish(k shardMeta) {
 	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // before the index, so that a view at it sees them
 		bounds := k.Bounds
 		s.bounds.Store(&bounds)
@@ -113,7 +113,7 @@ func (s *Shard) Floor() uint64 { return s.floor.Load() }
 // DurableIndex returns an applied index that would survive a power loss. It lags AppliedIndex until the database
 // flushes. It reads the flushed data rather than counting flushes, which other shards can also trigger.
 func (s *Shard) DurableIndex() uint64 {
-	k, found, err := s.bookkeeping(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
+	k, found, err := s.readMeta(&pebble.IterOptions{OnlyReadGuaranteedDurable: true})
 	if err == nil && found {
 		for have := s.durable.Load(); have < k.index && !s.durable.CompareAndSwap(have, k.index); {
 			have = s.durable.Load()
@@ -156,9 +156,9 @@ func (s *Shard) Local(name string) ([]byte, error) {
 	return append(make([]byte, 0, len(value)), value...), nil
 }
 
-// Accepts returns [ErrMisplaced] if any key in m is outside the shard's slots or in a table reserved for this package.
-// Such a mutation can stop Apply permanently, so call Accepts before proposing.
-func (s *Shard) Accepts(m *record.Mutation) error { return s.Bounds().accepts(m) }
+// CheckMutation returns [ErrMisplaced] if any key in m is outside the shard's slots or in a table reserved for this package.
+// Such a mutation can stop Apply permanently, so call CheckMutation before proposing.
+func (s *Shard) CheckMutation(m *record.Mutation) error { return s.Bounds().accepts(m) }
 
 func (b *Bounds) accepts(m *record.Mutation) error {
 	if !b.Owns(m.Subject.Slot()) {

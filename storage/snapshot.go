@@ -47,17 +47,17 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 		return nil, fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
 	bounds := s.Bounds()
-	out := &Snapshot{store: s.store, spans: sharedSpans(s.id, bounds), bytes: partBytes}
+	out := &Snapshot{store: s.store, spans: replicatedSpans(s.id, bounds), bytes: partBytes}
 	ranges := make([]pebble.KeyRange, len(out.spans))
 	for i, r := range out.spans {
 		ranges[i] = pebble.KeyRange{Start: r.low, End: r.high}
 	}
 	out.db = s.db.NewEventuallyFileOnlySnapshot(ranges)
-	kept, err := out.bookkeeping(s.id)
+	kept, err := out.readMeta(s.id)
 	if err != nil {
 		return nil, errors.Join(err, out.db.Close())
 	}
-	if kept.Generation != bounds.Generation || kept.Next != bounds.Next || kept.Folding() != bounds.Folding() { // the spans are stale
+	if kept.Generation != bounds.Generation || kept.PendingChild != bounds.PendingChild || kept.Folding() != bounds.Folding() { // the spans are stale
 		return nil, errors.Join(fmt.Errorf("%w: shard %d is being split or merged", ErrNotApplied, s.id), out.db.Close())
 	}
 	out.manifest = Manifest{
@@ -67,16 +67,16 @@ func (s *Shard) Snapshot() (*Snapshot, error) {
 	return out, nil
 }
 
-// bookkeeping reads the shard's metadata from the snapshot, since the published values may be a batch ahead.
-func (s *Snapshot) bookkeeping(id ShardID) (bookkeeping, error) {
+// readMeta reads the shard's metadata from the snapshot, since the published values may be a batch ahead.
+func (s *Snapshot) readMeta(id ShardID) (shardMeta, error) {
 	value, closer, err := s.db.Get(appendSpace(nil, spaceState, id))
 	if errors.Is(err, pebble.ErrNotFound) {
-		return bookkeeping{}, fmt.Errorf("%w: shard %d has applied nothing", ErrNotApplied, id)
+		return shardMeta{}, fmt.Errorf("%w: shard %d has applied nothing", ErrNotApplied, id)
 	}
 	if err != nil {
-		return bookkeeping{}, fmt.Errorf("storage: snapshot: %w", err)
+		return shardMeta{}, fmt.Errorf("storage: snapshot: %w", err)
 	}
-	kept, err := cutBookkeeping(value)
+	kept, err := decodeShardMeta(value)
 	return kept, errors.Join(err, closer.Close())
 }
 
@@ -174,11 +174,11 @@ func (s *Snapshot) Part(number int) ([]byte, error) {
 	if made := sum.part(part.low, part.high); !made.equal(part) {
 		return nil, fmt.Errorf("%w: snapshot part %d no longer matches its manifest", ErrCorrupt, number)
 	}
-	return seal(table), nil
+	return appendChecksum(table), nil
 }
 
-// sharedSpans returns a shard's replicated key ranges, in key order. See also ownSpans.
-func sharedSpans(id ShardID, b *Bounds) []span {
+// replicatedSpans returns a shard's replicated key ranges, in key order. See also localSpans.
+func replicatedSpans(id ShardID, b *Bounds) []span {
 	spans := []span{slotSpan(b.Low, b.High)}
 	for _, space := range []byte{spaceEvent, spaceGarbage, spacePosting, spaceState, spaceExpiry} {
 		spans = append(spans, spaceSpan(space, id))
@@ -188,7 +188,7 @@ func sharedSpans(id ShardID, b *Bounds) []span {
 	return spans
 }
 
-// ownSpans returns a shard's node-local key ranges: its local values and its index queue.
-func ownSpans(id ShardID) []span {
+// localSpans returns a shard's node-local key ranges: its local values and its index queue.
+func localSpans(id ShardID) []span {
 	return []span{spaceSpan(spaceLocal, id), spaceSpan(spaceQueue, id)}
 }

@@ -44,7 +44,7 @@ func (s *Store) Import(m Manifest) (*Importer, error) {
 
 // admits checks that m is compatible with the store's current shards.
 func (s *Store) admits(m *Manifest) error {
-	kept, found, err := s.keptOf(m.Shard)
+	kept, found, err := s.readShardMeta(m.Shard)
 	if err != nil {
 		return err
 	}
@@ -61,10 +61,10 @@ func (s *Store) admits(m *Manifest) error {
 	} else if open != nil && !m.follows(open.Bounds()) {
 		return fmt.Errorf("%w: shard %d is open with %d to %d", ErrShardRange, m.Shard, open.Bounds().Low, open.Bounds().High)
 	}
-	if m.Folding() && s.shards[m.Took] != nil {
-		return fmt.Errorf("%w: shard %d has absorbed shard %d, which is still here", ErrShardRange, m.Shard, m.Took)
+	if m.Folding() && s.shards[m.Absorbed] != nil {
+		return fmt.Errorf("%w: shard %d has absorbed shard %d, which is still here", ErrShardRange, m.Shard, m.Absorbed)
 	}
-	return s.unclaimed(m.Shard, m.Low, m.High)
+	return s.checkSlotsFree(m.Shard, m.Low, m.High)
 }
 
 // open finds the reusable parts of an earlier attempt and removes the rest.
@@ -88,7 +88,7 @@ func (i *Importer) open() error {
 			return err
 		}
 	}
-	if err := MakeFolder(fs, i.dir); err != nil {
+	if err := MakeDir(fs, i.dir); err != nil {
 		return err
 	}
 	if err := i.adopt(alike); err != nil {
@@ -161,7 +161,7 @@ func (i *Importer) Add(number int, part []byte) error {
 	if number < 0 || number >= len(i.manifest.Parts) {
 		return fmt.Errorf("%w: %d of %d", ErrPart, number, len(i.manifest.Parts))
 	}
-	table, err := unseal(part)
+	table, err := stripChecksum(part)
 	if err != nil {
 		return err
 	}
@@ -218,15 +218,15 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	shard.queued.Store(0)
 	shard.collected.Store(0)
 	shard.expired.Store(0)
-	i.store.reads.began(shard, i.manifest.Index)
+	i.store.reads.markAllWritten(shard, i.manifest.Index)
 	i.store.reads.forget()
-	shard.publish(i.manifest.bookkeeping())
+	shard.publish(i.manifest.shardMeta())
 	i.store.fs.RemoveAll(i.dir) // on failure, the next Open cleans up
 	return shard, nil
 }
 
-func (m *Manifest) bookkeeping() bookkeeping {
-	return bookkeeping{Bounds: m.Bounds, index: m.Index, term: m.Term, time: m.Time, floor: m.Floor}
+func (m *Manifest) shardMeta() shardMeta {
+	return shardMeta{Bounds: m.Bounds, index: m.Index, term: m.Term, time: m.Time, floor: m.Floor}
 }
 
 // tables returns the files to ingest: the parts, plus sstables that replace the node-local keys and delete ranges that
@@ -244,11 +244,11 @@ func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 		}
 		paths = append(paths, path)
 	}
-	kept, _, err := i.store.keptOf(i.manifest.Shard)
+	kept, _, err := i.store.readShardMeta(i.manifest.Shard)
 	if err != nil {
 		return nil, err
 	}
-	for n, own := range append(ownSpans(i.manifest.Shard), kept.givenUp(&i.manifest.Bounds)...) {
+	for n, own := range append(localSpans(i.manifest.Shard), kept.releasedSpans(&i.manifest.Bounds)...) {
 		w := newTableWriter(i.store, own)
 		if n == 0 {
 			for _, name := range slices.Sorted(maps.Keys(notes)) {
@@ -280,7 +280,7 @@ func (i *Importer) ingest(tables []string) error {
 	}
 	// As in apply, a view that sees the new state must also see its floor.
 	floor := open.Floor()
-	open.releaseTaken()
+	open.releaseAbsorbed()
 	open.floor.Store(max(floor, i.manifest.Floor))
 	if i.manifest.Generation != open.Bounds().Generation {
 		open.floor.Store(i.manifest.Index) // block reads of the upper half until the new bounds are published
@@ -326,7 +326,7 @@ func (s *Store) importWaits(dir string) bool {
 	if err != nil {
 		return false
 	}
-	kept, found, err := s.keptOf(m.Shard)
+	kept, found, err := s.readShardMeta(m.Shard)
 	return err == nil && (!found || kept.index < m.Index)
 }
 
@@ -351,8 +351,8 @@ func WriteFile(fs FS, path string, content []byte) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
-// MakeFolder durably creates a directory and any missing parents, accessible only to the owner.
-func MakeFolder(fs FS, path string) error {
+// MakeDir durably creates a directory and any missing parents, accessible only to the owner.
+func MakeDir(fs FS, path string) error {
 	var changed []string
 	for at := path; at != fs.PathDir(at); at = fs.PathDir(at) {
 		if _, err := fs.Stat(at); !errors.Is(err, os.ErrNotExist) {
@@ -363,11 +363,11 @@ func MakeFolder(fs FS, path string) error {
 	if err := fs.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	return SyncFolders(fs, changed...)
+	return SyncDirs(fs, changed...)
 }
 
-// SyncFolders syncs the given directories, making their entries durable.
-func SyncFolders(fs FS, folders ...string) error {
+// SyncDirs syncs the given directories, making their entries durable.
+func SyncDirs(fs FS, folders ...string) error {
 	for _, folder := range folders {
 		if err := syncDir(fs, folder); err != nil {
 			return err

@@ -88,7 +88,7 @@ func (m *Manifest) AppendBinary(b []byte) []byte {
 // DecodeManifest is the inverse of [Manifest.AppendBinary]. It returns [ErrCorrupt] if b is malformed or the parts do
 // not exactly cover the shard.
 func DecodeManifest(b []byte) (Manifest, error) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	if r.Byte() != manifestFormat {
 		r.Fail()
 	}
@@ -116,7 +116,7 @@ func (m *Manifest) check() error {
 		return fmt.Errorf("%w: manifest", ErrCorrupt)
 	}
 	parts := m.Parts
-	for _, s := range sharedSpans(m.Shard, &m.Bounds) {
+	for _, s := range replicatedSpans(m.Shard, &m.Bounds) {
 		for at := s.low; !bytes.Equal(at, s.high); parts = parts[1:] {
 			if len(parts) == 0 || !bytes.Equal(parts[0].low, at) || bytes.Compare(parts[0].high, at) <= 0 {
 				return fmt.Errorf("%w: manifest with a gap", ErrCorrupt)

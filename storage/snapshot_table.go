@@ -62,13 +62,13 @@ func (t *tableWriter) close() ([]byte, error) {
 	return t.memory.Bytes(), nil
 }
 
-// seal appends a checksum to a table, so that corruption in transit is detected before the table is parsed.
-func seal(table []byte) []byte {
+// appendChecksum appends a checksum to a table, so that corruption in transit is detected before the table is parsed.
+func appendChecksum(table []byte) []byte {
 	return binary.BigEndian.AppendUint64(table, xxhash.Sum64(table))
 }
 
-// unseal verifies and strips the checksum added by [seal].
-func unseal(part []byte) ([]byte, error) {
+// stripChecksum verifies and strips the checksum added by [appendChecksum].
+func stripChecksum(part []byte) ([]byte, error) {
 	at := len(part) - 8
 	if at < 0 || binary.BigEndian.Uint64(part[at:]) != xxhash.Sum64(part[:at]) {
 		return nil, fmt.Errorf("%w: damaged", ErrPart)
@@ -142,9 +142,9 @@ func (m *Manifest) checkPair(part *PartInfo, kv pair) error {
 	case spaceEvent, spaceGarbage, spaceExpiry:
 		index, _, err = cutIndexed(kv.key)
 	case spaceState:
-		var have bookkeeping
-		have, err = cutBookkeeping(kv.value)
-		if err == nil && have != m.bookkeeping() {
+		var have shardMeta
+		have, err = decodeShardMeta(kv.value)
+		if err == nil && have != m.shardMeta() {
 			return fmt.Errorf("%w: bookkeeping is not the manifest's", ErrCorrupt)
 		}
 	}
@@ -154,7 +154,7 @@ func (m *Manifest) checkPair(part *PartInfo, kv pair) error {
 	return err
 }
 
-// keptOf reads a shard's stored metadata, whether or not the shard is open.
-func (s *Store) keptOf(id ShardID) (k bookkeeping, found bool, err error) {
-	return (&Shard{db: s.state, id: id}).bookkeeping(nil)
+// readShardMeta reads a shard's stored metadata, whether or not the shard is open.
+func (s *Store) readShardMeta(id ShardID) (k shardMeta, found bool, err error) {
+	return (&Shard{db: s.state, id: id}).readMeta(nil)
 }

@@ -168,7 +168,7 @@ func TestPartWithForeignKeysRefused(t *testing.T) {
 		bad.Parts[n] = sum.part(m.Parts[n].low, m.Parts[n].high)
 		i, err := to.store.Import(bad)
 		must(t, err)
-		if err := i.Add(n, seal(table)); !errors.Is(err, ErrPart) {
+		if err := i.Add(n, appendChecksum(table)); !errors.Is(err, ErrPart) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}

@@ -15,72 +15,72 @@ import (
 // A split moves the upper half of a shard's slots to a new shard. Record keys contain no shard ID and need not move.
 // Postings, garbage markers and expiry markers do contain one, so they are copied in advance:
 //
-//   1. KindDivide. From now on, such keys for the upper half are written and deleted under both IDs.
-//   2. KindSort, repeated. Existing keys are copied.
+//   1. KindPrepareSplit. From now on, such keys for the upper half are written and deleted under both IDs.
+//   2. KindMigrateKeys, repeated. Existing keys are copied.
 //   3. KindSplit. One batch narrows the shard and writes the new shard's metadata, at the same log index.
-//   4. KindSort, repeated. The old shard deletes its keys for the upper half. Until then, views and garbage collection
+//   4. KindMigrateKeys, repeated. The old shard deletes its keys for the upper half. Until then, views and garbage collection
 //     skip them.
 //
 // The copies are not read before step 3. Events stay with the shard that wrote them.
 
-// sortSteps limits the keys examined by one KindSort command.
-const sortSteps = 2048
+// migrateSteps limits the keys examined by one KindMigrateKeys command.
+const migrateSteps = 2048
 
-// bornNote names the local value that holds the initial servers of a shard created by a split on this node.
-const bornNote = "born"
+// initialServersName names the local value that holds the initial servers of a shard created by a split on this node.
+const initialServersName = "born"
 
 // dividedSpaces returns the key spaces that a split partitions, in key order.
 func dividedSpaces() []byte { return []byte{spaceGarbage, spacePosting, spaceExpiry} }
 
-// FirstServers returns the encoded initial membership of a shard created by a split on this node. It returns nil for a
+// InitialServers returns the encoded initial membership of a shard created by a split on this node. It returns nil for a
 // shard created with the cluster or installed from a snapshot.
-func (s *Shard) FirstServers() ([]byte, error) { return s.Local(bornNote) }
+func (s *Shard) InitialServers() ([]byte, error) { return s.Local(initialServersName) }
 
-// divide begins a split. It rejects a duplicate command, and any that arrives before the previous split or merge has
+// prepareSplit begins a split. It rejects a duplicate command, and any that arrives before the previous split or merge has
 // finished.
-func (a *applier) divide(split *record.Split, result *record.Result) {
+func (a *applier) prepareSplit(split *record.Split, result *record.Result) {
 	b := &a.next.Bounds
-	if split.Generation != b.Generation || b.Next != 0 || b.Sorting() || b.Low == b.High || split.New == 0 || ShardID(split.New) == a.shard.id {
+	if split.Generation != b.Generation || b.PendingChild != 0 || b.MigratingKeys() || b.Low == b.High || split.New == 0 || ShardID(split.New) == a.shard.id {
 		result.Conflict = &record.Conflict{}
 		return
 	}
-	b.Next, b.divided, b.sorted = ShardID(split.New), a.next.index, string(appendSpace(nil, spaceGarbage, a.shard.id))
+	b.PendingChild, b.preparedAt, b.migrationCursor = ShardID(split.New), a.next.index, string(appendSpace(nil, spaceGarbage, a.shard.id))
 }
 
-// sort performs one step of key migration: it copies the upper half's keys before a split, deletes them after it, or
+// migrateKeys performs one step of key migration: it copies the upper half's keys before a split, deletes them after it, or
 // folds keys in after a merge.
-func (a *applier) sort() error {
+func (a *applier) migrateKeys() error {
 	b := &a.next.Bounds
-	if !b.Sorting() {
+	if !b.MigratingKeys() {
 		return nil
 	}
 	if b.Folding() {
 		return a.fold()
 	}
 	upTo := b.Since
-	if b.Next != 0 {
-		upTo = b.divided // later markers were written under both IDs
+	if b.PendingChild != 0 {
+		upTo = b.preparedAt // later markers were written under both IDs
 	}
 	id := a.shard.id
 	spans := []span{indexSpan(spaceGarbage, id, 0, upTo), spaceSpan(spacePosting, id), indexSpan(spaceExpiry, id, 0, upTo)}
-	return a.sortOn(spans, func(kv pair) error {
+	return a.migrateSpans(spans, func(kv pair) error {
 		subject, err := subjectOf(kv)
 		switch {
 		case err != nil:
-		case b.gives(subject):
-			err = a.batch.Set(renumbered(kv.key, b.Next), kv.value, nil)
-		case b.Next == 0 && b.gave(subject):
+		case b.willMove(subject):
+			err = a.batch.Set(renumbered(kv.key, b.PendingChild), kv.value, nil)
+		case b.PendingChild == 0 && b.movedAway(subject):
 			err = a.batch.Delete(kv.key, nil)
 		}
 		return err
 	})
 }
 
-// sortOn calls each for up to sortSteps keys in spans, resuming where the previous command stopped.
-func (a *applier) sortOn(spans []span, each func(pair) error) error {
-	b, left := &a.next.Bounds, sortSteps
+// migrateSpans calls each for up to migrateSteps keys in spans, resuming where the previous command stopped.
+func (a *applier) migrateSpans(spans []span, each func(pair) error) error {
+	b, left := &a.next.Bounds, migrateSteps
 	for _, s := range spans {
-		if from := []byte(b.sorted); bytes.Compare(from, s.high) >= 0 {
+		if from := []byte(b.migrationCursor); bytes.Compare(from, s.high) >= 0 {
 			continue
 		} else if bytes.Compare(from, s.low) > 0 {
 			s.low = from
@@ -90,7 +90,7 @@ func (a *applier) sortOn(spans []span, each func(pair) error) error {
 				return err
 			}
 			if left--; left < 0 {
-				b.sorted = string(kv.key)
+				b.migrationCursor = string(kv.key)
 				return nil
 			}
 			if err := each(kv); err != nil {
@@ -98,7 +98,7 @@ func (a *applier) sortOn(spans []span, each func(pair) error) error {
 			}
 		}
 	}
-	b.sorted = ""
+	b.migrationCursor = ""
 	return nil
 }
 
@@ -125,13 +125,13 @@ func renumbered(key []byte, shard ShardID) []byte {
 
 // set writes a posting or marker, duplicating it for the new shard if a pending split will move the subject.
 func (a *applier) set(subject record.Subject, key, value []byte) error {
-	if a.next.gives(subject) {
-		if err := a.batch.Set(renumbered(key, a.next.Next), value, nil); err != nil {
+	if a.next.willMove(subject) {
+		if err := a.batch.Set(renumbered(key, a.next.PendingChild), value, nil); err != nil {
 			return err
 		}
 	}
 	if key[0] == spacePosting && a.next.unfolded(subject) { // folding would overwrite the new value
-		if err := a.batch.Delete(renumbered(key, a.next.Took), nil); err != nil {
+		if err := a.batch.Delete(renumbered(key, a.next.Absorbed), nil); err != nil {
 			return err
 		}
 	}
@@ -140,8 +140,8 @@ func (a *applier) set(subject record.Subject, key, value []byte) error {
 
 // delete is the inverse of set. It is never called while the shard is folding.
 func (a *applier) delete(subject record.Subject, key []byte) error {
-	if a.next.gives(subject) {
-		if err := a.batch.Delete(renumbered(key, a.next.Next), nil); err != nil {
+	if a.next.willMove(subject) {
+		if err := a.batch.Delete(renumbered(key, a.next.PendingChild), nil); err != nil {
 			return err
 		}
 	}
@@ -153,7 +153,7 @@ func (a *applier) delete(subject record.Subject, key []byte) error {
 func (a *applier) split(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
 	late, err := a.hasEventAbove(c.Floor)
-	if late || c.Split.Generation != b.Generation || b.Next == 0 || ShardID(c.Split.New) != b.Next || b.Sorting() {
+	if late || c.Split.Generation != b.Generation || b.PendingChild == 0 || ShardID(c.Split.New) != b.PendingChild || b.MigratingKeys() {
 		result.Conflict = &record.Conflict{}
 		return err
 	}
@@ -167,13 +167,13 @@ func (a *applier) split(c *record.Command, result *record.Result) error {
 	born.term = 1 // the new shard's log begins with this index, in its first term
 	*b = Bounds{
 		Low: b.Low, High: born.Low - 1, Generation: born.Generation, Since: born.Since,
-		Gave: b.Next, GaveHigh: b.High, sorted: string(appendSpace(nil, spaceGarbage, a.shard.id)),
+		SplitChild: b.PendingChild, SplitChildHigh: b.High, migrationCursor: string(appendSpace(nil, spaceGarbage, a.shard.id)),
 	}
-	a.born = &born
-	a.shard.releaseTaken()
+	a.child = &born
+	a.shard.releaseAbsorbed()
 	return errors.Join(
-		a.batch.Set(appendSpace(nil, spaceState, b.Gave), born.append(nil), nil),
-		a.batch.Set(append(appendSpace(nil, spaceLocal, b.Gave), bornNote...), c.Split.Servers, nil),
+		a.batch.Set(appendSpace(nil, spaceState, b.SplitChild), born.append(nil), nil),
+		a.batch.Set(append(appendSpace(nil, spaceLocal, b.SplitChild), initialServersName...), c.Split.Servers, nil),
 		a.giveQueue(&born.Bounds),
 	)
 }
@@ -192,24 +192,24 @@ func (a *applier) commitSplit() error {
 	store := a.shard.store
 	store.mu.Lock()
 	defer store.mu.Unlock()
-	if store.shards[a.next.Gave] != nil {
-		return fmt.Errorf("%w: shard %d is there before the split that makes it", ErrShardRange, a.next.Gave)
+	if store.shards[a.next.SplitChild] != nil {
+		return fmt.Errorf("%w: shard %d is there before the split that makes it", ErrShardRange, a.next.SplitChild)
 	}
 	if err := a.batch.Commit(pebble.NoSync); err != nil {
 		return err
 	}
 	// Update the cache first, so that older views cannot cache versions that the new shard may replace.
-	store.reads.began(a.shard, a.next.index)
-	store.reads.wrote(a.shard, a.written, a.next.index)
+	store.reads.markAllWritten(a.shard, a.next.index)
+	store.reads.applyWrites(a.shard, a.written, a.next.index)
 	a.written = nil
 	narrowed := a.next.Bounds
 	a.shard.bounds.Store(&narrowed)
-	store.add(a.next.Gave, *a.born)
+	store.add(a.next.SplitChild, *a.child)
 	return nil
 }
 
-// givenUp returns the key ranges that the shard owns under b but not under later.
-func (b *Bounds) givenUp(later *Bounds) (spans []span) {
+// releasedSpans returns the key ranges that the shard owns under b but not under later.
+func (b *Bounds) releasedSpans(later *Bounds) (spans []span) {
 	if later.High < b.High {
 		spans = append(spans, slotSpan(max(later.High+1, b.Low), b.High))
 	}
@@ -223,27 +223,27 @@ func (b *Bounds) givenUp(later *Bounds) (spans []span) {
 
 // otherSpans returns the key ranges that the shard stores under another shard's ID, before a split or after a merge.
 func (b *Bounds) otherSpans() (spans []span) {
-	if b.Next != 0 {
+	if b.PendingChild != 0 {
 		for _, space := range dividedSpaces() {
-			spans = append(spans, spaceSpan(space, b.Next))
+			spans = append(spans, spaceSpan(space, b.PendingChild))
 		}
 	} else if b.Folding() {
 		for _, space := range foldedSpaces() {
-			spans = append(spans, spaceSpan(space, b.Took))
+			spans = append(spans, spaceSpan(space, b.Absorbed))
 		}
 	}
 	return spans
 }
 
-// openBorn reopens shards that resulted from a split or merge, so that no other shard can claim their slots. It also
+// openReshapedShards reopens shards that resulted from a split or merge, so that no other shard can claim their slots. It also
 // opens frozen shards, which their neighbours need in order to absorb them.
-func (s *Store) openBorn() error {
+func (s *Store) openReshapedShards() error {
 	for kv, err := range scan(s.state, within([]byte{spaceState})) {
 		if err != nil {
 			return err
 		}
 		// Malformed metadata is reported when the shard is opened or the store is checked.
-		if kept, err := cutBookkeeping(kv.value); err == nil && (kept.Generation > 0 || kept.Into != 0) {
+		if kept, err := decodeShardMeta(kv.value); err == nil && (kept.Generation > 0 || kept.MergeTarget != 0) {
 			s.add(shardOfState(kv.key), kept)
 		}
 	}

@@ -39,11 +39,11 @@ func newSplitRun(t *testing.T, seed uint64) *splitRun {
 func (r *splitRun) apply(c record.Command) (result record.Result) {
 	r.t.Helper()
 	r.index++
-	halves, err := r.split.store.Stored()
+	halves, err := r.split.store.OpenAllShards()
 	if len(halves) == 0 {
 		halves = []*Shard{r.split.shard}
 	}
-	ofSplit := c.Kind == record.KindDivide || c.Kind == record.KindSort || c.Kind == record.KindSplit
+	ofSplit := c.Kind == record.KindPrepareSplit || c.Kind == record.KindMigrateKeys || c.Kind == record.KindSplit
 	if !ofSplit {
 		halves = append(halves, r.whole.shard)
 	}
@@ -88,8 +88,8 @@ func (r *splitRun) work(changes int) {
 
 // sort completes key migration, calling between after each command, and returns the number of commands.
 func (r *splitRun) sort(between func()) (commands int) {
-	for ; r.split.shard.Bounds().Sorting(); commands++ {
-		r.apply(record.Command{Kind: record.KindSort})
+	for ; r.split.shard.Bounds().MigratingKeys(); commands++ {
+		r.apply(record.Command{Kind: record.KindMigrateKeys})
 		between()
 	}
 	return commands
@@ -128,21 +128,21 @@ func (r *splitRun) agree() {
 
 func (r *splitRun) check(s *Store) {
 	r.t.Helper()
-	if _, err := s.Check(CheckOptions{Found: func(f Finding) { r.t.Fatal(f) }}); err != nil {
+	if _, err := s.Check(CheckOptions{OnFinding: func(f Finding) { r.t.Fatal(f) }}); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
 // postings lists one field's postings across a store's shards.
 func (r *splitRun) postings(of *replica) (all []string) {
-	shards, err := of.store.Stored()
+	shards, err := of.store.OpenAllShards()
 	for _, s := range shards {
 		v, failed := s.View(s.AppliedIndex())
 		if err := errors.Join(err, failed); err != nil {
 			r.t.Fatal(err)
 		}
 		for p, err := range v.Postings(1, nil, nil) {
-			_, carried, failed := v.Carries(p.Key, record.Posting{Field: 1, Value: p.Value})
+			_, carried, failed := v.HasPosting(p.Key, record.Posting{Field: 1, Value: p.Value})
 			if err := errors.Join(err, failed); err != nil {
 				r.t.Fatal(err)
 			}
@@ -174,7 +174,7 @@ func TestHalvesEqualTheWhole(t *testing.T) {
 		}
 		for generation := range uint32(2) {
 			r.work(int(generation) * 300)
-			r.apply(splitCommand(record.KindDivide, generation, uint16(2+generation)))
+			r.apply(splitCommand(record.KindPrepareSplit, generation, uint16(2+generation)))
 			if commands := r.sort(between); commands < 2 {
 				t.Fatalf("seed %d: %d sort commands leave no change between two", seed, commands)
 			}
@@ -200,7 +200,7 @@ func upper() record.Subject {
 	}
 }
 
-func TestWhatASplitRefuses(t *testing.T) {
+func TestSplitPreconditions(t *testing.T) {
 	r := newSplitRun(t, 1)
 	key := record.Key{Subject: upper(), Table: record.RelatedPersons}
 	write := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{
@@ -215,18 +215,18 @@ func TestWhatASplitRefuses(t *testing.T) {
 		refused bool
 	}{
 		{"a split without a division", splitCommand(record.KindSplit, 0, 2), true},
-		{"a division of another generation", splitCommand(record.KindDivide, 1, 2), true},
-		{"a division", splitCommand(record.KindDivide, 0, 2), false},
-		{"a second division", splitCommand(record.KindDivide, 0, 3), true},
+		{"a division of another generation", splitCommand(record.KindPrepareSplit, 1, 2), true},
+		{"a division", splitCommand(record.KindPrepareSplit, 0, 2), false},
+		{"a second division", splitCommand(record.KindPrepareSplit, 0, 3), true},
 		{"a split before the keys are copied", splitCommand(record.KindSplit, 0, 2), true},
-		{"a sort", record.Command{Kind: record.KindSort}, false},
+		{"a sort", record.Command{Kind: record.KindMigrateKeys}, false},
 		{"a write with an event", write, false},
 		{"a split that does not know of the event", behindEvent, true},
 		{"a split whose mutation conflicts", stale, true},
 		{"a split for another shard", splitCommand(record.KindSplit, 0, 3), true},
 		{"the split", splitCommand(record.KindSplit, 0, 2), false},
 		{"the split again", splitCommand(record.KindSplit, 0, 2), true},
-		{"a division before the postings are removed", splitCommand(record.KindDivide, 1, 3), true},
+		{"a division before the postings are removed", splitCommand(record.KindPrepareSplit, 1, 3), true},
 		{"a write that was decided before the split", write, true},
 	} {
 		encoded, err := step.command.AppendBinary(nil)
@@ -257,7 +257,7 @@ func TestAViewOutlastsASplit(t *testing.T) {
 		return found.Version
 	}
 	write(1)
-	r.apply(splitCommand(record.KindDivide, 0, 2))
+	r.apply(splitCommand(record.KindPrepareSplit, 0, 2))
 	r.sort(func() {})
 	old, err := r.split.shard.PointView(r.index)
 	r.apply(splitCommand(record.KindSplit, 0, 2))
@@ -286,7 +286,7 @@ func TestCopiesAcrossASplit(t *testing.T) {
 	}
 	step()
 	for generation := range uint32(2) {
-		r.apply(splitCommand(record.KindDivide, generation, uint16(2+generation)))
+		r.apply(splitCommand(record.KindPrepareSplit, generation, uint16(2+generation)))
 		r.sort(step)
 		r.apply(splitCommand(record.KindSplit, generation, uint16(2+generation)))
 		r.sort(step)

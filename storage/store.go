@@ -68,13 +68,13 @@ type Options struct {
 	ReadOnly bool
 	// DiskUsage, if set, replaces FS as the source of disk usage.
 	DiskUsage func(dir string) (DiskUsage, error)
-	// AwaitRoom, if set, is called when a write fails because the disk is full, and should return when space may be
+	// WaitForSpace, if set, is called when a write fails because the disk is full, and should return when space may be
 	// available. The write is then retried once, and other writes block until then. If it is nil, a full disk is an
 	// error, which is fatal for a log.
 	//
 	// It may be called from any goroutine and must not write to the store, but may call DiskUsage. A failed sync is
 	// never retried, because a second sync could succeed even though data was lost.
-	AwaitRoom func()
+	WaitForSpace func()
 	// UnsafeSkipLogSync acknowledges log writes before they are durable. It exists only to show that the crash tests
 	// detect this bug.
 	UnsafeSkipLogSync bool
@@ -127,19 +127,19 @@ type Store struct {
 // Open opens the store in dir, creating it if necessary. It returns [ErrInUse] if another process has the store open.
 func Open(dir string, o Options) (_ *Store, err error) {
 	if o.FS == nil {
-		o.FS = MachineFS()
+		o.FS = OSFS()
 	}
 	if o.DiskUsage == nil {
 		o.DiskUsage = statDisk(o.FS)
 	}
-	o.FS = namesFull{o.FS}
-	if o.AwaitRoom != nil {
-		o.FS = awaitRoom(o.FS, o.AwaitRoom)
+	o.FS = enospcFS{o.FS}
+	if o.WaitForSpace != nil {
+		o.FS = withWaitForSpace(o.FS, o.WaitForSpace)
 	}
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
 	}
-	o.FS = noting{ordered{o.FS}}
+	o.FS = manifestMarkerFS{markerSyncFS{o.FS}}
 	lock, err := lockStore(o.FS, dir, o.ReadOnly)
 	if err != nil {
 		return nil, err
@@ -155,24 +155,24 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	cache := pebble.NewCache(o.CacheBytes - o.CacheBytes/8 + 2*(o.memTableBytes()+logMemTableBytes))
 	defer cache.Unref() // the databases take their own references
 	ofState, ofLogs, stalls := stateOptions(o, cache), logOptions(o, cache), &stalls{logger: o.Logger}
-	stalls.watch(StateFolder, ofState.EventListener)
-	stalls.watch(LogFolder, ofLogs.EventListener)
+	stalls.watch(StateDir, ofState.EventListener)
+	stalls.watch(LogDir, ofLogs.EventListener)
 	paced := &pacedFS{FS: o.FS, pacing: o.Pacing}
 	ofState.FS = paced
 	ofState.Lock = lock
-	state, err := pebble.Open(filepath.Join(dir, StateFolder), ofState)
+	state, err := pebble.Open(filepath.Join(dir, StateDir), ofState)
 	if err != nil {
-		return nil, fmt.Errorf("storage: open state: %w", orDamage(StateFolder, err))
+		return nil, fmt.Errorf("storage: open state: %w", orDamage(StateDir, err))
 	}
-	logs, err := pebble.Open(filepath.Join(dir, LogFolder), ofLogs)
+	logs, err := pebble.Open(filepath.Join(dir, LogDir), ofLogs)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("storage: open log: %w", orDamage(LogFolder, err)), state.Close())
+		return nil, errors.Join(fmt.Errorf("storage: open log: %w", orDamage(LogDir, err)), state.Close())
 	}
 	s := &Store{
 		fs: o.FS, dir: dir, diskUsage: o.DiskUsage, tables: stateOptions(o, nil), logTables: logOptions(o, nil),
 		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
-		reads: &readCache{seed: maphash.MakeSeed(), most: int(o.CacheBytes / 8 / readStripes)},
+		reads: &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
 	}
 	paced.state.Store(state)
 	s.tables.EnsureDefaults()
@@ -182,7 +182,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		s.logSync = pebble.NoSync
 	}
 	if s.lockFiles, err = lockFiles(o.FS, dir); err == nil {
-		err = orDamage(StateFolder, s.recover())
+		err = orDamage(StateDir, s.recover())
 	}
 	if err != nil {
 		return nil, errors.Join(err, state.Close(), logs.Close())
@@ -230,10 +230,10 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	log := databaseLogger{logger: o.Logger, fatal: o.Events.Fatal, errors: &errorPace{}}
+	log := databaseLogger{logger: o.Logger, fatal: o.Events.Fatal, errors: &errorLimiter{}}
 	p := &pebble.Options{
 		FS: o.FS, Cache: cache, ReadOnly: o.ReadOnly,
-		FormatMajorVersion:          formats[0].of, // AllKnow raises it
+		FormatMajorVersion:          formats[0].of, // UpgradeFormat raises it
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       stateL0Deepest,
@@ -279,7 +279,7 @@ func (s *Store) recover() error {
 			return fmt.Errorf("storage: drop shard %d: %w", group, err)
 		}
 	}
-	if err := s.openBorn(); err != nil {
+	if err := s.openReshapedShards(); err != nil {
 		return err
 	}
 	return s.sweepImports()
@@ -289,7 +289,7 @@ func (s *Store) recover() error {
 // open a view fail with [ErrClosed].
 func (s *Store) Close() error {
 	s.readers.close()
-	flushed := s.InPlace() // a flush into a missing directory would retry forever
+	flushed := s.CheckDirs() // a flush into a missing directory would retry forever
 	if flushed == nil && !s.readOnly {
 		flushed = s.Flush()
 	}
@@ -334,7 +334,7 @@ func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	if known.Low > known.High || known.High > record.ControlSlot {
 		return nil, fmt.Errorf("%w: %d to %d", ErrShardRange, known.Low, known.High)
 	}
-	kept, found, err := s.keptOf(id)
+	kept, found, err := s.readShardMeta(id)
 	if err != nil {
 		return nil, err
 	}
@@ -350,38 +350,38 @@ func (s *Store) Replica(id ShardID, known Bounds) (*Shard, error) {
 	if open != nil {
 		return open, nil
 	}
-	if err := s.unclaimed(id, kept.Low, kept.High); err != nil {
+	if err := s.checkSlotsFree(id, kept.Low, kept.High); err != nil {
 		return nil, err
 	}
 	return s.add(id, kept), nil
 }
 
 // Has reports whether a shard is open. A shard created by a split is open until it is dropped.
-func (s *Store) Has(id ShardID) bool { return s.Opened(id) != nil }
+func (s *Store) Has(id ShardID) bool { return s.LookupShard(id) != nil }
 
-// Opened returns the shard if it is open, and nil otherwise.
-func (s *Store) Opened(id ShardID) *Shard {
+// LookupShard returns the shard if it is open, and nil otherwise.
+func (s *Store) LookupShard(id ShardID) *Shard {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.shards[id]
 }
 
-// OpenedIDs returns the IDs of the open shards in unspecified order.
-func (s *Store) OpenedIDs() []ShardID {
+// ShardIDs returns the IDs of the open shards in unspecified order.
+func (s *Store) ShardIDs() []ShardID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.shards))
 }
 
-// Unclaimed returns [ErrShardRange] if an open shard other than id owns any of the slots. A shard grows only by
+// CheckSlotsFree returns [ErrShardRange] if an open shard other than id owns any of the slots. A shard grows only by
 // absorbing another open shard, so a nil result remains valid until a shard is opened or imported.
-func (s *Store) Unclaimed(id ShardID, low, high record.Slot) error {
+func (s *Store) CheckSlotsFree(id ShardID, low, high record.Slot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.unclaimed(id, low, high)
+	return s.checkSlotsFree(id, low, high)
 }
 
-func (s *Store) unclaimed(id ShardID, low, high record.Slot) error {
+func (s *Store) checkSlotsFree(id ShardID, low, high record.Slot) error {
 	for _, other := range s.shards {
 		if has := other.Bounds(); other.id != id && low <= has.High && has.Low <= high {
 			return fmt.Errorf("%w: shard %d with %d to %d, shard %d has %d to %d", ErrShardRange, id, low, high, other.id, has.Low, has.High)
@@ -391,9 +391,9 @@ func (s *Store) unclaimed(id ShardID, low, high record.Slot) error {
 }
 
 // add registers an open shard. The caller must hold s.mu.
-func (s *Store) add(id ShardID, kept bookkeeping) *Shard {
+func (s *Store) add(id ShardID, kept shardMeta) *Shard {
 	shard := &Shard{store: s, db: s.state, id: id}
-	s.reads.began(shard, kept.index)
+	s.reads.markAllWritten(shard, kept.index)
 	shard.publish(kept)
 	s.shards[id] = shard
 	return shard

@@ -23,7 +23,7 @@ const maxSumsBytes = 1 << 20
 // writeSums writes the checksums of a closed store's files.
 func writeSums(fs FS, dir string) error {
 	var text strings.Builder
-	for _, folder := range []string{StateFolder, LogFolder} {
+	for _, folder := range []string{StateDir, LogDir} {
 		if err := eachSummed(fs, fs.PathJoin(dir, folder), func(path string) error {
 			sum, size, err := sumOf(fs, path)
 			fmt.Fprintf(&text, "%016x %d %s/%s\n", sum, size, folder, fs.PathBase(path))
@@ -74,7 +74,7 @@ func verifySums(fs FS, dir string) (known bool, err error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, orDamage(LogFolder, err)
+		return false, orDamage(LogDir, err)
 	}
 	const lineBytes = 17
 	if len(content) < lineBytes || len(content) > maxSumsBytes {
@@ -90,16 +90,16 @@ func verifySums(fs FS, dir string) (known bool, err error) {
 		}
 	}
 	if err == nil {
-		err = verifyAlone(fs, dir, text)
+		err = verifyNoExtraFiles(fs, dir, text)
 	}
 	return true, err
 }
 
-// verifyAlone rejects marker and WAL files that did not exist when the store was closed. Pebble uses the newest
+// verifyNoExtraFiles rejects marker and WAL files that did not exist when the store was closed. Pebble uses the newest
 // manifest that it finds, so a backup copied over an existing directory would otherwise silently open with that
 // directory's previous data.
-func verifyAlone(fs FS, dir string, text []byte) error {
-	for _, folder := range []string{StateFolder, LogFolder} {
+func verifyNoExtraFiles(fs FS, dir string, text []byte) error {
+	for _, folder := range []string{StateDir, LogDir} {
 		err := eachSummed(fs, fs.PathJoin(dir, folder), func(path string) error {
 			name := fs.PathBase(path)
 			decides := strings.HasPrefix(name, "marker.") || strings.HasSuffix(name, ".log")
@@ -142,7 +142,7 @@ func verifyClosed(fs FS, dir string, readOnly bool) error {
 		return err
 	}
 	if !known {
-		for _, folder := range []string{StateFolder, LogFolder} {
+		for _, folder := range []string{StateDir, LogDir} {
 			if err := verifyManifest(fs, folder, fs.PathJoin(dir, folder)); err != nil {
 				return err
 			}

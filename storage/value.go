@@ -36,7 +36,7 @@ func appendVersionValue(b []byte, h versionHeader, attributes, body []byte) []by
 }
 
 func cutVersionValue(b []byte) (h versionHeader, attributes, body []byte, err error) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	h = versionHeader{flags: r.Byte(), version: r.Uvarint(), time: r.Varint()}
 	attributes = r.Bytes()
 	return h, attributes, r.Rest, r.err()
@@ -93,7 +93,7 @@ func cutCover(b []byte, at uint64) []byte {
 }
 
 func cutDocument(b []byte) (documentValue, valueReader) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	d := documentValue{version: r.Uvarint(), document: r.Bytes()}
 	return d, r
 }
@@ -116,7 +116,7 @@ func (g garbage) append(b []byte) []byte {
 }
 
 func cutGarbage(b []byte) (garbage, error) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	g := garbage{replaced: r.Uvarint(), deletion: r.Byte() == 1, key: r.key()}
 	return g, r.err()
 }
@@ -135,7 +135,7 @@ func (e expiry) append(b []byte) []byte {
 }
 
 func cutExpiry(b []byte) (expiry, error) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	e := expiry{time: r.Varint()}
 	copy(e.request[:], r.Take(len(e.request)))
 	e.subject = record.Subject(r.Rest)
@@ -150,15 +150,15 @@ func appendEventValue(b []byte, time int64, e record.Event) []byte {
 }
 
 func cutEventValue(b []byte) (time int64, e record.Event, err error) {
-	r := valueReader{record.Cutter{Rest: b}}
+	r := valueReader{record.Decoder{Rest: b}}
 	time = r.Varint()
 	e = record.Event{Type: string(r.Bytes()), Subject: record.Subject(r.Bytes())}
 	e.Body = cloned(r.Rest)
 	return time, e, r.err()
 }
 
-// bookkeeping is a shard's metadata, stored as one value.
-type bookkeeping struct {
+// shardMeta is a shard's metadata, stored as one value.
+type shardMeta struct {
 	Bounds
 	index uint64 // applied index
 	term  uint64
@@ -166,7 +166,7 @@ type bookkeeping struct {
 	floor uint64
 }
 
-func (k bookkeeping) append(b []byte) []byte {
+func (k shardMeta) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(k.Low))
 	b = binary.AppendUvarint(b, uint64(k.High))
 	b = binary.AppendUvarint(b, k.index)
@@ -175,9 +175,9 @@ func (k bookkeeping) append(b []byte) []byte {
 	return k.appendSplits(binary.AppendUvarint(b, k.floor))
 }
 
-func cutBookkeeping(b []byte) (bookkeeping, error) {
-	r := valueReader{record.Cutter{Rest: b}}
-	k := bookkeeping{
+func decodeShardMeta(b []byte) (shardMeta, error) {
+	r := valueReader{record.Decoder{Rest: b}}
+	k := shardMeta{
 		Bounds: Bounds{Low: record.Slot(r.Uvarint()), High: record.Slot(r.Uvarint())},
 		index:  r.Uvarint(), term: r.Uvarint(), time: r.Varint(), floor: r.Uvarint(),
 	}
@@ -192,7 +192,7 @@ func appendKeyValue(b []byte, k record.Key) []byte {
 }
 
 // valueReader decodes the fields of a stored value.
-type valueReader struct{ record.Cutter }
+type valueReader struct{ record.Decoder }
 
 func (r *valueReader) err() error {
 	if r.Bad {

@@ -58,13 +58,13 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 		return nil, ErrClosed
 	}
 	epoch := s.store.reads.epoch.Load()
-	if err := s.shows(at); err != nil {
+	if err := s.checkReadable(at); err != nil {
 		s.store.readers.leave()
 		return nil, err
 	}
 	v := s.store.views.Get().(*View)
 	v.shard, v.bounds, v.at, v.epoch = s, s.Bounds(), at, epoch
-	if v.bounds.Next == 0 {
+	if v.bounds.PendingChild == 0 {
 		return v, nil
 	}
 	// A split is pending. Open the iterator now, so that the split cannot invalidate the view between reads.
@@ -78,8 +78,8 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 	return nil, err
 }
 
-// shows returns an error if the shard cannot be read at the given index.
-func (s *Shard) shows(at uint64) error {
+// checkReadable returns an error if the shard cannot be read at the given index.
+func (s *Shard) checkReadable(at uint64) error {
 	if s.dropped.Load() || s.released.Load() {
 		return fmt.Errorf("%w: shard %d", ErrDropped, s.id)
 	}
@@ -104,10 +104,10 @@ func (v *View) open() error {
 	}
 	// Check after creating the iterator, because apply raises the floor before it commits a collection.
 	now := v.shard.Bounds()
-	if err = v.shard.shows(v.at); err == nil && now.High < v.bounds.High {
+	if err = v.shard.checkReadable(v.at); err == nil && now.High < v.bounds.High {
 		err = errReshaped
 	}
-	v.outgrown = now.Generation != v.bounds.Generation || now.Into != v.bounds.Into
+	v.outgrown = now.Generation != v.bounds.Generation || now.MergeTarget != v.bounds.MergeTarget
 	if err != nil {
 		it.Close() // nothing was read through it
 		return err
@@ -144,7 +144,7 @@ func (v *View) Bounds() *Bounds { return v.bounds }
 
 // Get returns a record and reports whether it exists. Body and Attributes are copies owned by the caller.
 func (v *View) Get(key record.Key) (record.Record, bool, error) {
-	value, index, err := v.recall(key)
+	value, index, err := v.seekCached(key)
 	if err != nil || value == nil {
 		return record.Record{}, false, err
 	}
@@ -167,8 +167,8 @@ func newRecord(key record.Key, index uint64, h versionHeader, attributes, body [
 	}
 }
 
-// recall is like seek but uses the read cache.
-func (v *View) recall(key record.Key) (value []byte, index uint64, err error) {
+// seekCached is like seek but uses the read cache.
+func (v *View) seekCached(key record.Key) (value []byte, index uint64, err error) {
 	if !v.bounds.Owns(key.Slot()) {
 		return nil, 0, misplaced(key)
 	}
@@ -226,7 +226,7 @@ func (v *View) SearchRecord(key record.Key) (document []byte, postings []record.
 
 // document returns a search document and a reader positioned at its postings. The version is 0 if there is no document.
 func (v *View) document(key record.Key) (documentValue, valueReader, error) {
-	value, _, err := v.recall(documentKey(key))
+	value, _, err := v.seekCached(documentKey(key))
 	if err != nil || value == nil {
 		return documentValue{}, valueReader{}, err
 	}
@@ -253,7 +253,7 @@ func (v *View) SameDocument(key record.Key, document []byte, postings []record.P
 	if len(r.Rest) > 0 || r.Bad {
 		return 0, r.err()
 	}
-	_, index, err := v.recall(key)
+	_, index, err := v.seekCached(key)
 	return index, err
 }
 

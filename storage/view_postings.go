@@ -81,7 +81,7 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 // yieldPosting yields the iterator's posting, unless a split has moved its subject, and reports whether to continue.
 func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool) bool {
 	_, p, err := cutPosting(it.Key())
-	if err == nil && v.bounds.Sorting() && v.bounds.gave(p.Key.Subject) {
+	if err == nil && v.bounds.MigratingKeys() && v.bounds.movedAway(p.Key.Subject) {
 		return true
 	}
 	if err == nil {
@@ -92,14 +92,14 @@ func (v *View) yieldPosting(it *pebble.Iterator, yield func(Posting, error) bool
 	return yield(p, err) && err == nil
 }
 
-// Carries reports whether the visible version of the record has posting p, and returns that version.
-func (v *View) Carries(key record.Key, p record.Posting) (version uint64, carried bool, err error) {
+// HasPosting reports whether the visible version of the record has posting p, and returns that version.
+func (v *View) HasPosting(key record.Key, p record.Posting) (version uint64, carried bool, err error) {
 	value, _, err := v.seek(documentKey(key))
 	if err != nil || value == nil {
 		return 0, false, err
 	}
 	d, err := cutDocumentValue(value)
-	if err != nil || d.version == 0 || !carries(d.postings, p) {
+	if err != nil || d.version == 0 || !containsPosting(d.postings, p) {
 		return 0, false, err
 	}
 	if value, _, err = v.seek(key); err != nil || value == nil {

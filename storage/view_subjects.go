@@ -43,7 +43,7 @@ func (v *View) Subjects(tables []record.Table, from record.Cursor, high record.S
 		}
 		slices.Sort(found)
 		if found = slices.Compact(found); len(found) >= room {
-			return append(all, found[:room]...), record.CursorBehind(found[room-1]), nil
+			return append(all, found[:room]...), record.CursorAfter(found[room-1]), nil
 		}
 		all = append(all, found...)
 	}

@@ -19,7 +19,7 @@ func (a *applier) wipe(keep []record.Table) error {
 			return err
 		}
 	}
-	a.shard.releaseTaken()
+	a.shard.releaseAbsorbed()
 	keep = slices.Sorted(slices.Values(keep))
 	// Search documents always share the fate of their records.
 	keep = slices.DeleteFunc(keep, func(t record.Table) bool { return t == record.Documents })
@@ -51,7 +51,7 @@ func (a *applier) wipe(keep []record.Table) error {
 
 // wipeRecords deletes the tables not in keep, using one range deletion per gap. It returns the search documents of the
 // surviving records, which the caller must restore.
-func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err error) {
+func (a *applier) wipeRecords(keep []record.Table) (beside []keptDocument, err error) {
 	all := slotSpan(a.next.Low, a.next.High)
 	if len(keep) == 0 {
 		return nil, a.batch.DeleteRange(all.low, all.high, nil)
@@ -72,7 +72,7 @@ func (a *applier) wipeRecords(keep []record.Table) (beside []besideRecord, err e
 		if err := a.batch.DeleteRange(from, stays.low, nil); err != nil {
 			return nil, err
 		}
-		if beside, err = a.appendBeside(beside, stays); err != nil {
+		if beside, err = a.appendKeptDocuments(beside, stays); err != nil {
 			return nil, err
 		}
 		from = stays.high
@@ -94,15 +94,15 @@ func nextKept(slot record.Slot, table record.Table, keep []record.Table) []byte 
 	return appendSlotTable(nil, slot+1, keep[0])
 }
 
-// besideRecord is the search document of a version that survives a wipe.
-type besideRecord struct {
+// keptDocument is the search document of a version that survives a wipe.
+type keptDocument struct {
 	key    record.Key
 	index  uint64
 	value  []byte
 	newest bool
 }
 
-func (a *applier) appendBeside(out []besideRecord, stays span) ([]besideRecord, error) {
+func (a *applier) appendKeptDocuments(out []keptDocument, stays span) ([]keptDocument, error) {
 	docs, err := a.reader.NewIter(nil)
 	if err != nil {
 		return nil, err
@@ -127,14 +127,14 @@ func (a *applier) appendBeside(out []besideRecord, stays span) ([]besideRecord, 
 			return nil, err
 		}
 		if docs.SeekPrefixGE(appendVersion(appendRecord(nil, documentKey(k)), index)) {
-			out = append(out, besideRecord{key: k, index: index, value: cloned(docs.Value()), newest: newest})
+			out = append(out, keptDocument{key: k, index: index, value: cloned(docs.Value()), newest: newest})
 		}
 	}
 	return out, docs.Error()
 }
 
 // restore rewrites a surviving version's document and postings, which lay in the deleted ranges.
-func (a *applier) restore(b besideRecord) error {
+func (a *applier) restore(b keptDocument) error {
 	d, err := cutDocumentValue(b.value)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (a *applier) wipeSpaces(keep []record.Table) error {
 	for _, space := range spaces {
 		s := spaceSpan(space, a.shard.id)
 		err := a.batch.DeleteRange(s.low, s.high, nil)
-		if copies := spaceSpan(space, a.next.Next); err == nil && a.next.Next != 0 {
+		if copies := spaceSpan(space, a.next.PendingChild); err == nil && a.next.PendingChild != 0 {
 			err = a.batch.DeleteRange(copies.low, copies.high, nil)
 		}
 		if err != nil {

@@ -21,7 +21,7 @@ func TestOperateAccess(t *testing.T) {
 	t.Cleanup(admin.Close)
 	call := func(method, path, body string, want int) string {
 		t.Helper()
-		status, _, answer := askURL(t, method, admin.URL+"/admin/v1/"+path, body)
+		status, _, answer := doURL(t, method, admin.URL+"/admin/v1/"+path, body)
 		if status != want {
 			t.Fatalf("%s %s %s: %d %s", method, path, body, status, answer)
 		}
@@ -57,7 +57,7 @@ func TestOperateAccess(t *testing.T) {
 	}
 	// Permitted callers can use a domain once it has been created.
 	ask := func() int {
-		status, _, _ := askURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0007","type":"nhs-number","values":[]}`, "Content-Type", "application/json", "Authorization", "Bearer "+token)
+		status, _, _ := doURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0007","type":"nhs-number","values":[]}`, "Content-Type", "application/json", "Authorization", "Bearer "+token)
 		return status
 	}
 	if status := ask(); status != 400 {
@@ -75,9 +75,9 @@ func TestOperateAccess(t *testing.T) {
 }
 
 // The audit log records each permission that an operator grants, and its recipient.
-func TestWhatOperatorsAllowIsWrittenDown(t *testing.T) {
+func TestOperatorGrantsAreAudited(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	for _, c := range []struct{ method, path, body, want string }{
 		{"POST", "applications", `{"apiKey":"app-9","scopes":["vertebra:audit","urn:a"],"privileged":true}`, "/applications app-9 may vertebra:audit urn:a privileged true by"},

@@ -17,7 +17,7 @@ import (
 // application acts only for its permitted organisations, and the audit log attributes its requests to no others.
 func TestUserActsForTheRolesOrganisation(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")
 	for _, organisation := range []string{"RR801", "Y05868", "RR801.001"} {

@@ -24,22 +24,22 @@ type busyCluster struct {
 	most int
 }
 
-func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (edge.Found, error) {
+func (c busyCluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (edge.SearchResult, error) {
 	found, err := c.Cluster.Search(ctx, q, f)
 	if len(found.Matches) > c.most {
-		return edge.Found{}, cluster.ErrTooBroad
+		return edge.SearchResult{}, cluster.ErrTooBroad
 	}
 	return found, err
 }
 
 // A time range that exceeds the scan limit is split into smaller searches, for patients and auditors. A range that
 // cannot be split enough is an error.
-func TestQuestionsTooBroadForOneSearch(t *testing.T) {
+func TestBroadAuditQueriesAreSplit(t *testing.T) {
 	t.Parallel()
-	inBubble(t, testQuestionsTooBroadForOneSearch) // a slow search would return a partial response
+	inBubble(t, testBroadAuditQueriesAreSplit) // a slow search would return a partial response
 }
 
-func testQuestionsTooBroadForOneSearch(t *testing.T) {
+func testBroadAuditQueriesAreSplit(t *testing.T) {
 	over := busyCluster{&apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, 7}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 10000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}

@@ -24,14 +24,14 @@ import (
 )
 
 // smallSteps makes the index merge after only a few blocks.
-var smallSteps = audit.StepSizes{Places: 40, Blocks: 12, Few: 5, Merge: 3, Runs: 6}
+var smallSteps = audit.StepSizes{Places: 40, Blocks: 12, MinBlocks: 5, Merge: 3, Runs: 6}
 
 // indexStep runs one indexing step, as a timer does. If lost is set, the node crashes before it commits the result.
 func indexStep(t *testing.T, over *apitest.Cluster, lost bool) (more bool) {
 	t.Helper()
 	step, err := archive.IndexStep(t.Context(), over, "audit/0", smallSteps, slog.New(slog.DiscardHandler))
 	if err == nil && !lost {
-		_, err = over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) })
+		_, err = over.Update(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) })
 	}
 	if err != nil && !strings.Contains(err.Error(), "changed meanwhile") { // a newly shipped block changed the index
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestIndexOfAccesses(t *testing.T) {
 					forgetBlocks(t, over, r.IntN(30))
 				}
 				if round%8 == 7 || r.IntN(8) == 0 {
-					compareWays(t, edge, r, over.Time)
+					compareIndexWithScan(t, edge, r, over.Time)
 				}
 			}
 			if t.Failed() {
@@ -203,7 +203,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 	again.ship()
 	look(again, time.Minute) // otherwise the block would be a duplicate
 	again.ship()
-	if _, err := over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) }); err != nil {
+	if _, err := over.Update(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) }); err != nil {
 		t.Fatal(err)
 	}
 	finds("shipped while others were taken up")
@@ -219,7 +219,7 @@ func TestIndexOfManyRuns(t *testing.T) {
 	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}
 	const months = 12
 	for range months {
-		for range 2 * smallSteps.Few {
+		for range 2 * smallSteps.MinBlocks {
 			over.Time = over.Time.Add(72 * time.Hour)
 			if err := l.Append(apitest.AccessAt(over.Time)); err != nil {
 				t.Fatal(err)
@@ -244,7 +244,7 @@ func person(n int) record.Subject { return record.Subject(fmt.Sprintf("90000000%
 // forgetBlocks deletes the first n blocks, as retention timers do.
 func forgetBlocks(t *testing.T, over *apitest.Cluster, n int) {
 	t.Helper()
-	_, err := over.Decide(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := over.Update(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		for rec, err := range v.Scan("audit/0", record.AuditBlocks) {
 			if err != nil || len(m.Writes) == n {
 				return m, err
@@ -258,8 +258,8 @@ func forgetBlocks(t *testing.T, over *apitest.Cluster, n int) {
 	}
 }
 
-// compareWays compares an indexed query for one patient with a scan of all accesses.
-func compareWays(t *testing.T, edge *api.Edge, r *mathrand.Rand, now time.Time) {
+// compareIndexWithScan compares an indexed query for one patient with a scan of all accesses.
+func compareIndexWithScan(t *testing.T, edge *api.Edge, r *mathrand.Rand, now time.Time) {
 	t.Helper()
 	number := "9000000009"
 	from := now.Add(-time.Duration(r.IntN(400)) * time.Hour)

@@ -21,7 +21,7 @@ import (
 // When searches are slow, each response returns promptly with a continuation point, and the pages together list each
 // access once, newest first. This holds before and during indexing, and with late blocks. With a complete index, one
 // response is enough.
-func TestPersonIsAnsweredStepByStep(t *testing.T) {
+func TestAccessRecordPaging(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}

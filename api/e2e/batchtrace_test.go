@@ -25,7 +25,7 @@ import (
 // openMailboxes registers the batch trace's mailbox and CLINIC.
 func (s *spine) openMailboxes() {
 	for _, id := range []string{"X26HC037", "CLINIC"} {
-		_, err := s.Decide(s.t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		_, err := s.Update(s.t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id != "CLINIC"})
 		}))
 		if err != nil {
@@ -249,17 +249,17 @@ func TestAReplyInChunks(t *testing.T) {
 	s.older.Store(true) // so that the batch trace leaves the message where it is
 	id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", "x", "mex-to", "X26HC037", "mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
 	var whole []bool
-	receive := func(ctx context.Context, l service.Letter) error {
+	receive := func(ctx context.Context, l service.InboundMessage) error {
 		is, err := l.ReplyInChunks(ctx, "SPINE_MPT_RESPONSE", 3, func(n int) io.Reader { return strings.NewReader(strings.Repeat(fmt.Sprint(n), 300<<10)) })
 		whole = append(whole, is)
 		return err
 	}
-	exchange := messages.Serve(s.env(), messages.Node{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
+	exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
 	view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	job, err := exchange.Module().Hooks.Tasks[record.MailboxErrands](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxErrands, Rest: id}, s.Now())
+	job, err := exchange.Module().Hooks.Tasks[record.MailboxTasks](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxTasks, Rest: id}, s.Now())
 	if view.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func (s *spine) putProcedure(i int, id, status string, fields ...string) {
 	s.t.Helper()
 	number := citizenNumber(i)
 	key := record.Key{Subject: record.Subject(number), Table: record.Activities, Rest: id}
-	_, err := s.Decide(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Rule(key.Subject, func(tx *txn.Tx) error {
+	_, err := s.Update(s.t.Context(), key.Subject, record.RequestID{}, s.edge.Rule(key.Subject, func(tx *txn.Tx) error {
 		old, _, err := tx.Get(key)
 		w := record.Write{Key: key}
 		if status != "" {
@@ -51,7 +51,7 @@ func replacedBy(i int) string {
 func typeFilter(filter string) string { return "&_typeFilter=" + url.QueryEscape(filter) }
 
 // applyTo updates a client's copy of the resources, deletions first.
-func (e extracted) applyTo(resources map[string]string) map[string]string {
+func (e exportResult) applyTo(resources map[string]string) map[string]string {
 	for _, line := range e.deleted {
 		delete(resources, line.Get("entry.0.request.url").Str)
 	}

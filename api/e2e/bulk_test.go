@@ -42,14 +42,14 @@ func citizens(places ...int) (numbers []string) {
 	return slices.Sorted(slices.Values(numbers))
 }
 
-// extracted is a completed job with the lines of its files.
-type extracted struct {
+// exportResult is a completed job with the lines of its files.
+type exportResult struct {
 	manifest        gjson.Result
 	path            string
 	output, deleted []gjson.Result
 }
 
-func (e extracted) since() string { return "&_since=" + e.manifest.Get("transactionTime").Str }
+func (e exportResult) since() string { return "&_since=" + e.manifest.Get("transactionTime").Str }
 
 func sortedAt(lines []gjson.Result, path string) (values []string) {
 	for _, line := range lines {
@@ -65,10 +65,10 @@ func (s *spine) kickOff(as, method, path, body string, headers ...string) string
 	return w.Header().Get("Content-Location")
 }
 
-func (s *spine) awaitJob(as, path string) extracted {
+func (s *spine) awaitJob(as, path string) exportResult {
 	s.t.Helper()
 	s.await("a job", func() bool { return s.ask(as, "GET", path, "").Code != 202 })
-	e := extracted{path: path, manifest: s.expect(s.ask(as, "GET", path, ""), 200)}
+	e := exportResult{path: path, manifest: s.expect(s.ask(as, "GET", path, ""), 200)}
 	for list, lines := range map[string]*[]gjson.Result{"output": &e.output, "deleted": &e.deleted} {
 		for _, file := range e.manifest.Get(list).Array() {
 			if w := s.ask(as, "GET", file.Get("url").Str, ""); w.Header().Get("Content-Type") == "application/fhir+ndjson" {
@@ -82,12 +82,12 @@ func (s *spine) awaitJob(as, path string) extracted {
 	return e
 }
 
-func (s *spine) extract(as, path string) extracted {
+func (s *spine) extract(as, path string) exportResult {
 	s.t.Helper()
 	return s.awaitJob(as, s.kickOff(as, "GET", path, ""))
 }
 
-func (s *spine) has(e extracted, output, deleted []string) {
+func (s *spine) has(e exportResult, output, deleted []string) {
 	s.t.Helper()
 	if got, gone := sortedAt(e.output, "id"), sortedAt(e.deleted, "entry.0.request.url"); !slices.Equal(got, output) || !slices.Equal(gone, deleted) {
 		s.t.Errorf("has %v and deletes %v; want %v and %v", got, gone, output, deleted)
@@ -131,7 +131,7 @@ func (s *spine) observe(i int, id, text string) {
 		w.Version, w.Attributes = 1, []byte("Observation\x00RR8")
 		w.Body = fmt.Appendf(nil, `{"resourceType":"Observation","id":%q,"status":"final","code":{"coding":[{"code":"1"}],"text":%q},"subject":{"reference":"Patient/%s"}}`, id, text, citizenNumber(i))
 	}
-	_, err := s.Decide(s.t.Context(), w.Key.Subject, record.RequestID{}, s.edge.Rule(w.Key.Subject, func(tx *txn.Tx) error {
+	_, err := s.Update(s.t.Context(), w.Key.Subject, record.RequestID{}, s.edge.Rule(w.Key.Subject, func(tx *txn.Tx) error {
 		tx.BlindWrite(w)
 		return nil
 	}))
@@ -332,7 +332,7 @@ func TestBulk(t *testing.T) {
 		s.expect(s.ask(app, "DELETE", job, ""), 202)
 		s.expect(s.ask(app, "GET", job, ""), 404)
 		s.kickOff(app, "GET", patients+"&other=1", "", "Prefer", "respond-async, handling=lenient")
-		if kept, err := s.ControlRecords(t.Context(), record.KeptMoments); err != nil || len(kept) != 3 {
+		if kept, err := s.ControlRecords(t.Context(), record.PinnedMoments); err != nil || len(kept) != 3 {
 			t.Errorf("%d moments are kept, %v", len(kept), err)
 		}
 	})

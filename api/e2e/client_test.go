@@ -63,7 +63,7 @@ func newPersonaRig(t *testing.T, wrap func(*apitest.Cluster) edge.Cluster, names
 // merge loads a number as merged into another.
 func (r *personaRig) merge(old, into string) {
 	r.Helper()
-	r.loadPerson(strings.TrimSuffix(hiding(old, "U", "Quincey"), "}") + `,"pds":{"supersededBy":"` + into + `"}}`)
+	r.loadPerson(strings.TrimSuffix(patientWithLocation(old, "U", "Quincey"), "}") + `,"pds":{"supersededBy":"` + into + `"}}`)
 }
 
 // loadPerson loads a line as the locator does, including its changes to linked numbers.
@@ -71,7 +71,7 @@ func (r *personaRig) loadPerson(line string) {
 	r.Helper()
 	seed, err := demographics.ParseSeed([]byte(line))
 	change := func(of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
-		_, err := r.cluster.Decide(r.Context(), of, record.RequestID{}, rule)
+		_, err := r.cluster.Update(r.Context(), of, record.RequestID{}, rule)
 		return err
 	}
 	if err == nil {
@@ -82,14 +82,14 @@ func (r *personaRig) loadPerson(line string) {
 	}
 }
 
-// personaAnswer is a recorded response with assertion methods.
-type personaAnswer struct {
+// personaResponse is a recorded response with assertion methods.
+type personaResponse struct {
 	t *testing.T
 	*httptest.ResponseRecorder
 }
 
 // call makes a request. headers are names and values; an empty value removes a header.
-func (r *personaRig) call(persona, method, path, body string, headers ...string) personaAnswer {
+func (r *personaRig) call(persona, method, path, body string, headers ...string) personaResponse {
 	request := httptest.NewRequestWithContext(r.Context(), method, strings.TrimPrefix(path, "https://spine.example"), strings.NewReader(body))
 	headers = append([]string{"Authorization", "Bearer " + persona, "Content-Type", "application/fhir+json", "X-Request-ID", uuid.NewString()}, headers...)
 	for i := 0; i < len(headers); i += 2 {
@@ -102,11 +102,11 @@ func (r *personaRig) call(persona, method, path, body string, headers ...string)
 		handler = r.edge.Operator()
 	}
 	handler.ServeHTTP(answer, request)
-	return personaAnswer{r.T, answer}
+	return personaResponse{r.T, answer}
 }
 
 // get returns the text at a gjson path of the body. A path that starts with a colon names a header.
-func (a personaAnswer) get(path string) string {
+func (a personaResponse) get(path string) string {
 	if name, is := strings.CutPrefix(path, ":"); is {
 		return a.Header().Get(name)
 	}
@@ -114,7 +114,7 @@ func (a personaAnswer) get(path string) string {
 }
 
 // is checks the status, and pairs of a path and its expected text. A text that starts with ~ matches a substring.
-func (a personaAnswer) is(status int, wants ...string) personaAnswer {
+func (a personaResponse) is(status int, wants ...string) personaResponse {
 	a.t.Helper()
 	if a.Code != status {
 		a.t.Fatalf("%d, want %d: %.2000s", a.Code, status, a.Body)

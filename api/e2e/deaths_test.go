@@ -109,7 +109,7 @@ func TestDeaths(t *testing.T) {
 		s.expect(s.register(1, "formal_correction", died, w), 200, "status", "cancelled")
 		s.expect(s.register(1, "cancellation_removed", died, w), 200, "status", "matched")
 		s.expectDeath(winifred, died, "2", "5")
-		if n := s.told(fact.Death, winifred.number); n != 4 {
+		if n := s.countEvents(fact.Death, winifred.number); n != 4 {
 			t.Errorf("told of the death %d times", n)
 		}
 	})
@@ -410,7 +410,7 @@ func (s *spine) version(subject string, table record.Table) uint64 {
 // A registered death stops prescriptions, and cancelling the registration does not restart them.
 func TestARegisteredDeathStopsPrescriptions(t *testing.T) {
 	t.Parallel()
-	w := newWaysOut(t, "U", "9990000034")
+	w := newDisclosureRig(t, "U", "9990000034")
 	statuses := func() string {
 		_, answer := w.ask("Prescriptions/TrackPrescriptions", "worker", "HTTP", w.asking["Prescriptions/TrackPrescriptions"](w))
 		return gjson.Get(answer[max(0, strings.Index(answer, `{"resourceType"`)):], "entry.#.resource.status").Raw
@@ -420,7 +420,7 @@ func TestARegisteredDeathStopsPrescriptions(t *testing.T) {
 	}
 	for _, update := range []string{"", "cancelled"} {
 		event := deathEvent(1, update, "2024-05-02", details{w.number, "Quincey", "Jane", "female", "1984-03-02", ""})
-		ok, answer := w.ask("Deaths/RegisterDeath", "application", "HTTP", wayOut{method: "POST", path: deathsPath, body: event, headers: []string{"Content-Type", plain}})
+		ok, answer := w.ask("Deaths/RegisterDeath", "application", "HTTP", disclosureRequest{method: "POST", path: deathsPath, body: event, headers: []string{"Content-Type", plain}})
 		if got := statuses(); !ok || got != `["cancelled"]` {
 			t.Errorf("%q: %s: %s", update, got, answer)
 		}

@@ -15,9 +15,9 @@ import (
 )
 
 // A request produces one audit entry that names each patient once, however often the request repeats them.
-func TestManyPeopleAreWrittenDownOnce(t *testing.T) {
+func TestPatientsAreAuditedOnce(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	if status, body := r.operate(t, "POST", "domains", `{"domain":"dars-0001"}`); status != 200 {
 		t.Fatal(status, body)

@@ -16,18 +16,18 @@ func TestARepeatedCoverageIsNotWrittenAgain(t *testing.T) {
 	for _, since := range []string{`{}`, `{"supersededBy":"` + someone + `"}`, `{"invalidated":true}`} {
 		r := newRulesRig(t)
 		people := &rig{cluster: r.cluster}
-		people.put(t, hiding(self, "U", "Quincey"), hiding(someone, "U", "Quincey"))
+		people.put(t, patientWithLocation(self, "U", "Quincey"), patientWithLocation(someone, "U", "Quincey"))
 		patient, other := callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service"), callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service")
 		other.Patient = someone
 		ask := func(caller access.Caller, method, path, body string) (int, string, string) {
-			status, header, answer := askURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+r.tokenOf(t, caller), "Content-Type", "application/json", "If-Match", `W/"1"`)
+			status, header, answer := doURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+r.tokenOf(t, caller), "Content-Type", "application/json", "If-Match", `W/"1"`)
 			return status, header.Get("ETag"), answer
 		}
 		status, version, first := ask(patient, http.MethodPost, "/Coverage", coverage)
 		if status != http.StatusCreated {
 			t.Fatal(status, first)
 		}
-		people.put(t, strings.TrimSuffix(strings.Replace(hiding(self, "U", "Quincey"), `"versionId":"1",`, "", 1), "}")+`,"pds":`+since+`}`)
+		people.put(t, strings.TrimSuffix(strings.Replace(patientWithLocation(self, "U", "Quincey"), `"versionId":"1",`, "", 1), "}")+`,"pds":`+since+`}`)
 		if again, sameVersion, answer := ask(patient, http.MethodPost, "/Coverage", coverage); again != status || sameVersion != version {
 			t.Errorf("%s: %d %s, first %d %s: %s", since, again, sameVersion, status, version, answer)
 		}

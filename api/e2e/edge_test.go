@@ -43,7 +43,7 @@ func newTracedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer) *rig {
 	return newAuditedRig(t, limits, tracer, nil)
 }
 
-func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, written edge.AccessLog) *rig {
+func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, written edge.AuditLog) *rig {
 	t.Helper()
 	r := &rig{
 		cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)},
@@ -109,7 +109,7 @@ func (r *rig) put(t testing.TB, people ...string) {
 		if err != nil {
 			t.Fatal(err, err.(*fhir.Issue).Diagnostics)
 		}
-		_, err = r.cluster.Decide(context.Background(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
+		_, err = r.cluster.Update(context.Background(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,10 +14,10 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-// asksFirst sends a CORS preflight request and returns the allowed headers.
-func asksFirst(t *testing.T, url, asked string) []string {
+// sendPreflight sends a CORS preflight request and returns the allowed headers.
+func sendPreflight(t *testing.T, url, asked string) []string {
 	t.Helper()
-	status, header, _ := askURL(t, "OPTIONS", url, "", "Origin", "https://ward.example", "Access-Control-Request-Method", "GET", "Access-Control-Request-Headers", asked)
+	status, header, _ := doURL(t, "OPTIONS", url, "", "Origin", "https://ward.example", "Access-Control-Request-Method", "GET", "Access-Control-Request-Headers", asked)
 	if status != 200 || header.Get("Access-Control-Allow-Origin") != "*" || header.Get("Access-Control-Allow-Credentials") != "" ||
 		!strings.Contains(header.Get("Access-Control-Expose-Headers"), "mex-messageid") {
 		t.Errorf("%s: %d %v", url, status, header)
@@ -31,7 +31,7 @@ func TestPreflight(t *testing.T) {
 	r := newStrictRig(t)
 	for _, path := range []string{"/personal-demographics/FHIR/R4/Patient/9000000009", producerPath + "/DocumentReference", "/clinical-prescription-tracker/RequestGroup",
 		"/messageexchange/X26ABC1/inbox", "/oauth2/token", "/oauth2/userinfo", "/personal-demographics/FHIR/R4/nowhere"} {
-		allowed := asksFirst(t, r.base+path, "NHSD-Organization-UUID,traceparent ,mex-to, bad name, x:y,nhsd-access-mode")
+		allowed := sendPreflight(t, r.base+path, "NHSD-Organization-UUID,traceparent ,mex-to, bad name, x:y,nhsd-access-mode")
 		for name, want := range map[string]bool{"nhsd-organization-uuid": true, "traceparent": true, "mex-to": true, "authorization": true, "x-sync-wait": true,
 			"nhsd-access-mode": true, "bad name": false, "x:y": false, "": false} {
 			if slices.Contains(allowed, name) != want {
@@ -39,13 +39,13 @@ func TestPreflight(t *testing.T) {
 			}
 		}
 	}
-	if status, _, _ := askURL(t, "OPTIONS", r.base+"/elsewhere", "", "Origin", "https://ward.example", "Access-Control-Request-Method", "GET"); status != 404 {
+	if status, _, _ := doURL(t, "OPTIONS", r.base+"/elsewhere", "", "Origin", "https://ward.example", "Access-Control-Request-Method", "GET"); status != 404 {
 		t.Error("outside of every service:", status)
 	}
 }
 
 // CORS must not allow any header that the node trusts from a gateway.
-func TestNoPageSpeaksForTheGateway(t *testing.T) {
+func TestCORSDeniesGatewayHeaders(t *testing.T) {
 	t.Parallel()
 	edge, err := api.New(api.Config{Cluster: &apitest.Cluster{}, Access: access.Gateway{}, Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }})
 	if err != nil {
@@ -68,7 +68,7 @@ func TestNoPageSpeaksForTheGateway(t *testing.T) {
 	_, _ = access.Gateway{}.Identify(t.Context(), read)
 	_, _ = pointers.ParseRequester(read)
 	believed = append(believed, "nhsd-client-rp-details", "nhsd-end-user-organisation", "nhsd-asid")
-	allowed := asksFirst(t, server.URL+"/personal-demographics/FHIR/R4/Patient", strings.Join(believed, ",")+",traceparent")
+	allowed := sendPreflight(t, server.URL+"/personal-demographics/FHIR/R4/Patient", strings.Join(believed, ",")+",traceparent")
 	for _, name := range believed {
 		if slices.Contains(allowed, name) {
 			t.Errorf("a page may send %s", name)

@@ -18,7 +18,7 @@ import (
 )
 
 // Different calls that share a request ID all execute. HTTP distinguishes them by path, and gRPC by message.
-func TestUnaryRequestsOnTwoThings(t *testing.T) {
+func TestUnaryCallsSharingRequestID(t *testing.T) {
 	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
 	t.Run("pointers", func(t *testing.T) {
@@ -78,7 +78,7 @@ func TestUnaryBodyWithoutType(t *testing.T) {
 }
 
 // Server errors use each service's own error codes over gRPC, as they do over HTTP.
-func TestUnaryFailuresInTheServicesWords(t *testing.T) {
+func TestUnaryErrorsUseServiceFormat(t *testing.T) {
 	t.Parallel()
 	connection := newRig(t, edge.Limits{}).dial(t)
 	const wrong = "no position"

@@ -43,7 +43,7 @@ func newWire(t *testing.T, address string) *wire {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	w := &wire{t: t, conn: conn, Framer: http2.NewFramer(conn, conn)}
 	w.AllowIllegalWrites = true
 	w.packer = hpack.NewEncoder(&w.headers)
@@ -183,7 +183,7 @@ func TestHostileStreams(t *testing.T) {
 		healthy("while settings come")
 		_ = w.conn.Close()
 	})
-	until := time.Now().Add(patience)
+	until := time.Now().Add(hangTimeout)
 	for runtime.NumGoroutine() > before+50 {
 		if runtime.Gosched(); time.Now().After(until) {
 			t.Fatalf("%d goroutines, and %d before", runtime.NumGoroutine(), before)
@@ -277,7 +277,7 @@ func TestWatchesAreBounded(t *testing.T) {
 	}
 	_ = w.WriteRSTStream(1, http2.ErrCodeCancel)
 	next := uint32(2*most + 3)
-	for until := time.Now().Add(patience); !watch(next); next += 2 { // a watch ends asynchronously
+	for until := time.Now().Add(hangTimeout); !watch(next); next += 2 { // a watch ends asynchronously
 		if time.Now().After(until) {
 			t.Fatal("who went has left no room")
 		}

@@ -23,19 +23,19 @@ import (
 // These tests cover the hostile input rows of docs/threat-model.md, over real listeners. No input may cause a 500
 // response, a hang, or memory use beyond the limits.
 
-// patience is how long a test waits for a response before it reports a hang.
-const patience = time.Minute
+// hangTimeout is how long a test waits for a response before it reports a hang.
+const hangTimeout = time.Minute
 
-// say sends raw bytes to address and returns the response. The status is 0 if the server closes the connection without
+// sendRaw sends raw bytes to address and returns the response. The status is 0 if the server closes the connection without
 // one.
-func say(t *testing.T, address, text string) (status int, body string) {
+func sendRaw(t *testing.T, address, text string) (status int, body string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	go func() { _, _ = io.WriteString(conn, text) }() // the server may close the connection early
 	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -107,13 +107,13 @@ func TestHostileRequests(t *testing.T) {
 		"a position that is none": {request(read, id+"Vertebra-Position: "+strings.Repeat("A", 5000)+"\r\n", ""), []int{400}},
 		"a token of 30,000 bytes": {request(read, id+"Authorization: Bearer "+strings.Repeat("a", 30_000)+"\r\n", ""), []int{401}},
 	} {
-		status, body := say(t, address, test.text)
+		status, body := sendRaw(t, address, test.text)
 		if !contains(test.want, status) {
 			t.Errorf("%s: %d, not %v: %.200s", name, status, test.want, body)
 		}
-		innocent(t, name, status, body)
+		checkSafeResponse(t, name, status, body)
 	}
-	if status, _ := say(t, address, request("GET "+patientPath+"/9000000009", id+"Connection: close\r\n", "")); status != 404 {
+	if status, _ := sendRaw(t, address, request("GET "+patientPath+"/9000000009", id+"Connection: close\r\n", "")); status != 404 {
 		t.Errorf("afterwards: %d", status)
 	}
 	if log := r.log.String(); strings.Contains(log, "panic") || strings.Contains(log, "request failed") {
@@ -130,8 +130,8 @@ func contains(all []int, one int) bool {
 	return false
 }
 
-// innocent checks that a response is not a server error and leaks no internal details.
-func innocent(t *testing.T, name string, status int, body string) {
+// checkSafeResponse checks that a response is not a server error and leaks no internal details.
+func checkSafeResponse(t *testing.T, name string, status int, body string) {
 	t.Helper()
 	if status == 500 || status == 502 {
 		t.Errorf("%s: %d", name, status)
@@ -154,7 +154,7 @@ func TestNothingIsSmuggled(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	behind := "GET /record-locator/consumer/FHIR/R4/DocumentReference?a=b HTTP/1.1\r\nHost: x\r\nX-Request-ID: 11111111-1111-1111-1111-111111111111\r\nConnection: close\r\n\r\n"
 	_, err = io.WriteString(conn, request("POST "+patientPath, fmt.Sprintf("Authorization: Bearer application-restricted\r\nContent-Length: %d\r\nTransfer-Encoding: chunked\r\n", 5+len(behind)), "0\r\n\r\n"+behind))
 	if err != nil {
@@ -175,7 +175,7 @@ func TestNothingIsSmuggled(t *testing.T) {
 }
 
 // No alternative spelling of a path reaches more than the canonical path does.
-func TestPathsLeadNowhere(t *testing.T) {
+func TestPathTraversal(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	address := r.serve(t).Listener.Addr().String()
@@ -189,14 +189,14 @@ func TestPathsLeadNowhere(t *testing.T) {
 			"/..%5c..%5cwindows", "/%c0%ae%c0%ae/%c0%ae%c0%ae/etc/passwd", "/....//....//etc/passwd", "/%00", "/a%00.json", "/%ff%fe", "/%0d%0aX-Evil:%20a",
 			"/;/../admin/v1/history", "/../admin/v1/applications", "/../debug/pprof/", "/../sandbox/v1/clock", "//admin/v1/history", "/./././.", "/" + strings.Repeat("a/", 3000),
 		} {
-			status, body := say(t, address, request("GET "+prefix+way, "Authorization: Bearer application-restricted\r\nConnection: close\r\n", ""))
+			status, body := sendRaw(t, address, request("GET "+prefix+way, "Authorization: Bearer application-restricted\r\nConnection: close\r\n", ""))
 			if status < 300 || status >= 500 {
 				t.Errorf("%s%.40s: %d: %.200s", prefix, way, status, body)
 			}
 			if strings.Contains(body, "root:") || strings.Contains(body, "X-Evil: a") {
 				t.Errorf("%s%s: %s", prefix, way, body)
 			}
-			innocent(t, prefix+way, status, body)
+			checkSafeResponse(t, prefix+way, status, body)
 		}
 	}
 	if log := r.log.String(); strings.Contains(log, "panic") || strings.Contains(log, "request failed") {
@@ -244,7 +244,7 @@ func TestHostileBodies(t *testing.T) {
 			"urn:nhsd:apim:user-nhs-id:aal3:personal-demographics", "urn:nhsd:apim:user-nhs-id:aal3:summary-care-record",
 		},
 	}
-	server, client, bodies := r.serve(t), &http.Client{Timeout: patience}, hostileBodies()
+	server, client, bodies := r.serve(t), &http.Client{Timeout: hangTimeout}, hostileBodies()
 	for _, operation := range []struct{ method, path, kind string }{
 		{"POST", patientPath, "application/fhir+json"},
 		{"PATCH", patientPath + "/9000000009", "application/json-patch+json"},
@@ -292,7 +292,7 @@ func TestHostileBodies(t *testing.T) {
 			if kind := answer.Header.Get("Content-Type"); len(text) > 0 && !json.Valid(text) {
 				t.Errorf("%s: %s that is no JSON: %.200s", what, kind, text)
 			}
-			innocent(t, what, answer.StatusCode, string(text))
+			checkSafeResponse(t, what, answer.StatusCode, string(text))
 		}
 	}
 	if log := r.log.String(); strings.Contains(log, "panic") || strings.Contains(log, "request failed") {
@@ -315,7 +315,7 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 		"half a chunk":           {request("POST "+patientPath, "Transfer-Encoding: chunked\r\n", "64\r\n{"), []int{400, 0}},
 		"half of a token's form": {request("POST /oauth2/token", "Content-Type: application/x-www-form-urlencoded\r\nContent-Length: 100\r\n", "a"), []int{400, 404, 0}},
 	} {
-		if status, body := say(t, address, test.text); !contains(test.want, status) {
+		if status, body := sendRaw(t, address, test.text); !contains(test.want, status) {
 			t.Errorf("%s: %d: %.200s", name, status, body)
 		}
 	}
@@ -341,13 +341,13 @@ func TestBodiesAreBounded(t *testing.T) {
 		sendSlowly("{")
 	}
 	ask := func() int { // as large as a slow body, because a smaller one might still fit
-		status, _ := say(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", "{}"+strings.Repeat(" ", 998)))
+		status, _ := sendRaw(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", "{}"+strings.Repeat(" ", 998)))
 		return status
 	}
 	if ask() == http.StatusTooManyRequests {
 		t.Error("bodies that nobody has sent keep others out")
 	}
-	until := time.Now().Add(patience)
+	until := time.Now().Add(hangTimeout)
 	for ask() != http.StatusTooManyRequests {
 		if time.Now().After(until) {
 			t.Fatal("an eleventh body is taken")
@@ -365,13 +365,13 @@ func TestBodiesAreBounded(t *testing.T) {
 }
 
 // Slow uploads from unauthenticated clients leave memory for known clients.
-func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
+func TestUnauthenticatedUploadsDoNotStarveClients(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{BodyBytes: 1000, BodiesBytes: 10_000})
 	r.tokens[access.TokenID("known1")] = access.Caller{Mode: access.HealthcareWorker, Application: "known", User: "1", RoleIDs: []string{"1"}}
 	base := r.serve(t).URL
 	address := strings.TrimPrefix(base, "http://")
-	if answer, body := askAs(t, base, "known1", "GET", patientPath+"/9000000009", ""); answer.StatusCode != http.StatusNotFound {
+	if answer, body := doAs(t, base, "known1", "GET", patientPath+"/9000000009", ""); answer.StatusCode != http.StatusNotFound {
 		t.Fatal(answer.StatusCode, body)
 	}
 	large := "{}" + strings.Repeat(" ", 998)
@@ -382,21 +382,21 @@ func TestStrangersBodiesKeepNobodyOut(t *testing.T) {
 		}
 		defer func() { _ = conn.Close() }()
 		_, _ = io.WriteString(conn, request("POST "+patientPath, "Content-Length: 1000\r\n", large[:999]))
-		status, _ = say(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", large))
+		status, _ = sendRaw(t, address, request("POST "+patientPath, "Content-Length: 1000\r\nConnection: close\r\n", large))
 	}
 	r.tokens[access.TokenID("renewed1")] = r.tokens[access.TokenID("known1")]
 	for _, token := range []string{"known1", "renewed1"} { // a write-only client first uses each new token with a body
-		if answer, body := askAs(t, base, token, "POST", patientPath, large); answer.StatusCode == http.StatusTooManyRequests {
+		if answer, body := doAs(t, base, token, "POST", patientPath, large); answer.StatusCode == http.StatusTooManyRequests {
 			t.Errorf("%s: %s", token, body)
 		}
 	}
-	if answer, _ := askAs(t, base, "nobodys", "POST", patientPath, large); answer.StatusCode != http.StatusTooManyRequests {
+	if answer, _ := doAs(t, base, "nobodys", "POST", patientPath, large); answer.StatusCode != http.StatusTooManyRequests {
 		t.Errorf("a token that is nobody's: %d", answer.StatusCode)
 	}
 }
 
 // An incomplete token request does not hold an admission slot.
-func TestSlowFormsHoldNoPlace(t *testing.T) {
+func TestSlowFormsHoldNoSlot(t *testing.T) {
 	t.Parallel()
 	address := newTokenRig(t, edge.Limits{Concurrent: 1}).serve(t).Listener.Addr().String()
 	const form = "Content-Type: application/x-www-form-urlencoded\r\nConnection: close\r\n"
@@ -407,7 +407,7 @@ func TestSlowFormsHoldNoPlace(t *testing.T) {
 		}
 		defer func() { _ = conn.Close() }()
 		_, _ = io.WriteString(conn, request("POST /oauth2/token", form+"Content-Length: 100\r\n", "a"))
-		if status, body := say(t, address, request("POST /oauth2/token", form+"Content-Length: 1\r\n", "a")); status != http.StatusBadRequest {
+		if status, body := sendRaw(t, address, request("POST /oauth2/token", form+"Content-Length: 1\r\n", "a")); status != http.StatusBadRequest {
 			t.Fatalf("%d: %s", status, body)
 		}
 	}
@@ -430,12 +430,12 @@ func TestManyConnectionsAtOnce(t *testing.T) {
 		return address, silent
 	}
 	address, _ := serve(time.Hour)
-	if status, _ := say(t, address, request("GET "+patientPath+"/9000000009", "Connection: close\r\n", "")); status >= 500 || status == 0 {
+	if status, _ := sendRaw(t, address, request("GET "+patientPath+"/9000000009", "Connection: close\r\n", "")); status >= 500 || status == 0 {
 		t.Errorf("status %d while silent connections are open", status)
 	}
 	_, silent := serve(100 * time.Millisecond)
 	for _, conn := range silent {
-		_ = conn.SetDeadline(time.Now().Add(patience))
+		_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatal("a silent connection stays open")
 		}

@@ -45,24 +45,24 @@ func dose(t testing.TB, number, value string, edits ...string) string {
 }
 
 // immunization returns a dose with the patient's location in every field that can hold it.
-func (w *waysOut) immunization(value string) string {
+func (w *disclosureRig) immunization(value string) string {
 	return dose(w, w.number, value, "contained.0.address", `[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]`, "patient.display", `"of Hidden Town"`,
 		"location.display", `"Hidden Town Surgery"`, "performer.0.actor.identifier.value", `"Y12345"`, "performer.1", `{"actor":{"display":"Hidden Town Surgery"}}`,
 		"reasonCode", `[{"text":`+strconv.Quote(story)+`}]`)
 }
 
-func (w *waysOut) vaccinate(value string) (id string) {
-	_, answer := w.ask("Immunisations/CreateImmunization", "application", "HTTP", wayOut{method: "POST", path: imms, body: w.immunization(value)})
+func (w *disclosureRig) vaccinate(value string) (id string) {
+	_, answer := w.ask("Immunisations/CreateImmunization", "application", "HTTP", disclosureRequest{method: "POST", path: imms, body: w.immunization(value)})
 	_, rest, _ := strings.Cut(answer, "/Immunization/")
 	return rest[:min(36, len(rest))]
 }
 
-func (w *waysOut) immunizationID() string { return w.vaccinate(uuid.NewString()) }
+func (w *disclosureRig) immunizationID() string { return w.vaccinate(uuid.NewString()) }
 
-func (w *waysOut) correctImmunization() wayOut {
+func (w *disclosureRig) correctImmunization() disclosureRequest {
 	value := uuid.NewString()
 	id := w.vaccinate(value)
-	return wayOut{method: "PUT", path: imms + "/" + id, body: withJSON(w.immunization(value), "id", strconv.Quote(id)), headers: []string{"E-Tag", "1"}}
+	return disclosureRequest{method: "PUT", path: imms + "/" + id, body: withJSON(w.immunization(value), "id", strconv.Quote(id)), headers: []string{"E-Tag", "1"}}
 }
 
 func newImmsRig(t *testing.T) *personaRig {
@@ -88,7 +88,7 @@ func (r *personaRig) signals() (all []events.CloudEvent) {
 func TestImmunisationLife(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
-	r.put(t, hiding(self, "U", "Quincey"))
+	r.put(t, patientWithLocation(self, "U", "Quincey"))
 	first, retry := dose(t, self, "a"), []string{"X-Request-ID", uuid.NewString()}
 	at := r.call("app:imms", "POST", imms, first, retry...).is(201, ":E-Tag", "1", ":ETag", `W/"1"`, ":Content-Length", "0").get(":Location")
 	r.call("app:imms", "POST", imms, first, retry...).is(201, ":Location", at)
@@ -175,7 +175,7 @@ func TestImmunisationAccess(t *testing.T) {
 func TestImmunisationSearch(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
-	r.put(t, hiding(self, "U", "Quincey"))
+	r.put(t, patientWithLocation(self, "U", "Quincey"))
 	nurse := []string{"contained.1", `{"resourceType":"Practitioner","id":"n"}`, "performer.1", `{"actor":{"reference":"#n"}}`}
 	r.call("app:imms", "POST", imms, dose(t, self, "old", append(nurse, "occurrenceDateTime", `"2020-06-01T00:30:00+01:00"`)...)).is(201)
 	r.call("app:imms", "POST", imms, dose(t, formerNumber, "merged", "occurrenceDateTime", `"2022-01-01"`, diseases, mmr)).is(201)
@@ -204,7 +204,7 @@ func TestImmunisationsOfRestrictedPeople(t *testing.T) {
 	r := newImmsRig(t)
 	at := r.call("app:imms", "POST", imms, dose(t, formerNumber, "a")).is(201).get(":Location")
 	person := func(code string) {
-		r.loadPerson(strings.Replace(hiding(self, code, "Quincey"), `"versionId":"1",`, "", 1))
+		r.loadPerson(strings.Replace(patientWithLocation(self, code, "Quincey"), `"versionId":"1",`, "", 1))
 	}
 	person("R")
 	r.merge(formerNumber, self)
@@ -226,7 +226,7 @@ func TestImmunisationRaces(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
 	var at atomic.Value
-	race := func(good, bad int, request func(i int) personaAnswer) {
+	race := func(good, bad int, request func(i int) personaResponse) {
 		t.Helper()
 		statuses := make([]int, 8)
 		var clients sync.WaitGroup
@@ -245,14 +245,14 @@ func TestImmunisationRaces(t *testing.T) {
 	}
 	for round := range 10 {
 		value := fmt.Sprint(round)
-		race(201, 422, func(i int) personaAnswer {
+		race(201, 422, func(i int) personaResponse {
 			return r.call("app:imms", "POST", imms, dose(t, []string{self, someone}[i%2], value))
 		})
 		url := at.Load().(string)
 		body := r.call("app:imms", "GET", url, "").is(200).Body.String()
-		put := func(int) personaAnswer { return r.call("app:imms", "PUT", url, body, "E-Tag", "1") }
+		put := func(int) personaResponse { return r.call("app:imms", "PUT", url, body, "E-Tag", "1") }
 		race(200, 400, put)
-		race(204, 404, func(int) personaAnswer { return r.call("app:imms", "DELETE", url, "") })
+		race(204, 404, func(int) personaResponse { return r.call("app:imms", "DELETE", url, "") })
 		race(200, 400, put)
 	}
 }
@@ -260,7 +260,7 @@ func TestImmunisationRaces(t *testing.T) {
 func TestImmunisationLimitOfAPerson(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
-	_, err := r.cluster.Decide(t.Context(), self, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+	_, err := r.cluster.Update(t.Context(), self, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: self, Writes: []record.Write{{Key: record.Key{Subject: self, Table: record.ImmunisationIdentifiers}, Version: 1999}}}, nil
 	})
 	if err != nil {
@@ -303,7 +303,7 @@ func TestPublishedVaccinationsAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	publish := func(kind, day string, edits ...string) personaAnswer {
+	publish := func(kind, day string, edits ...string) personaResponse {
 		t.Helper()
 		body := withJSON(string(message), append(edits, "entry.0.resource.extension.1.valueCodeableConcept.coding.0.code", strconv.Quote(kind),
 			"entry.0.resource.meta.lastUpdated", `"2025-11-`+day+`T15:00:00+00:00"`)...)
@@ -331,7 +331,7 @@ func TestPublishedVaccinationsAreKept(t *testing.T) {
 func TestImmunisationsInTheLocator(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
-	r.put(t, hiding(self, "R", "Quincey"))
+	r.put(t, patientWithLocation(self, "R", "Quincey"))
 	r.merge(formerNumber, self)
 	client := vertebrav1.NewLocatorClient(r.dial(t))
 	as := func(persona string) context.Context {
@@ -369,7 +369,9 @@ func TestImmunisationsInTheLocator(t *testing.T) {
 
 func TestImmunisationsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &upgrading{c, cluster.VersionImmunisations - 1} }, "app:imms")
+	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster {
+		return &mixedVersionCluster{c, cluster.VersionImmunisations - 1}
+	}, "app:imms")
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(503)
 	for _, at := range []string{imms + anID, byPerson + self, bySupplier + "a"} {
 		r.call("app:imms", "GET", at, "").is(503, "issue.0.code", "transient")

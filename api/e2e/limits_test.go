@@ -35,11 +35,11 @@ const fhirBase = "/personal-demographics/FHIR/R4"
 // ask sends a request with an X-Request-ID and returns status, header and body.
 func ask(t testing.TB, base, method, path, body string, header ...string) (int, http.Header, string) {
 	t.Helper()
-	return askURL(t, method, base+fhirBase+path, body, header...)
+	return doURL(t, method, base+fhirBase+path, body, header...)
 }
 
-// askURL is ask for a path of any service.
-func askURL(t testing.TB, method, url, body string, header ...string) (int, http.Header, string) {
+// doURL is ask for a path of any service.
+func doURL(t testing.TB, method, url, body string, header ...string) (int, http.Header, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
@@ -145,7 +145,7 @@ func TestPanic(t *testing.T) {
 }
 
 // A panic in a goroutine started by a request fails only that request.
-func TestPanicBeside(t *testing.T) {
+func TestPanicInGoroutine(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	r.load(t, "testdata/people.ndjson")
@@ -182,7 +182,7 @@ func TestAge(t *testing.T) {
 	r.load(t, "testdata/people.ndjson")
 	r.cluster.Stale = 1200 * time.Millisecond
 	base := r.serve(t).URL
-	position := cluster.Position{}.With(cluster.Place{Shard: 1, Index: 1}).String()
+	position := cluster.Position{}.With(cluster.LogPosition{Shard: 1, Index: 1}).String()
 	for _, c := range []struct{ control, position, age string }{
 		{"", "", ""}, {"no-cache", "", ""}, {"max-age=0", "", ""}, {"max-age=5", "", "2"}, {"", position, ""}, {"no-cache", position, ""},
 		{"max-age=5, no-cache", "", ""}, {"max-age=x", "", ""}, {"private, max-age=5", position, "2"},
@@ -319,7 +319,7 @@ func TestLateCreate(t *testing.T) {
 	if first, _, _ := ask(t, base, http.MethodPost, "/Patient", newcomer); first != 503 || decides != 2 {
 		t.Fatalf("answered %d after %d decisions", first, decides)
 	}
-	r.cluster.Time = r.cluster.Time.Add(demographics.ClaimHold + time.Second)
+	r.cluster.Time = r.cluster.Time.Add(demographics.ClaimDuration + time.Second)
 	if second, _, body := ask(t, base, http.MethodPost, "/Patient", newcomer, "X-Request-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D001"); second != 201 {
 		t.Fatalf("another request: %d %s", second, body)
 	}
@@ -328,7 +328,7 @@ func TestLateCreate(t *testing.T) {
 		t.Fatal(err)
 	}
 	const drawn = "9990000018" // allocated to the first request
-	_, err = r.cluster.Decide(t.Context(), drawn, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err = r.cluster.Update(t.Context(), drawn, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		tx := txn.Begin(v, drawn)
 		_, err := demographics.Create(tx, n, demographics.Creation{Now: r.cluster.Time, NewID: func() string { return "8F1A21BC" },
 			Claim: demographics.Claim{Number: drawn, Until: r.cluster.Time.Add(time.Minute)}})
@@ -356,7 +356,7 @@ func TestRoutesAreDescribed(t *testing.T) {
 		target := base + strings.ReplaceAll(path, "{nhsNumber}", "9000000009")
 		for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
 			_, described := operations[strings.ToLower(method)]
-			_, _, body := askURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
+			_, _, body := doURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
 			// Recognise a routed request by its first check: the request ID, the correlation ID for pointers, or the
 			// token for signals and referrals. An operation name also matches an {id} path segment.
 			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
@@ -478,7 +478,7 @@ func testOverload(t *testing.T) {
 // body must be large because net/http drains small ones to reuse the connection.
 func refuseUnread(t *testing.T, base string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
 	defer cancel()
 	body, unsent := io.Pipe()
 	defer unsent.Close()

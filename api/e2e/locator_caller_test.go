@@ -70,7 +70,7 @@ func TestPanicWhileLocatorIdentifies(t *testing.T) {
 }
 
 // No token is looked up without an admission slot, even for the locator or an unknown method.
-func TestStrangersAskWithinTheGate(t *testing.T) {
+func TestAuthenticationNeedsAdmission(t *testing.T) {
 	t.Parallel()
 	r := newTokenRig(t, edge.Limits{Concurrent: 1, Wait: 50 * time.Millisecond})
 	var looks atomic.Int32

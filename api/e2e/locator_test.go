@@ -197,9 +197,9 @@ func TestGetMany(t *testing.T) {
 }
 
 // A small request that repeats a large record gets results up to the response size limit, and errors for the rest.
-func TestAnswersAreBounded(t *testing.T) {
+func TestResponsesAreBounded(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, edge.Limits{AnswerBytes: 10_000})
+	r := newRig(t, edge.Limits{ResponseBytes: 10_000})
 	size := len(largePatient(t, r))
 	request := &vertebrav1.GetManyRequest{}
 	for range 10 {

@@ -16,7 +16,7 @@ import (
 // a selective filter, the number of messages scanned.
 func BenchmarkInbox(b *testing.B) {
 	const messages, at = 100_000, 1000
-	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
+	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Configure(cluster.Config{}).Timers})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func BenchmarkInbox(b *testing.B) {
 			m := mailboxes.Message{ID: mailboxes.MessageID("B", fmt.Sprint(first+i)), From: "A", To: "B", Workflow: workflow}
 			drafts[i] = mailboxes.Draft{Message: m, Body: []byte("an event")}
 		}
-		if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		if _, err := over.Update(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.Deliver(tx, over.Now(), drafts...)
 		})); err != nil {
 			b.Fatal(err)
@@ -88,7 +88,7 @@ func BenchmarkInbox(b *testing.B) {
 		b.ReportAllocs()
 		for i := 0; b.Loop() && i < messages; i++ {
 			id := mailboxes.MessageID("B", fmt.Sprint(i))
-			if _, err := over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+			if _, err := over.Update(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 				return mailboxes.Acknowledge(tx, "B", id, over.Now(), true)
 			})); err != nil {
 				b.Fatal(err)
@@ -105,7 +105,7 @@ type benchInbox struct {
 
 // openInbox creates an inbox with the given number of messages.
 func openInbox(b *testing.B, messages int) benchInbox {
-	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Complete(cluster.Config{}).Timers})
+	node, err := cluster.Start(b.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: b.TempDir(), Shards: 1, Timers: api.NewNode().Configure(cluster.Config{}).Timers})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func (b benchInbox) id(i int) string { return mailboxes.MessageID("B", fmt.Sprin
 func (b benchInbox) each(from, to int, rule func(v record.Reader, i int) (record.Mutation, error)) {
 	const at = 100
 	for first := from; first < to; first += at {
-		if _, err := b.over.Decide(b.Context(), mailboxes.Subject("B"), record.RequestID{}, func(v record.Reader) (all record.Mutation, err error) {
+		if _, err := b.over.Update(b.Context(), mailboxes.Subject("B"), record.RequestID{}, func(v record.Reader) (all record.Mutation, err error) {
 			for i := first; i < min(first+at, to); i++ {
 				one, err := rule(v, i)
 				if err != nil {
@@ -153,7 +153,7 @@ func (b benchInbox) acknowledge(from, to int) {
 }
 
 // list returns a page of ten messages and the number of pending messages.
-func (b benchInbox) list(tallies *mailboxes.Tallies) (page mailboxes.Page, count int) {
+func (b benchInbox) list(tallies *mailboxes.CountCache) (page mailboxes.Page, count int) {
 	ten, err := mailboxes.ParseListing("10", "", "")
 	if err != nil {
 		b.Fatal(err)
@@ -177,11 +177,11 @@ func BenchmarkInboxCount(b *testing.B) {
 	for _, messages := range []int{100, 3000, 40_000} {
 		for _, fetched := range []int{0, messages / 2} {
 			b.Run(fmt.Sprintf("%d of %d fetched", fetched, messages), func(b *testing.B) {
-				var tallies mailboxes.Tallies
+				var tallies mailboxes.CountCache
 				box := openInbox(b, messages)
 				box.list(&tallies)
 				box.acknowledge(0, fetched)
-				want := min(messages-fetched, mailboxes.MostCountedBeside)
+				want := min(messages-fetched, mailboxes.MaxEstimate)
 				for b.Loop() {
 					if page, count := box.list(&tallies); len(page.IDs) != 10 || count != want {
 						b.Fatalf("%d of %d", len(page.IDs), count)
@@ -196,7 +196,7 @@ func BenchmarkInboxCount(b *testing.B) {
 func BenchmarkEmptyInbox(b *testing.B) {
 	for _, messages := range []int{200, 2_000, 40_000} {
 		b.Run(fmt.Sprint(messages), func(b *testing.B) {
-			var tallies mailboxes.Tallies
+			var tallies mailboxes.CountCache
 			box := openInbox(b, messages)
 			box.acknowledge(0, messages)
 			for b.Loop() {

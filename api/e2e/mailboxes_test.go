@@ -30,15 +30,15 @@ import (
 	"vertebra/storage/record"
 )
 
-// exchangeOver is the mailbox service over an in-memory cluster with two mailboxes.
-type exchangeOver struct {
+// mailboxRig is the mailbox service over an in-memory cluster with two mailboxes.
+type mailboxRig struct {
 	t       *testing.T
 	cluster *apitest.Cluster
 	handler http.Handler
 	edge    *api.Edge
 }
 
-func newExchange(t *testing.T) *exchangeOver {
+func newExchange(t *testing.T) *mailboxRig {
 	t.Helper()
 	c := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	edge, err := api.New(api.Config{
@@ -48,12 +48,12 @@ func newExchange(t *testing.T) *exchangeOver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &exchangeOver{t: t, cluster: c, edge: edge}
+	x := &mailboxRig{t: t, cluster: c, edge: edge}
 	if x.handler, err = edge.Handler(); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"A", "B"} {
-		_, err := c.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		_, err := c.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.Register(tx, x.mailbox(id))
 		}))
 		if err != nil {
@@ -63,12 +63,12 @@ func newExchange(t *testing.T) *exchangeOver {
 	return x
 }
 
-func (x *exchangeOver) mailbox(id string) mailboxes.Mailbox {
+func (x *mailboxRig) mailbox(id string) mailboxes.Mailbox {
 	return mailboxes.Mailbox{ID: id, ODS: "X26", Password: "password", SharedKey: "key"}
 }
 
 // do sends a request as a mailbox's owner. Header names and values alternate.
-func (x *exchangeOver) do(method, who, path string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
+func (x *mailboxRig) do(method, who, path string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	x.t.Helper()
 	r := httptest.NewRequest(method, "/messageexchange/"+who+path, body)
 	r.Header.Set("Authorization", mailboxes.Sign(x.mailbox(who), uuid.NewString(), "1", x.cluster.Time))
@@ -81,12 +81,12 @@ func (x *exchangeOver) do(method, who, path string, body io.Reader, headers ...s
 	return w
 }
 
-func (x *exchangeOver) send(body io.Reader, headers ...string) *httptest.ResponseRecorder {
+func (x *mailboxRig) send(body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	x.t.Helper()
 	return x.do(http.MethodPost, "A", "/outbox", body, append([]string{"mex-to", "B", "mex-WorkflowID", "WF"}, headers...)...)
 }
 
-func (x *exchangeOver) sent(w *httptest.ResponseRecorder) string {
+func (x *mailboxRig) sent(w *httptest.ResponseRecorder) string {
 	x.t.Helper()
 	if w.Code != http.StatusAccepted {
 		x.t.Fatal(w.Code, w.Body)
@@ -132,13 +132,13 @@ func TestMailboxUploadMemory(t *testing.T) {
 	}
 }
 
-// stalled is a request body that never delivers any data.
-type stalled struct {
+// stalledBody is a request body that never delivers any data.
+type stalledBody struct {
 	read chan<- struct{}
 	end  <-chan struct{}
 }
 
-func (s stalled) Read([]byte) (int, error) {
+func (s stalledBody) Read([]byte) (int, error) {
 	select {
 	case <-s.end:
 	case s.read <- struct{}{}:
@@ -154,7 +154,7 @@ func TestMailboxesShareTransfers(t *testing.T) {
 	read, end := make(chan struct{}), make(chan struct{})
 	var uploads sync.WaitGroup
 	for range 100 {
-		uploads.Go(func() { x.send(stalled{read, end}) })
+		uploads.Go(func() { x.send(stalledBody{read, end}) })
 	}
 	for range 100 { // accepted, or rejected and drained
 		<-read
@@ -164,10 +164,10 @@ func TestMailboxesShareTransfers(t *testing.T) {
 	x.sent(x.do(http.MethodPost, "B", "/outbox", strings.NewReader("hello"), "mex-to", "A", "mex-WorkflowID", "WF"))
 }
 
-// cutOff is a request body whose client disconnects.
-type cutOff struct{ left int }
+// truncatedBody is a request body whose client disconnects.
+type truncatedBody struct{ left int }
 
-func (c *cutOff) Read(p []byte) (int, error) {
+func (c *truncatedBody) Read(p []byte) (int, error) {
 	if c.left == 0 {
 		return 0, io.ErrUnexpectedEOF
 	}
@@ -181,13 +181,13 @@ func TestMailboxCutOff(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
 	for _, left := range []int{10, mailboxes.MaxInline + 10} {
-		if w := x.send(&cutOff{left}); w.Code != http.StatusBadRequest {
+		if w := x.send(&truncatedBody{left}); w.Code != http.StatusBadRequest {
 			t.Errorf("%d bytes of a body: %d %s", left, w.Code, w.Body)
 		}
 	}
 	id := x.sent(x.send(strings.NewReader("one"), "mex-Chunk-Range", "1:2"))
 	path := "/outbox/" + id + "/2"
-	if w := x.do(http.MethodPost, "A", path, &cutOff{2*mailboxes.MaxInline + 1}, "mex-Chunk-Range", "2:2"); w.Code != http.StatusBadRequest {
+	if w := x.do(http.MethodPost, "A", path, &truncatedBody{2*mailboxes.MaxInline + 1}, "mex-Chunk-Range", "2:2"); w.Code != http.StatusBadRequest {
 		t.Error(w.Code, w.Body)
 	}
 	x.sent(x.do(http.MethodPost, "A", path, strings.NewReader("two"), "mex-Chunk-Range", "2:2"))
@@ -265,7 +265,7 @@ func TestMailboxSenderNoteIsRepaired(t *testing.T) {
 }
 
 // The write of a piece is retried while there is no leader.
-func TestMailboxPersists(t *testing.T) {
+func TestMailboxRetriesWithoutLeader(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
 	failures := 0
@@ -363,23 +363,23 @@ func TestMailboxRequestID(t *testing.T) {
 }
 
 // After an uncollected or incomplete message has expired, a retry with the original request ID delivers it once.
-func TestMailboxSentAgainForNothing(t *testing.T) {
+func TestMailboxRetryAfterExpiry(t *testing.T) {
 	t.Parallel()
-	for name, send := range map[string]func(x *exchangeOver, request string) string{
-		"small": func(x *exchangeOver, request string) string {
+	for name, send := range map[string]func(x *mailboxRig, request string) string{
+		"small": func(x *mailboxRig, request string) string {
 			return x.sent(x.send(strings.NewReader("s"), "X-Request-ID", request))
 		},
-		"large": func(x *exchangeOver, request string) string {
+		"large": func(x *mailboxRig, request string) string {
 			return x.sent(x.send(bytes.NewReader(make([]byte, mailboxes.MaxInline+1)), "X-Request-ID", request))
 		},
-		"half": func(x *exchangeOver, request string) string {
+		"half": func(x *mailboxRig, request string) string {
 			return x.sent(x.send(strings.NewReader("one"), "X-Request-ID", request, "mex-Chunk-Range", "1:2"))
 		},
 	} {
 		x, request := newExchange(t), uuid.NewString()
 		id := send(x, request)
 		x.cluster.Time = x.cluster.Time.Add(mailboxes.CollectTime)
-		_, err := x.cluster.Decide(t.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		_, err := x.cluster.Update(t.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.MessageDue(tx, record.Key{Subject: mailboxes.Subject("B"), Table: record.Messages, Rest: id}, x.cluster.Time)
 		}))
 		if err != nil {

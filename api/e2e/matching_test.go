@@ -92,7 +92,7 @@ func TestMatching(t *testing.T) {
 }
 
 // A remote node rebuilds identical queries from their arguments.
-func TestMatchingTravels(t *testing.T) {
+func TestMatchingQueriesRoundTrip(t *testing.T) {
 	t.Parallel()
 	probe := matching.Probe{Name: matching.Name{Family: "O’Leary", Given: "Niamh"}, Gender: "female", Birth: "1975-06-07", Postcode: "LS1 4AP"}
 	makers := demographics.Config{}.New(nil).Storage.Queries

@@ -36,8 +36,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// merging gives NHS numbers one-letter names, to keep test cases readable.
-var merging = map[string]string{"a": "9000000017", "b": "9000000025", "c": "9000000033", "d": "9990000042", "e": "9000000009"}
+// numberByLetter gives NHS numbers one-letter names, to keep test cases readable.
+var numberByLetter = map[string]string{"a": "9000000017", "b": "9000000025", "c": "9000000033", "d": "9990000042", "e": "9000000009"}
 
 // mergedPerson returns the load line of a patient whose number was merged into another.
 func mergedPerson(number, into string) []byte {
@@ -65,7 +65,7 @@ func mergingRig(t *testing.T) (r *rig, send func(method, path, as, body string) 
 		if as == "app:deid" {
 			kind = "application/json"
 		}
-		status, _, answer := askURL(t, method, base+path, body, "Authorization", "Bearer "+as, "Content-Type", kind)
+		status, _, answer := doURL(t, method, base+path, body, "Authorization", "Bearer "+as, "Content-Type", kind)
 		return status, answer
 	}
 }
@@ -74,9 +74,9 @@ func mergingRig(t *testing.T) (r *rig, send func(method, path, as, body string) 
 func released(t *testing.T, send func(method, path, as, body string) (int, string)) string {
 	t.Helper()
 	var got strings.Builder
-	for _, letter := range slices.Sorted(maps.Keys(merging)) {
+	for _, letter := range slices.Sorted(maps.Keys(numberByLetter)) {
 		status, answer := send(http.MethodPost, "/de-id/v1/pseudonymise", "app:deid",
-			`{"domain":"dars-0001","type":"nhs-number","purpose":"research","values":["`+merging[letter]+`"]}`)
+			`{"domain":"dars-0001","type":"nhs-number","purpose":"research","values":["`+numberByLetter[letter]+`"]}`)
 		if status != http.StatusOK {
 			t.Fatal(status, answer)
 		}
@@ -111,15 +111,15 @@ func TestOptOutBindsEveryNumber(t *testing.T) {
 			r, send := mergingRig(t)
 			for step := range strings.FieldsSeq(c.steps) {
 				if old, into, unnoted := strings.Cut(step, "="); unnoted {
-					r.put(t, string(mergedPerson(merging[old], merging[into])))
+					r.put(t, string(mergedPerson(numberByLetter[old], numberByLetter[into])))
 					continue
 				}
 				who, into, merges := strings.Cut(step, ">")
 				if merges {
-					r.loadOne(t, merging[who], merging[into])
+					r.loadOne(t, numberByLetter[who], numberByLetter[into])
 					continue
 				}
-				number := merging[strings.TrimSuffix(who, "!")]
+				number := numberByLetter[strings.TrimSuffix(who, "!")]
 				if status, answer := send(http.MethodPost, optOut, "user:ndop", consentOf(number, "active")); status != http.StatusCreated {
 					t.Fatal(status, answer)
 				}
@@ -152,7 +152,7 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 				who := step[:1]
 				r.cluster.Time = r.cluster.Time.Add(time.Minute)
 				if _, into, merges := strings.Cut(step, ">"); merges {
-					r.loadOne(t, merging[who], merging[into])
+					r.loadOne(t, numberByLetter[who], numberByLetter[into])
 					continue
 				}
 				says := "inactive"
@@ -163,7 +163,7 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 				if id := ids[who]; id != "" {
 					method, path = http.MethodPut, optOut+"/"+id
 				}
-				switch status, answer := send(method, path, "user:ndop", consentOf(merging[who], says)); {
+				switch status, answer := send(method, path, "user:ndop", consentOf(numberByLetter[who], says)); {
 				case status == http.StatusUnprocessableEntity && strings.Contains(answer, "DUPLICATE_REJECTED"):
 					refused += step
 				case status >= 300:
@@ -186,21 +186,21 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	r, _ := mergingRig(t)
 	base, ids := r.serve(t).URL, map[string]string{}
 	send := func(method, path, body, request string) (int, string) {
-		status, _, answer := askURL(t, method, base+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
+		status, _, answer := doURL(t, method, base+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
 		return status, answer
 	}
 	for i, letter := range []string{"a", "b"} {
-		r.loadOne(t, merging[letter], "")
-		_, answer := send(http.MethodPost, optOut, consentOf(merging[letter], "active"), fmt.Sprintf("11111111-2222-4333-8444-55555555555%d", i))
+		r.loadOne(t, numberByLetter[letter], "")
+		_, answer := send(http.MethodPost, optOut, consentOf(numberByLetter[letter], "active"), fmt.Sprintf("11111111-2222-4333-8444-55555555555%d", i))
 		ids[letter] = gjson.Get(answer, "id").String()
 	}
-	r.loadOne(t, merging["a"], merging["b"])
+	r.loadOne(t, numberByLetter["a"], numberByLetter["b"])
 	share := func() int {
-		status, _ := send(http.MethodPut, optOut+"/"+ids["b"], consentOf(merging["b"], "inactive"), "11111111-2222-4333-8444-555555555559")
+		status, _ := send(http.MethodPut, optOut+"/"+ids["b"], consentOf(numberByLetter["b"], "inactive"), "11111111-2222-4333-8444-555555555559")
 		return status
 	}
 	optedOut := func() bool {
-		_, answer := send(http.MethodGet, optOut+"?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/"+merging["b"], "", "11111111-2222-4333-8444-555555555558")
+		_, answer := send(http.MethodGet, optOut+"?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/"+numberByLetter["b"], "", "11111111-2222-4333-8444-555555555558")
 		return gjson.Get(answer, "entry.0.resource.status").String() == "active"
 	}
 	decisions := 0
@@ -220,7 +220,7 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 		t.Errorf("sent again: %d, opted out %t", status, optedOut())
 	}
 	r.cluster.Time = r.cluster.Time.Add(time.Minute)
-	if status, answer := send(http.MethodPut, optOut+"/"+ids["a"], consentOf(merging["a"], "active"), "11111111-2222-4333-8444-555555555557"); status != http.StatusOK {
+	if status, answer := send(http.MethodPut, optOut+"/"+ids["a"], consentOf(numberByLetter["a"], "active"), "11111111-2222-4333-8444-555555555557"); status != http.StatusOK {
 		t.Fatal(status, answer)
 	}
 	if status := share(); status != http.StatusOK || !optedOut() {
@@ -237,7 +237,7 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 	for i, about := range []string{"a", "e", "ae", "b"} {
 		entry := audit.Entry{Time: over.Time.Add(time.Duration(i) * time.Minute).UnixMicro(), Organisation: "ORG" + about, Service: "demographics", Operation: "Read", Status: 200}
 		for _, letter := range about {
-			entry.Subjects = append(entry.Subjects, record.Subject(merging[string(letter)]))
+			entry.Subjects = append(entry.Subjects, record.Subject(numberByLetter[string(letter)]))
 		}
 		if err := l.Append(entry); err != nil {
 			t.Fatal(err)
@@ -256,13 +256,13 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 		}
 		return strings.Join(organisations, " ")
 	}
-	for _, c := range []struct{ into, person, auditor string }{{"", "ae e", "e ae"}, {merging["e"], "ae e a", "e ae a ae"}} {
-		r.loadOne(t, merging["a"], c.into)
-		_, _, own := askURL(t, http.MethodGet, base+"/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C"+merging["e"], "", "Authorization", "Bearer patient")
+	for _, c := range []struct{ into, person, auditor string }{{"", "ae e", "e ae"}, {numberByLetter["e"], "ae e a", "e ae a ae"}} {
+		r.loadOne(t, numberByLetter["a"], c.into)
+		_, _, own := doURL(t, http.MethodGet, base+"/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C"+numberByLetter["e"], "", "Authorization", "Bearer patient")
 		if got := told(own); got != c.person {
 			t.Errorf("merged into %q: the person is told %q, want %q: %s", c.into, got, c.person, own)
 		}
-		if got := told(askAccesses(t, r.edge, "auditor", `{"nhsNumber":"`+merging["e"]+`"}`).Body.String()); got != c.auditor {
+		if got := told(askAccesses(t, r.edge, "auditor", `{"nhsNumber":"`+numberByLetter["e"]+`"}`).Body.String()); got != c.auditor {
 			t.Errorf("merged into %q: the auditor is told %q, want %q", c.into, got, c.auditor)
 		}
 	}
@@ -271,7 +271,7 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 // A merge that is interrupted at any step has no visible effect, and can be retried.
 func TestMergeCutOff(t *testing.T) {
 	t.Parallel()
-	old, retained := merging["a"], merging["b"]
+	old, retained := numberByLetter["a"], numberByLetter["b"]
 	for steps := range 3 {
 		r, send := mergingRig(t)
 		r.loadOne(t, old, "")
@@ -303,15 +303,15 @@ func TestMergeCutOff(t *testing.T) {
 }
 
 // Randomly interleaved merges, re-merges and unmerges of a few numbers never form a cycle.
-func TestMergesMakeNoCircle(t *testing.T) {
+func TestMergesFormNoCycle(t *testing.T) {
 	t.Parallel()
-	letters := slices.Sorted(maps.Keys(merging))[:4]
+	letters := slices.Sorted(maps.Keys(numberByLetter))[:4]
 	seeds := map[[2]string]demographics.Seed{}
 	for _, old := range letters {
 		for _, into := range append(letters, "") {
-			line := put(merging[old], "Smith").GetPutPerson().GetJson()
+			line := put(numberByLetter[old], "Smith").GetPutPerson().GetJson()
 			if into != "" {
-				line = mergedPerson(merging[old], merging[into])
+				line = mergedPerson(numberByLetter[old], numberByLetter[into])
 			}
 			if old != into {
 				seed, err := demographics.ParseSeed(line)
@@ -348,7 +348,7 @@ func TestMergesMakeNoCircle(t *testing.T) {
 		}
 		for _, letter := range letters {
 			hops := 0
-			for at := fhir.Number(merging[letter]); at != ""; hops++ {
+			for at := fhir.Number(numberByLetter[letter]); at != ""; hops++ {
 				view, err := over.View(t.Context(), "", cluster.Freshness{})
 				if err != nil {
 					t.Fatal(err)
@@ -372,7 +372,7 @@ func mergeInSteps(t *testing.T, over *apitest.Cluster, seed demographics.Seed) i
 	return func(yield func(error) bool) {
 		decide := func(of record.Subject, rule func(record.Reader) (record.Mutation, error)) error {
 			yield(nil)
-			_, err := over.Decide(t.Context(), of, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return rule(v) })
+			_, err := over.Update(t.Context(), of, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return rule(v) })
 			return err
 		}
 		yield(cmp.Or(seed.Store(func(at record.Subject, fn txn.Func) error { return decide(at, txn.Rule(at, fn)) }), io.EOF))
@@ -385,7 +385,7 @@ func TestMergesInStep(t *testing.T) {
 	over := &apitest.Cluster{}
 	var steps []func() (error, bool)
 	for _, letters := range []string{"ab", "ba"} {
-		seed, err := demographics.ParseSeed(mergedPerson(merging[letters[:1]], merging[letters[1:]]))
+		seed, err := demographics.ParseSeed(mergedPerson(numberByLetter[letters[:1]], numberByLetter[letters[1:]]))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -409,20 +409,20 @@ func TestMergesInStep(t *testing.T) {
 }
 
 // A merge that would form a cycle is rejected with the name of the offending field.
-func TestCircleIsRefused(t *testing.T) {
+func TestMergeCycleIsRejected(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	for _, person := range []string{"ab", "bc", "c"} {
-		r.loadOne(t, merging[person[:1]], merging[person[1:]])
+		r.loadOne(t, numberByLetter[person[:1]], numberByLetter[person[1:]])
 	}
 	client := vertebrav1.NewLocatorClient(r.dial(t))
 	_, err := client.Write(t.Context(), &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PutPerson{
-		PutPerson: &vertebrav1.PutPerson{Json: mergedPerson(merging["c"], merging["a"])}}})
+		PutPerson: &vertebrav1.PutPerson{Json: mergedPerson(numberByLetter["c"], numberByLetter["a"])}}})
 	if status.Code(err) != codes.InvalidArgument || !strings.Contains(fmt.Sprint(status.Convert(err).Details()), "pds/supersededBy") {
 		t.Error(err, status.Convert(err).Details())
 	}
-	found, err := client.Get(t.Context(), &vertebrav1.GetRequest{Selection: get(merging["a"]).GetGet()})
-	if err != nil || found.GetHeld().GetNhsNumber() != merging["c"] {
+	found, err := client.Get(t.Context(), &vertebrav1.GetRequest{Selection: get(numberByLetter["a"]).GetGet()})
+	if err != nil || found.GetHeld().GetNhsNumber() != numberByLetter["c"] {
 		t.Error(found, err)
 	}
 }
@@ -432,29 +432,29 @@ func TestCircleIsRefused(t *testing.T) {
 func TestUpdateOfWhatWasReadBeforeAMerge(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
-	r.loadOne(t, merging["a"], "")
-	r.loadOne(t, merging["b"], "")
-	patient := r.serve(t).URL + "/personal-demographics/FHIR/R4/Patient/" + merging["a"]
+	r.loadOne(t, numberByLetter["a"], "")
+	r.loadOne(t, numberByLetter["b"], "")
+	patient := r.serve(t).URL + "/personal-demographics/FHIR/R4/Patient/" + numberByLetter["a"]
 	update := func(version, gender string) int {
-		status, _, _ := askURL(t, http.MethodPatch, patient, `{"patches":[{"op":"replace","path":"/gender","value":"`+gender+`"}]}`,
+		status, _, _ := doURL(t, http.MethodPatch, patient, `{"patches":[{"op":"replace","path":"/gender","value":"`+gender+`"}]}`,
 			"Content-Type", "application/json-patch+json", "If-Match", version)
 		return status
 	}
-	_, before, _ := askURL(t, http.MethodGet, patient, "")
-	r.loadOne(t, merging["a"], merging["b"])
-	_, since, _ := askURL(t, http.MethodGet, patient, "")
+	_, before, _ := doURL(t, http.MethodGet, patient, "")
+	r.loadOne(t, numberByLetter["a"], numberByLetter["b"])
+	_, since, _ := doURL(t, http.MethodGet, patient, "")
 	if status := update(before.Get("ETag"), "female"); status != http.StatusConflict {
 		t.Errorf("read before the merge, %s: %d", before.Get("ETag"), status)
 	}
 	if status := update(since.Get("ETag"), "unknown"); status != http.StatusOK {
 		t.Errorf("read since, %s: %d", since.Get("ETag"), status)
 	}
-	r.loadOne(t, merging["a"], merging["b"])
-	if _, again, _ := askURL(t, http.MethodGet, patient, ""); again.Get("ETag") != `W/"3"` {
+	r.loadOne(t, numberByLetter["a"], numberByLetter["b"])
+	if _, again, _ := doURL(t, http.MethodGet, patient, ""); again.Get("ETag") != `W/"3"` {
 		t.Errorf("loaded again: %s", again.Get("ETag"))
 	}
-	r.loadOne(t, merging["c"], "")
-	r.loadOne(t, merging["a"], merging["c"])
+	r.loadOne(t, numberByLetter["c"], "")
+	r.loadOne(t, numberByLetter["a"], numberByLetter["c"])
 	if status := update(before.Get("ETag"), "female"); status != http.StatusConflict {
 		t.Errorf("read before it was merged into another first: %d", status)
 	}
@@ -465,10 +465,10 @@ func TestCreateBesideAWithdrawnNumber(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	withdrawn := func(number, pds string) string {
-		return strings.TrimSuffix(hiding(number, "U", "Zettler"), "}") + `,"pds":` + pds + `}`
+		return strings.TrimSuffix(patientWithLocation(number, "U", "Zettler"), "}") + `,"pds":` + pds + `}`
 	}
-	r.put(t, withdrawn(merging["a"], `{"supersededBy":"`+merging["b"]+`"}`), withdrawn(merging["b"], `{"invalidated":true}`))
-	status, _, answer := askURL(t, http.MethodPost, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient", creating("Zettler", "LS1 6AE"), "Content-Type", "application/json")
+	r.put(t, withdrawn(numberByLetter["a"], `{"supersededBy":"`+numberByLetter["b"]+`"}`), withdrawn(numberByLetter["b"], `{"invalidated":true}`))
+	status, _, answer := doURL(t, http.MethodPost, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient", createPatientBody("Zettler", "LS1 6AE"), "Content-Type", "application/json")
 	if status != http.StatusCreated {
 		t.Error(status, answer)
 	}
@@ -487,24 +487,24 @@ func TestLongChain(t *testing.T) {
 	for i, number := range numbers {
 		r.loadOne(t, number, strings.Join(numbers[i+1:min(i+2, len(numbers))], ""))
 	}
-	status, _, answer := askURL(t, http.MethodGet, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient/"+numbers[0], "")
+	status, _, answer := doURL(t, http.MethodGet, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient/"+numbers[0], "")
 	if got := gjson.Get(answer, "id").Str; status != http.StatusOK || got != numbers[11] {
 		t.Error(status, answer)
 	}
 }
 
 // Reading a number in a merge cycle, which earlier releases could store, reports that it identifies no patient.
-func TestStoredCircle(t *testing.T) {
+func TestStoredMergeCycle(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
-	r.put(t, string(mergedPerson(merging["a"], merging["b"])), string(mergedPerson(merging["b"], merging["a"])))
+	r.put(t, string(mergedPerson(numberByLetter["a"], numberByLetter["b"])), string(mergedPerson(numberByLetter["b"], numberByLetter["a"])))
 	base := r.serve(t).URL
 	for _, c := range []struct{ method, path, body string }{
-		{http.MethodGet, "/Patient/" + merging["a"], ""},
-		{http.MethodGet, "/Patient/" + merging["b"] + "/RelatedPerson", ""},
-		{http.MethodPatch, "/Patient/" + merging["a"], `{"patches":[{"op":"replace","path":"/gender","value":"male"}]}`},
+		{http.MethodGet, "/Patient/" + numberByLetter["a"], ""},
+		{http.MethodGet, "/Patient/" + numberByLetter["b"] + "/RelatedPerson", ""},
+		{http.MethodPatch, "/Patient/" + numberByLetter["a"], `{"patches":[{"op":"replace","path":"/gender","value":"male"}]}`},
 	} {
-		status, _, answer := askURL(t, c.method, base+"/personal-demographics/FHIR/R4"+c.path, c.body,
+		status, _, answer := doURL(t, c.method, base+"/personal-demographics/FHIR/R4"+c.path, c.body,
 			"Content-Type", "application/json-patch+json", "If-Match", `W/"1"`)
 		if code := gjson.Get(answer, "issue.0.details.coding.0.code").Str; status != http.StatusNotFound || code != "INVALIDATED_RESOURCE" {
 			t.Errorf("%s %s: %d %s", c.method, c.path, status, answer)
@@ -517,14 +517,14 @@ func TestEveryKindFollowsAChain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	for _, person := range []string{"ab", "bc", "c"} {
-		r.loadOne(t, merging[person[:1]], merging[person[1:]])
+		r.loadOne(t, numberByLetter[person[:1]], numberByLetter[person[1:]])
 	}
 	r.grant(t, "sandbox", "RX898", crisisPlan)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "nhsd-end-user-organisation-ods", "RX898")
 	client := vertebrav1.NewLocatorClient(r.dial(t))
 	for _, kind := range []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT, vertebrav1.Kind_KIND_RELATED_PERSONS, vertebrav1.Kind_KIND_POINTERS, vertebrav1.Kind_KIND_SUMMARY} {
-		answer, err := client.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: merging["a"], Kinds: []vertebrav1.Kind{kind}}})
-		if got := answer.GetHeld().GetNhsNumber(); got != merging["c"] {
+		answer, err := client.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: numberByLetter["a"], Kinds: []vertebrav1.Kind{kind}}})
+		if got := answer.GetHeld().GetNhsNumber(); got != numberByLetter["c"] {
 			t.Errorf("%s: %q, %v", kind, got, err)
 		}
 	}
@@ -545,16 +545,16 @@ func TestOldMergesAreNoted(t *testing.T) {
 		return edge.NodeCluster{Node: node}
 	}
 	noted := func(over edge.NodeCluster, letter string) (letters string) {
-		view, err := over.View(t.Context(), record.Subject(merging[letter]), cluster.Freshness{})
+		view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer view.Close()
-		note, err := people.NoteOf(view, fhir.Number(merging[letter]))
+		note, err := people.MergeListOf(view, fhir.Number(numberByLetter[letter]))
 		if err != nil {
 			t.Fatal(err)
 		}
-		for letter, number := range merging {
+		for letter, number := range numberByLetter {
 			if slices.Contains(note.Numbers, fhir.Number(number)) {
 				letters += letter
 			}
@@ -563,11 +563,11 @@ func TestOldMergesAreNoted(t *testing.T) {
 	}
 	over := start()
 	for _, merge := range []string{"ac", "bc", "cd"} {
-		seed, err := demographics.ParseSeed(mergedPerson(merging[merge[:1]], merging[merge[1:]]))
+		seed, err := demographics.ParseSeed(mergedPerson(numberByLetter[merge[:1]], numberByLetter[merge[1:]]))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
+		if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -54,13 +54,13 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 			"Endpoint create read update delete search-type; system $process-message",
 		bulkBase: "Patient $export; Group create read delete search-type $export $call; system $export",
 	}
-	_, _, description := askURL(t, "GET", r.base+"/openapi3.json", "")
+	_, _, description := doURL(t, "GET", r.base+"/openapi3.json", "")
 	for path := range gjson.Get(description, "paths").ForEach {
 		prefix, ok := strings.CutSuffix(path.Str, "/metadata")
 		if !ok {
 			continue
 		}
-		status, header, body := askURL(t, "GET", r.base+path.Str, "")
+		status, header, body := doURL(t, "GET", r.base+path.Str, "")
 		release := map[string]*schema.Release{"4.0.1": schema.R4, "3.0.2": schema.STU3}[gjson.Get(body, "fhirVersion").Str]
 		if status != 200 || release == nil || !strings.HasPrefix(header.Get("Content-Type"), "application/fhir+json") {
 			t.Errorf("%s: %d %s %s", path, status, header.Get("Content-Type"), body)
@@ -75,7 +75,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		if got := summariseStatement(body); got != want[prefix] {
 			t.Errorf("%s:\n got %s\nwant %s", path, got, want[prefix])
 		}
-		if status, _, _ := askURL(t, "DELETE", r.base+path.Str, ""); status < 400 || status >= 500 {
+		if status, _, _ := doURL(t, "DELETE", r.base+path.Str, ""); status < 400 || status >= 500 {
 			t.Errorf("DELETE %s: %d", path, status)
 		}
 		delete(want, prefix)
@@ -102,14 +102,14 @@ func TestDiscoveryDocuments(t *testing.T) {
 		{producer + "/metadata", "rest.0.resource.0.searchParam.#.name", `["subject:identifier","type"]`},
 		{"/cpis/metadata", "rest.0.documentation", "Further routes: `PUT plans/{nhs_number}/{plan_type}`"},
 	} {
-		if _, _, body := askURL(t, "GET", r.base+c.path, ""); fmt.Sprint(gjson.Get(body, c.field)) != c.want {
+		if _, _, body := doURL(t, "GET", r.base+c.path, ""); fmt.Sprint(gjson.Get(body, c.field)) != c.want {
 			t.Errorf("%s: %s is not %s: %s", c.path, c.field, c.want, body)
 		}
 	}
-	if status, _, _ := askURL(t, "POST", r.base+oauth, ""); status != 405 {
+	if status, _, _ := doURL(t, "POST", r.base+oauth, ""); status != 405 {
 		t.Errorf("POST %s: %d", oauth, status)
 	}
-	if _, _, body := askURL(t, "GET", r.base+"/nems/STU3/metadata", "", "Accept", "application/fhir+xml"); !strings.Contains(body, "<CapabilityStatement") {
+	if _, _, body := doURL(t, "GET", r.base+"/nems/STU3/metadata", "", "Accept", "application/fhir+xml"); !strings.Contains(body, "<CapabilityStatement") {
 		t.Errorf("the statement in XML: %s", body)
 	}
 }

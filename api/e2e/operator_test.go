@@ -73,7 +73,7 @@ func TestOperatorHistoryIsWhole(t *testing.T) {
 	const number, versions = "9000000009", 2500
 	for i := range versions {
 		key := record.Key{Subject: number, Table: record.Demographics}
-		_, err := r.cluster.Decide(t.Context(), number, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		_, err := r.cluster.Update(t.Context(), number, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: uint64(i + 1), Body: []byte(`{}`)}}}, nil
 		})
 		if err != nil {
@@ -104,7 +104,7 @@ func TestOperatorOfEvents(t *testing.T) {
 }
 
 // A replay to an unknown recipient is rejected, because an empty replay would look like success.
-func TestOperatorReplaysToNobody(t *testing.T) {
+func TestReplayToUnknownRecipient(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	if status, answer := r.operate(t, "POST", "mailboxes", `{"mailbox_id":"A","ods_code":"X1","password":"p","shared_key":"k"}`); status != 200 {

@@ -18,11 +18,11 @@ import (
 // After the backfill, searches find patients stored by an earlier release as if they had just been loaded.
 func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	t.Parallel()
-	if made := demographics.Profile().Made; made != cluster.VersionTidyPeople {
-		t.Fatalf("search records are made anew for cluster version %d, and it is %d that brought others", made, cluster.VersionTidyPeople)
+	if made := demographics.Profile().DocumentVersion; made != cluster.VersionNormalisedPatients {
+		t.Fatalf("search records are made anew for cluster version %d, and it is %d that brought others", made, cluster.VersionNormalisedPatients)
 	}
 	earlier := *demographics.Profile()
-	earlier.Made = 0
+	earlier.DocumentVersion = 0
 	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20,
 		Profiles: map[record.Table]*index.Profile{record.Demographics: &earlier}}
 	start := func() *cluster.Node {
@@ -37,12 +37,12 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	}
 	node := start()
 	for number, patient := range map[record.Subject]string{
-		record.Subject(merging["a"]): `"name":[{"use":"usual","family":"Hart"}],"telecom":[{"system":"phone","value":"+44 7700 900123"}]`,
-		record.Subject(merging["b"]): `"name":[{"use":"usual","family":"Oldham","period":{"end":"2015-01-01"}},{"use":"usual","family":"Newsome"}]`,
-		record.Subject(merging["c"]): `"name":[{"use":"official","family":"Ashdown"}],"deceasedBoolean":true`,
+		record.Subject(numberByLetter["a"]): `"name":[{"use":"usual","family":"Hart"}],"telecom":[{"system":"phone","value":"+44 7700 900123"}]`,
+		record.Subject(numberByLetter["b"]): `"name":[{"use":"usual","family":"Oldham","period":{"end":"2015-01-01"}},{"use":"usual","family":"Newsome"}]`,
+		record.Subject(numberByLetter["c"]): `"name":[{"use":"official","family":"Ashdown"}],"deceasedBoolean":true`,
 	} {
 		body := fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"versionId":"1"},"birthDate":"1975-06-07",%s}`, string(number), patient)
-		if _, err := node.Decide(t.Context(), number, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		if _, err := node.Update(t.Context(), number, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			return storedEarlier(&earlier, number, []byte(body))
 		}); err != nil {
 			t.Fatal(err)
@@ -81,13 +81,13 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	node = start()
 	defer node.Close()
 	repaired := func() bool {
-		view, err := node.View(t.Context(), record.Subject(merging["c"]), cluster.Freshness{})
+		view, err := node.View(t.Context(), record.Subject(numberByLetter["c"]), cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer view.Close()
-		rec, _, err := view.Get(record.Key{Subject: record.Subject(merging["c"]), Table: record.Demographics})
-		return err == nil && demographics.IsWhole(rec)
+		rec, _, err := view.Get(record.Key{Subject: record.Subject(numberByLetter["c"]), Table: record.Demographics})
+		return err == nil && demographics.IsNormalised(rec)
 	}
 	testenv.Eventually(t, "the backfill repairs and indexes the people", func() bool {
 		return found(byPhone) == 1 && found(byOldName) == 0 && found("family=Newsome") == 1 && repaired()

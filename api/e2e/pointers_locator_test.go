@@ -31,7 +31,7 @@ import (
 func (r *rig) grant(t testing.TB, application, organisation string, types ...string) {
 	t.Helper()
 	p := pointers.Permission{Application: application, Organisation: organisation, Types: types}
-	_, err := r.cluster.Decide(context.Background(), pointers.PermissionKey(application, organisation).Subject, record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+	_, err := r.cluster.Update(context.Background(), pointers.PermissionKey(application, organisation).Subject, record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 		return pointers.Grant(tx, p)
 	}))
 	if err != nil {
@@ -122,7 +122,7 @@ func TestLocatorPointers(t *testing.T) {
 // Loading a pointer in a stream is audited as an access to its patient, and a later read in the batch sees the pointer.
 func TestPointersInABatch(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.load(t, "testdata/people.ndjson")
 	r.grant(t, "sandbox", "RX898", crisisPlan)
@@ -151,13 +151,13 @@ func TestPointersInABatch(t *testing.T) {
 	}
 }
 
-// damaged is a cluster that cannot read the pointers of one person.
-type damaged struct {
+// corruptCluster is a cluster that cannot read the pointers of one person.
+type corruptCluster struct {
 	*apitest.Cluster
 	person record.Subject
 }
 
-func (d damaged) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (edge.View, error) {
+func (d corruptCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (edge.View, error) {
 	v, err := d.Cluster.View(ctx, subject, f)
 	return damagedView{v, d.person}, err
 }
@@ -179,7 +179,7 @@ func TestPointersThatCannotBeRead(t *testing.T) {
 	t.Parallel()
 	const old, retained = "9000000017", "9000000009"
 	r := newRig(t, edge.Limits{})
-	over := damaged{r.cluster, ""}
+	over := corruptCluster{r.cluster, ""}
 	for _, json := range []string{string(put(retained, "Smith").GetPutPerson().GetJson()),
 		fmt.Sprintf(`{"resource":%s,"pds":{"supersededBy":%q}}`, put(old, "Smith").GetPutPerson().GetJson(), retained), pointerTo("Y05868-1", old)} {
 		if _, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(json)}}}); err != nil {
@@ -290,7 +290,7 @@ func TestReadsRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	step, _ := p.Next(l.cluster.Time) // create the alias, then crash
-	if _, err := l.cluster.Decide(t.Context(), step.Subject, step.Request, func(v record.Reader) (record.Mutation, error) { return step.Rule(v) }); err != nil {
+	if _, err := l.cluster.Update(t.Context(), step.Subject, step.Request, func(v record.Reader) (record.Mutation, error) { return step.Rule(v) }); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

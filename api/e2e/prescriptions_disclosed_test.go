@@ -31,7 +31,7 @@ func TestOrdersOfRestrictedPeople(t *testing.T) {
 		if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order); status != http.StatusOK {
 			t.Fatal(status, answer)
 		}
-		r.put(t, hiding("9995000008", c.code, "Twitchett"))
+		r.put(t, patientWithLocation("9995000008", c.code, "Twitchett"))
 		caller, _ := access.PersonaCaller("user:dispenser")
 		caller.Organisation = c.token
 		r.tokens[access.TokenID("pharmacist")] = caller
@@ -48,7 +48,7 @@ func TestOrdersOfRestrictedPeople(t *testing.T) {
 func TestLocatorWithATokenForOneService(t *testing.T) {
 	t.Parallel()
 	r := newRulesRig(t)
-	(&rig{cluster: r.cluster}).put(t, hiding(someone, "U", "Zettler"))
+	(&rig{cluster: r.cluster}).put(t, patientWithLocation(someone, "U", "Zettler"))
 	client := vertebrav1.NewLocatorClient((&rig{edge: r.edge}).dial(t))
 	for api, want := range map[string]vertebrav1.Kind{"summary-care-record": vertebrav1.Kind_KIND_SUMMARY, "record-locator": vertebrav1.Kind_KIND_POINTERS, "x": 0} {
 		token := r.tokenOf(t, callerOf(access.Application, apiScopes[access.Application]+api))

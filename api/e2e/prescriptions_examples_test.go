@@ -14,7 +14,7 @@ import (
 )
 
 // The published example messages for one prescription are accepted in sequence, and reach the documented states.
-func TestTheExamplesAreTaken(t *testing.T) {
+func TestPrescriptionExamples(t *testing.T) {
 	t.Parallel()
 	folder := testenv.External(t, "examples", "services", "eps", "spec")
 	type sent struct{ persona, path, file, status string }

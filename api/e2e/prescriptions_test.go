@@ -67,7 +67,7 @@ func prescriptionMessage(t *testing.T, name string) string {
 }
 
 // No body causes a server error, and every response has the service's content type.
-func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
+func TestMalformedPrescriptionBodies(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
 	deep := strings.Repeat(`{"a":`, 100) + "1" + strings.Repeat("}", 100)
@@ -87,7 +87,7 @@ func TestWhateverIsSentIsRefusedInOrder(t *testing.T) {
 }
 
 // The clinical tracker takes the prescription ID from the path, and ignores one in the query.
-func TestThePathSaysWhichPrescription(t *testing.T) {
+func TestTrackerUsesPathID(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
 	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
@@ -106,7 +106,7 @@ func TestThePathSaysWhichPrescription(t *testing.T) {
 
 // The clinical tracker redacts a restricted patient's order like the demographic record, whichever number the order
 // names.
-func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
+func TestTrackerRedactsAddress(t *testing.T) {
 	t.Parallel()
 	const ordered, retained = "9995000008", "9990000042"
 	for code, told := range map[string][2]string{
@@ -118,9 +118,9 @@ func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
 				t.Fatal(status, answer)
 			}
 			if merged {
-				r.put(t, hiding(retained, code, "Doughty"), string(mergedPerson(ordered, retained)))
+				r.put(t, patientWithLocation(retained, code, "Doughty"), string(mergedPerson(ordered, retained)))
 			} else {
-				r.put(t, hiding(ordered, code, "Doughty"))
+				r.put(t, patientWithLocation(ordered, code, "Doughty"))
 			}
 			for i, path := range []string{"/E725A8-A83008-E4287S", "?nhsNumber=" + ordered} {
 				_, _, answer := ask("user:dispenser", http.MethodGet, "/clinical-prescription-tracker/RequestGroup"+path, "",
@@ -141,7 +141,7 @@ func TestAnOrderDoesNotTellWhereSomebodyLives(t *testing.T) {
 }
 
 // If the response to an order or a release is lost, a retry returns it without repeating the change.
-func TestALostAnswerIsGivenAgain(t *testing.T) {
+func TestRetryRecoversLostResponse(t *testing.T) {
 	t.Parallel()
 	for cut := 1; ; cut++ {
 		r, ask := prescriptionRig(t)
@@ -206,7 +206,7 @@ func TestAStatusUpdateIsRetried(t *testing.T) {
 }
 
 // A message that repeats a task stores nothing, so the task can be sent alone afterwards.
-func TestAStatusUpdateIsTakenWhole(t *testing.T) {
+func TestStatusUpdateIsAtomic(t *testing.T) {
 	t.Parallel()
 	once := prescriptionMessage(t, "update.json")
 	entry := gjson.Get(once, "entry.0").Raw
@@ -304,7 +304,7 @@ func TestAnAddressIsNoDeath(t *testing.T) {
 }
 
 // A mismatch between the token's user and the message's author is logged for every message type.
-func TestAMessageOfAnotherIsLogged(t *testing.T) {
+func TestAuthorMismatchIsLogged(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
 	for _, m := range []struct{ name, path, operation string }{

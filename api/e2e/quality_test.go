@@ -56,7 +56,7 @@ func TestQuality(t *testing.T) {
 	}
 	expectTold := func(d details, want int) {
 		s.t.Helper()
-		if n := s.told(fact.QualityChange, d.number); n != want {
+		if n := s.countEvents(fact.QualityChange, d.number); n != want {
 			s.t.Errorf("told %d times of %s, want %d", n, d.given, want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestQuality(t *testing.T) {
 		s.issues(old, "issues", "[]")
 		s.pass(700 * aDay)
 		s.issues(old, "issues.#.code", `["implausible-age"]`)
-		s.await("the age to be told", func() bool { return s.told(fact.QualityChange, old.number) == 1 })
+		s.await("the age to be told", func() bool { return s.countEvents(fact.QualityChange, old.number) == 1 })
 		s.expect(s.ask("patient-access:"+winifred.number, "POST", qualityPath+"/Patient/"+winifred.number+"/confirmation", ""), 204)
 		confirmed := today()
 		s.pass(400 * aDay)
@@ -157,7 +157,7 @@ func TestQuality(t *testing.T) {
 			both(harold, other, i == 0)
 		}
 		s.await("both to be told", func() bool {
-			return s.told(fact.QualityChange, harold.number) == 2 && s.told(fact.QualityChange, other.number) == 2
+			return s.countEvents(fact.QualityChange, harold.number) == 2 && s.countEvents(fact.QualityChange, other.number) == 2
 		})
 		s.load(second.line("U", reachable, `"supersededBy":"`+winifred.number+`"`))
 		s.pass(time.Minute)
@@ -220,8 +220,8 @@ func TestQuality(t *testing.T) {
 		list("user:clinician", "/issues?practice=A83008", 200, "people", "[]")
 		backfill := backfills("quality")[0]
 		for _, d := range []details{george, georgeII, george} {
-			ask, _ := backfill.Owed(record.Record{Key: record.Key{Subject: record.Subject(d.number)}})
-			if _, err := s.Decide(t.Context(), ask.Subject, record.RequestID{}, ask.Rule); err != nil {
+			ask, _ := backfill.TxnFor(record.Record{Key: record.Key{Subject: record.Subject(d.number)}})
+			if _, err := s.Update(t.Context(), ask.Subject, record.RequestID{}, ask.Rule); err != nil {
 				t.Fatal(err)
 			}
 		}

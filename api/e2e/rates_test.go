@@ -22,8 +22,8 @@ func (r *rig) operate(t testing.TB, method, path, body string) (int, string) {
 	return w.Code, w.Body.String()
 }
 
-// askAs sends a request with a token and returns the response and its body.
-func askAs(t testing.TB, base, token, method, path, body string) (*http.Response, string) {
+// doAs sends a request with a token and returns the response and its body.
+func doAs(t testing.TB, base, token, method, path, body string) (*http.Response, string) {
 	t.Helper()
 	q, err := http.NewRequestWithContext(t.Context(), method, base+path, strings.NewReader(body))
 	if err != nil {
@@ -80,7 +80,7 @@ func TestRates(t *testing.T) {
 	base := r.serve(t).URL
 	const see = "Please see: https://digital.nhs.uk/developer/guides-and-documentation/reference-guide#rate-limits for more details."
 	for i := range 3 {
-		answer, body := askAs(t, base, "alpha1", "GET", patientPath+"/9000000009", "")
+		answer, body := doAs(t, base, "alpha1", "GET", patientPath+"/9000000009", "")
 		want, left := 200, fmt.Sprint(1-i)
 		if i == 2 {
 			want, left = 429, "0"
@@ -95,7 +95,7 @@ func TestRates(t *testing.T) {
 	}
 	last := func(token, method, path, body string, times int) (answer *http.Response, text string) {
 		for range times {
-			answer, text = askAs(t, base, token, method, path, body)
+			answer, text = doAs(t, base, token, method, path, body)
 			if answer.StatusCode == 429 {
 				break
 			}
@@ -136,7 +136,7 @@ func TestRatesWithoutALeader(t *testing.T) {
 // An application that reads pointers for many organisations has one quota, and is audited under its own name.
 func TestOrganisationsShareTheirApplicationsLimit(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	r.tokens[access.TokenID("alpha1")] = access.Caller{Mode: access.Application, Application: "alpha1"}
 	if status, body := r.operate(t, "POST", "limits", `{"of":"application","name":"alpha1","to":{"quota":"2/31d"}}`); status != 200 {
@@ -165,7 +165,7 @@ func TestAServiceDeclaresItsRate(t *testing.T) {
 	r.tokens[access.TokenID("registrar1")], _ = access.PersonaCaller("app:registrar")
 	base := r.serve(t).URL
 	for i := range 101 {
-		status, _, body := askURL(t, "POST", base+deathsPath, "{}", "Authorization", "Bearer registrar1", "Content-Type", plain)
+		status, _, body := doURL(t, "POST", base+deathsPath, "{}", "Authorization", "Bearer registrar1", "Content-Type", plain)
 		if want := []int{400, 429}[i/100]; status != want {
 			t.Fatalf("event %d: %d %s", i, status, body)
 		}

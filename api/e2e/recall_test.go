@@ -46,7 +46,7 @@ func (s *spine) vaccinate(number, lot, code, day string) (at, body string) {
 
 func (s *spine) change(subject string, rule func(record.Reader) (record.Mutation, error)) {
 	s.t.Helper()
-	if _, err := s.Decide(s.t.Context(), record.Subject(subject), record.RequestID{}, rule); err != nil {
+	if _, err := s.Update(s.t.Context(), record.Subject(subject), record.RequestID{}, rule); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -167,7 +167,7 @@ func TestRecall(t *testing.T) {
 		s.recall("lot=b2", "total", "0")
 		s.recall("medicine="+amoxicillin, "total", "1")
 		// A later release stores the packs, but without a lot that it cannot read.
-		s.change(prescribed, txn.Rule(stored.Key.Subject, prescriptions.OwedPacks(stored, func(body []byte) []prescriptions.NotifiedItem {
+		s.change(prescribed, txn.Rule(stored.Key.Subject, prescriptions.BackfillPacks(stored, func(body []byte) []prescriptions.NotifiedItem {
 			b, _ := message.ReadBundle(bytes.ReplaceAll(body, []byte(`"B2"`), []byte("true")))
 			return message.DispensedItems(b)
 		})))
@@ -260,7 +260,7 @@ func TestRecall(t *testing.T) {
 			s.expect(s.ask("user:clinician", "GET", recordSearchPath+number+"?"+query, ""), status, values...)
 		}
 		old := someoneNumbered(1)
-		s.load(hiding(prescribed, "U", "Quincey"), old.plain())
+		s.load(patientWithLocation(prescribed, "U", "Quincey"), old.plain())
 		s.prescribe("user:prescriber", "/$process-message", "order.json")
 		s.vaccinate(old.number, "Z9", vaccineA, "2025-10-01")
 		s.storeActivity(old.number, `"performedDateTime":"2024-01-01","note":[{"text":"Rash after amoxicillin, at 1 Secret Street"}]`)
@@ -276,7 +276,7 @@ func TestRecall(t *testing.T) {
 		search(prescribed, "_content=fluenz+hives", 200, "hits", "[]")
 		search(prescribed, "_content=secret&sections=Summary", 200, "total", "1")
 		search(prescribed, "_content=fx127", 200, "total", "1")
-		s.load(hiding(prescribed, "R", "Quincey"))
+		s.load(patientWithLocation(prescribed, "R", "Quincey"))
 		search(prescribed, "_content=secret", 200, "total", "0", "notSearched.#.section", `["pointers","referrals","activities"]`)
 		search(prescribed, "_content=fx127", 200, "total", "0")
 		search(prescribed, "_content=hives", 200, "total", "1")

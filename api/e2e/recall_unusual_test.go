@@ -15,7 +15,7 @@ func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
 	open, numbers := nth(1), []string{nth(1), nth(2), nth(3), nth(4)}
-	for i, standing := range []people.Standing{
+	for i, standing := range []people.AccessStatus{
 		{Security: people.Unrestricted}, {Security: people.VeryRestricted},
 		{Security: people.Unrestricted, Status: people.Status{State: people.Superseded, MergedInto: fhir.Number(open)}},
 		{Security: people.Unrestricted, Status: people.Status{State: people.Invalidated}},
@@ -33,7 +33,7 @@ func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
 	}
 	note := func(stands string) {
 		for _, shard := range s.Shards()[1:] {
-			key := record.Key{Subject: shard.Claim().Own("backfill/" + people.UnusualBackfill), Table: record.ShardComposites}
+			key := record.Key{Subject: shard.Claim().InternalSubject("backfill/" + people.UnusualBackfill), Table: record.ShardComposites}
 			s.change(string(key.Subject), func(r record.Reader) (record.Mutation, error) {
 				was, _, err := r.Get(key)
 				return record.Mutation{Subject: key.Subject, Writes: []record.Write{{Key: key, Version: was.Version + 1, Body: []byte(stands)}}}, err
@@ -51,7 +51,7 @@ func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
 	for _, number := range numbers {
 		s.change(number, func(r record.Reader) (record.Mutation, error) {
 			rec, _, err := r.Get(people.Key(fhir.Number(number)))
-			ask, owed := backfills(people.UnusualBackfill)[0].Owed(rec)
+			ask, owed := backfills(people.UnusualBackfill)[0].TxnFor(rec)
 			if err != nil || !owed {
 				return record.Mutation{}, err
 			}

@@ -66,7 +66,7 @@ func TestAHoldIsSettled(t *testing.T) {
 			}
 			return cluster.ErrOutcomeUnknown
 		}
-		book := func(number string, headers ...string) personaAnswer {
+		book := func(number string, headers ...string) personaResponse {
 			return r.as("X27", centre, "POST", "/Appointment", appointmentBody(number, slot), headers...)
 		}
 		switch answer := book(self, request...); {
@@ -148,7 +148,7 @@ func TestOneBookingForASlot(t *testing.T) {
 			return cluster.ErrOutcomeUnknown
 		}
 		// ask sends a request until its outcome is known; some clients give up sooner.
-		ask := func(tries int, method, path, body string) (answer personaAnswer) {
+		ask := func(tries int, method, path, body string) (answer personaResponse) {
 			request := []string{"X-Request-Id", uuid.NewString(), "If-Match", `W/"1"`}
 			for range tries {
 				if answer = r.as("X27", centre, method, path, body, request...); answer.Code < 500 {

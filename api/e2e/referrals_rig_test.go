@@ -117,10 +117,10 @@ type steppedCluster struct {
 
 func (c *steppedCluster) Now() time.Time { return c.Time.Add(time.Duration(c.ahead.Load())) }
 
-func (c *steppedCluster) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Decided, error) {
+func (c *steppedCluster) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Commit, error) {
 	for {
 		var m record.Mutation
-		decided, err := c.Cluster.Decide(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
+		decided, err := c.Cluster.Update(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
 			m, err = rule(r)
 			return record.Mutation{}, err
 		})
@@ -129,7 +129,7 @@ func (c *steppedCluster) Decide(ctx context.Context, subject record.Subject, req
 		}
 		if c.fault != nil {
 			if err := c.fault(ctx, func() { _, _, _ = c.apply(subject, request, m) }); err != nil {
-				return backend.Decided{}, err
+				return backend.Commit{}, err
 			}
 		}
 		if decided, stale, err := c.apply(subject, request, m); !stale {
@@ -138,11 +138,11 @@ func (c *steppedCluster) Decide(ctx context.Context, subject record.Subject, req
 	}
 }
 
-func (c *steppedCluster) apply(subject record.Subject, request record.RequestID, m record.Mutation) (decided backend.Decided, stale bool, err error) {
+func (c *steppedCluster) apply(subject record.Subject, request record.RequestID, m record.Mutation) (decided backend.Commit, stale bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	runs := 0
-	decided, err = c.Cluster.Decide(context.Background(), subject, request, func(record.Reader) (record.Mutation, error) {
+	decided, err = c.Cluster.Update(context.Background(), subject, request, func(record.Reader) (record.Mutation, error) {
 		if runs++; runs > 1 {
 			return record.Mutation{}, nil
 		}
@@ -184,7 +184,7 @@ func newBarsRig(t *testing.T) *barsRig {
 	if _, err := node.Open(api.Config{Cluster: r.stepped, Access: access.Sandbox{}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true)}); err != nil {
 		t.Fatal(err)
 	}
-	r.node = node.Complete(cluster.Config{})
+	r.node = node.Configure(cluster.Config{})
 	seed := service.Seed{Now: r.cluster.Time, Take: func(member string, value any) error {
 		if member != "mailboxes" {
 			return nil
@@ -195,7 +195,7 @@ func newBarsRig(t *testing.T) *barsRig {
 		store, err := seeder(seed)
 		if err == nil {
 			err = store(t.Context(), func(ctx context.Context, of record.Subject, fn txn.Func) error {
-				_, err := r.stepped.Decide(ctx, of, record.RequestID{}, txn.Rule(of, fn))
+				_, err := r.stepped.Update(ctx, of, record.RequestID{}, txn.Rule(of, fn))
 				return err
 			})
 		}
@@ -203,17 +203,17 @@ func newBarsRig(t *testing.T) *barsRig {
 			t.Fatal(err)
 		}
 	}
-	r.put(t, hiding(self, "U", "Quincey"), hiding(someone, "U", "Quarles"))
+	r.put(t, patientWithLocation(self, "U", "Quincey"), patientWithLocation(someone, "U", "Quarles"))
 	return r
 }
 
 // as sends a request from an organisation to a target service.
-func (r *barsRig) as(organisation, target, method, path, body string, headers ...string) personaAnswer {
+func (r *barsRig) as(organisation, target, method, path, body string, headers ...string) personaResponse {
 	return r.call("app:bars:"+organisation, method, bars+strings.TrimPrefix(path, "https://spine.example"+bars), body, append(barsHeaders(organisation, target), headers...)...)
 }
 
 // send sends a message as the organisation of its source, to its destination.
-func (r *barsRig) send(message string, headers ...string) personaAnswer {
+func (r *barsRig) send(message string, headers ...string) personaResponse {
 	number := func(path string) string {
 		_, n, _ := strings.Cut(gjson.Get(message, msgHeader+path).Str, "|")
 		return n
@@ -228,7 +228,7 @@ func (r *barsRig) offer() (slot string) {
 }
 
 // pointers searches for a patient's pointers.
-func (r *barsRig) pointers(number string) personaAnswer {
+func (r *barsRig) pointers(number string) personaResponse {
 	r.Helper()
 	return r.call("app", "GET", consumer+"?subject:identifier="+identified+number, "", "NHSD-End-User-Organisation-ODS", "A83008").is(200)
 }
@@ -258,7 +258,7 @@ func (r *barsRig) advance(d time.Duration) {
 			}
 			rule = job(r.Context())
 		}
-		_, _ = r.stepped.Decide(r.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { // a failed timer stays due
+		_, _ = r.stepped.Update(r.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { // a failed timer stays due
 			if is, _, _ := v.Get(key); is.Version != was.Version {
 				return record.Mutation{}, nil
 			}
@@ -337,51 +337,59 @@ func referralSamples() (all []sample) {
 
 // referralRequests returns the disclosure test's referral requests. The organisation has two services, and each request
 // creates its own fixtures.
-func referralRequests() map[string]func(*waysOut) wayOut {
-	request := func(method, path, body string) wayOut {
-		return wayOut{method: method, path: bars + path, body: body, headers: append(barsHeaders("A83008", centre), "If-Match", `W/"1"`)}
+func referralRequests() map[string]func(*disclosureRig) disclosureRequest {
+	request := func(method, path, body string) disclosureRequest {
+		return disclosureRequest{method: method, path: bars + path, body: body, headers: append(barsHeaders("A83008", centre), "If-Match", `W/"1"`)}
 	}
-	get := func(w *waysOut, r wayOut, path string) string {
+	get := func(w *disclosureRig, r disclosureRequest, path string) string {
 		_, answer := w.ask("", "application", "HTTP", r)
 		return gjson.Get(answer[max(0, strings.Index(answer, `{"resourceType"`)):], path).Str
 	}
-	registering := func(method, path, body string) wayOut {
-		return wayOut{method: method, path: bars + path, body: body, headers: barsHeaders("A83008", centre)}
+	registering := func(method, path, body string) disclosureRequest {
+		return disclosureRequest{method: method, path: bars + path, body: body, headers: barsHeaders("A83008", centre)}
 	}
-	register := func(w *waysOut, number string) string {
+	register := func(w *disclosureRig, number string) string {
 		get(w, registering("PUT", "/Endpoint/"+number, endpointBody("A83008", "mesh://MAILBOX")), "id")
 		return get(w, registering("PUT", "/HealthcareService/"+number, serviceBody("A83008", number, number)), "id")
 	}
-	refer := func(w *waysOut) wayOut {
+	refer := func(w *disclosureRig) disclosureRequest {
 		return request("POST", "/$process-message", referralMessage(w.number, between(register(w, uuid.NewString()), centre,
 			"entry.2.resource", w.copied("me"), "entry.4", `{"fullUrl":"urn:uuid:gp","resource":`+practice+`}`, "entry.5", `{"resource":`+relative+`}`,
 			msgFocus+"note", `[{"text":`+strconv.Quote(story)+`}]`, msgFocus+"category.0.coding.1.code", strconv.Quote(w.useCase()))...))
 	}
-	slot := func(w *waysOut) string { return get(w, request("POST", "/Slot", slotsBody(1)), "entry.0.resource.id") }
-	book := func(w *waysOut) wayOut {
+	slot := func(w *disclosureRig) string {
+		return get(w, request("POST", "/Slot", slotsBody(1)), "entry.0.resource.id")
+	}
+	book := func(w *disclosureRig) disclosureRequest {
 		return request("POST", "/Appointment", appointmentBody(w.number, slot(w), "comment", strconv.Quote(story)))
 	}
-	ofPerson := func(kind string) func(*waysOut) wayOut {
-		return func(w *waysOut) wayOut {
+	ofPerson := func(kind string) func(*disclosureRig) disclosureRequest {
+		return func(w *disclosureRig) disclosureRequest {
 			return request("GET", "/"+kind+"?patient:identifier="+identified+w.number, "")
 		}
 	}
-	all := map[string]func(*waysOut) wayOut{
+	all := map[string]func(*disclosureRig) disclosureRequest{
 		"SendReferralMessage": refer,
-		"ReadReferral":        func(w *waysOut) wayOut { return request("GET", "/ServiceRequest/"+get(w, refer(w), msgFocus+"id"), "") },
-		"SearchReferrals":     ofPerson("ServiceRequest"),
-		"SearchAppointments":  ofPerson("Appointment"),
-		"SearchEncounters":    ofPerson("Encounter"),
-		"CreateAppointment":   book,
-		"ReadAppointment":     func(w *waysOut) wayOut { return request("GET", "/Appointment/"+get(w, book(w), "id"), "") },
-		"UpdateAppointment": func(w *waysOut) wayOut {
+		"ReadReferral": func(w *disclosureRig) disclosureRequest {
+			return request("GET", "/ServiceRequest/"+get(w, refer(w), msgFocus+"id"), "")
+		},
+		"SearchReferrals":    ofPerson("ServiceRequest"),
+		"SearchAppointments": ofPerson("Appointment"),
+		"SearchEncounters":   ofPerson("Encounter"),
+		"CreateAppointment":  book,
+		"ReadAppointment": func(w *disclosureRig) disclosureRequest {
+			return request("GET", "/Appointment/"+get(w, book(w), "id"), "")
+		},
+		"UpdateAppointment": func(w *disclosureRig) disclosureRequest {
 			return request("PUT", "/Appointment/"+get(w, book(w), "id"), `{"resourceType":"Appointment","status":"cancelled"}`)
 		},
-		"NoteEncounter": func(w *waysOut) wayOut { return request("POST", "/Encounter", encounterBody(w.number, "2026-11-20")) },
-		"OfferSlots":    func(*waysOut) wayOut { return request("POST", "/Slot", slotsBody(1)) },
-		"SearchSlots":   func(*waysOut) wayOut { return request("GET", slotsQuery("free,busy"), "") },
-		"DeleteSlot":    func(w *waysOut) wayOut { return request("DELETE", "/Slot/"+slot(w), "") },
-		"SearchMessageDefinitions": func(*waysOut) wayOut {
+		"NoteEncounter": func(w *disclosureRig) disclosureRequest {
+			return request("POST", "/Encounter", encounterBody(w.number, "2026-11-20"))
+		},
+		"OfferSlots":  func(*disclosureRig) disclosureRequest { return request("POST", "/Slot", slotsBody(1)) },
+		"SearchSlots": func(*disclosureRig) disclosureRequest { return request("GET", slotsQuery("free,busy"), "") },
+		"DeleteSlot":  func(w *disclosureRig) disclosureRequest { return request("DELETE", "/Slot/"+slot(w), "") },
+		"SearchMessageDefinitions": func(*disclosureRig) disclosureRequest {
 			return request("GET", "/MessageDefinition?context="+dosID+"|"+centre, "")
 		},
 	}
@@ -389,17 +397,19 @@ func referralRequests() map[string]func(*waysOut) wayOut {
 		"HealthcareService": func(id string) string { return serviceBody("A83008", id, id) },
 		"Endpoint":          func(string) string { return endpointBody("A83008", "mesh://MAILBOX") },
 	} {
-		all["Search"+kind+"s"] = func(*waysOut) wayOut {
+		all["Search"+kind+"s"] = func(*disclosureRig) disclosureRequest {
 			return registering("GET", "/"+kind+"?"+kind+".identifier="+dosID+"|"+centre, "")
 		}
-		all["Create"+kind] = func(*waysOut) wayOut { return registering("POST", "/"+kind, body(uuid.NewString())) }
-		all["Put"+kind] = func(*waysOut) wayOut { return registering("PUT", "/"+kind+"/"+centre, body(centre)) }
-		all["Read"+kind] = func(*waysOut) wayOut { return registering("GET", "/"+kind+"/"+centre, "") }
-		all["Delete"+kind] = func(w *waysOut) wayOut { return registering("DELETE", "/"+kind+"/"+register(w, uuid.NewString()), "") }
+		all["Create"+kind] = func(*disclosureRig) disclosureRequest { return registering("POST", "/"+kind, body(uuid.NewString())) }
+		all["Put"+kind] = func(*disclosureRig) disclosureRequest { return registering("PUT", "/"+kind+"/"+centre, body(centre)) }
+		all["Read"+kind] = func(*disclosureRig) disclosureRequest { return registering("GET", "/"+kind+"/"+centre, "") }
+		all["Delete"+kind] = func(w *disclosureRig) disclosureRequest {
+			return registering("DELETE", "/"+kind+"/"+register(w, uuid.NewString()), "")
+		}
 	}
-	named := map[string]func(*waysOut) wayOut{}
+	named := map[string]func(*disclosureRig) disclosureRequest{}
 	for operation, ask := range all {
-		named["Referrals/"+operation] = func(w *waysOut) wayOut {
+		named["Referrals/"+operation] = func(w *disclosureRig) disclosureRequest {
 			register(w, centre)
 			return ask(w)
 		}
@@ -408,7 +418,7 @@ func referralRequests() map[string]func(*waysOut) wayOut {
 }
 
 // useCase returns the next use case in turn, so that referrals from the same contact do not conflict.
-func (w *waysOut) useCase() string {
+func (w *disclosureRig) useCase() string {
 	all := strings.Fields("a1t1 a1t2 a1t3 a1t4 a1t5 a1t6 a1t7 a1t8 a1t9 a2t1 a2t2 a2t3 a2t4 a3t1 a4t1 a4t2 a4t3 a5t1 a5t2 a5t3 a6t1 a6t2 a6t3")
 	w.referred++
 	return all[w.referred%len(all)]

@@ -49,7 +49,7 @@ func TestReferralHeaders(t *testing.T) {
 	r.as("X27", centre, "GET", "/metadata", "").is(200, "resourceType", "CapabilityStatement")
 	r.send(referralMessage(self, msgFocus+"note", strconv.Quote(strings.Repeat("x", 1<<20)))).is(413)
 
-	old := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &upgrading{c, cluster.VersionReferrals - 1} }, "app:bars:X27")
+	old := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, cluster.VersionReferrals - 1} }, "app:bars:X27")
 	old.call("app:bars:X27", "GET", bars+slotsQuery("free"), "", barsHeaders("X27", centre)...).is(503, errorCode, "REC_SERVICE_UNAVAILABLE")
 }
 
@@ -207,7 +207,7 @@ func TestRegisterOfServices(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
 	const falls = "2000099994"
-	x26 := func(method, path, body string, headers ...string) personaAnswer {
+	x26 := func(method, path, body string, headers ...string) personaResponse {
 		return r.as("X26", "", method, path, body, append(headers, "NHSD-Target-Identifier", "")...)
 	}
 	x26("POST", "/Endpoint", endpointBody("X26", "https://records.example/bars")).is(400, "issue.0.code", "value")
@@ -299,7 +299,7 @@ func TestBookingLife(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
 	slot := r.offer()
-	book := func(body string, headers ...string) personaAnswer {
+	book := func(body string, headers ...string) personaResponse {
 		return r.as("X27", centre, "POST", "/Appointment", body, headers...)
 	}
 	basedOn := func(id string) string {
@@ -339,7 +339,7 @@ func TestBookingLife(t *testing.T) {
 	r.as("X27", centre, "PUT", at, first).is(409) // based on the same read
 	r.mailed("X26ABC3 booking-request|update|booked")
 
-	patient := func(number, status string) personaAnswer {
+	patient := func(number, status string) personaResponse {
 		return r.call("patient-access:"+number, "PUT", bars+at, withJSON(first, "status", strconv.Quote(status)), "X-Correlation-Id", uuid.NewString(), "If-Match", `W/"2"`)
 	}
 	patient(someone, "cancelled").is(403)
@@ -372,7 +372,7 @@ func TestAServiceHasTwoHundredThousandSlots(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
 	counter := record.Key{Subject: "slots/X26/" + centre, Table: record.TimeSlots}
-	_, err := r.cluster.Decide(t.Context(), counter.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+	_, err := r.cluster.Update(t.Context(), counter.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: counter.Subject, Writes: []record.Write{{Key: counter, Version: 1, Body: binary.AppendVarint(nil, 199_998)}}}, nil
 	})
 	if err != nil {
@@ -395,7 +395,7 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 		r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slot.Str)).is(200) // an organisation without a service of its own
 	}
 	// Two requests race for the last permitted booking.
-	answers := make([]personaAnswer, 2)
+	answers := make([]personaResponse, 2)
 	var ruled, clients sync.WaitGroup
 	ruled.Add(len(answers))
 	r.stepped.fault = meetAtDecision(3, &ruled)
@@ -405,7 +405,7 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	slices.SortFunc(answers, func(a, b personaAnswer) int { return a.Code - b.Code })
+	slices.SortFunc(answers, func(a, b personaResponse) int { return a.Code - b.Code })
 	answers[0].is(200)
 	answers[1].is(422, "issue.0.code", "too-costly")
 	r.as("RR8", centre, "GET", slotsQuery("free"), "").is(200, "total", "1")
@@ -414,7 +414,7 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 func TestADeathEndsReferralsAndBookings(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
-	r.put(t, hiding(formerNumber, "U", "Quincey"))
+	r.put(t, patientWithLocation(formerNumber, "U", "Quincey"))
 	first := referralMessage(formerNumber)
 	old := r.send(first).is(200).get(msgFocus + "id")
 	r.merge(formerNumber, self)
@@ -470,7 +470,7 @@ func TestWhereAPersonHasSoughtHelp(t *testing.T) {
 		"entry.0.resource.period.start", "2026-11-20T10:05:00+00:00", "entry.0.resource.type.0.coding.0.code", "a1t2")
 	r.as("X26", centre, "GET", search+"&date=ge2026-01-01", "").is(200, "total", "4")
 
-	r.put(t, strings.Replace(hiding(self, "R", "Quincey"), `"versionId":"1",`, "", 1))
+	r.put(t, strings.Replace(patientWithLocation(self, "R", "Quincey"), `"versionId":"1",`, "", 1))
 	r.as("X27", centre, "GET", search, "").is(200, "total", "2", places, `["West Yorkshire 111"]`)
 
 	for range 100 {

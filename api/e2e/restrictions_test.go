@@ -29,11 +29,11 @@ import (
 // restrictedLine converts a test step to a load line. The step aR loads a as restricted, a- loads it without a
 // confidentiality code, and aR>b also merges a into b.
 func restrictedLine(step string) string {
-	line := hiding(merging[step[:1]], step[1:2], "Quincey")
+	line := patientWithLocation(numberByLetter[step[:1]], step[1:2], "Quincey")
 	if step[1] == '-' {
 		line = strings.Replace(line, `"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"-"}]`, `"lastUpdated":"2020-01-01"`, 1)
 	}
-	if into := merging[strings.TrimPrefix(step[2:], ">")]; into != "" {
+	if into := numberByLetter[strings.TrimPrefix(step[2:], ">")]; into != "" {
 		line = strings.TrimSuffix(line, "}") + `,"pds":{"supersededBy":"` + into + `"}}`
 	}
 	return line
@@ -72,7 +72,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, step := range strings.Fields(c.steps) { // with a second patient, to use the batched path
-			err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{put(merging["e"], "Smith"),
+			err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{put(numberByLetter["e"], "Smith"),
 				{Operation: &vertebrav1.Operation_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(restrictedLine(step))}}}}})
 			if err != nil {
 				t.Fatal(err)
@@ -84,7 +84,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 		}
 		var hidden strings.Builder
 		for _, letter := range []string{"a", "b", "c"} {
-			status, _, read := askURL(t, "GET", base+"/Patient/"+merging[letter], "", "Authorization", "Bearer app")
+			status, _, read := doURL(t, "GET", base+"/Patient/"+numberByLetter[letter], "", "Authorization", "Bearer app")
 			if status == 200 && !strings.Contains(read, "1 Secret Street") {
 				hidden.WriteString(letter)
 			}
@@ -92,15 +92,15 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 		if hidden.String() != c.hidden {
 			t.Errorf("%s: hidden are %q, want %q", c.what, hidden.String(), c.hidden)
 		}
-		_, _, found := askURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode="+url.QueryEscape("LS1 6AE"), "", "Authorization", "Bearer app")
+		_, _, found := doURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode="+url.QueryEscape("LS1 6AE"), "", "Authorization", "Bearer app")
 		for _, e := range gjson.Get(found, "entry").Array() {
 			if e.Get("resource.meta.security.0.code").Str == "V" {
 				// The name and the birth date find a very restricted patient, so the postcode must make no difference.
-				_, _, elsewhere := askURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=M11AE", "", "Authorization", "Bearer app")
+				_, _, elsewhere := doURL(t, "GET", base+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=M11AE", "", "Authorization", "Bearer app")
 				if !strings.Contains(elsewhere, e.Raw) {
 					t.Errorf("%s: the search confirms the postcode: %s", c.what, found)
 				}
-			} else if n := e.Get("resource.id").String(); slices.ContainsFunc(strings.Split(c.hidden, ""), func(letter string) bool { return merging[letter] == n }) {
+			} else if n := e.Get("resource.id").String(); slices.ContainsFunc(strings.Split(c.hidden, ""), func(letter string) bool { return numberByLetter[letter] == n }) {
 				t.Errorf("%s: found by the postcode: %s", c.what, found)
 			}
 		}
@@ -116,7 +116,7 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 // Under randomly interleaved loads and merges, no number resolves to a less restricted one.
 func TestMergesKeepRestrictions(t *testing.T) {
 	t.Parallel()
-	letters := slices.Sorted(maps.Keys(merging))[:3]
+	letters := slices.Sorted(maps.Keys(numberByLetter))[:3]
 	seeds := map[string]demographics.Seed{}
 	for _, old := range letters {
 		for _, code := range []string{"U", "R", "-"} {
@@ -157,16 +157,16 @@ func TestMergesKeepRestrictions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		standing := func(n string) (people.Standing, bool) {
+		standing := func(n string) (people.AccessStatus, bool) {
 			rec, found, err := view.Get(record.Key{Subject: record.Subject(n), Table: record.Demographics})
 			if err != nil || !found {
-				return people.Standing{}, false
+				return people.AccessStatus{}, false
 			}
-			s, err := people.StandingOf(rec)
+			s, err := people.AccessStatusOf(rec)
 			return s, err == nil
 		}
 		for _, letter := range letters {
-			old, known := standing(merging[letter])
+			old, known := standing(numberByLetter[letter])
 			if kept, found := standing(string(old.Status.MergedInto)); known && found {
 				merged++
 				if kept.Security.Stricter(old.Security) != kept.Security {
@@ -180,12 +180,12 @@ func TestMergesKeepRestrictions(t *testing.T) {
 	}
 }
 
-// notified returns a birth notification.
-func notified(mother, family, day string) string {
+// birthNotification returns a birth notification.
+func birthNotification(mother, family, day string) string {
 	observation := func(code, value string) string {
 		return fmt.Sprintf(`{"resource":{"resourceType":"Observation","code":{"coding":[{"code":%q}]},%s}}`, code, value)
 	}
-	return `{"resourceType":"Bundle","type":"transaction","entry":[{"resource":` + strings.ReplaceAll(creating(family, "LS1 6AE"), "1984-03-02", day) + `},` + strings.Join([]string{
+	return `{"resourceType":"Bundle","type":"transaction","entry":[{"resource":` + strings.ReplaceAll(createPatientBody(family, "LS1 6AE"), "1984-03-02", day) + `},` + strings.Join([]string{
 		observation("364589006", `"valueQuantity":{"value":3552}`), observation("237364002", `"valueCodeableConcept":{"coding":[{"code":"1"}]}`),
 		observation("268477000", `"valueQuantity":{"value":38}`), observation("246435002", `"valueInteger":1`),
 		observation("66091009", `"valueCodeableConcept":{"coding":[{"code":"N"}]}`), `{"resource":{"resourceType":"RelatedPerson"}}`,
@@ -214,7 +214,7 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 			}
 		}
 		day := r.cluster.Time.Format(time.DateOnly)
-		status, _, born := askURL(t, "POST", base+"/Patient/$process-birth-details", notified(merging["a"], "Newborn", day),
+		status, _, born := doURL(t, "POST", base+"/Patient/$process-birth-details", birthNotification(numberByLetter["a"], "Newborn", day),
 			"Authorization", "Bearer user:clinician", "Content-Type", "application/fhir+json", "X-Request-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
 		number := gjson.Get(born, "id").String()
 		if status != 201 || number == "" {
@@ -223,10 +223,10 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 		said := born
 		for _, path := range []string{"/Patient/" + number, "/Patient/" + number + "/RelatedPerson", "/Patient?family=Newborn&birthdate=eq" + day,
 			"/Patient?family=Newborn&birthdate=eq" + day + "&address-postalcode=LS16AE"} {
-			_, _, answer := askURL(t, "GET", base+path, "", "Authorization", "Bearer app")
+			_, _, answer := doURL(t, "GET", base+path, "", "Authorization", "Bearer app")
 			said += answer
 		}
-		if told := strings.Contains(said, "Boar Lane") || strings.Contains(said, merging["a"]); told == c.hidden {
+		if told := strings.Contains(said, "Boar Lane") || strings.Contains(said, numberByLetter["a"]); told == c.hidden {
 			t.Errorf("%q: %s", c.steps, said)
 		}
 	}
@@ -247,16 +247,16 @@ func TestOldMergesRestrict(t *testing.T) {
 		return edge.NodeCluster{Node: node}
 	}
 	security := func(over edge.NodeCluster, letter string) people.Security {
-		view, err := over.View(t.Context(), record.Subject(merging[letter]), cluster.Freshness{})
+		view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer view.Close()
-		rec, _, err := view.Get(record.Key{Subject: record.Subject(merging[letter]), Table: record.Demographics})
+		rec, _, err := view.Get(record.Key{Subject: record.Subject(numberByLetter[letter]), Table: record.Demographics})
 		if err != nil {
 			t.Fatal(err)
 		}
-		standing, err := people.StandingOf(rec)
+		standing, err := people.AccessStatusOf(rec)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -268,7 +268,7 @@ func TestOldMergesRestrict(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
+		if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -68,7 +68,7 @@ func TestRulesNameEveryOperation(t *testing.T) {
 	for service, table := range rules {
 		for i, line := range table {
 			name := service + "/" + line.Operation
-			if slices.ContainsFunc(table[:i], func(l access.Line) bool { return l.Operation == line.Operation }) {
+			if slices.ContainsFunc(table[:i], func(l access.Rule) bool { return l.Operation == line.Operation }) {
 				t.Errorf("%s has two lines", name)
 			}
 			if service != "mailboxes" && service != "bulk" && !unused[name] {
@@ -87,8 +87,8 @@ func TestRulesNameEveryOperation(t *testing.T) {
 			continue
 		}
 		for _, method := range info.Methods {
-			line := rules[tableOf[short]].Line(method.Name)
-			if denied := line.Worker|line.Application|line.Privileged|line.Patient == access.Denied; denied && line.Without == "" {
+			line := rules[tableOf[short]].Rule(method.Name)
+			if denied := line.Worker|line.Application|line.Privileged|line.Patient == access.Denied; denied && line.NoTokenReason == "" {
 				t.Errorf("%s/%s has no line", short, method.Name)
 			}
 			delete(unused, tableOf[short]+"/"+method.Name)
@@ -270,7 +270,7 @@ func (r *strictRig) refused(t *testing.T, s sample, c access.Caller) (bool, stri
 	if name, value, ok := strings.Cut(s.headers, ": "); ok {
 		headers = append(headers, name, value)
 	}
-	status, _, body := askURL(t, s.method, r.base+s.path, s.body, headers...)
+	status, _, body := doURL(t, s.method, r.base+s.path, s.body, headers...)
 	if status >= 500 || status == 405 {
 		t.Errorf("%s %s: %d %s", s.method, s.path, status, body)
 	}
@@ -292,7 +292,7 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 	tried := map[string]bool{}
 	for _, s := range samples() {
 		tried[s.table+"/"+s.operation] = true
-		line := api.Rules()[s.table].Line(s.operation)
+		line := api.Rules()[s.table].Rule(s.operation)
 		for mode, letter := range letters {
 			may := strings.Contains(s.who, letter)
 			if may && line.Verdict(mode) == access.Denied {
@@ -333,7 +333,7 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 	}
 	for service, table := range api.Rules() {
 		for _, line := range table {
-			if name := service + "/" + line.Operation; line.Without == "" && service != "locator" && !tried[name] {
+			if name := service + "/" + line.Operation; line.NoTokenReason == "" && service != "locator" && !tried[name] {
 				t.Errorf("%s is not tried", name)
 			}
 		}
@@ -364,7 +364,7 @@ func TestRulesActivities(t *testing.T) {
 				t.Errorf("%s %s with %s: %s", s.operation, s.path, activity, answer)
 			}
 			c.UserRoles[0].ID, c.RoleIDs = "22", []string{"22"}
-			if status, _, body := askURL(t, s.method, r.base+s.path, s.body, "Authorization", "Bearer "+r.tokenOf(t, c), "NHSD-Session-URID", "11", "If-Match", `W/"1"`,
+			if status, _, body := doURL(t, s.method, r.base+s.path, s.body, "Authorization", "Bearer "+r.tokenOf(t, c), "NHSD-Session-URID", "11", "If-Match", `W/"1"`,
 				"Content-Type", map[bool]string{true: "application/json-patch+json", false: "application/fhir+json"}[s.method == "PATCH"]); status != 400 && !strings.HasPrefix(s.path, tracker) {
 				t.Errorf("%s %s in another's role: %d %s", s.operation, s.path, status, body)
 			}
@@ -419,7 +419,7 @@ func TestRulesLocator(t *testing.T) {
 				if right {
 					scopes = append(scopes, apiScopes[mode]+c.api)
 				}
-				ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+r.tokenOf(t, callerOf(mode, scopes...))), patience)
+				ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+r.tokenOf(t, callerOf(mode, scopes...))), hangTimeout)
 				err := c.call(ctx)
 				cancel()
 				code := status.Code(err)
@@ -455,7 +455,7 @@ func TestRulesWithoutRole(t *testing.T) {
 				kind = "application/cloudevents+json"
 			}
 			tried++
-			status, _, body := askURL(t, s.method, r.base+s.path, s.body, "Authorization", "Bearer "+r.tokenOf(t, c), "NHSD-Session-URID", role, "If-Match", `W/"1"`,
+			status, _, body := doURL(t, s.method, r.base+s.path, s.body, "Authorization", "Bearer "+r.tokenOf(t, c), "NHSD-Session-URID", role, "If-Match", `W/"1"`,
 				"NHSD-End-User-Organisation-ODS", "A83008", "X-Correlation-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068", "Content-Type", kind)
 			if status != 401 && status != 403 && (status != 400 || !strings.Contains(body, "NHSD-Session-URID")) {
 				t.Errorf("%s %s in role %q: %d %s", s.operation, s.path, role, status, body)

@@ -18,9 +18,9 @@ func TestMergedTwice(t *testing.T) {
 	r := newRig(t, edge.Limits{})
 	const first, second, last = "9990000042", "9990000026", "9990000034"
 	merged := func(number, family, by string) string {
-		return strings.TrimSuffix(hiding(number, "U", family), "}") + `,"pds":{"supersededBy":"` + by + `"}}`
+		return strings.TrimSuffix(patientWithLocation(number, "U", family), "}") + `,"pds":{"supersededBy":"` + by + `"}}`
 	}
-	r.put(t, merged(first, "Zettler", second), merged(second, "Quincey", last), hiding(last, "U", "Quincey"))
+	r.put(t, merged(first, "Zettler", second), merged(second, "Quincey", last), patientWithLocation(last, "U", "Quincey"))
 	base := r.serve(t).URL
 	for _, family := range []string{"Zettler", "Quincey"} {
 		_, _, found := ask(t, base, http.MethodGet, "/Patient?birthdate=1984-03-02&family="+family, "", "Authorization", "Bearer application-restricted")
@@ -31,11 +31,11 @@ func TestMergedTwice(t *testing.T) {
 }
 
 // A search audits the patients that it returns, and none if there are too many matches.
-func TestWhoIsFoundIsWrittenDown(t *testing.T) {
+func TestSearchResultsAreAudited(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
-	r.put(t, hiding("9990000042", "U", "Quincey"), hiding("9990000034", "U", "Quincey"), hiding("9990000026", "U", "Zettler"))
+	r.put(t, patientWithLocation("9990000042", "U", "Quincey"), patientWithLocation("9990000034", "U", "Quincey"), patientWithLocation("9990000026", "U", "Zettler"))
 	base := r.serve(t).URL
 	for family, want := range map[string]struct{ says, people string }{"Quincey": {"TOO_MANY_MATCHES", ""}, "Zettler": {`"total":1`, "9990000026"}} {
 		_, _, found := ask(t, base, http.MethodGet, "/Patient?birthdate=1984-03-02&family="+family, "", "Authorization", "Bearer application-restricted")

@@ -12,7 +12,7 @@ import (
 func TestServerLines(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
-	log := slog.NewLogLogger(edge.ServerLines{Handler: slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})}, slog.LevelWarn)
+	log := slog.NewLogLogger(edge.ServerLogHandler{Handler: slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})}, slog.LevelWarn)
 	for line, level := range map[string]string{
 		"http: TLS handshake error from 192.0.2.1:1: EOF":                           "DEBUG",
 		"http2: server: error reading preface from client 192.0.2.1:1: EOF":         "DEBUG",

@@ -39,7 +39,7 @@ func TestSMARTSignIn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, _, configuration := askURL(t, "GET", r.base+bulkBase+"/.well-known/smart-configuration", "")
+	_, _, configuration := doURL(t, "GET", r.base+bulkBase+"/.well-known/smart-configuration", "")
 	endpoint := gjson.Get(configuration, "token_endpoint").Str
 	if endpoint != r.base+bulkBase+"/auth/token" || !strings.Contains(configuration, `"system/Patient.rs"`) {
 		t.Fatalf("configuration: %s", configuration)
@@ -60,7 +60,7 @@ func TestSMARTSignIn(t *testing.T) {
 	}
 	post := func(form url.Values, wantStatus int, wantText string) string {
 		t.Helper()
-		status, _, body := askURL(t, "POST", endpoint, form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+		status, _, body := doURL(t, "POST", endpoint, form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 		if status != wantStatus || !strings.Contains(body, wantText) {
 			t.Errorf("token request: %d %s, want %d and %s", status, body, wantStatus, wantText)
 		}
@@ -89,7 +89,7 @@ func TestSMARTSignIn(t *testing.T) {
 		{token, "GET", "/personal-demographics/FHIR/R4/Patient/9000000009", 401},
 		{token, "GET", "/oauth2/userinfo", 401},
 	} {
-		if status, _, body := askURL(t, c.method, r.base+c.path, "", "Authorization", "Bearer "+c.token, "X-Request-ID", auditedID); status != c.want {
+		if status, _, body := doURL(t, c.method, r.base+c.path, "", "Authorization", "Bearer "+c.token, "X-Request-ID", auditedID); status != c.want {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.path, status, body, c.want)
 		}
 	}

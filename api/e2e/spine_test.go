@@ -55,7 +55,7 @@ type spine struct {
 func newSpine(t testing.TB) *spine {
 	t.Helper()
 	services := api.NewNode()
-	node, err := cluster.Start(t.Context(), services.Complete(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3}))
+	node, err := cluster.Start(t.Context(), services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,10 +109,10 @@ func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
 	return done && !s.backfilling.Load(), err
 }
 
-func (s *spine) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (decided backend.Decided, err error) {
+func (s *spine) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (decided backend.Commit, err error) {
 	decide := func(ctx context.Context) (err error) {
 		var m record.Mutation
-		decided, err = s.Node.Decide(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
+		decided, err = s.Node.Update(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
 			m, err = rule(r)
 			return m, err
 		})
@@ -134,8 +134,8 @@ func (s *spine) Decide(ctx context.Context, subject record.Subject, request reco
 	return decided, err
 }
 
-// told counts the events of a type about a person.
-func (s *spine) told(kind, number string) (n int) {
+// countEvents counts the events of a type about a person.
+func (s *spine) countEvents(kind, number string) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.events {
@@ -226,7 +226,7 @@ func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...strin
 func (s *spine) load(lines ...string) {
 	s.t.Helper()
 	update := func(at record.Subject, fn txn.Func) error {
-		_, err := s.Decide(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, fn))
+		_, err := s.Update(s.t.Context(), at, record.RequestID{}, s.edge.Rule(at, fn))
 		return err
 	}
 	for _, line := range lines {
@@ -299,6 +299,6 @@ func (s *spine) env() (env *service.Env) {
 
 // backfills returns the services' backfills with the given names.
 func backfills(names ...string) []cluster.Backfill {
-	all := api.NewNode().Complete(cluster.Config{}).Backfills
+	all := api.NewNode().Configure(cluster.Config{}).Backfills
 	return slices.DeleteFunc(all, func(b cluster.Backfill) bool { return !slices.Contains(names, b.Name) })
 }

@@ -26,8 +26,8 @@ import (
 // Limits on the depth of Vertebra's own stack frames, including generated code, when a PATCH starts its transaction
 // function and when a GET reads its record. Shallow stacks keep a request easy to follow.
 const (
-	mostToRule   = 12
-	mostToRecord = 10
+	maxFramesToTransaction = 12
+	maxFramesToRead        = 10
 )
 
 // TestCallsAreShallow samples the stacks of a serving node until one contains the target function.
@@ -42,14 +42,14 @@ func TestCallsAreShallow(t *testing.T) {
 	}
 	defer node.Close()
 	over := edge.NodeCluster{Node: node}
-	seed, err := demographics.ParseSeed(put(merging["a"], "Smith").GetPutPerson().GetJson())
+	seed, err := demographics.ParseSeed(put(numberByLetter["a"], "Smith").GetPutPerson().GetJson())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := over.Decide(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
+	if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 		t.Fatal(err)
 	}
-	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: personas{}}, Random: &counter{}, Audit: &writtenDown{},
+	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: personas{}}, Random: &counter{}, Audit: &fakeAuditLog{},
 		Numbers: func() (fhir.Number, error) { return "", io.EOF }})
 	if err != nil {
 		t.Fatal(err)
@@ -62,11 +62,11 @@ func TestCallsAreShallow(t *testing.T) {
 		method, reaches string
 		most            int
 	}{
-		{http.MethodPatch, "vertebra/api/services/demographics.PatchRequest.Rule", mostToRule},
-		{http.MethodGet, "vertebra/storage.(*View).Get", mostToRecord},
+		{http.MethodPatch, "vertebra/api/services/demographics.PatchRequest.Rule", maxFramesToTransaction},
+		{http.MethodGet, "vertebra/storage.(*View).Get", maxFramesToRead},
 	} {
 		frames := stackOf(t, c.reaches, func() {
-			r := httptest.NewRequest(c.method, "/personal-demographics/FHIR/R4/Patient/"+merging["a"], strings.NewReader(`{"patches":[]}`))
+			r := httptest.NewRequest(c.method, "/personal-demographics/FHIR/R4/Patient/"+numberByLetter["a"], strings.NewReader(`{"patches":[]}`))
 			r.Header = http.Header{"X-Request-Id": {"60E0B220-8136-4CA5-AE46-1D97EF59D068"}, "Content-Type": {"application/json-patch+json"}, "If-Match": {`W/"1"`}}
 			handler.ServeHTTP(httptest.NewRecorder(), r)
 		})

@@ -83,7 +83,7 @@ func TestSubmissions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s.begin(t)
 			for _, id := range []string{"X26HC038", "CLINIC", "WARD"} {
-				_, err := s.Decide(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+				_, err := s.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 					return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id == "X26HC038"})
 				}))
 				if err != nil {

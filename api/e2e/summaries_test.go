@@ -96,16 +96,16 @@ func TestSummaryUploadedOnce(t *testing.T) {
 }
 
 // A patient's dissent also hides a summary stored under a superseded number.
-func TestSummaryOfWhoWasMerged(t *testing.T) {
+func TestSummaryDissentAfterMerge(t *testing.T) {
 	t.Parallel()
 	const old, between, retained = "9990000042", "9990000026", "9990000034"
 	r, ask := summaryRig(t)
-	r.put(t, hiding(old, "U", "Quincey"), hiding(retained, "U", "Quincey"))
+	r.put(t, patientWithLocation(old, "U", "Quincey"), patientWithLocation(retained, "U", "Quincey"))
 	if status, _, body := ask("POST", "/Bundle", summaryOf(old, summaryID)); status != 201 {
 		t.Fatal(status, body)
 	}
 	merged := func(number, by string) {
-		r.put(t, strings.TrimSuffix(hiding(number, "U", "Quincey"), "}")+`,"pds":{"supersededBy":"`+by+`"}}`)
+		r.put(t, strings.TrimSuffix(patientWithLocation(number, "U", "Quincey"), "}")+`,"pds":{"supersededBy":"`+by+`"}}`)
 	}
 	merged(old, between)
 	merged(between, retained)
@@ -152,13 +152,13 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 			r, ask := summaryRig(t)
 			client := vertebrav1.NewLocatorClient(r.dial(t))
 			for _, letter := range "abc" {
-				r.loadOne(t, merging[string(letter)], "")
+				r.loadOne(t, numberByLetter[string(letter)], "")
 			}
 			for step := range strings.FieldsSeq(c.steps) {
 				r.cluster.Time = r.cluster.Time.Add(time.Minute)
-				number, rest := merging[step[:1]], step[2:]
+				number, rest := numberByLetter[step[:1]], step[2:]
 				if step[1] == '>' {
-					r.loadOne(t, number, merging[rest])
+					r.loadOne(t, number, numberByLetter[rest])
 					continue
 				}
 				body := summaryOf(number, ids[step[1]-'0'])
@@ -172,7 +172,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 				}
 			}
 			for _, letter := range c.asked {
-				number := merging[string(letter)]
+				number := numberByLetter[string(letter)]
 				_, _, found := ask("GET", "/DocumentReference?patient=https://fhir.nhs.uk/Id/nhs-number|"+number, "")
 				if id := gjson.Get(found, "entry.0.resource.masterIdentifier.value").String(); id != ids[c.shown] {
 					t.Errorf("%c: found %s", letter, found)
@@ -181,7 +181,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 				if err != nil || gjson.GetBytes(held.GetHeld().GetRecords()[0].GetJson(), "identifier.value").String() != ids[c.shown] {
 					t.Errorf("%c: held %v, %v", letter, held, err)
 				}
-				if last := merging[c.asked[len(c.asked)-1:]]; held.GetHeld().GetNhsNumber() != last {
+				if last := numberByLetter[c.asked[len(c.asked)-1:]]; held.GetHeld().GetNhsNumber() != last {
 					t.Errorf("%c: held under %s", letter, held.GetHeld().GetNhsNumber())
 				}
 				for i, id := range ids[1:] { // as in the search result's URL, which has the requested number

@@ -129,7 +129,7 @@ func pseudonymiseOver(t *testing.T, address, token string, shown []tls.Certifica
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+token), patience)
+	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+token), hangTimeout)
 	defer cancel()
 	_, err = vertebrav1.NewDeidentifyClient(conn).Pseudonymise(ctx, &vertebrav1.PseudonymiseRequest{
 		Body: &httpbody.HttpBody{ContentType: "application/json", Data: []byte(pseudonymiseBody)}})

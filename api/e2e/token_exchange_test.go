@@ -121,7 +121,7 @@ func (r *strictRig) exchange(t *testing.T, more map[string]string) (int, string)
 	for name, value := range more {
 		form.Set(name, value)
 	}
-	status, _, body := askURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	status, _, body := doURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 	return status, body
 }
 
@@ -162,7 +162,7 @@ func newExchangeRig(t *testing.T, kind access.Provider) (*strictRig, *provider) 
 
 func (r *strictRig) read(t *testing.T, token, number string, headers ...string) (int, string) {
 	t.Helper()
-	status, _, body := askURL(t, "GET", r.base+"/personal-demographics/FHIR/R4/Patient/"+number, "", append([]string{"Authorization", "Bearer " + token,
+	status, _, body := doURL(t, "GET", r.base+"/personal-demographics/FHIR/R4/Patient/"+number, "", append([]string{"Authorization", "Bearer " + token,
 		"X-Request-ID", "00000000-0000-4000-8000-000000000001"}, headers...)...)
 	return status, body
 }
@@ -182,7 +182,7 @@ func TestExchange(t *testing.T) {
 	if status, body := r.read(t, token, "9990000018"); status != 404 {
 		t.Error("a worker reads:", status, body)
 	}
-	status, _, info := askURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+token)
+	status, _, info := doURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+token)
 	if status != 200 || gjson.Get(info, "nhsid_useruid").String() != "555254239107" || gjson.Get(info, "nhsid_nrbac_roles.0.role_code").String() != "S8000:G8000:R8000" {
 		t.Error(status, info)
 	}
@@ -203,7 +203,7 @@ func TestExchange(t *testing.T) {
 			t.Error(status, body)
 		}
 	}
-	if status, _, body := askURL(t, "GET", r.base+"/oauth2/userinfo", ""); status != 401 || !strings.Contains(body, `"system":"https://fhir.nhs.uk/CodeSystem/Spine-ErrorOrWarningCode","version":"1","code":"ACCESS_DENIED"`) {
+	if status, _, body := doURL(t, "GET", r.base+"/oauth2/userinfo", ""); status != 401 || !strings.Contains(body, `"system":"https://fhir.nhs.uk/CodeSystem/Spine-ErrorOrWarningCode","version":"1","code":"ACCESS_DENIED"`) {
 		t.Error(status, body)
 	}
 	if status, body := r.operate(t, "DELETE", "/admin/v1/issuers?issuer="+url.QueryEscape(p.issuer), nil); status != 200 {

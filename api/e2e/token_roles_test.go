@@ -56,7 +56,7 @@ func (r rolesRig) refreshed(t *testing.T, refresh string) (next, roles, token st
 		t.Fatal(status, body)
 	}
 	token = gjson.Get(body, "access_token").String()
-	status, _, info := askURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+token)
+	status, _, info := doURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+token)
 	if status != 200 {
 		t.Fatal(status, info)
 	}
@@ -147,20 +147,20 @@ func TestStatedRolesOutliveSessions(t *testing.T) {
 	}
 }
 
-// upgrading is a cluster that includes a node of an earlier release.
-type upgrading struct {
+// mixedVersionCluster is a cluster that includes a node of an earlier release.
+type mixedVersionCluster struct {
 	*apitest.Cluster
 	version int
 }
 
-func (u *upgrading) Writes(version int) bool { return version <= u.version }
+func (u *mixedVersionCluster) Writes(version int) bool { return version <= u.version }
 
 // No token without roles is issued during an upgrade, because an older node would mistake it for a gateway's caller.
 func TestStatedRolesBeginWithTheCluster(t *testing.T) {
 	t.Parallel()
-	var u *upgrading
+	var u *mixedVersionCluster
 	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster {
-		u = &upgrading{c, cluster.VersionStatedRoles - 1}
+		u = &mixedVersionCluster{c, cluster.VersionStatedRoles - 1}
 		return u
 	})
 	_, refresh := r.signIn(t, "app-1", "1", 0, "11")

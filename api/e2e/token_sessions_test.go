@@ -92,9 +92,9 @@ func TestSessionsOfAPatientEnd(t *testing.T) {
 }
 
 // Ending a user's sessions is audited with the user's ID, even in a mixed-version cluster.
-func TestEndOfSessionsIsWrittenDown(t *testing.T) {
+func TestSessionRevocationIsAudited(t *testing.T) {
 	t.Parallel()
-	written := &writtenDown{}
+	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	for _, user := range []string{"555254239107", "9000000009"} {
 		w := httptest.NewRecorder()
@@ -153,7 +153,7 @@ func TestRefreshedRoles(t *testing.T) {
 		}
 		answer = c.answer
 		status, renewed := refresh()
-		_, _, info := askURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+gjson.Get(renewed, "access_token").String())
+		_, _, info := doURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+gjson.Get(renewed, "access_token").String())
 		if role := gjson.Get(info, "nhsid_nrbac_roles.0.person_roleid").String(); status != c.status || role != c.role {
 			t.Errorf("%s: %d, role %q: %s", c.name, status, role, renewed)
 		}

@@ -119,7 +119,7 @@ func (r *strictRig) ask(t *testing.T, assertion string) (int, http.Header, strin
 	t.Helper()
 	form := url.Values{"grant_type": {"client_credentials"}, "client_assertion": {assertion},
 		"client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"}}
-	return askURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	return doURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 }
 
 // token obtains an access token for an application.
@@ -134,13 +134,13 @@ func (r *strictRig) token(t *testing.T, apiKey string) string {
 
 func (r *strictRig) pseudonymise(t *testing.T, token string) (int, string) {
 	t.Helper()
-	status, _, body := askURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["9990000018"]}`,
+	status, _, body := doURL(t, "POST", r.base+"/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["9990000018"]}`,
 		"Content-Type", "application/json", "Authorization", "Bearer "+token)
 	return status, body
 }
 
 // A token is valid for ten minutes, for the application's registered scopes. An assertion works only once.
-func TestTokenGivenOutAndUsed(t *testing.T) {
+func TestTokenIssueAndUse(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
 	status, header, body := r.ask(t, r.assertion(t, "app-1", "once"))
@@ -201,20 +201,20 @@ func TestTokenLimits(t *testing.T) {
 	}
 }
 
-// losing runs every transaction twice, as if the first outcome had been lost with the leader.
-type losing struct{ *apitest.Cluster }
+// retryingCluster runs every transaction twice, as if the first outcome had been lost with the leader.
+type retryingCluster struct{ *apitest.Cluster }
 
-func (l losing) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (edge.Decided, error) {
-	if _, err := l.Cluster.Decide(ctx, subject, request, rule); err != nil {
-		return edge.Decided{}, err
+func (l retryingCluster) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (edge.Commit, error) {
+	if _, err := l.Cluster.Update(ctx, subject, request, rule); err != nil {
+		return edge.Commit{}, err
 	}
-	return l.Cluster.Decide(ctx, subject, request, rule)
+	return l.Cluster.Update(ctx, subject, request, rule)
 }
 
 // An internal retry does not count as reuse of an assertion, but a second request does.
 func TestTokenOutcomeLost(t *testing.T) {
 	t.Parallel()
-	r := newStrictRigBehind(t, func(c *apitest.Cluster) edge.Cluster { return losing{c} })
+	r := newStrictRigBehind(t, func(c *apitest.Cluster) edge.Cluster { return retryingCluster{c} })
 	for _, want := range []int{200, 400} {
 		if status, _, body := r.ask(t, r.assertion(t, "app-1", "once")); status != want {
 			t.Error(status, body)
@@ -253,7 +253,7 @@ func TestTokenRequestForms(t *testing.T) {
 		{"GET", form, "", 405}, {"PUT", form, "", 405}, {"POST", "application/json", "{}", 415}, {"POST", "", "", 415},
 		{"POST", form, "", 400}, {"POST", form, "grant_type=%zz", 400}, {"POST", form, "a=" + strings.Repeat("x", 40<<10), 413},
 	} {
-		status, header, body := askURL(t, c.method, r.base+"/oauth2/token", c.body, "Content-Type", c.contentType)
+		status, header, body := doURL(t, c.method, r.base+"/oauth2/token", c.body, "Content-Type", c.contentType)
 		if status != c.status || gjson.Get(body, "error").String() == "" || header.Get("Content-Type") != "application/json" || (status == 405) != (header.Get("Allow") == "POST") {
 			t.Errorf("%s %s: %d %v %s", c.method, c.contentType, status, header, body)
 		}
@@ -290,7 +290,7 @@ func TestNothingWithoutAToken(t *testing.T) {
 					"NHSD-Connection-Metadata", `{"nrl.pointer-types":[],"nrl.ods-code":"A83008","nrl.app-id":"a","nrl.permissions":["allow-all-pointer-types"]}`},
 			} {
 				asked++
-				status, _, body := askURL(t, strings.ToUpper(method), r.base+target, "{}", append([]string{"Content-Type", "application/fhir+json"}, headers...)...)
+				status, _, body := doURL(t, strings.ToUpper(method), r.base+target, "{}", append([]string{"Content-Type", "application/fhir+json"}, headers...)...)
 				if status < 400 || status >= 500 || strings.Contains(body, "9000000009") {
 					t.Errorf("%s %s %v: %d %s", method, path, headers, status, body)
 				}

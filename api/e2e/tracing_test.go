@@ -34,8 +34,8 @@ func traced(t *testing.T) (*rig, *tracetest.SpanRecorder) {
 	return r, recorder
 }
 
-// told formats a span for comparison.
-func told(s sdktrace.ReadOnlySpan) string {
+// formatSpan formats a span for comparison.
+func formatSpan(s sdktrace.ReadOnlySpan) string {
 	text := fmt.Sprintf("%s %s %s", s.SpanKind(), s.Name(), s.Status().Code)
 	for _, a := range s.Attributes() {
 		text += fmt.Sprintf(" %s=%s", a.Key, a.Value.String())
@@ -75,7 +75,7 @@ func TestSpans(t *testing.T) {
 			t.Fatalf("%s %s: %d spans", c.method, c.path, len(spans))
 		}
 		span := spans[0]
-		if got := told(span); !strings.HasPrefix(got, c.want) || strings.Contains(c.want, "message_id") != strings.Contains(got, "message_id") {
+		if got := formatSpan(span); !strings.HasPrefix(got, c.want) || strings.Contains(c.want, "message_id") != strings.Contains(got, "message_id") {
 			t.Errorf("%s\nwant %s", got, c.want)
 		}
 		if all := fmt.Sprintf("%+v", tracetest.SpanStubFromReadOnlySpan(span)); strings.Contains(all, "9000000") || strings.Contains(all, "Smith") || strings.Contains(all, "Newcomer") {

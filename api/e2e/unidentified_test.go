@@ -131,10 +131,10 @@ func TestUnidentifiedBooking(t *testing.T) {
 // client retries or the background task runs first, the record ends up with exactly one patient, exactly once.
 func TestIdentificationSurvivesACrash(t *testing.T) {
 	t.Parallel()
-	services := map[string]func(*barsRig) (identify func(number string, headers ...string) personaAnswer, count func(number string) string){
-		"referral": func(r *barsRig) (func(string, ...string) personaAnswer, func(string) string) {
+	services := map[string]func(*barsRig) (identify func(number string, headers ...string) personaResponse, count func(number string) string){
+		"referral": func(r *barsRig) (func(string, ...string) personaResponse, func(string) string) {
 			id := r.send(unidentifiedMessage()).is(200).get(msgFocus + "id")
-			identify := func(number string, headers ...string) personaAnswer {
+			identify := func(number string, headers ...string) personaResponse {
 				return r.send(referralMessage(number, updating(id, "active", "id", strconv.Quote(id))...), headers...)
 			}
 			return identify, func(number string) string {
@@ -143,10 +143,10 @@ func TestIdentificationSurvivesACrash(t *testing.T) {
 				return total
 			}
 		},
-		"vaccination": func(r *barsRig) (func(string, ...string) personaAnswer, func(string) string) {
+		"vaccination": func(r *barsRig) (func(string, ...string) personaResponse, func(string) string) {
 			r.tokens[access.TokenID("app:imms")], _ = access.PersonaCaller("app:imms")
 			at := r.call("app:imms", "POST", imms, unidentifiedDose(r, "a")).is(201).get(":Location")
-			identify := func(number string, headers ...string) personaAnswer {
+			identify := func(number string, headers ...string) personaResponse {
 				return r.call("app:imms", "PUT", at, dose(r, number, "a", "id", strconv.Quote(path.Base(at))), append(headers, "E-Tag", "1")...)
 			}
 			return identify, func(number string) string {
@@ -192,8 +192,8 @@ func unidentifiedDose(t testing.TB, value string, edits ...string) string {
 func TestUnidentifiedVaccination(t *testing.T) {
 	t.Parallel()
 	r := newImmsRig(t)
-	r.put(t, hiding(self, "R", "Quincey"))
-	call := func(method, at, body string, headers ...string) personaAnswer {
+	r.put(t, patientWithLocation(self, "R", "Quincey"))
+	call := func(method, at, body string, headers ...string) personaResponse {
 		return r.call("app:imms", method, at, body, headers...)
 	}
 	earlier := call("POST", imms, dose(t, self, "a")).is(201).get(":Location")
@@ -240,7 +240,7 @@ func TestUnidentifiedVaccination(t *testing.T) {
 
 func TestUnidentifiedRecordsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &upgrading{c, cluster.VersionUnidentified - 1} }, "app:imms")
+	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, cluster.VersionUnidentified - 1} }, "app:imms")
 	r.call("app:imms", "POST", imms, unidentifiedDose(t, "a")).is(503)
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(201)
 }

@@ -35,8 +35,8 @@ func (i *Issue) Error() string {
 	return i.Type
 }
 
-// Answer is a service's response to a client.
-type Answer struct {
+// Response is a service's response to a client.
+type Response struct {
 	// Status is the HTTP status.
 	Status int
 	// Version is sent as ETag W/"n" when it is not 0.

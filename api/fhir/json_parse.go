@@ -56,7 +56,7 @@ func ParseCompactJSON(body []byte) (v *Value, compact bool, _ error) {
 	var items [8]*Value
 	p := parser{body: body, text: string(body), members: members[:0], items: items[:0]}
 	v = p.newValue()
-	err := p.into(v, 0)
+	err := p.parseValue(v, 0)
 	if err == nil {
 		p.space()
 		if p.at < len(body) {
@@ -92,19 +92,19 @@ const valueBytes = 20
 
 func (p *parser) newValue() *Value {
 	if len(p.spare) == 0 {
-		p.spare = make([]Value, p.expected())
+		p.spare = make([]Value, p.slabSize())
 	}
 	v := &p.spare[0]
 	p.spare = p.spare[1:]
 	return v
 }
 
-// expected returns the size of the next slab, estimated from the remaining input.
-func (p *parser) expected() int { return min(max((len(p.body)-p.at)/valueBytes, 4), 64) }
+// slabSize returns the size of the next slab, estimated from the remaining input.
+func (p *parser) slabSize() int { return min(max((len(p.body)-p.at)/valueBytes, 4), 64) }
 
-// kept copies parts into the slab room, or into a new slab if they do not fit. It returns the copy and the rest of the
+// copyToSlab copies parts into the slab room, or into a new slab if they do not fit. It returns the copy and the rest of the
 // slab.
-func kept[T any](room, parts []T, expected int) (copied, rest []T) {
+func copyToSlab[T any](room, parts []T, expected int) (copied, rest []T) {
 	n := len(parts)
 	if len(room) < n {
 		room = make([]T, max(n, expected))
@@ -119,7 +119,7 @@ func (p *parser) fail(reason string) *SyntaxError {
 	return &SyntaxError{Offset: p.at, Reason: reason}
 }
 
-func under(step string, e *SyntaxError) *SyntaxError {
+func prependPath(step string, e *SyntaxError) *SyntaxError {
 	if e.Path != "" {
 		step += "/" + e.Path
 	}
@@ -147,7 +147,7 @@ func (p *parser) next() byte {
 	return p.body[p.at]
 }
 
-func (p *parser) into(v *Value, depth int) *SyntaxError {
+func (p *parser) parseValue(v *Value, depth int) *SyntaxError {
 	c := p.next()
 	p.values++
 	switch {
@@ -204,22 +204,22 @@ func (p *parser) object(v *Value, depth int) *SyntaxError {
 			return e
 		}
 		if slices.ContainsFunc(p.members[from:], func(m Property) bool { return m.Name == name }) {
-			return under(name, p.fail("duplicate member"))
+			return prependPath(name, p.fail("duplicate member"))
 		}
 		if len(p.members)-from == MaxMembers {
 			return p.fail("too many members")
 		}
 		if p.next() != ':' {
-			return under(name, p.fail("expected ':'"))
+			return prependPath(name, p.fail("expected ':'"))
 		}
 		p.at++
 		child := p.newValue()
-		if e := p.into(child, depth+1); e != nil {
-			return under(name, e)
+		if e := p.parseValue(child, depth+1); e != nil {
+			return prependPath(name, e)
 		}
 		p.members = append(p.members, Property{Name: name, Value: child})
 		if done, e := p.more('}'); done || e != nil {
-			v.Properties, p.properties = kept(p.properties, p.members[from:], p.expected())
+			v.Properties, p.properties = copyToSlab(p.properties, p.members[from:], p.slabSize())
 			p.members = p.members[:from]
 			return e
 		}
@@ -236,12 +236,12 @@ func (p *parser) array(v *Value, depth int) *SyntaxError {
 	from := len(p.items)
 	for {
 		child := p.newValue()
-		if e := p.into(child, depth+1); e != nil {
-			return under(strconv.Itoa(len(p.items)-from), e)
+		if e := p.parseValue(child, depth+1); e != nil {
+			return prependPath(strconv.Itoa(len(p.items)-from), e)
 		}
 		p.items = append(p.items, child)
 		if done, e := p.more(']'); done || e != nil {
-			v.Items, p.elements = kept(p.elements, p.items[from:], p.expected()/4)
+			v.Items, p.elements = copyToSlab(p.elements, p.items[from:], p.slabSize()/4)
 			p.items = p.items[:from]
 			return e
 		}

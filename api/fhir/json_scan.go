@@ -97,7 +97,7 @@ func skipValue(raw []byte, at int) int {
 			continue
 		default:
 			at++
-			if depth == 0 && at < len(raw) && !ends(raw[at]) {
+			if depth == 0 && at < len(raw) && !isDelimiter(raw[at]) {
 				continue
 			}
 		}
@@ -108,7 +108,7 @@ func skipValue(raw []byte, at int) int {
 	return at
 }
 
-func ends(c byte) bool {
+func isDelimiter(c byte) bool {
 	switch c {
 	case ',', ':', '}', ']', ' ', '\n', '\t', '\r':
 		return true
@@ -135,9 +135,9 @@ func skipString(raw []byte, start int) int {
 	return len(raw)
 }
 
-// MemberText returns the undecoded text of a string field of the object in raw, or "" if there is none. It is meant for
+// StringField returns the undecoded text of a string field of the object in raw, or "" if there is none. It is meant for
 // codes and URLs, which contain no escapes.
-func MemberText(raw []byte, name string) string {
+func StringField(raw []byte, name string) string {
 	text := ""
 	// Treat a malformed object as lacking the field.
 	_ = eachMember(raw, func(have []byte, _, value, end int) error {

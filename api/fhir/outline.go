@@ -103,9 +103,9 @@ func Splice(dst, body, outline []byte, shown Classes) (spliced []byte, ok bool) 
 	return append(s.out, '}'), true
 }
 
-// MemberOf returns the raw value of a top-level field. It returns nil if the field is absent or outline does not fit
+// RawField returns the raw value of a top-level field. It returns nil if the field is absent or outline does not fit
 // body.
-func MemberOf(body, outline []byte, name string) []byte {
+func RawField(body, outline []byte, name string) []byte {
 	for r := (outlineReader{rest: outline}); len(r.rest) > 0; {
 		if member := r.member(body); string(nameOf(member)) == name {
 			return valueOf(member)
@@ -114,9 +114,9 @@ func MemberOf(body, outline []byte, name string) []byte {
 	return nil
 }
 
-// SameBut reports whether two versions of a resource have the same top-level fields in the same order, and alike
+// EqualFieldsFunc reports whether two versions of a resource have the same top-level fields in the same order, and alike
 // returns true for each field whose bytes differ.
-func SameBut(before, beforeOutline, after, afterOutline []byte, alike func(name, before, after []byte) bool) bool {
+func EqualFieldsFunc(before, beforeOutline, after, afterOutline []byte, alike func(name, before, after []byte) bool) bool {
 	b, a := outlineReader{rest: beforeOutline}, outlineReader{rest: afterOutline}
 	for len(b.rest) > 0 && len(a.rest) > 0 {
 		was, is := b.member(before), a.member(after)

@@ -16,7 +16,7 @@ func classify(name, item []byte) (fhir.Class, bool) {
 	case member == "list" && item == nil:
 		return 0, true
 	case member == "list":
-		use := fhir.MemberText(item, "use")
+		use := fhir.StringField(item, "use")
 		if use == "" || use[0] < 'a' || use[0] > 'f' {
 			return 3, false
 		}
@@ -68,7 +68,7 @@ func TestSpliceOfEmptyAndScalarLists(t *testing.T) {
 	}
 }
 
-func TestAppendOutlineRefusesWhatIsNoObject(t *testing.T) {
+func TestAppendOutlineRejectsNonObjects(t *testing.T) {
 	for _, body := range []string{``, `[]`, `{`, `{"a"`, `{"a":`, `{"list":[`, `{"list":[1`, `{,}`, `{]`, `{"list":[}]}`} {
 		if _, err := fhir.AppendOutline(nil, []byte(body), classify); err == nil {
 			t.Errorf("%q got an outline", body)
@@ -110,7 +110,7 @@ func TestSpliceIsFiltering(t *testing.T) {
 }
 
 // The callback sees exactly the fields that differ, and resources with different sets of fields are unequal.
-func TestSameBut(t *testing.T) {
+func TestEqualFieldsFunc(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before, after := resource(t), fhir.NewObject()
 		for _, p := range before.Properties {
@@ -130,7 +130,7 @@ func TestSameBut(t *testing.T) {
 			}
 		}
 		var asked []string
-		got := fhir.SameBut(before.JSON(), outline(t, string(before.JSON())), after.JSON(), outline(t, string(after.JSON())), func(name, was, is []byte) bool {
+		got := fhir.EqualFieldsFunc(before.JSON(), outline(t, string(before.JSON())), after.JSON(), outline(t, string(after.JSON())), func(name, was, is []byte) bool {
 			asked = append(asked, string(name)+string(was)+string(is))
 			return true
 		})
@@ -138,7 +138,7 @@ func TestSameBut(t *testing.T) {
 			t.Fatalf("%s\n%s\nsame %v, want %v; asked about %q, want %q", before.JSON(), after.JSON(), got, same, asked, differ)
 		}
 		for _, p := range after.Properties {
-			if value := fhir.MemberOf(after.JSON(), outline(t, string(after.JSON())), p.Name); string(value) != string(p.Value.JSON()) {
+			if value := fhir.RawField(after.JSON(), outline(t, string(after.JSON())), p.Name); string(value) != string(p.Value.JSON()) {
 				t.Fatalf("member %s is %s in %s", p.Name, value, after.JSON())
 			}
 		}
@@ -177,12 +177,12 @@ func TestSpliceSurvivesAnyOutline(t *testing.T) {
 		if !ok && string(dst) != "x" {
 			t.Fatalf("refused, and left %q", dst)
 		}
-		fhir.MemberOf(body, outline, "use")
-		fhir.SameBut(body, outline, body, outline, func(_, _, _ []byte) bool { return true })
+		fhir.RawField(body, outline, "use")
+		fhir.EqualFieldsFunc(body, outline, body, outline, func(_, _, _ []byte) bool { return true })
 	})
 }
 
-func TestMemberText(t *testing.T) {
+func TestStringField(t *testing.T) {
 	for body, want := range map[string]string{
 		`{"a":{"use":"no"},"use":"yes"}`: "yes",
 		`{"use":1}`:                      "",
@@ -190,7 +190,7 @@ func TestMemberText(t *testing.T) {
 		`["use"]`:                        "",
 		`{"use":"`:                       "",
 	} {
-		if got := fhir.MemberText([]byte(body), "use"); got != want {
+		if got := fhir.StringField([]byte(body), "use"); got != want {
 			t.Errorf("%s: %q, want %q", body, got, want)
 		}
 	}

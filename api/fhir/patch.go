@@ -154,8 +154,8 @@ func (o *PatchOperation) test(have *Value) error {
 	if have == nil {
 		return patchError("member '", o.Path[len(o.Path)-1], "' not found")
 	}
-	return patchError(Python(have), " (", pythonType(have), ") is not equal to tested value ",
-		Python(o.Value), " (", pythonType(o.Value), ")")
+	return patchError(PythonRepr(have), " (", pythonType(have), ") is not equal to tested value ",
+		PythonRepr(o.Value), " (", pythonType(o.Value), ")")
 }
 
 func resolve(root *Value, path Pointer) (*Value, error) {

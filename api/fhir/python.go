@@ -5,9 +5,9 @@ import "strings"
 // maxPythonBytes limits the output of Python, which is used in error texts.
 const maxPythonBytes = 1024
 
-// Python formats v like Python's repr, as the national services do in their error texts. It truncates the result to
+// PythonRepr formats v like PythonRepr's repr, as the national services do in their error texts. It truncates the result to
 // about 1 KiB.
-func Python(v *Value) string {
+func PythonRepr(v *Value) string {
 	var b strings.Builder
 	writePython(&b, v)
 	if b.Len() > maxPythonBytes {

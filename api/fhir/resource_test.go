@@ -115,10 +115,10 @@ func TestPythonIsBounded(t *testing.T) {
 	for range 1000 {
 		long.Items = append(long.Items, fhir.NewString("äöü"))
 	}
-	if got := fhir.Python(long); len(got) > 1100 || !strings.HasPrefix(got, "['äöü', 'äöü'") {
+	if got := fhir.PythonRepr(long); len(got) > 1100 || !strings.HasPrefix(got, "['äöü', 'äöü'") {
 		t.Errorf("%d bytes: %.40s", len(got), got)
 	}
-	if got, want := fhir.Python(parse(t, `{"a":[null,false,1.5,"it's","both ' and \" \n"]}`)), `{'a': [None, False, 1.5, "it's", 'both \' and " \n']}`; got != want {
+	if got, want := fhir.PythonRepr(parse(t, `{"a":[null,false,1.5,"it's","both ' and \" \n"]}`)), `{'a': [None, False, 1.5, "it's", 'both \' and " \n']}`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 // Bounds of one call.
 const (
-	maxAnswerBytes = 8 << 20
-	callTimeout    = 15 * time.Second
+	maxResponseBytes = 8 << 20
+	callTimeout      = 15 * time.Second
 )
 
 // Client calls a handler in process on behalf of a browser. The handler sees the browser's address and certificate, and none of
@@ -40,8 +40,8 @@ type Request struct {
 	Header map[string]string
 }
 
-// Answer is the response to a Request.
-type Answer struct {
+// Response is the response to a Request.
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
@@ -53,18 +53,18 @@ type Answer struct {
 }
 
 // Do sends a request and returns its response.
-func (c Client) Do(r Request) (answer Answer) {
+func (c Client) Do(r Request) (answer Response) {
 	ctx, cancel := context.WithTimeout(c.Browser.Context(), callTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, r.Method, r.Target, strings.NewReader(r.Body))
 	if err != nil {
-		return Answer{Status: http.StatusBadRequest}
+		return Response{Status: http.StatusBadRequest}
 	}
 	request.Host, request.RemoteAddr, request.TLS = c.Browser.Host, c.Browser.RemoteAddr, c.Browser.TLS
 	for name, value := range c.headers(r) {
 		request.Header.Set(name, value)
 	}
-	answer = Answer{Header: http.Header{}, Curl: c.Curl(r)}
+	answer = Response{Header: http.Header{}, Curl: c.Curl(r)}
 	began := time.Now()
 	defer func() {
 		// Handlers abort a response by panicking, and there is no http.Server here to recover.
@@ -78,8 +78,8 @@ func (c Client) Do(r Request) (answer Answer) {
 }
 
 // DoAll sends requests concurrently, and returns the responses in the same order.
-func (c Client) DoAll(requests ...Request) []Answer {
-	answers := make([]Answer, len(requests))
+func (c Client) DoAll(requests ...Request) []Response {
+	answers := make([]Response, len(requests))
 	var calls sync.WaitGroup
 	for i, r := range requests {
 		calls.Go(func() { answers[i] = c.Do(r) })
@@ -142,23 +142,23 @@ func Token(pasted string) string {
 }
 
 // OK reports whether the response is successful and complete.
-func (a Answer) OK() bool { return a.Status/100 == 2 && !a.Cut }
+func (a Response) OK() bool { return a.Status/100 == 2 && !a.Cut }
 
 // Refused reports whether the status is 401 or 403.
-func (a Answer) Refused() bool {
+func (a Response) Refused() bool {
 	return a.Status == http.StatusForbidden || a.Status == http.StatusUnauthorized
 }
 
 // Get returns the value at a gjson path of the body.
-func (a Answer) Get(path string) gjson.Result { return gjson.GetBytes(a.Body, path) }
+func (a Response) Get(path string) gjson.Result { return gjson.GetBytes(a.Body, path) }
 
 // Resources returns the resources of one type in a Bundle.
-func (a Answer) Resources(resourceType string) []gjson.Result {
+func (a Response) Resources(resourceType string) []gjson.Result {
 	return a.Get(`entry.#(resource.resourceType=="` + resourceType + `")#.resource`).Array()
 }
 
 // Reason returns the message of an error response, as a sentence.
-func (a Answer) Reason() string {
+func (a Response) Reason() string {
 	if a.Cut {
 		return "The response was too long or incomplete."
 	}
@@ -170,7 +170,7 @@ func (a Answer) Reason() string {
 var errTooLong = errors.New("web: the response is too long for a page")
 
 // recorder is the http.ResponseWriter of a call.
-type recorder struct{ answer *Answer }
+type recorder struct{ answer *Response }
 
 // Header implements http.ResponseWriter.
 func (r recorder) Header() http.Header { return r.answer.Header }
@@ -181,7 +181,7 @@ func (r recorder) WriteHeader(status int) { r.answer.Status = cmp.Or(r.answer.St
 // Write implements http.ResponseWriter.
 func (r recorder) Write(b []byte) (int, error) {
 	r.WriteHeader(http.StatusOK)
-	if r.answer.Cut = r.answer.Cut || len(r.answer.Body)+len(b) > maxAnswerBytes; r.answer.Cut {
+	if r.answer.Cut = r.answer.Cut || len(r.answer.Body)+len(b) > maxResponseBytes; r.answer.Cut {
 		return 0, errTooLong
 	}
 	r.answer.Body = append(r.answer.Body, b...)

@@ -30,7 +30,7 @@ type Version struct {
 type Difference struct{ Label, Was, Now string }
 
 // ReadHistory converts a history Bundle, newest version first. when formats a timestamp.
-func ReadHistory(history Answer, when func(instant string) string) (h History) {
+func ReadHistory(history Response, when func(instant string) string) (h History) {
 	entries := history.Get("entry").Array()
 	details := make([][]Fact, len(entries))
 	for i, entry := range entries {

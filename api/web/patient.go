@@ -99,7 +99,7 @@ func (p Patient) Born() string {
 }
 
 // Died is the day of death, or empty.
-func (p Patient) Died() string { return Day(p.Get("deceasedDateTime").Str) }
+func (p Patient) Died() string { return day(p.Get("deceasedDateTime").Str) }
 
 // Age returns the current age or the age at death, in a suitable unit. It is empty if a date is partial.
 func (p Patient) Age() string {
@@ -118,13 +118,13 @@ func (p Patient) Age() string {
 	}
 	switch days := int(until.Sub(born).Hours() / 24); {
 	case months >= 24:
-		return prefix + Count(months/12, "year")
+		return prefix + count(months/12, "year")
 	case months >= 12:
-		return prefix + Count(months, "month")
+		return prefix + count(months, "month")
 	case days >= 28:
-		return prefix + Count(days/7, "week")
+		return prefix + count(days/7, "week")
 	default:
-		return prefix + Count(days, "day")
+		return prefix + count(days, "day")
 	}
 }
 

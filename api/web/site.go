@@ -49,7 +49,7 @@ type Page struct {
 type Notice struct {
 	Heading, Text string
 	Next          Link
-	Calls         []Answer
+	Calls         []Response
 }
 
 // Templates maps file names, without the extension, to page templates. It is safe for concurrent use.
@@ -60,7 +60,7 @@ type Templates map[string]*template.Template
 func Parse(files fs.FS) Templates {
 	frame := template.Must(template.New("").Funcs(template.FuncMap{
 		"split": strings.SplitAfter, "join": strings.Join, "isOption": func(word string) bool { return strings.HasPrefix(word, "-") && len(word) < 24 },
-		"number": Number, "date": Date, "day": Day, "count": Count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
+		"number": Number, "date": Date, "day": day, "count": count, "latency": Latency, "figure": Figure, "sentence": Sentence, "capital": Capital,
 		"list": func(items ...string) []string { return items },
 	}).ParseFS(shared, "frame.html"))
 	template.Must(frame.ParseFS(files, "templates/parts.html"))
@@ -86,9 +86,9 @@ func (t Templates) Render(w http.ResponseWriter, status int, name string, page P
 	_, _ = b.WriteTo(w) // the browser may have disconnected
 }
 
-// Confine adds the static assets to mux, and wraps it with security headers, a form size limit and cross-origin
+// Secure adds the static assets to mux, and wraps it with security headers, a form size limit and cross-origin
 // protection.
-func Confine(mux *http.ServeMux) http.Handler {
+func Secure(mux *http.ServeMux) http.Handler {
 	entries, _ := shared.ReadDir("assets") // embedded
 	for _, entry := range entries {
 		content, _ := shared.ReadFile("assets/" + entry.Name())

@@ -10,10 +10,10 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-func TestConfine(t *testing.T) {
+func TestSecure(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /form", func(http.ResponseWriter, *http.Request) {})
-	handler := Confine(mux)
+	handler := Secure(mux)
 	ask := func(method, path, body string, header ...string) *httptest.ResponseRecorder {
 		r, w := httptest.NewRequest(method, "http://node.example"+path, strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -57,7 +57,7 @@ func TestClient(t *testing.T) {
 		}
 	})}
 	answers := client.DoAll(Request{Target: "/a?name=o'brien"}, Request{Target: "/endless"}, Request{Target: "/broken"})
-	if !answers[0].OK() || answers[1].OK() || answers[2].OK() || len(answers[1].Body) > maxAnswerBytes {
+	if !answers[0].OK() || answers[1].OK() || answers[2].OK() || len(answers[1].Body) > maxResponseBytes {
 		t.Errorf("whole: %v, endless: %v, broken off: %v", answers[0].OK(), answers[1].OK(), answers[2].OK())
 	}
 	if curl := answers[0].Curl; strings.Contains(curl, "secret") || !strings.HasSuffix(curl, `'https://node.example/a?name=o'\''brien'`) {

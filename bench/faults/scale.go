@@ -183,7 +183,7 @@ func (l *lab) retire(ctx context.Context, n *node, patience time.Duration) error
 	}
 	err := l.waitUntil(ctx, patience, n.id+" is drained", func(s placement.Status) bool {
 		at, known := s.Node(n.id)
-		return known && at.State == placement.Draining && at.Leads == 0 && len(s.Held(n.id)) == 0 && s.Settled
+		return known && at.State == placement.Draining && at.Leads == 0 && len(s.ShardsToDrain(n.id)) == 0 && s.Settled
 	})
 	if err != nil {
 		return err

@@ -227,10 +227,10 @@ func (m *wiping) held(ctx context.Context) bool {
 		return false
 	}
 	for _, shard := range s.Shards {
-		votes := slices.ContainsFunc(shard.Replicas, func(r placement.Standing) bool {
+		votes := slices.ContainsFunc(shard.Replicas, func(r placement.ReplicaStatus) bool {
 			return r.Node == m.lost.id && r.Role == placement.Voter && !r.Former
 		})
-		if !votes || slices.ContainsFunc(shard.Replicas, func(r placement.Standing) bool { return r.Former }) {
+		if !votes || slices.ContainsFunc(shard.Replicas, func(r placement.ReplicaStatus) bool { return r.Former }) {
 			return false
 		}
 	}

@@ -37,9 +37,9 @@ type Checkpoint struct {
 	Head      string `json:"head"`
 }
 
-// ReadCheckpoint reads the checkpoint at path; one that does not exist is the
+// readCheckpoint reads the checkpoint at path; one that does not exist is the
 // beginning.
-func ReadCheckpoint(path string) (Checkpoint, error) {
+func readCheckpoint(path string) (Checkpoint, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Checkpoint{}, nil

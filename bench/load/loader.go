@@ -72,7 +72,7 @@ func startOf(o Options) (Checkpoint, error) {
 	if o.Checkpoint == "" {
 		return Checkpoint{}, nil
 	}
-	return ReadCheckpoint(o.Checkpoint)
+	return readCheckpoint(o.Checkpoint)
 }
 
 // loader is the state of a Run. One goroutine owns it: readers, senders and receivers

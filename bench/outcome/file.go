@@ -23,8 +23,8 @@ func (r Run) Write(w io.Writer) error {
 	return e.Encode(r)
 }
 
-// Read reads what Write wrote. ErrFormat for anything else.
-func Read(from io.Reader) (r Run, err error) {
+// read reads what Write wrote. ErrFormat for anything else.
+func read(from io.Reader) (r Run, err error) {
 	if err := json.NewDecoder(io.LimitReader(from, maxFileBytes)).Decode(&r); err != nil {
 		return Run{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
@@ -41,7 +41,7 @@ func ReadFile(name string) (Run, error) {
 		return Run{}, err
 	}
 	defer f.Close()
-	r, err := Read(f)
+	r, err := read(f)
 	if err != nil {
 		return Run{}, fmt.Errorf("%s: %w", name, err)
 	}

@@ -57,7 +57,7 @@ func TestFileGivesBackTheSameNumbers(t *testing.T) {
 	if err := run.Write(&file); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Read(&file)
+	again, err := read(&file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestHistogramCutsWhatItCannotHold(t *testing.T) {
 
 func TestReadRefusesWhatIsNoRun(t *testing.T) {
 	for _, text := range []string{"", "[]", `{"format":2}`, `{"results":[]}`, `{"format":1,"phases":[{"operations":[{"latency_ns":"HISTxx"}]}]}`} {
-		if _, err := Read(strings.NewReader(text)); !errors.Is(err, ErrFormat) {
+		if _, err := read(strings.NewReader(text)); !errors.Is(err, ErrFormat) {
 			t.Errorf("%q is read: %v", text, err)
 		}
 	}

@@ -64,7 +64,7 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 	case query.Get("_fuzzy-match") == "true":
 		// Which mistake was made nobody says: one in the family name, as it is written or as
 		// it sounds, or the names exchanged. The birth date is right.
-		f, g, sounds := place(family), place(given), place(index.Sound(family))
+		f, g, sounds := place(family), place(given), place(index.PhoneticCodes(family))
 		conditions = append(conditions, fmt.Sprintf("(given = %s AND (family %% %s OR sounds && %s) OR family = %s AND given = %s)", g, f, sounds, g, f))
 		given = ""
 	case strings.Contains(family, "*"):
@@ -101,7 +101,7 @@ func (p *postgres) loadPeople(ctx context.Context, d data) error {
 			person := d.persons[i]
 			birth, err := time.Parse(time.DateOnly, person.BirthDate)
 			return []any{d.keys[i], strings.ToLower(person.Family), strings.ToLower(person.Given[0]), person.Gender, birth, person.Postcode,
-				index.Sound(person.Family), d.value(i, 1)}, err
+				index.PhoneticCodes(person.Family), d.value(i, 1)}, err
 		}))
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (p *postgres) updaters(ctx context.Context, n int, _ through) (clients []up
 
 func (c postgresTracer) update(ctx context.Context, change change) error {
 	_, err := c.Exec(ctx, `UPDATE person SET family = $2, sounds = $3, body = $4 WHERE nhs = $1`,
-		numberOf(change.person), strings.ToLower(change.person.Family), index.Sound(change.person.Family), change.value)
+		numberOf(change.person), strings.ToLower(change.person.Family), index.PhoneticCodes(change.person.Family), change.value)
 	return err
 }
 

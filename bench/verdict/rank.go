@@ -8,8 +8,8 @@ import (
 // Interval is an estimate and what it may be at a confidence. Unbounded ends are infinite.
 type Interval struct{ Low, Estimate, High float64 }
 
-// Paired estimates the centre of differences, each of one pair.
-func Paired(differences []float64, confidence float64) Interval {
+// paired estimates the centre of differences, each of one pair.
+func paired(differences []float64, confidence float64) Interval {
 	n := len(differences)
 	if n == 0 {
 		return unbounded(0)
@@ -23,8 +23,8 @@ func Paired(differences []float64, confidence float64) Interval {
 	return between(averages, signedRanks(n), confidence)
 }
 
-// Unpaired estimates by how much the values of b are above those of a.
-func Unpaired(a, b []float64, confidence float64) Interval {
+// unpaired estimates by how much the values of b are above those of a.
+func unpaired(a, b []float64, confidence float64) Interval {
 	if len(a) == 0 || len(b) == 0 {
 		return unbounded(0)
 	}

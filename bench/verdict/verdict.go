@@ -161,13 +161,13 @@ func (r Rule) measure(name string, old, new []float64) (Measure, bool) {
 		return Measure{}, false
 	}
 	m := Measure{Name: name, Old: medianOf(old), New: medianOf(new), OldTurns: len(a), NewTurns: len(b)}
-	difference := Unpaired(a, b, r.Confidence)
+	difference := unpaired(a, b, r.Confidence)
 	if r.Pairs {
 		pairs := make([]float64, len(a))
 		for i := range a {
 			pairs[i] = b[i] - a[i]
 		}
-		difference = Paired(pairs, r.Confidence)
+		difference = paired(pairs, r.Confidence)
 	}
 	m.Ratio = Interval{math.Exp(difference.Low), math.Exp(difference.Estimate), math.Exp(difference.High)}
 	m.Verdict = r.judge(m.Ratio)
@@ -186,7 +186,7 @@ func (r Rule) judge(ratio Interval) Verdict {
 
 func medianOf(values []float64) float64 {
 	sorted := append([]float64(nil), values...)
-	return Unpaired([]float64{0}, sorted, 0).Estimate
+	return unpaired([]float64{0}, sorted, 0).Estimate
 }
 
 // WriteText writes the comparison as a table and a sentence.

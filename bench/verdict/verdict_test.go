@@ -61,14 +61,14 @@ func TestIntervalsHoldTheTruth(t *testing.T) {
 				drift := dice.NormFloat64() // common to both
 				d[i] = (drift + truth + noise()) - (drift + noise())
 			}
-			return Paired(d, 0.95)
+			return paired(d, 0.95)
 		}},
 		{"unpaired", func() Interval {
 			a, b := make([]float64, 12), make([]float64, 12)
 			for i := range a {
 				a[i], b[i] = noise(), truth+noise()
 			}
-			return Unpaired(a, b, 0.95)
+			return unpaired(a, b, 0.95)
 		}},
 	} {
 		held := 0
@@ -84,13 +84,13 @@ func TestIntervalsHoldTheTruth(t *testing.T) {
 }
 
 func TestTooFewTurnsTellNothing(t *testing.T) {
-	if v := Paired([]float64{1, 1, 1, 1}, 0.99); !math.IsInf(v.Low, -1) || !math.IsInf(v.High, 1) || v.Estimate != 1 {
+	if v := paired([]float64{1, 1, 1, 1}, 0.99); !math.IsInf(v.Low, -1) || !math.IsInf(v.High, 1) || v.Estimate != 1 {
 		t.Errorf("four pairs: %+v", v)
 	}
-	if v := Paired([]float64{1, 1, 1, 1, 1, 1, 1, 1}, 0.99); v.Low != 1 || v.High != 1 {
+	if v := paired([]float64{1, 1, 1, 1, 1, 1, 1, 1}, 0.99); v.Low != 1 || v.High != 1 {
 		t.Errorf("eight pairs: %+v", v)
 	}
-	if v := Unpaired(nil, []float64{1}, 0.99); !math.IsInf(v.Low, -1) {
+	if v := unpaired(nil, []float64{1}, 0.99); !math.IsInf(v.Low, -1) {
 		t.Errorf("nothing: %+v", v)
 	}
 }

@@ -26,8 +26,8 @@ type request struct {
 	Progress bool `json:"progress,omitempty"`
 }
 
-// answer is the response to a request. It has the matching field set, or an error.
-type answer struct {
+// response is the response to a request. It has the matching field set, or an error.
+type response struct {
 	// Held lists the shards that the node leads and is holding. After a release, it lists those whose hold was valid.
 	Held     []archive.ShardCut `json:"held,omitempty"`
 	Base     *baseProgress      `json:"base,omitempty"`
@@ -78,25 +78,25 @@ type baseProgress struct {
 // shipRequest asks a node to write one segment, with the entries after After and up to Through at most.
 type shipRequest struct {
 	address
-	Shard   uint16         `json:"shard"`
-	Chain   string         `json:"chain"`
-	After   consensus.Mark `json:"after"`
-	Through consensus.Mark `json:"through"`
+	Shard   uint16            `json:"shard"`
+	Chain   string            `json:"chain"`
+	After   consensus.EntryID `json:"after"`
+	Through consensus.EntryID `json:"through"`
 }
 
 // shipped describes the segment that was written. If there is none, Gap means that the node can never write it.
 type shipped struct {
-	Last  consensus.Mark `json:"last"`
-	Bytes int64          `json:"bytes,omitempty"`
-	Gap   bool           `json:"gap,omitempty"`
+	Last  consensus.EntryID `json:"last"`
+	Bytes int64             `json:"bytes,omitempty"`
+	Gap   bool              `json:"gap,omitempty"`
 }
 
 // fetchRequest asks for the entries after After, up to and including Through, unless they exceed Limit bytes.
 type fetchRequest struct {
-	Shard   uint16         `json:"shard"`
-	After   consensus.Mark `json:"after"`
-	Through consensus.Mark `json:"through"`
-	Limit   int            `json:"limit"`
+	Shard   uint16            `json:"shard"`
+	After   consensus.EntryID `json:"after"`
+	Through consensus.EntryID `json:"through"`
+	Limit   int               `json:"limit"`
 }
 
 // fetched is the response to a fetchRequest. Segment is empty if the entries exceed the limit.
@@ -110,14 +110,14 @@ var errUnreachable = errors.New("does not answer")
 // callTimeout is the timeout of a request, which writes at most one segment.
 const callTimeout = 20 * time.Second
 
-// ask sends a request to a node, which may be this one. Its errors name the node.
-func (s *Service) ask(ctx context.Context, server string, q request) (a answer, err error) {
+// send sends a request to a node, which may be this one. Its errors name the node.
+func (s *Service) send(ctx context.Context, server string, q request) (a response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if server == s.node.Server {
-		a = s.answer(ctx, q)
-	} else if s.node.Ask(ctx, server, shard.CallBackup, q, &a) != nil {
-		return answer{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
+		a = s.handle(ctx, q)
+	} else if s.node.CallJSON(ctx, server, shard.CallBackup, q, &a) != nil {
+		return response{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
 	}
 	if a.Error != "" {
 		return a, fmt.Errorf("%s: %s", nodeOf(server), a.Error)
@@ -125,16 +125,16 @@ func (s *Service) ask(ctx context.Context, server string, q request) (a answer, 
 	return a, nil
 }
 
-// Answer handles a shard.CallBackup.
-func (s *Service) Answer(ctx context.Context, body []byte) ([]byte, error) {
-	return shard.AnswerJSON(body, func(q request) (answer, error) {
+// Handle handles a shard.CallBackup.
+func (s *Service) Handle(ctx context.Context, body []byte) ([]byte, error) {
+	return shard.HandleJSON(body, func(q request) (response, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		return s.answer(ctx, q), nil
+		return s.handle(ctx, q), nil
 	})
 }
 
-func (s *Service) answer(ctx context.Context, q request) (a answer) {
+func (s *Service) handle(ctx context.Context, q request) (a response) {
 	var err error
 	switch {
 	case q.Hold != nil:
@@ -155,7 +155,7 @@ func (s *Service) answer(ctx context.Context, q request) (a answer) {
 		err = shard.ErrPeerCodec
 	}
 	if err != nil {
-		return answer{Error: err.Error(), Temporary: ctx.Err() != nil}
+		return response{Error: err.Error(), Temporary: ctx.Err() != nil}
 	}
 	return a
 }
@@ -167,11 +167,11 @@ func nodeOf(server string) string {
 }
 
 // replicas returns this node's open replicas.
-func (s *Service) replicas() map[uint16]shard.Source {
-	held := map[uint16]shard.Source{}
+func (s *Service) replicas() map[uint16]shard.BackupSource {
+	held := map[uint16]shard.BackupSource{}
 	for _, of := range s.node.Shards() {
-		if r := of.Held.Load(); r != nil && r.Group() != nil {
-			held[uint16(r.ID)] = shard.Source{Replica: r}
+		if r := of.Local.Load(); r != nil && r.Group() != nil {
+			held[uint16(r.ID)] = shard.BackupSource{Replica: r}
 		}
 	}
 	return held

@@ -31,14 +31,14 @@ type chain struct {
 // journalled holds the last entries of a chain, which are in the journal and not yet in a segment.
 type journalled struct {
 	archive.JournalRange
-	entries []consensus.Logged
+	entries []consensus.RawEntry
 	bytes   int
 	// since and first are the time and the value of run.journalObjects when the first entry was written.
 	since time.Time
 	first int
 }
 
-func (j *journalled) append(entries []consensus.Logged) {
+func (j *journalled) append(entries []consensus.RawEntry) {
 	const overhead = 40 // of an entry in memory
 	for _, entry := range entries {
 		j.entries, j.bytes = append(j.entries, entry), j.bytes+overhead+len(entry.Data)
@@ -86,7 +86,7 @@ func readChain(ctx context.Context, from archive.Chain) (*chain, error) {
 func endOf(ctx context.Context, has archive.Contents) (archive.ShardCut, error) {
 	last, err := has.Tail(ctx)
 	m := &has.Manifest
-	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, Mark: last, Chain: has.Name}, err
+	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, EntryID: last, Chain: has.Name}, err
 }
 
 // sources returns the servers from which a shard can be copied. Followers that are slow or short of disk space come
@@ -132,7 +132,7 @@ var errGap = errors.New("the archived log cannot be continued without a new base
 // extend asks replicas to write segments until a chain reaches a cut. The cut must have started after the chain was
 // last extended.
 func (r *run) extend(ctx context.Context, at address, c *chain, to archive.ShardCut) error {
-	if c.Low != to.Low || c.High != to.High || c.Index >= to.Index && !c.Is(to.Mark) {
+	if c.Low != to.Low || c.High != to.High || c.Index >= to.Index && !c.Matches(to.EntryID) {
 		c.ended = true // the shard was split, merged or rolled back
 	}
 	for !c.ended && c.Index < to.Index {
@@ -143,12 +143,12 @@ func (r *run) extend(ctx context.Context, at address, c *chain, to archive.Shard
 		var failed error
 		from, gap := c.Index, false
 		for i := 0; i < len(servers) && c.Index == from; i++ {
-			a, err := r.ask(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.Mark, to.Mark}})
+			a, err := r.send(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.EntryID, to.EntryID}})
 			switch {
 			case err != nil || a.Shipped == nil:
 				failed = cmp.Or(failed, err)
 			case a.Shipped.Last.Index > from:
-				c.Mark, c.shipper = a.Shipped.Last, servers[i]
+				c.EntryID, c.shipper = a.Shipped.Last, servers[i]
 			default:
 				gap = gap || a.Shipped.Gap
 			}

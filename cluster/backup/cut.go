@@ -42,7 +42,7 @@ const (
 	restFactor   = 50
 	maxRestPaces = 4
 	// holdTimeout is how long leaders may take to respond. They release themselves soon afterwards.
-	holdTimeout = shard.HoldMost * 4 / 5
+	holdTimeout = shard.MaxHold * 4 / 5
 )
 
 // Cut returns a consistent point in time across all shards. It includes every write that was acknowledged before the
@@ -72,12 +72,12 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	for _, server := range servers {
 		// A node is released only after it has responded, however late, so that a release cannot overtake its hold.
 		s.node.Run(func() {
-			ctx, cancel := context.WithTimeout(s.node.Ctx, shard.ProofPatience)
+			ctx, cancel := context.WithTimeout(s.node.Ctx, shard.ConfirmTimeout)
 			defer cancel()
-			a, _ := s.ask(ctx, server, request{Hold: &q}) // an unreachable node contributes no shards
+			a, _ := s.send(ctx, server, request{Hold: &q}) // an unreachable node contributes no shards
 			if answers <- (held{server, a.Held}); len(a.Held) > 0 {
 				<-released
-				a, _ = s.ask(ctx, server, request{Release: q.ID})
+				a, _ = s.send(ctx, server, request{Release: q.ID})
 			}
 			proofs <- held{server, a.Held}
 		})
@@ -164,13 +164,13 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 		if err != nil {
 			continue
 		}
-		of := archive.ShardCut{Shard: id, Mark: consensus.Mark{Index: visible, Term: term}}
+		of := archive.ShardCut{Shard: id, EntryID: consensus.EntryID{Index: visible, Term: term}}
 		b := r.State.Bounds()
 		if of.Low, of.High = b.Low, b.High; visible < b.Since {
 			continue // it had different slots at that index
 		}
-		if entry, found, _ := consensus.ReadLogged(s.node.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
-			of.Sum = entry.Mark().Sum
+		if entry, found, _ := consensus.ReadEntry(s.node.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
+			of.Sum = entry.ID().Sum
 		}
 		held = append(held, of)
 	}

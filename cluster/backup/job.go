@@ -74,11 +74,11 @@ const (
 	maxReaders    = 4
 )
 
-// unusable wraps an error that ends a job at once, because retrying cannot help.
-type unusable struct{ error }
+// permanentError wraps an error that ends a job at once, because retrying cannot help.
+type permanentError struct{ error }
 
 // Unwrap supports errors.Is.
-func (u unusable) Unwrap() error { return u.error }
+func (u permanentError) Unwrap() error { return u.error }
 
 // errOutgrown means that a chain is intact, but that the shard should get a new base anyway.
 var errOutgrown = errors.New("the chain is due for a new base")
@@ -128,7 +128,7 @@ func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
 		}
 		return r.advanceLog(ctx, j, t, to, final)
 	})
-	if err != nil && !errors.As(err, new(unusable)) { // nodes write only while they can read the marker
+	if err != nil && !errors.As(err, new(permanentError)) { // nodes write only while they can read the marker
 		if lost := r.at.CheckClaim(ctx, r.writer); lost != nil {
 			return lost
 		}
@@ -137,7 +137,7 @@ func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
 		}
 	}
 	j.ready = !slices.ContainsFunc(cut.Shards, func(to archive.ShardCut) bool { return !tasks[to.Shard].verified() })
-	behind := func(to archive.ShardCut) bool { return !tasks[to.Shard].chain.Is(to.Mark) }
+	behind := func(to archive.ShardCut) bool { return !tasks[to.Shard].chain.Matches(to.EntryID) }
 	if err != nil || !final || !j.ready || slices.ContainsFunc(cut.Shards, behind) {
 		return err
 	}
@@ -205,7 +205,7 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 	}
 	if c.writer != "" {
 		q.Chain = c.Chain
-		a, err := r.ask(ctx, c.writer, request{Base: &q})
+		a, err := r.send(ctx, c.writer, request{Base: &q})
 		if errors.Is(err, errUnreachable) && slices.Contains(r.up(), c.writer) {
 			return err
 		}
@@ -235,7 +235,7 @@ func (r *run) startBase(ctx context.Context, t *task, q baseRequest) (failed err
 		servers = append(servers, leader)
 	}
 	for _, server := range servers {
-		a, err := r.ask(ctx, server, request{Base: &q})
+		a, err := r.send(ctx, server, request{Base: &q})
 		if failed = cmp.Or(failed, err); a.Base != nil {
 			t.chain, t.extended = &chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base}, r.now().Now()
 			return nil
@@ -253,7 +253,7 @@ func (t *task) abandon(reason error) error {
 
 func (t *task) countFailure(err error) error {
 	if t.failures++; t.failures >= maxBaseFailures {
-		return unusable{err}
+		return permanentError{err}
 	}
 	return err
 }
@@ -382,7 +382,7 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		return written
 	}
 	if _, err := r.at.Backup(ctx, b.ID); errors.Is(err, archive.ErrDamaged) {
-		return unusable{err}
+		return permanentError{err}
 	} else if err != nil {
 		return err
 	} else if written != nil {
@@ -435,7 +435,7 @@ func (r *run) failIfHopeless(p Plan, err error) {
 	if err == nil {
 		j.lastSuccess = now
 	}
-	permanent := errors.As(err, new(unusable)) || j.prepared.IsZero() && errors.Is(err, archive.ErrRejected)
+	permanent := errors.As(err, new(permanentError)) || j.prepared.IsZero() && errors.Is(err, archive.ErrRejected)
 	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.pace {
 		return
 	}

@@ -133,7 +133,7 @@ func (r *run) verifyLoop() {
 			return s.Shard > last.Shard || s.Shard == last.Shard && last.Error != ""
 		}))]
 		err := r.verify(ctx, newest, of)
-		if now, _ := r.health.current(); ctx.Err() != nil || archive.IsFinding(err) && now.Backup.ID != newest.Backup.ID {
+		if now, _ := r.health.current(); ctx.Err() != nil || archive.IsDamage(err) && now.Backup.ID != newest.Backup.ID {
 			return // the backup may have expired meanwhile
 		}
 		result := Verification{Time: r.node.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.node.Now()}

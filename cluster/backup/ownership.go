@@ -76,7 +76,7 @@ func (s *Service) checkOwner(ctx context.Context, at place, scheduled bool) (arc
 }
 
 func (at place) cannotWrite(reason error) error {
-	return unusable{fmt.Errorf("not writing to the archive %s: %w", at.location, reason)}
+	return permanentError{fmt.Errorf("not writing to the archive %s: %w", at.location, reason)}
 }
 
 // checkNotBehind returns errForeign if the archive has entries that this cluster lacks. This stops a clone from taking

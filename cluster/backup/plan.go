@@ -111,7 +111,7 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 
 // plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
-	r := s.node.Numbered(0).Held.Load()
+	r := s.node.ShardByID(0).Local.Load()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
@@ -131,7 +131,7 @@ func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
 
 // updateRecord changes a JSON record of the control group. If the value stays the same, it is a linearizable read.
 func updateRecord[T any](ctx context.Context, node *control.Control, key record.Key, change func(*T) error) error {
-	_, err := node.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := node.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		value, version, err := readRecord[T](v, key)
 		if err != nil {
 			return m, err
@@ -171,7 +171,7 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	}
 	if e := s.node.Directory.Load(); e.Version < shard.VersionBackups {
 		for _, n := range s.members() {
-			if known, said := e.Knows[n.ID]; said && known < shard.VersionBackups {
+			if known, said := e.NodeVersions[n.ID]; said && known < shard.VersionBackups {
 				return reject("%s runs a build that does not support backups: upgrade it first", n.ID)
 			}
 		}

@@ -81,10 +81,10 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if r.Plan, err = s.plan(); err != nil {
 		return r, err
 	}
-	if leader := s.node.Numbered(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
+	if leader := s.node.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		a, _ := s.ask(ctx, leader, request{Progress: true}) // on failure Progress stays nil
+		a, _ := s.send(ctx, leader, request{Progress: true}) // on failure Progress stays nil
 		r.Progress = a.Progress
 	}
 	r.At = s.node.Now()
@@ -112,7 +112,7 @@ func (r Report) Describe(status *placement.Status) {
 		return
 	}
 	for _, text := range r.Risks() {
-		status.Notice(placement.Problem{Severity: placement.Risk, Text: text})
+		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
 	}
 	text := ""
 	if r.Failed != nil && r.Failed.Archive == r.Schedule.Archive {
@@ -133,7 +133,7 @@ func (r Report) Describe(status *placement.Status) {
 		}
 	}
 	if text != "" {
-		status.Notice(placement.Problem{Severity: placement.Risk, Text: text})
+		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
 	}
 }
 
@@ -182,7 +182,7 @@ func newMetrics() metrics {
 		holds: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "vertebra_backup_hold_seconds",
 			Help:    "Time for all shard leaders to pause for a cut. Write acknowledgements wait about as long.",
-			Buckets: prometheus.ExponentialBucketsRange(0.001, shard.HoldMost.Seconds(), 8),
+			Buckets: prometheus.ExponentialBucketsRange(0.001, shard.MaxHold.Seconds(), 8),
 		}),
 		last: gauge("vertebra_backup_last_timestamp_seconds", "Time of the last successful backup; 0 before the first."),
 		restorable: gauge("vertebra_backup_restorable_timestamp_seconds",

@@ -191,7 +191,7 @@ func (r *run) resume(ctx context.Context, backup *archive.Backup, written archiv
 	}
 	r.backup, r.written, r.chains = backup, written, map[uint16]*chain{}
 	for i, of := range written.Shards {
-		of.Mark, of.Journal = ends[i], archive.JournalRange{}
+		of.EntryID, of.Journal = ends[i], archive.JournalRange{}
 		r.chains[of.Shard] = &chain{ShardCut: of, ended: of.Index == 0}
 	}
 	if r.job != nil {
@@ -265,14 +265,14 @@ func sameSlots(a, b archive.ShardCut) bool {
 func (r *run) isPlaced(cut archive.Cut) error {
 	replica := r.replicas()[0]
 	if replica.Replica == nil {
-		return shard.ErrNotHeld
+		return shard.ErrNoReplica
 	}
 	view, err := replica.State.View(cut.Shards[0].Index)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	known, err := control.Stored(view)
+	known, err := control.ReadState(view)
 	if err == nil && !slices.EqualFunc(known.Placement.Shards, cut.Shards, func(a placement.Shard, b archive.ShardCut) bool {
 		return sameSlots(archive.ShardCut{Shard: uint16(a.ID), Low: record.Slot(a.Low), High: record.Slot(a.High)}, b)
 	}) {
@@ -355,7 +355,7 @@ func each[T any](shards []T, do func(T) error) error {
 		group.Go(func() error { errs[i] = do(of); return nil })
 	}
 	_ = group.Wait() // the errors are in errs
-	if grave := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(unusable)) }); grave >= 0 {
+	if grave := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(permanentError)) }); grave >= 0 {
 		return errs[grave]
 	}
 	return cmp.Or(errs...)

@@ -61,12 +61,12 @@ func New(node *control.Control, config Config) *Service {
 	}
 }
 
-// Tend keeps a run going for each archive in the plan while this node leads the control group. It returns when ctx is
+// Run keeps a run going for each archive in the plan while this node leads the control group. It returns when ctx is
 // done.
-func (s *Service) Tend(ctx context.Context) {
+func (s *Service) Run(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.node.Numbered(0).Held.Load(); r != nil && r.Established() {
+		if r := s.node.ShardByID(0).Local.Load(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue
@@ -198,9 +198,9 @@ func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 		asking.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			a, err := s.ask(ctx, server, request{Probe: &probe})
+			a, err := s.send(ctx, server, request{Probe: &probe})
 			if err != nil && !errors.Is(err, errUnreachable) && !a.Temporary {
-				errs[i] = unusable{err}
+				errs[i] = permanentError{err}
 			}
 		})
 	}

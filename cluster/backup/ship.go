@@ -63,7 +63,7 @@ func (r *run) ship(ctx context.Context, cuts []timedCut, repair bool) error {
 }
 
 func sameEntries(a, b archive.Cut) bool {
-	return slices.EqualFunc(a.Shards, b.Shards, func(a, b archive.ShardCut) bool { return sameSlots(a, b) && a.Is(b.Mark) })
+	return slices.EqualFunc(a.Shards, b.Shards, func(a, b archive.ShardCut) bool { return sameSlots(a, b) && a.Matches(b.EntryID) })
 }
 
 // checkShippable checks that the run still owns the archive, and that the newest backup can be extended to a cut.
@@ -120,7 +120,7 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 				j := c.journalled
 				if len(j.entries) == 0 {
 					j = journalled{since: now, first: r.journalObjects}
-					j.After, j.Backup, j.First = c.Mark, r.backup.ID, name
+					j.After, j.Backup, j.First = c.EntryID, r.backup.ID, name
 				}
 				j.Last, j.Objects = name, r.journalObjects-j.first+1
 				j.append(entries)
@@ -156,7 +156,7 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 	r.journalObjects++
 	for id, j := range next {
 		c := r.chains[id]
-		c.journalled, c.Mark = j, j.entries[len(j.entries)-1].Mark()
+		c.journalled, c.EntryID = j, j.entries[len(j.entries)-1].ID()
 		r.metrics.written.WithLabelValues("log").Add(float64(len(fragments[c.Chain])))
 	}
 	return nil
@@ -164,10 +164,10 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 
 // fetch gets the entries between the end of a chain and a cut from a replica. It returns nil if they exceed limit bytes
 // or no replica provides them.
-func (r *run) fetch(ctx context.Context, c *chain, to archive.ShardCut, limit int) ([]byte, []consensus.Logged) {
-	q := fetchRequest{Shard: c.Shard, After: c.Mark, Through: to.Mark, Limit: limit}
+func (r *run) fetch(ctx context.Context, c *chain, to archive.ShardCut, limit int) ([]byte, []consensus.RawEntry) {
+	q := fetchRequest{Shard: c.Shard, After: c.EntryID, Through: to.EntryID, Limit: limit}
 	for _, server := range r.logSources(c.Shard, r.node.Server) {
-		a, _ := r.ask(ctx, server, request{Fetch: &q}) // extend reports the error if all replicas fail
+		a, _ := r.send(ctx, server, request{Fetch: &q}) // extend reports the error if all replicas fail
 		if a.Fetched == nil {
 			continue
 		}

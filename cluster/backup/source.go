@@ -40,7 +40,7 @@ const (
 )
 
 // claim makes the local replicas keep their logs for an archive, in addition to the claims of other archives.
-func (s *Service) claim(q holdRequest, replicas map[uint16]shard.Source) {
+func (s *Service) claim(q holdRequest, replicas map[uint16]shard.BackupSource) {
 	now := s.now().Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
@@ -113,7 +113,7 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 	if err == nil && filepath.IsAbs(q.Archive) {
 		_, err = s.reach(ctx, q.address) // if the share was just unmounted, the segment went to the local disk
 	}
-	return &shipped{Last: entries[len(entries)-1].Mark(), Bytes: bytes}, err
+	return &shipped{Last: entries[len(entries)-1].ID(), Bytes: bytes}, err
 }
 
 // readFragment returns entries for the leader to write to the journal.
@@ -137,7 +137,7 @@ func (s *Service) readFragment(q fetchRequest) (*fetched, error) {
 var errNotReplayed = errors.New("an entry cannot be applied to one shard by itself")
 
 // Decode converts archived entries to the form that the store applies.
-func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
+func Decode(logged []consensus.RawEntry) ([]storage.Entry, error) {
 	var entries []consensus.Entry
 	for _, l := range logged {
 		if len(l.Data) == 0 {
@@ -153,7 +153,7 @@ func Decode(logged []consensus.Logged) ([]storage.Entry, error) {
 	for _, entry := range batch {
 		for i := range entry.Commands {
 			switch entry.Commands[i].Kind {
-			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim, record.KindDivide, record.KindSort,
+			case record.KindMarker, record.KindMutation, record.KindCollect, record.KindWipe, record.KindTrim, record.KindPrepareSplit, record.KindMigrateKeys,
 				record.KindFreeze:
 			default:
 				return nil, fmt.Errorf("entry %d: %w", entry.Index, errNotReplayed)
@@ -210,7 +210,7 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 	chain := at.NewChain(q.Shard, q.Job)
 	writing, stop := context.WithCancelCause(r.Ctx)
 	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
-	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, Mark: consensus.Mark{Index: snapshot.Index(), Term: snapshot.Term()}}
+	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, EntryID: consensus.EntryID{Index: snapshot.Index(), Term: snapshot.Term()}}
 	w.progress.Low, w.progress.High = snapshot.Slots()
 	if !s.node.Run(func() {
 		defer stop(nil)

@@ -18,8 +18,8 @@ func barredKey() record.Key { return controlKey("barred") }
 const (
 	// maxBarred bounds the list.
 	maxBarred = 24
-	// BarredNote is the stable key that marks a barred data directory. Its value is the ID of the reporting node.
-	BarredNote = "barred"
+	// BarredStableKey is the stable key that marks a barred data directory. Its value is the ID of the reporting node.
+	BarredStableKey = "barred"
 )
 
 // bar adds names to the list.
@@ -37,7 +37,7 @@ func bar(m *record.Mutation, v record.Reader, names ...uint64) error {
 }
 
 // gossipBarred publishes the stored list through gossip.
-func (g arrival) gossipBarred(body []byte) error {
+func (g startup) gossipBarred(body []byte) error {
 	var names []uint64
 	if err := json.Unmarshal(body, &names); err != nil {
 		return err
@@ -48,9 +48,9 @@ func (g arrival) gossipBarred(body []byte) error {
 	return nil
 }
 
-// heedBarred stops the node and persists the bar, so that it holds even if the node restarts while partitioned.
-func (g arrival) heedBarred(by membership.Member) {
-	g.Fail(errors.Join(barredBy(by.ID), g.Store.Log(0).SetStable(BarredNote, []byte(by.ID))))
+// stopBarred stops the node and persists the bar, so that it holds even if the node restarts while partitioned.
+func (g startup) stopBarred(by membership.Member) {
+	g.Fail(errors.Join(barredBy(by.ID), g.Store.Log(0).SetStable(BarredStableKey, []byte(by.ID))))
 }
 
 func barredBy(node string) error {

@@ -32,10 +32,10 @@ type Comparison struct {
 const (
 	// compareSlots is the number of slots per checksum request.
 	compareSlots = 64
-	// comparePatience is the timeout for a checksum request, which may wait for a lagging replica. The request is
+	// compareTimeout is the timeout for a checksum request, which may wait for a lagging replica. The request is
 	// cancelled early if gossip, checked every silentEvery, reports the node as down.
-	comparePatience = 30 * time.Second
-	silentEvery     = 250 * time.Millisecond
+	compareTimeout = 30 * time.Second
+	silentEvery    = 250 * time.Millisecond
 	// openingEvery is the retry interval for a replica that is still opening.
 	openingEvery = 300 * time.Millisecond
 	// compareTries limits the attempts per shard when garbage collection overtakes the comparison.
@@ -49,7 +49,7 @@ type (
 		Low   record.Slot   `json:"low"`
 		High  record.Slot   `json:"high"`
 	}
-	checksumAnswer struct {
+	checksumResponse struct {
 		Sum uint64 `json:"sum"`
 		// Collected means that the replica can no longer read the requested index.
 		Collected bool `json:"collected,omitempty"`
@@ -145,10 +145,10 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 }
 
 func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Comparison, low, high record.Slot) (collected bool) {
-	ctx, cancel := context.WithTimeout(ctx, comparePatience)
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	q := checksumRequest{s.ID, c.At, low, high}
-	answers, errs := make([]checksumAnswer, len(c.Replicas)), make([]error, len(c.Replicas))
+	answers, errs := make([]checksumResponse, len(c.Replicas)), make([]error, len(c.Replicas))
 	var asking sync.WaitGroup
 	for i, server := range c.Replicas {
 		asking.Go(func() {
@@ -157,7 +157,7 @@ func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Compariso
 					answers[i], err = g.checksums(ctx, q)
 					return err
 				}
-				return g.Ask(ctx, server.String(), shard.CallChecksum, q, &answers[i])
+				return g.CallJSON(ctx, server.String(), shard.CallChecksum, q, &answers[i])
 			})
 		})
 	}
@@ -205,7 +205,7 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 			return context.Cause(ctx)
 		}
 		holds := func(r placement.Replica) bool { return r.Server == server }
-		if !errors.Is(err, shard.ErrNotHeld) || !slices.ContainsFunc(g.Directory.Load().Placement.ReplicasOf(id), holds) {
+		if !errors.Is(err, shard.ErrNoReplica) || !slices.ContainsFunc(g.Directory.Load().Placement.ReplicasOf(id), holds) {
 			return err
 		}
 		select {
@@ -217,29 +217,29 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 }
 
 // checksums computes the local replica's checksum of a slot range at a log index.
-func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumAnswer, error) {
-	s := g.Numbered(q.Shard)
+func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumResponse, error) {
+	s := g.ShardByID(q.Shard)
 	if s == nil {
-		return checksumAnswer{}, shard.ErrNotHeld
+		return checksumResponse{}, shard.ErrNoReplica
 	}
-	r := s.Held.Load()
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil {
-		return checksumAnswer{}, shard.ErrNotHeld
+		return checksumResponse{}, shard.ErrNoReplica
 	}
 	if err := r.Visible.Wait(ctx, q.At); err != nil {
-		return checksumAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second)
+		return checksumResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
 	view, err := r.State.View(q.At)
 	if errors.Is(err, storage.ErrCollected) {
-		return checksumAnswer{Collected: true}, nil
+		return checksumResponse{Collected: true}, nil
 	}
 	if err != nil {
-		return checksumAnswer{}, shard.HeldNoMore(err)
+		return checksumResponse{}, shard.AsNoReplica(err)
 	}
 	defer view.Close()
-	if b := view.Bounds(); q.Low < b.Low || q.High > b.High || b.Took != 0 && q.At < b.Since {
-		return checksumAnswer{Collected: true}, nil // the shard's slots have changed, so the caller must restart
+	if b := view.Bounds(); q.Low < b.Low || q.High > b.High || b.Absorbed != 0 && q.At < b.Since {
+		return checksumResponse{Collected: true}, nil // the shard's slots have changed, so the caller must restart
 	}
 	sum, err := view.Checksum(q.Low, q.High)
-	return checksumAnswer{Sum: sum}, err
+	return checksumResponse{Sum: sum}, err
 }

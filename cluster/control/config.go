@@ -25,16 +25,16 @@ type Config struct {
 	Settings      placement.Settings
 	// Network is nil for a standalone node.
 	Network *Network
-	// Telling, if set, configures a periodic exchange of data between nodes.
-	Telling *Telling
+	// Exchange, if set, configures a periodic exchange of data between nodes.
+	Exchange *PeriodicExchange
 	// Follow holds caches to keep in sync with control group tables.
-	Follow map[record.Table]jobs.Follower
+	Follow map[record.Table]jobs.TableCache
 
 	// Load returns the node's load, and Notices its problems. Both are called frequently and concurrently.
 	Load    func() membership.Load
 	Notices func() []placement.Problem
-	// Attend installs the node's handlers in the transport configuration.
-	Attend func(*transport.Config)
+	// ConfigureTransport installs the node's handlers in the transport configuration.
+	ConfigureTransport func(*transport.Config)
 	// Open opens an empty replica for a move.
 	Open func(context.Context, OpenRequest) error
 }
@@ -66,20 +66,20 @@ type Network struct {
 	// If set, OnWaiting receives the reason when a first start has been blocked for a few seconds.
 	OnWaiting func(why string)
 
-	// Listen overrides membership.Config.Listen. Tests shorten it, as they have no existing cluster to find.
+	// Listen overrides membership.Config.BootstrapDelay. Tests shorten it, as they have no existing cluster to find.
 	Listen time.Duration
 }
 
-// Telling configures a periodic exchange in which each node fetches a payload, such as usage counts, from every peer.
+// PeriodicExchange configures a periodic exchange in which each node fetches a payload, such as usage counts, from every peer.
 // It uses the peer transport and is neither stored nor reliable. Use a record for data that must arrive.
-type Telling struct {
+type PeriodicExchange struct {
 	// Every is the interval between rounds.
 	Every time.Duration
-	// Told returns this node's payload, at most 1 MiB. Idle reports whether this node can skip a round.
-	Told func() []byte
-	Idle func() bool
-	// Heard receives a peer's payload with its server ID.
-	Heard func(server string, told []byte)
-	// Tidy is called after each round.
-	Tidy func()
+	// Payload returns this node's payload, at most 1 MiB. Idle reports whether this node can skip a round.
+	Payload func() []byte
+	Idle    func() bool
+	// OnReceive receives a peer's payload with its server ID.
+	OnReceive func(server string, told []byte)
+	// AfterRound is called after each round.
+	AfterRound func()
 }

@@ -32,12 +32,12 @@ type Connections struct {
 }
 
 // openGossip starts gossip. A node that already belongs to a cluster takes no part in bootstrapping.
-func (g arrival) openGossip(c *Network, belongs bool) (err error) {
+func (g startup) openGossip(c *Network, belongs bool) (err error) {
 	expect := c.Expect
 	if belongs {
 		expect = 0
 	}
-	profile := membership.Wide // also for a custom transport, which simulates latency
+	profile := membership.WAN // also for a custom transport, which simulates latency
 	if len(c.Keys) == 0 && c.GossipTransport == nil {
 		profile = membership.Loopback
 	}
@@ -48,9 +48,9 @@ func (g arrival) openGossip(c *Network, belongs bool) (err error) {
 			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
 			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: g.config.Version,
 		},
-		Expect: expect, Terms: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, Listen: c.Listen,
-		Transport: c.GossipTransport, Keys: c.Keys, Open: len(c.Keys) == 0, Cluster: c.Cluster,
-		Profile: profile, OnEvent: g.heard, Belongs: g.isSought, Logger: g.Log,
+		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, BootstrapDelay: c.Listen,
+		Transport: c.GossipTransport, Keys: c.Keys, Insecure: len(c.Keys) == 0, Cluster: c.Cluster,
+		Profile: profile, OnEvent: g.onGossipEvent, ShouldReconnect: g.shouldReconnect, Logger: g.Log,
 	})
 	close(g.Connections.gossiping)
 	if err == nil && c.OnGossip != nil {
@@ -59,41 +59,41 @@ func (g arrival) openGossip(c *Network, belongs bool) (err error) {
 	return err
 }
 
-// isSought reports whether gossip should try to reconnect to a node, which it does unless the node was removed.
-func (g arrival) isSought(node string) bool {
+// shouldReconnect reports whether gossip should try to reconnect to a node, which it does unless the node was removed.
+func (g startup) shouldReconnect(node string) bool {
 	known, found := g.Directory.Load().Node(node)
 	return !found || known.State != placement.Removed
 }
 
-// renewed handles an incarnation mismatch found by the transport. If called is set, the peer expected a previous
+// onNewIncarnation handles an incarnation mismatch found by the transport. If called is set, the peer expected a previous
 // incarnation of this node. Otherwise the peer has a new incarnation that gossip may not know yet.
-func (g arrival) renewed(other transport.Peer, called bool) {
+func (g startup) onNewIncarnation(other transport.Peer, called bool) {
 	if called {
-		g.Connections.Gossip.Claimed(other.Node)
+		g.Connections.Gossip.SuspendBootstrap(other.Node)
 		return
 	}
 	g.Connections.Gossip.Seek(other.Node, other.Incarnation)
 }
 
-// ErrCopied means that an older process is running with this node's ID, for example from a copy of its data directory.
-var ErrCopied = errors.New("cluster: another process is this node")
+// ErrDuplicateNode means that an older process is running with this node's ID, for example from a copy of its data directory.
+var ErrDuplicateNode = errors.New("cluster: another process is this node")
 
-// heard handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID, which
+// onGossipEvent handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID, which
 // could otherwise vote twice.
-func (g arrival) heard(e membership.Event) {
+func (g startup) onGossipEvent(e membership.Event) {
 	<-g.Connections.gossiping // events can arrive before Start returns
 	g.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
 	if e.Kind == membership.Barred {
-		g.heedBarred(e.Member)
+		g.stopBarred(e.Member)
 	}
 	if e.MustStop() {
-		g.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrCopied, e.WasAddress))
+		g.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
 	}
-	g.Connections.Look()
+	g.Connections.RefreshLiveness()
 	g.Directory.nudge()
 }
 
-func (g arrival) openTransport(c *Network) (err error) {
+func (g startup) openTransport(c *Network) (err error) {
 	dial := c.Dial
 	if dial == nil {
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -104,9 +104,9 @@ func (g arrival) openTransport(c *Network) (err error) {
 	config := transport.Config{
 		Cluster: c.Cluster, Self: transport.Peer{Node: g.identity.Node, Incarnation: g.identity.Incarnation},
 		Address: c.PeerAddress, Listener: c.Peer, Dial: dial, TLS: c.TLS, Insecure: c.TLS == nil,
-		Resolve: g.Connections.addressOf, OnRenewed: g.renewed, Logger: g.Log,
+		Resolve: g.Connections.addressOf, OnIncarnationMismatch: g.onNewIncarnation, Logger: g.Log,
 	}
-	g.config.Attend(&config)
+	g.config.ConfigureTransport(&config)
 	g.Connections.Transport, err = transport.Open(config)
 	return err
 }
@@ -134,9 +134,9 @@ func (w *Connections) Alive(s placement.Server) bool {
 	return live != nil && (*live)[s.String()]
 }
 
-// Look refreshes the cache of live servers. Every remote read checks liveness, so querying gossip each time would be
+// RefreshLiveness refreshes the cache of live servers. Every remote read checks liveness, so querying gossip each time would be
 // too expensive.
-func (w *Connections) Look() {
+func (w *Connections) RefreshLiveness() {
 	if w.Gossip == nil {
 		return
 	}
@@ -207,11 +207,11 @@ func (w *Connections) CallUnless(ctx context.Context, server string, kind byte, 
 	if w.Transport == nil {
 		return nil, transport.ErrPeerDown
 	}
-	ctx, hop := w.host.HopAs(ctx, shard.HopPeer, trace.SpanKindClient)
+	ctx, hop := w.host.StartSpanKind(ctx, shard.SpanRPCClient, trace.SpanKindClient)
 	if hop.On() {
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
-	answer, err := w.Transport.CallUnless(ctx, raft.ServerID(server), kind, body, elsewhere)
+	answer, err := w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
 	hop.EndCall(answer, err)
 	return answer, err
 }
@@ -227,8 +227,8 @@ func (w *Connections) CurrentTerm(ctx context.Context, group uint32, id, address
 }
 
 // Spread implements shard.Peers.
-func (w *Connections) Spread(to raft.ServerID, v transport.Visible) error {
-	return w.Transport.Spread(to, v)
+func (w *Connections) Spread(to raft.ServerID, v transport.VisibleIndex) error {
+	return w.Transport.SendVisible(to, v)
 }
 
 // Group implements shard.Peers.
@@ -252,7 +252,7 @@ func (w *Connections) Close() error {
 }
 
 // rejoinGossip rejoins gossip in the background, using both the configured addresses and those in the control group.
-func (g arrival) rejoinGossip(ctx context.Context) {
+func (g startup) rejoinGossip(ctx context.Context) {
 	addresses := append([]string(nil), g.config.Network.Join...)
 	for _, known := range g.Directory.Load().Nodes {
 		if known.ID != g.identity.Node && known.State != placement.Removed && known.Addresses.Gossip != "" {
@@ -264,7 +264,7 @@ func (g arrival) rejoinGossip(ctx context.Context) {
 	}
 	g.Run(func() {
 		late := time.AfterFunc(waitsQuietly, func() {
-			g.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.forAnswer())
+			g.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.joinWaitReason())
 		})
 		defer late.Stop()
 		_ = g.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done

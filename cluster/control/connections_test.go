@@ -9,13 +9,13 @@ import (
 )
 
 // If a node and its copy start together and open their data before they meet, the later one stops.
-func TestOfTwoThatStartTogetherOneStops(t *testing.T) {
+func TestLaterDuplicateStops(t *testing.T) {
 	began := time.Now()
 	first, second := membership.Node{ID: "n1", Started: began.Add(10 * time.Second)}, membership.Node{ID: "n1", Started: began.Add(11 * time.Second)}
 	stops := func(began time.Time, self, other membership.Node) bool {
 		g := New(&shard.Host{Started: began, Log: slog.New(slog.DiscardHandler)}, nil, nil, Config{})
 		close(g.Connections.gossiping)
-		arrival{g}.heard(membership.Event{Kind: membership.Conflict, Self: true, Member: membership.Member{Node: self}, Was: other})
+		startup{g}.onGossipEvent(membership.Event{Kind: membership.Conflict, Self: true, Member: membership.Member{Node: self}, Was: other})
 		return len(g.failed) > 0
 	}
 	if stops(began, first, second) || !stops(began.Add(time.Second), second, first) {

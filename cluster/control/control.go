@@ -17,7 +17,7 @@ import (
 type Control struct {
 	*shard.Host
 	*shard.Table
-	*jobs.All
+	*jobs.Manager
 	sizing
 	Connections Connections
 	Directory   Directory
@@ -33,36 +33,36 @@ type Control struct {
 }
 
 // New creates a Control and installs its peer transport and directory in h. Call Connect next.
-func New(h *shard.Host, t *shard.Table, all *jobs.All, c Config) *Control {
-	g := &Control{Host: h, Table: t, All: all, config: c, failed: make(chan error, 1)}
+func New(h *shard.Host, t *shard.Table, all *jobs.Manager, c Config) *Control {
+	g := &Control{Host: h, Table: t, Manager: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
 	g.sizing = sizing{g}
 	g.changed = g.Directory.Watch()
-	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.heedsLeases
+	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.honoursLeases
 	return g
 }
 
-// Reach starts contacting peers, and keeps trying until end is called. Call it before opening replicas: a leader needs
+// ContactPeers starts contacting peers, and keeps trying until end is called. Call it before opening replicas: a leader needs
 // the peers' clocks, and a replica whose corrupt state was discarded needs peers in order to open.
-func (g *Control) Reach() (end func()) {
+func (g *Control) ContactPeers() (end func()) {
 	if g.config.Network == nil {
 		return func() {}
 	}
 	g.Run(func() { clockWatch{g}.clockLoop(g.Ctx) })
 	opening, end := context.WithCancel(g.Ctx)
-	arrival{g}.rejoinGossip(opening)
+	startup{g}.rejoinGossip(opening)
 	return end
 }
 
-// Tend starts the background loops, which run until the node closes.
-func (g *Control) Tend() {
+// StartLoops starts the background loops, which run until the node closes.
+func (g *Control) StartLoops() {
 	g.Run(func() { g.planLoop(g.Ctx) })
 	if g.config.Network == nil {
 		return
 	}
-	arrival{g}.rejoinGossip(g.Ctx) // now including the addresses in the control group
-	if g.config.Telling != nil {
-		g.Run(func() { g.tellLoop(g.Ctx, g.config.Telling) })
+	startup{g}.rejoinGossip(g.Ctx) // now including the addresses in the control group
+	if g.config.Exchange != nil {
+		g.Run(func() { g.exchangeLoop(g.Ctx, g.config.Exchange) })
 	}
 }
 
@@ -82,7 +82,7 @@ func (g *Control) Fail(err error) {
 func (g *Control) Now() time.Time { return g.Clock.Now() }
 
 // AdvanceClock moves the cluster clock forward on every node, then waits for the timers that become due and for their
-// events; see jobs.All.RunDue. Only the sandbox calls it.
+// events; see jobs.Manager.RunDue. Only the sandbox calls it.
 func (g *Control) AdvanceClock(ctx context.Context, by time.Duration) error {
 	if err := g.setClock(ctx, func(offset time.Duration) time.Duration { return offset + by }); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Du
 // setRecord updates a control group record in a transaction. change may be called more than once, and returns nil to
 // leave the record unchanged.
 func (g *Control) setRecord(ctx context.Context, key record.Key, change func(old []byte) ([]byte, error)) error {
-	_, err := g.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		err = changeRecord(&m, v, key, change)
 		return m, err
 	})

@@ -24,29 +24,29 @@ import (
 // atomic load.
 type Directory struct {
 	mu      sync.Mutex
-	value   atomic.Pointer[Entries]
+	value   atomic.Pointer[ClusterState]
 	changed []chan struct{} // watchers, each with capacity 1
 }
 
-// Entries is an immutable snapshot of a [Directory].
-type Entries struct {
-	Placement placement.Placement
-	Settings  placement.Settings
-	Nodes     []placement.Node // sorted by ID
-	Knows     map[string]int   // highest supported cluster version, by node ID
-	Version   int              // the cluster version, which all nodes support
-	Leasing   map[string]bool  // nodes that honour read leases, by ID
-	ancestors []Ancestor
-	kept      map[shard.ShardID]keptLeader
-	Stored    bool // the placement was read from the control group, not computed at bootstrap
+// ClusterState is an immutable snapshot of a [Directory].
+type ClusterState struct {
+	Placement    placement.Placement
+	Settings     placement.Settings
+	Nodes        []placement.Node // sorted by ID
+	NodeVersions map[string]int   // highest supported cluster version, by node ID
+	Version      int              // the cluster version, which all nodes support
+	Leasing      map[string]bool  // nodes that honour read leases, by ID
+	ancestors    []Ancestor
+	kept         map[shard.ShardID]pinnedLeader
+	Stored       bool // the placement was read from the control group, not computed at bootstrap
 }
 
 // Load returns the current snapshot.
-func (d *Directory) Load() *Entries {
+func (d *Directory) Load() *ClusterState {
 	if e := d.value.Load(); e != nil {
 		return e
 	}
-	return &Entries{}
+	return &ClusterState{}
 }
 
 // Watch returns a channel that is signalled on each change. It must be called before the first change.
@@ -56,7 +56,7 @@ func (d *Directory) Watch() <-chan struct{} {
 	return changed
 }
 
-func (d *Directory) update(change func(*Entries)) {
+func (d *Directory) update(change func(*ClusterState)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	next := *d.Load()
@@ -76,7 +76,7 @@ func (d *Directory) nudge() {
 }
 
 // Node returns a node by its id.
-func (e *Entries) Node(id string) (placement.Node, bool) {
+func (e *ClusterState) Node(id string) (placement.Node, bool) {
 	i, found := slices.BinarySearchFunc(e.Nodes, id, func(n placement.Node, id string) int { return cmp.Compare(n.ID, id) })
 	if !found {
 		return placement.Node{}, false
@@ -122,7 +122,7 @@ func (d *Directory) Leases(servers []raft.Server) bool {
 	return true
 }
 
-func (e *Entries) setNode(n placement.Node) {
+func (e *ClusterState) setNode(n placement.Node) {
 	i, found := slices.BinarySearchFunc(e.Nodes, n.ID, func(n placement.Node, id string) int { return cmp.Compare(n.ID, id) })
 	nodes := slices.Clone(e.Nodes)
 	if found {
@@ -131,7 +131,7 @@ func (e *Entries) setNode(n placement.Node) {
 		nodes = slices.Insert(nodes, i, n)
 	}
 	e.Nodes = nodes
-	e.Version = versionOf(e.Nodes, e.Knows)
+	e.Version = versionOf(e.Nodes, e.NodeVersions)
 }
 
 // controlKey returns the key of a named control group record.
@@ -147,8 +147,8 @@ func isNodeKey(k record.Key) bool  { return strings.HasPrefix(string(k.Subject),
 
 const nodeSubjects = record.ControlPrefix + placement.NodeKey
 
-// FollowControl updates the node's caches with a mutation. The control group's apply loop calls it.
-func (g *Control) FollowControl(m *record.Mutation) {
+// ApplyControl updates the node's caches with a mutation. The control group's apply loop calls it.
+func (g *Control) ApplyControl(m *record.Mutation) {
 	for i := range m.Writes {
 		w := &m.Writes[i]
 		if w.Key.Table == record.Settings {
@@ -174,34 +174,34 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	case key == placementKey():
 		var p placement.Placement
 		if p, err = placement.DecodePlacement(body); err == nil {
-			g.Learn(claimsIn(p)...) // first, so that every shard in the directory is routable
-			g.Directory.update(func(e *Entries) { e.Placement, e.Stored = p, true })
+			g.ApplyClaims(claimsIn(p)...) // first, so that every shard in the directory is routable
+			g.Directory.update(func(e *ClusterState) { e.Placement, e.Stored = p, true })
 		}
 	case key == ancestorsKey():
 		var all []Ancestor
 		if err = json.Unmarshal(body, &all); err == nil {
-			g.Directory.update(func(e *Entries) { e.ancestors = all })
+			g.Directory.update(func(e *ClusterState) { e.ancestors = all })
 		}
 	case key == barredKey():
-		err = arrival{g}.gossipBarred(body)
+		err = startup{g}.gossipBarred(body)
 	case key == settingsKey():
 		var s placement.Settings
 		if s, err = placement.DecodeSettings(body); err == nil {
-			g.Directory.update(func(e *Entries) { e.Settings = s })
+			g.Directory.update(func(e *ClusterState) { e.Settings = s })
 		}
 	case isVersionKey(key):
-		g.Directory.update(func(e *Entries) {
-			e.Knows = maps.Clone(e.Knows)
-			if e.Knows == nil {
-				e.Knows = map[string]int{}
+		g.Directory.update(func(e *ClusterState) {
+			e.NodeVersions = maps.Clone(e.NodeVersions)
+			if e.NodeVersions == nil {
+				e.NodeVersions = map[string]int{}
 			}
-			e.Knows[strings.TrimPrefix(string(key.Subject), versionSubjects)] = knownIn(body)
-			e.Version = versionOf(e.Nodes, e.Knows)
+			e.NodeVersions[strings.TrimPrefix(string(key.Subject), versionSubjects)] = decodeVersion(body)
+			e.Version = versionOf(e.Nodes, e.NodeVersions)
 		})
-	case isKeptKey(key):
-		err = g.followKept(key, body)
+	case isPinnedKey(key):
+		err = g.applyPinned(key, body)
 	case isLeasingKey(key):
-		g.Directory.update(func(e *Entries) {
+		g.Directory.update(func(e *ClusterState) {
 			e.Leasing = maps.Clone(e.Leasing)
 			if e.Leasing == nil {
 				e.Leasing = map[string]bool{}
@@ -211,8 +211,8 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	case isNodeKey(key):
 		var of placement.Node
 		if of, err = placement.DecodeNode(body); err == nil {
-			g.Directory.update(func(e *Entries) { e.setNode(of) })
-			g.heedRemoval(of)
+			g.Directory.update(func(e *ClusterState) { e.setNode(of) })
+			g.stopIfRemoved(of)
 		}
 	}
 	if err != nil {
@@ -231,9 +231,9 @@ func (g *Control) isRemoved(of placement.Node) bool {
 // removedTime is how long a removed node keeps running, so that it can respond to the request that removed it.
 const removedTime = 3 * time.Second
 
-// heedRemoval stops this node if it was removed. It no longer receives control group updates, and would otherwise serve
+// stopIfRemoved stops this node if it was removed. It no longer receives control group updates, and would otherwise serve
 // stale state.
-func (g *Control) heedRemoval(of placement.Node) {
+func (g *Control) stopIfRemoved(of placement.Node) {
 	if !g.isRemoved(of) {
 		return
 	}
@@ -246,9 +246,9 @@ func (g *Control) heedRemoval(of placement.Node) {
 	})
 }
 
-// RecallControl reloads all caches from the control group's state. It is called at startup, after a snapshot install
+// ReloadControl reloads all caches from the control group's state. It is called at startup, after a snapshot install
 // and after a wipe.
-func (g *Control) RecallControl(state *storage.Shard) error {
+func (g *Control) ReloadControl(state *storage.Shard) error {
 	if state.AppliedIndex() == 0 {
 		return nil
 	}

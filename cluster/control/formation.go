@@ -35,19 +35,19 @@ type formation struct {
 
 const formationNote = "formation"
 
-// Formed holds the settings with which a cluster was bootstrapped.
-type Formed struct {
+// BootstrapInfo holds the settings with which a cluster was bootstrapped.
+type BootstrapInfo struct {
 	Shards, Voters int
 	ReadingCentres []string
-	// Founders is the number of bootstrap nodes, or 0 on a node that joined later.
-	Founders int
+	// BootstrapNodes is the number of bootstrap nodes, or 0 on a node that joined later.
+	BootstrapNodes int
 }
 
-// Formed returns the cluster's bootstrap settings, which override the node's configuration.
-func (g *Control) Formed() Formed {
-	return Formed{
+// BootstrapInfo returns the cluster's bootstrap settings, which override the node's configuration.
+func (g *Control) BootstrapInfo() BootstrapInfo {
+	return BootstrapInfo{
 		Shards: g.formed.Shards, Voters: cmp.Or(g.formed.Settings.Voters, placement.DefaultVoters),
-		ReadingCentres: g.formed.Settings.ReadingCentres, Founders: len(g.formed.Founders),
+		ReadingCentres: g.formed.Settings.ReadingCentres, BootstrapNodes: len(g.formed.Founders),
 	}
 }
 
@@ -60,13 +60,13 @@ func (g *Control) Connect(ctx context.Context, identity placement.Server, founds
 		joins.Expect = 0
 		g.config.Network = &joins
 	}
-	if by, err := g.Store.Log(0).Stable(BarredNote); err != nil {
+	if by, err := g.Store.Log(0).Stable(BarredStableKey); err != nil {
 		return err
 	} else if len(by) > 0 {
 		return barredBy(string(by))
 	}
-	a := arrival{g}
-	formed, known, err := a.recallFormation()
+	a := startup{g}
+	formed, known, err := a.loadFormation()
 	if err != nil {
 		return err
 	}
@@ -84,22 +84,22 @@ func (g *Control) Connect(ctx context.Context, identity placement.Server, founds
 		}
 	}
 	if len(formed.Founders) > 0 {
-		if err := a.foresee(formed); err != nil {
+		if err := a.planInitial(formed); err != nil {
 			return err
 		}
 	}
 	g.formed = formed
 	if g.Connections.Gossip != nil {
-		g.Connections.Gossip.SetFounded(formed.Cluster)
-		g.Connections.Look()
+		g.Connections.Gossip.SetCluster(formed.Cluster)
+		g.Connections.RefreshLiveness()
 	}
 	return nil
 }
 
-// arrival groups the startup methods, which open gossip and the transport and then bootstrap, join or rejoin a cluster.
-type arrival struct{ *Control }
+// startup groups the startup methods, which open gossip and the transport and then bootstrap, join or rejoin a cluster.
+type startup struct{ *Control }
 
-func (g arrival) recallFormation() (formed formation, known bool, err error) {
+func (g startup) loadFormation() (formed formation, known bool, err error) {
 	raw, err := g.Store.Log(0).Stable(formationNote)
 	if err != nil || raw == nil {
 		return formed, false, err
@@ -111,20 +111,20 @@ func (g arrival) recallFormation() (formed formation, known bool, err error) {
 		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
 	}
 	if g.config.Network == nil && len(formed.Founders) != 1 {
-		return formed, false, ErrNotAlone
+		return formed, false, ErrNotStandalone
 	}
 	return formed, true, nil
 }
 
-// ErrNotAlone means that the data directory of a multi-node cluster was opened as a standalone node.
-var ErrNotAlone = errors.New("cluster: the data folder belongs to one of several nodes")
+// ErrNotStandalone means that the data directory of a multi-node cluster was opened as a standalone node.
+var ErrNotStandalone = errors.New("cluster: the data folder belongs to one of several nodes")
 
 // form bootstraps or joins a cluster on the node's first start, and stores the result.
-func (g arrival) form(ctx context.Context) (formed formation, err error) {
+func (g startup) form(ctx context.Context) (formed formation, err error) {
 	c := g.config.Network
 	switch {
 	case c == nil:
-		formed = g.found([]membership.Member{{Node: membership.Node{
+		formed = g.bootstrap([]membership.Member{{Node: membership.Node{
 			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre, Peer: g.Server,
 		}}})
 	default:
@@ -133,10 +133,10 @@ func (g arrival) form(ctx context.Context) (formed formation, err error) {
 	if err != nil {
 		return formation{}, err
 	}
-	return formed, g.noteFormation(formed)
+	return formed, g.saveFormation(formed)
 }
 
-func (g arrival) noteFormation(formed formation) error {
+func (g startup) saveFormation(formed formation) error {
 	raw, err := json.Marshal(formed)
 	if err != nil {
 		return err
@@ -144,9 +144,9 @@ func (g arrival) noteFormation(formed formation) error {
 	return g.Store.Log(0).SetStable(formationNote, raw)
 }
 
-func (g arrival) formWith(ctx context.Context, c *Network) (formation, error) {
+func (g startup) formWith(ctx context.Context, c *Network) (formation, error) {
 	if len(c.Join) > 0 {
-		over := g.waits(g.forAnswer)
+		over := g.reportWaiting(g.joinWaitReason)
 		err := g.Connections.Gossip.Join(ctx, c.Join)
 		over()
 		if err != nil {
@@ -156,19 +156,19 @@ func (g arrival) formWith(ctx context.Context, c *Network) (formation, error) {
 	if c.Expect == 0 {
 		return g.joinCluster(ctx)
 	}
-	over := g.waits(g.forFounders)
+	over := g.reportWaiting(g.bootstrapWaitReason)
 	members, err := g.Connections.Gossip.WaitForExpected(ctx, c.Expect)
 	over()
-	if errors.Is(err, membership.ErrFounded) {
+	if errors.Is(err, membership.ErrClusterExists) {
 		return g.joinCluster(ctx)
 	}
 	if err != nil {
 		return formation{}, err
 	}
-	return g.found(members), nil
+	return g.bootstrap(members), nil
 }
 
-func (g arrival) found(members []membership.Member) formation {
+func (g startup) bootstrap(members []membership.Member) formation {
 	formed := formation{Shards: g.config.Shards, Settings: g.config.Settings}
 	var ids []string
 	for _, m := range members {
@@ -184,15 +184,15 @@ func (g arrival) found(members []membership.Member) formation {
 	return formed
 }
 
-// foresee computes the initial placement, identically on every bootstrap node, so that raft groups can open before the
+// planInitial computes the initial placement, identically on every bootstrap node, so that raft groups can open before the
 // control group exists.
-func (g arrival) foresee(formed formation) error {
+func (g startup) planInitial(formed formation) error {
 	first, err := placement.Initial(formed.Founders, shardsOf(shard.FirstClaims(formed.Shards)), formed.Settings)
 	if err != nil {
 		return err
 	}
 	g.First = first
-	g.Directory.update(func(e *Entries) {
+	g.Directory.update(func(e *ClusterState) {
 		e.Placement, e.Settings = first, formed.Settings
 		for _, founder := range formed.Founders {
 			e.setNode(founder)
@@ -224,7 +224,7 @@ type (
 		// Knows is the node's highest supported cluster version; 0 means VersionFirst.
 		Knows int `json:"knows,omitempty"`
 	}
-	joinAnswer struct {
+	joinResponse struct {
 		Shards   int                `json:"shards"`
 		Settings placement.Settings `json:"settings"`
 		// Founders is sent to a bootstrap node that crashed before it stored the list.
@@ -249,10 +249,10 @@ const (
 
 // joinCluster sends join requests to live peers until one obtains a decision from the control group. The cluster's
 // settings then override this node's.
-func (g arrival) joinCluster(ctx context.Context) (formation, error) {
+func (g startup) joinCluster(ctx context.Context) (formation, error) {
 	self, began := g.self(placement.Joining), g.Clock.Base.Now()
 	var refused atomic.Pointer[string]
-	over := g.waits(func() string {
+	over := g.reportWaiting(func() string {
 		if why := refused.Load(); why != nil {
 			return *why
 		}
@@ -264,9 +264,9 @@ func (g arrival) joinCluster(ctx context.Context) (formation, error) {
 			if m.ID == g.identity.Node || m.Liveness != membership.Alive {
 				continue
 			}
-			var answer joinAnswer
+			var answer joinResponse
 			server := string(transport.Peer{Node: m.ID, Incarnation: m.Incarnation}.ServerID())
-			if err := g.Ask(ctx, server, shard.CallJoin, joinRequest{self, g.config.Knows}, &answer); err != nil {
+			if err := g.CallJSON(ctx, server, shard.CallJoin, joinRequest{self, g.config.Knows}, &answer); err != nil {
 				why := fmt.Sprintf("%s does not let the node in yet: %v", m.ID, err)
 				refused.Store(&why)
 				continue
@@ -308,19 +308,19 @@ var ErrNotAdmitted = errors.New("cluster: not admitted")
 
 // admitNode handles a join request. A known node that returns with an empty disk supersedes its previous incarnation,
 // whose replicas are replaced. A new or previously removed node stays in the joining state until an operator adds it.
-func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswer, error) {
+func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinResponse, error) {
 	if err := g.AwaitControl(ctx); err != nil {
-		return joinAnswer{}, err
+		return joinResponse{}, err
 	}
 	e, asks := g.Directory.Load(), request.Node
 	if !e.Stored {
-		return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second)
+		return joinResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
-	answer := joinAnswer{Shards: g.formed.Shards, Settings: e.Settings}
-	if len(e.Placement.Holds(asks.Server())) > 0 { // a bootstrap node that crashed early, whose votes are needed
+	answer := joinResponse{Shards: g.formed.Shards, Settings: e.Settings}
+	if len(e.Placement.ReplicasOn(asks.Server())) > 0 { // a bootstrap node that crashed early, whose votes are needed
 		answer.Settings = g.formed.Settings // it must compute the initial placement from the original settings
 		if answer.Founders = g.formed.Founders; answer.Founders == nil {
-			return joinAnswer{}, shard.Retry(shard.ErrUnavailable, time.Second) // only a bootstrap node has the list
+			return joinResponse{}, shard.Retry(shard.ErrUnavailable, time.Second) // only a bootstrap node has the list
 		}
 	}
 	admit := func(old []byte) ([]byte, error) {
@@ -340,7 +340,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 		}
 		return placement.EncodeNode(next)
 	}
-	_, err := g.Decide(ctx, nodeKey(asks.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Update(ctx, nodeKey(asks.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Write the version first, because a node without one counts as the oldest release.
 		err = errors.Join(
 			g.changeVersion(&m, v, asks.ID, request.Knows),
@@ -352,7 +352,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinAnswe
 		return m, err
 	})
 	if errors.Is(err, ErrTooOld) {
-		return joinAnswer{Refused: err.Error()}, nil
+		return joinResponse{Refused: err.Error()}, nil
 	}
 	return answer, err
 }
@@ -378,7 +378,7 @@ func (g *Control) readmit(was, asks placement.Node) (next placement.Node, refuse
 // storeFirst writes the first placement into the control group, once.
 func (g *Control) storeFirst(ctx context.Context) error {
 	e := g.Directory.Load()
-	_, err := g.Decide(ctx, placementKey().Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Update(ctx, placementKey().Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		if _, found, err := v.Get(placementKey()); found || err != nil {
 			return m, err
 		}

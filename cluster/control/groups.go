@@ -16,8 +16,8 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// groupsAnswer is a node's report on its replicas.
-type groupsAnswer struct {
+// groupsResponse is a node's report on its replicas.
+type groupsResponse struct {
 	Holding []shard.ShardID   `json:"holding"`
 	Leads   []placement.Group `json:"leads"`
 	// Origins holds the recent writes by data centre for each shard that the node leads.
@@ -30,12 +30,12 @@ type groupsAnswer struct {
 
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
 // back.
-func (g *Control) groups() (says groupsAnswer) {
+func (g *Control) groups() (says groupsResponse) {
 	self, _ := placement.ParseServer(g.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
 	says.Notices = g.config.Notices()
 	for _, s := range g.Shards() {
-		r := s.Held.Load()
+		r := s.Local.Load()
 		if r == nil || r.Group() == nil {
 			continue
 		}
@@ -49,7 +49,7 @@ func (g *Control) groups() (says groupsAnswer) {
 		}
 		led := placement.Group{Shard: placement.ShardID(s.ID), Index: members.Index, Leader: self}
 		led.Bytes, led.Generation = jobs.Of(r).Size()
-		led.Changed = cmp.Or(r.State.Bounds().Frozen, r.State.AppliedIndex())
+		led.Changed = cmp.Or(r.State.Bounds().FrozenAt, r.State.AppliedIndex())
 		if err := jobs.Of(r).SplitWaits(); err != nil {
 			led.SplitWaits = err.Error()
 		}
@@ -66,7 +66,7 @@ func (g *Control) groups() (says groupsAnswer) {
 			led.Servers = append(led.Servers, placement.Replica{Shard: led.Shard, Server: server, Role: role})
 			// A returning server may be barred from voting until it has the entry that added it; see consensus.Leave.
 			has := r.Matches.In(term, of.ID)
-			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.Reports.Shows(string(of.ID)) {
+			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.Reports.CaughtUp(string(of.ID)) {
 				led.CaughtUp = append(led.CaughtUp, server)
 			}
 			if role == placement.Voter && server != self && has < members.Index {
@@ -85,7 +85,7 @@ func (g *Control) groups() (says groupsAnswer) {
 // gatherGroups collects reports from all live nodes. It returns the groups, the settings with write origins filled in,
 // and the nodes' problems. It sets Down on each element of nodes that does not respond.
 func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]placement.Group, placement.Settings, []placement.Problem) {
-	says := make([]groupsAnswer, len(nodes))
+	says := make([]groupsResponse, len(nodes))
 	var asking sync.WaitGroup
 	for i, of := range nodes {
 		server := of.Server().String()
@@ -96,8 +96,8 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 			asking.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				if g.Ask(ctx, server, shard.CallGroups, struct{}{}, &says[i]) != nil {
-					says[i], nodes[i].Down = groupsAnswer{}, true // the next round retries
+				if g.CallJSON(ctx, server, shard.CallGroups, struct{}{}, &says[i]) != nil {
+					says[i], nodes[i].Down = groupsResponse{}, true // the next round retries
 				}
 			})
 		}
@@ -105,13 +105,13 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 	asking.Wait()
 	e := g.Directory.Load()
 	settings := e.Settings
-	settings.Kept = e.KeptAt(g.Now())
+	settings.PinnedLeaders = e.PinnedAt(g.Now())
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}
 	var notices []placement.Problem
 	for i, said := range says {
-		g.Learn(said.Claims...)
+		g.ApplyClaims(said.Claims...)
 		for _, notice := range said.Notices {
 			notice.Node = nodes[i].ID
 			notice.Text = fmt.Sprintf("%s (%s): %s", nodes[i].ID, nodes[i].DataCentre, notice.Text)

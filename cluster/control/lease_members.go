@@ -26,9 +26,9 @@ const leasingSubjects = record.ControlPrefix + "read-leases/"
 
 func isLeasingKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), leasingSubjects) }
 
-// heedsLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader. The
+// honoursLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader. The
 // control group never uses leases, because it holds the lease settings.
-func (g *Control) heedsLeases() bool {
+func (g *Control) honoursLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
 	}
@@ -51,8 +51,8 @@ func (g registration) leasesAreDue() bool {
 	})
 }
 
-// Retire prepares for shutdown by transferring all leadership and waiting for read leases to expire.
-func (g *Control) Retire() {
+// PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
+func (g *Control) PrepareShutdown() {
 	g.Retiring.Store(true)
 	g.handOverAll()
 	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
@@ -61,11 +61,11 @@ func (g *Control) Retire() {
 		return
 	}
 	leads := func() bool {
-		return slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.Leads() != nil })
+		return slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 	}
 	for range 3 {
 		inVain := leads() // the last transfer failed, so try only once more
-		<-g.Clock.Base.After(shard.LeaseGiven)
+		<-g.Clock.Base.After(shard.LeaderLeaseDuration)
 		if !leads() {
 			return
 		}
@@ -84,7 +84,7 @@ func (g *Control) handOverAll() {
 	defer cancel()
 	var handing sync.WaitGroup
 	for _, s := range g.Shards() {
-		r := s.Leads()
+		r := s.LocalLeader()
 		if r == nil {
 			continue
 		}

@@ -34,13 +34,13 @@ func (g *Control) Status(ctx context.Context) (placement.Status, error) {
 	groups, settings, notices := g.gatherGroups(ctx, nodes)
 	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
 	s.From = g.identity.Node
-	s.Notice(notices...)
+	s.AddProblems(notices...)
 	if gossip := g.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
-		risks, foreign := ancestorNodes(gossip.Strangers(), g.Directory.Load().ancestors)
-		s.Notice(risks...)
-		s.Problems = append(s.Problems, unreached(members, nodes, s.At)...) // notes come last
-		s.Problems = append(s.Problems, strangers(append(members, foreign...), nodes, g.Clock.Base.Now())...)
+		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.Directory.Load().ancestors)
+		s.AddProblems(risks...)
+		s.Problems = append(s.Problems, unreachableProblems(members, nodes, s.At)...) // notes come last
+		s.Problems = append(s.Problems, foreignNodeProblems(append(members, foreign...), nodes, g.Clock.Base.Now())...)
 	} else if settings.Voters != 1 { // more replicas are wanted, but a joining node would wait forever
 		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
 			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})
@@ -48,16 +48,16 @@ func (g *Control) Status(ctx context.Context) (placement.Status, error) {
 	return s, nil
 }
 
-// strangerAfter is how long an unknown node in gossip is assumed to be joining.
-const strangerAfter = 10 * time.Second
+// foreignAfter is how long an unknown node in gossip is assumed to be joining.
+const foreignAfter = 10 * time.Second
 
 // missedWithin is how long gossip across data centres may take to detect a failure. Detection relies on confirmation by
 // peers, and is slowest when two of three data centres fail together.
 const missedWithin = 3 * time.Minute
 
-// unreached reports lost nodes that still gossip, which means that they are running but unreachable at their peer
+// unreachableProblems reports lost nodes that still gossip, which means that they are running but unreachable at their peer
 // address.
-func unreached(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
+func unreachableProblems(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
 	for _, of := range nodes {
 		gossips := slices.ContainsFunc(members, func(m membership.Member) bool {
 			return m.ID == of.ID && m.Incarnation == of.Incarnation && m.Liveness == membership.Alive
@@ -72,12 +72,12 @@ func unreached(members []membership.Member, nodes []placement.Node, now time.Tim
 	return found
 }
 
-// strangers reports nodes that gossip with this cluster without belonging to it. Typically such a node first started
+// foreignNodeProblems reports nodes that gossip with this cluster without belonging to it. Typically such a node first started
 // without a join address and formed its own cluster. It then serves its own data, and clients see no error.
-func strangers(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
+func foreignNodeProblems(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
 	for _, m := range members {
 		known := slices.ContainsFunc(nodes, func(of placement.Node) bool { return of.ID == m.ID && of.Incarnation == m.Incarnation })
-		if known || m.Liveness != membership.Alive || now.Sub(m.Since) < strangerAfter {
+		if known || m.Liveness != membership.Alive || now.Sub(m.Since) < foreignAfter {
 			continue
 		}
 		found = append(found, placement.Problem{Severity: placement.Note, Node: m.ID, Text: fmt.Sprintf(
@@ -146,7 +146,7 @@ func refuseState(of placement.Node) error {
 
 // RemoveNode permanently removes a node. The node must be fully drained or, if lost is set, unreachable.
 func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
-	_, err := g.Decide(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Read the placement in the transaction, because the cached one may lack replicas that the node has just
 		// received.
 		stored, _, err := v.Get(placementKey())
@@ -158,7 +158,7 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 			return m, err
 		}
 		err = changeRecord(&m, v, nodeKey(id), nodeChange(id, func(now placement.Node) (placement.Node, error) {
-			votes := slices.ContainsFunc(held.Holds(now.Server()), func(r placement.Replica) bool { return r.Shard != 0 || r.Role == placement.Voter })
+			votes := slices.ContainsFunc(held.ReplicasOn(now.Server()), func(r placement.Replica) bool { return r.Shard != 0 || r.Role == placement.Voter })
 			switch {
 			case now.State == placement.Removed:
 				return now, nil
@@ -186,13 +186,13 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 // MoveReplica starts a move. If to is empty it only removes a replica, and if from is empty it only adds one. The
 // planner may then restore the configured replica count.
 func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
-	remove, add, err := g.Directory.Load().ends(from, to)
+	remove, add, err := g.Directory.Load().moveEndpoints(from, to)
 	if err != nil {
 		return move, err
 	}
 	var refused error
 	_, err = g.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
-		if move, refused = drawMove(now, shard, remove, add); refused != nil {
+		if move, refused = buildMove(now, shard, remove, add); refused != nil {
 			return now, false
 		}
 		move.ID, move.Started = now.NextMove, g.Now()
@@ -203,8 +203,8 @@ func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from
 	return move, errors.Join(err, refused)
 }
 
-// ends resolves the source and target of a move.
-func (e *Entries) ends(from, to string) (remove, add placement.Server, err error) {
+// moveEndpoints resolves the source and target of a move.
+func (e *ClusterState) moveEndpoints(from, to string) (remove, add placement.Server, err error) {
 	if add, err = e.serverOf(to); err != nil {
 		return remove, add, err
 	}
@@ -215,7 +215,7 @@ func (e *Entries) ends(from, to string) (remove, add placement.Server, err error
 	return remove, add, err
 }
 
-func (e *Entries) serverOf(id string) (placement.Server, error) {
+func (e *ClusterState) serverOf(id string) (placement.Server, error) {
 	if id == "" {
 		return placement.Server{}, nil
 	}
@@ -226,7 +226,7 @@ func (e *Entries) serverOf(id string) (placement.Server, error) {
 	return of.Server(), nil
 }
 
-func drawMove(now placement.Placement, shard placement.ShardID, remove, add placement.Server) (placement.Move, error) {
+func buildMove(now placement.Placement, shard placement.ShardID, remove, add placement.Server) (placement.Move, error) {
 	if _, known := now.Shard(shard); !known {
 		return placement.Move{}, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
 	}

@@ -15,47 +15,47 @@ import (
 	"vertebra/storage/record"
 )
 
-// leaderKept is how long an operator's choice of leader overrides write locality and balance.
-const leaderKept = time.Hour
+// leaderPinDuration is how long an operator's choice of leader overrides write locality and balance.
+const leaderPinDuration = time.Hour
 
-// keptLeader pins a shard's leader. It is a separate record because older releases reject unknown fields in the
+// pinnedLeader pins a shard's leader. It is a separate record because older releases reject unknown fields in the
 // placement.
-type keptLeader struct {
+type pinnedLeader struct {
 	Node  string    `json:"node"`
 	Until time.Time `json:"until"`
 }
 
-const keptSubjects = record.ControlPrefix + "kept-leader/"
+const pinnedSubjects = record.ControlPrefix + "kept-leader/"
 
-func isKeptKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), keptSubjects) }
+func isPinnedKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), pinnedSubjects) }
 
-func (g *Control) keepLeader(ctx context.Context, shard placement.ShardID, at string) error {
+func (g *Control) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
 	return g.setRecord(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
-		return json.Marshal(keptLeader{at, g.Now().Add(leaderKept)})
+		return json.Marshal(pinnedLeader{at, g.Now().Add(leaderPinDuration)})
 	})
 }
 
-func (g *Control) followKept(key record.Key, body []byte) error {
-	id, err := strconv.ParseUint(strings.TrimPrefix(string(key.Subject), keptSubjects), 10, 16)
+func (g *Control) applyPinned(key record.Key, body []byte) error {
+	id, err := strconv.ParseUint(strings.TrimPrefix(string(key.Subject), pinnedSubjects), 10, 16)
 	if err != nil {
 		return err
 	}
-	var kept keptLeader
+	var kept pinnedLeader
 	if err := json.Unmarshal(body, &kept); err != nil {
 		return err
 	}
-	g.Directory.update(func(e *Entries) {
+	g.Directory.update(func(e *ClusterState) {
 		e.kept = maps.Clone(e.kept)
 		if e.kept == nil {
-			e.kept = map[shard.ShardID]keptLeader{}
+			e.kept = map[shard.ShardID]pinnedLeader{}
 		}
 		e.kept[shard.ShardID(id)] = kept
 	})
 	return nil
 }
 
-// KeptAt returns the leaders that are pinned at the given time.
-func (e *Entries) KeptAt(now time.Time) map[placement.ShardID]string {
+// PinnedAt returns the leaders that are pinned at the given time.
+func (e *ClusterState) PinnedAt(now time.Time) map[placement.ShardID]string {
 	kept := map[placement.ShardID]string{}
 	for id, leader := range e.kept {
 		if now.Before(leader.Until) {
@@ -66,7 +66,7 @@ func (e *Entries) KeptAt(now time.Time) map[placement.ShardID]string {
 }
 
 // voter returns a node's server, or an error if it is not a voter of the shard.
-func (e *Entries) voter(of placement.ShardID, node string) (placement.Server, error) {
+func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Server, error) {
 	server, err := e.serverOf(node)
 	if err != nil {
 		return server, err
@@ -80,13 +80,13 @@ func (e *Entries) voter(of placement.ShardID, node string) (placement.Server, er
 	return server, nil
 }
 
-// TransferLeader transfers a shard's leadership to a voter and pins it there for leaderKept.
+// TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration.
 func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
 	server, err := g.Directory.Load().voter(of, to)
 	if err != nil {
 		return err
 	}
-	if err := g.keepLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
+	if err := g.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
 	_, err = g.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
@@ -98,7 +98,7 @@ func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to s
 	if err != nil {
 		return err
 	}
-	s := g.Numbered(shard.ShardID(of))
+	s := g.ShardByID(shard.ShardID(of))
 	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
 	return s.AtLeader(ctx,
 		func(r *shard.Replica) error {

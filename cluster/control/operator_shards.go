@@ -73,7 +73,7 @@ func (s sizing) refuseSplits() error {
 	}
 	var older []string
 	for _, of := range e.Nodes {
-		if of.State != placement.Removed && e.Knows[of.ID] < shard.VersionSplits {
+		if of.State != placement.Removed && e.NodeVersions[of.ID] < shard.VersionSplits {
 			older = append(older, of.ID)
 		}
 	}
@@ -118,7 +118,7 @@ func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge 
 	}
 	var visible [2]uint64
 	for i, id := range []placement.ShardID{a, b} {
-		if visible[i], err = s.control.Numbered(shard.ShardID(id)).VisibleNow(ctx); err != nil {
+		if visible[i], err = s.control.ShardByID(shard.ShardID(id)).VisibleNow(ctx); err != nil {
 			return merge, err
 		}
 	}
@@ -153,7 +153,7 @@ func (s sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (
 	if p, err = p.WithMerge(merge); err != nil {
 		return p, merge, &RefusedError{err.Error()}
 	}
-	p.Formed = s.control.Formed().Shards
+	p.Formed = s.control.BootstrapInfo().Shards
 	return p, merge, nil
 }
 

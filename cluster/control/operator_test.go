@@ -11,7 +11,7 @@ import (
 )
 
 // A new replica takes the role of the one that it replaces.
-func TestDrawMove(t *testing.T) {
+func TestBuildMove(t *testing.T) {
 	t.Parallel()
 	server := func(id string) placement.Server { return placement.Server{Node: id, Incarnation: "a"} }
 	now := placement.Placement{Shards: []placement.Shard{{ID: 1}}, Replicas: []placement.Replica{
@@ -29,7 +29,7 @@ func TestDrawMove(t *testing.T) {
 		{server("n2"), server("n3"), placement.Learner},
 		{server("n1"), none, ""},
 	} {
-		if m, err := drawMove(now, 1, c.remove, c.add); err != nil || m.As != c.as {
+		if m, err := buildMove(now, 1, c.remove, c.add); err != nil || m.As != c.as {
 			t.Errorf("from %q to %q: as %q, want %q; %v", c.remove, c.add, m.As, c.as, err)
 		}
 	}
@@ -40,16 +40,16 @@ func TestTheLastVoterIsNotTakenAway(t *testing.T) {
 	t.Parallel()
 	only, other := placement.Server{Node: "n1", Incarnation: "a"}, placement.Server{Node: "n2", Incarnation: "a"}
 	now := placement.Placement{Shards: []placement.Shard{{ID: 1}}, Replicas: []placement.Replica{{Shard: 1, Server: only, Role: placement.Voter}}}
-	if m, err := drawMove(now, 1, only, placement.Server{}); !errors.As(err, new(*RefusedError)) {
+	if m, err := buildMove(now, 1, only, placement.Server{}); !errors.As(err, new(*RefusedError)) {
 		t.Errorf("%+v, %v", m, err)
 	}
-	if _, err := drawMove(now, 1, only, other); err != nil {
+	if _, err := buildMove(now, 1, only, other); err != nil {
 		t.Error(err)
 	}
 }
 
 // A command on a newly formed cluster gets a retryable error rather than a decoding error.
-func TestANewClusterIsNotOperatedYet(t *testing.T) {
+func TestMissingPlacementIsRetryable(t *testing.T) {
 	t.Parallel()
 	if _, err := placementIn(nil); !errors.Is(err, shard.ErrUnavailable) {
 		t.Error(err)
@@ -57,13 +57,13 @@ func TestANewClusterIsNotOperatedYet(t *testing.T) {
 }
 
 // The status reports a gossiping node that has formed its own cluster.
-func TestWhoIsOfAnotherClusterIsNoted(t *testing.T) {
+func TestStatusReportsForeignNode(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	member := func(id string, liveness membership.Liveness, since time.Duration) membership.Member {
 		return membership.Member{Node: membership.Node{ID: id}, Liveness: liveness, Since: now.Add(-since)}
 	}
-	found := strangers([]membership.Member{
+	found := foreignNodeProblems([]membership.Member{
 		member("n1", membership.Alive, time.Hour),
 		member("n2", membership.Alive, time.Hour),
 		member("n3", membership.Alive, time.Second), // joins
@@ -75,7 +75,7 @@ func TestWhoIsOfAnotherClusterIsNoted(t *testing.T) {
 }
 
 // For a running node with a wrong peer address, the status reports the unreachable address.
-func TestWhoIsLostAndGossipsIsNoted(t *testing.T) {
+func TestStatusReportsUnreachablePeerAddress(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	node := func(id string, state placement.State, since time.Duration) placement.Node {
@@ -85,7 +85,7 @@ func TestWhoIsLostAndGossipsIsNoted(t *testing.T) {
 	for _, id := range []string{"n1", "n2", "n3"} {
 		members = append(members, membership.Member{Node: membership.Node{ID: id}, Liveness: membership.Alive})
 	}
-	found := unreached(members, []placement.Node{
+	found := unreachableProblems(members, []placement.Node{
 		node("n1", placement.Active, time.Hour),
 		node("n2", placement.Lost, time.Hour),
 		node("n3", placement.Lost, 2*time.Minute), // dead, but not yet detected by gossip

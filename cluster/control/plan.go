@@ -17,8 +17,8 @@ const (
 	// planEvery is the interval between planning rounds, and planSoon is the interval after a change.
 	planEvery = time.Second
 	planSoon  = 100 * time.Millisecond
-	// planPatience is the timeout for one round, including its move steps.
-	planPatience = 5 * time.Second
+	// planTimeout is the timeout for one round, including its move steps.
+	planTimeout = 5 * time.Second
 	// handOverEvery is the minimum interval between transfers of a shard's leadership to its preferred node.
 	handOverEvery = 10 * time.Second
 )
@@ -41,18 +41,18 @@ func (g *Control) planLoop(ctx context.Context) {
 		}
 		wait = planEvery
 		if !registered || (registration{g}).leasesAreDue() {
-			if registered = (registration{g}).registerSoon(ctx); !registered {
+			if registered = (registration{g}).tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
 			}
-		} else if (registration{g}).isForgotten(ctx) {
+		} else if (registration{g}).wasRemoved(ctx) {
 			g.Fail(ErrRemoved)
 			return
 		}
-		if control := g.Numbered(0).Held.Load(); control == nil || !control.Established() {
+		if control := g.ShardByID(0).Local.Load(); control == nil || !control.Established() {
 			continue
 		}
-		looking, cancel := context.WithTimeout(ctx, planPatience)
-		busy, err := p.look(looking)
+		looking, cancel := context.WithTimeout(ctx, planTimeout)
+		busy, err := p.reconcile(looking)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			g.Log.Warn("placement round failed; will retry", "error", err)
@@ -71,20 +71,20 @@ type planner struct {
 	silent map[placement.Server]int
 }
 
-// silentLooks is the number of consecutive missed polls after which a node counts as down. Gossip across data centres
+// maxMissedPolls is the number of consecutive missed polls after which a node counts as down. Gossip across data centres
 // would take half a minute.
-const silentLooks = 3
+const maxMissedPolls = 3
 
-// look runs one planning round. busy reports whether the next should follow soon.
-func (p *planner) look(ctx context.Context) (busy bool, err error) {
+// reconcile runs one planning round. busy reports whether the next should follow soon.
+func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	n := p.node
 	if !n.Directory.Load().Stored {
 		return true, n.storeFirst(ctx)
 	}
 	nodes := n.nodes()
 	groups, settings, _ := n.gatherGroups(ctx, nodes)
-	p.heed(nodes)
-	if err := p.witness(ctx); err != nil {
+	p.recordPolls(nodes)
+	if err := p.storeLiveness(ctx); err != nil {
 		return false, err
 	}
 	for i := range nodes {
@@ -98,7 +98,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
-		now, turned := now.TurnMerges(groups)
+		now, turned := now.ReverseMerges(groups)
 		decision := placement.Plan(now, nodes, settings, n.Now())
 		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, n.Now())
 		return now, changed || turned || decision.Changed || begun
@@ -108,7 +108,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	}
 	now := n.Directory.Load().Placement
 	led := len(groups)
-	groups = slices.DeleteFunc(groups, p.doubts) // skip them until the next regular round
+	groups = slices.DeleteFunc(groups, p.hasSuspect) // skip them until the next regular round
 	var errs []error
 	for _, move := range now.Moves {
 		at := slices.IndexFunc(groups, func(g placement.Group) bool { return g.Shard == move.Shard })
@@ -118,7 +118,7 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 		if shard, _ := now.Shard(move.Shard); groups[at].Index < shard.Configured {
 			continue // a stale report from a deposed leader
 		}
-		errs = append(errs, p.carryOn(ctx, now, move, groups[at], nodes))
+		errs = append(errs, p.runStep(ctx, now, move, groups[at], nodes))
 	}
 	for _, g := range groups {
 		errs = append(errs, p.handOver(ctx, now, g, nodes))
@@ -126,8 +126,8 @@ func (p *planner) look(ctx context.Context) (busy bool, err error) {
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
 }
 
-// heed counts the polls that gatherGroups marked as missed, and clears Down for nodes that may only be busy.
-func (p *planner) heed(nodes []placement.Node) {
+// recordPolls counts the polls that gatherGroups marked as missed, and clears Down for nodes that may only be busy.
+func (p *planner) recordPolls(nodes []placement.Node) {
 	for i, of := range nodes {
 		if !of.Down {
 			delete(p.silent, of.Server())
@@ -139,37 +139,37 @@ func (p *planner) heed(nodes []placement.Node) {
 }
 
 func (p *planner) down(server placement.Server) bool {
-	return !p.node.Connections.Alive(server) || p.silent[server] >= silentLooks
+	return !p.node.Connections.Alive(server) || p.silent[server] >= maxMissedPolls
 }
 
-// doubts reports whether a server of the group has missed a poll but is not yet considered down. A move treats dead and
+// hasSuspect reports whether a server of the group has missed a poll but is not yet considered down. A move treats dead and
 // live voters differently, and a wrong guess reduces fault tolerance.
-func (p *planner) doubts(g placement.Group) bool {
+func (p *planner) hasSuspect(g placement.Group) bool {
 	return slices.ContainsFunc(g.Servers, func(r placement.Replica) bool {
 		return p.silent[r.Server] > 0 && !p.down(r.Server)
 	})
 }
 
-// witnessed returns the node with its updated state. A suspect node keeps its state, so that a new planner does not
+// withLiveness returns the node with its updated state. A suspect node keeps its state, so that a new planner does not
 // reactivate a hung node before it has polled it often enough.
-func (p *planner) witnessed(of placement.Node) (_ placement.Node, changed bool) {
+func (p *planner) withLiveness(of placement.Node) (_ placement.Node, changed bool) {
 	down := p.down(of.Server())
 	if !down && p.silent[of.Server()] > 0 {
 		return of, false
 	}
-	return of.Witness(down, p.node.Now())
+	return of.WithLiveness(down, p.node.Now())
 }
 
-// witness stores the transitions of nodes between active and lost.
-func (p *planner) witness(ctx context.Context) error {
+// storeLiveness stores the transitions of nodes between active and lost.
+func (p *planner) storeLiveness(ctx context.Context) error {
 	n := p.node
-	n.Connections.Look()
+	n.Connections.RefreshLiveness()
 	for _, of := range n.Directory.Load().Nodes {
-		if _, changed := p.witnessed(of); !changed {
+		if _, changed := p.withLiveness(of); !changed {
 			continue
 		}
 		err := n.setNode(ctx, of.ID, func(now placement.Node) (placement.Node, error) {
-			now, _ = p.witnessed(now)
+			now, _ = p.withLiveness(now)
 			return now, nil
 		})
 		if err != nil {
@@ -261,14 +261,14 @@ type (
 		// Index identifies the raft configuration on which the step is conditional.
 		Index uint64 `json:"index"`
 	}
-	stepAnswer struct {
+	stepResponse struct {
 		// Failed, if set, is the step's error.
 		Failed string `json:"failed,omitempty"`
 	}
 )
 
-// carryOn executes a move's next step, unless that step is a wait.
-func (p *planner) carryOn(ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node) error {
+// runStep executes a move's next step, unless that step is a wait.
+func (p *planner) runStep(ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node) error {
 	step := m.Next(g, nodes)
 	request := stepRequest{Shard: shard.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
 	switch step.Kind {
@@ -312,15 +312,15 @@ func (g *Control) openAt(ctx context.Context, server string, q OpenRequest) erro
 		return g.config.Open(ctx, q)
 	}
 	var opened struct{}
-	return g.Ask(ctx, server, shard.CallOpen, q, &opened)
+	return g.CallJSON(ctx, server, shard.CallOpen, q, &opened)
 }
 
 func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err error) {
-	var answer stepAnswer
+	var answer stepResponse
 	if server == g.Server {
 		answer, err = g.step(ctx, q)
 	} else {
-		err = g.Ask(ctx, server, shard.CallStep, q, &answer)
+		err = g.CallJSON(ctx, server, shard.CallStep, q, &answer)
 	}
 	if err == nil && answer.Failed != "" {
 		err = errors.Join(shard.ErrStep, errors.New(answer.Failed))
@@ -329,14 +329,14 @@ func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err
 }
 
 // step executes a step of a move on the local leader.
-func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
-	s := g.Numbered(q.Shard)
+func (g *Control) step(ctx context.Context, q stepRequest) (stepResponse, error) {
+	s := g.ShardByID(q.Shard)
 	if s == nil {
-		return stepAnswer{}, shard.ErrPeerCodec
+		return stepResponse{}, shard.ErrPeerCodec
 	}
-	r := s.Leads()
+	r := s.LocalLeader()
 	if r == nil {
-		return stepAnswer{}, shard.ErrNotLeader
+		return stepResponse{}, shard.ErrNotLeader
 	}
 	var err error
 	switch q.Kind {
@@ -352,10 +352,10 @@ func (g *Control) step(ctx context.Context, q stepRequest) (stepAnswer, error) {
 	case placement.HandOver:
 		err = r.Transfer(ctx, q.Server)
 	default:
-		return stepAnswer{}, shard.ErrPeerCodec
+		return stepResponse{}, shard.ErrPeerCodec
 	}
 	if err != nil {
-		return stepAnswer{Failed: err.Error()}, nil
+		return stepResponse{Failed: err.Error()}, nil
 	}
-	return stepAnswer{}, nil
+	return stepResponse{}, nil
 }

@@ -8,12 +8,12 @@ import (
 )
 
 // One missed poll makes a node suspect: moves of its shards wait, and a lost node stays lost.
-func TestMovesWaitForWhoDoesNotAnswer(t *testing.T) {
+func TestMovesWaitForSuspectNode(t *testing.T) {
 	t.Parallel()
 	g := &Control{Host: &shard.Host{}, config: Config{Load: func() membership.Load { return membership.Load{} }}}
 	g.Connections.host, g.Clock.Base = g.Host, shard.SystemClock{}
 	live := map[string]bool{}
-	g.Directory.update(func(e *Entries) {
+	g.Directory.update(func(e *ClusterState) {
 		for _, id := range []string{"n1", "n2"} {
 			of := placement.Node{ID: id, Incarnation: "a", State: placement.Active}
 			e.setNode(of)
@@ -30,14 +30,14 @@ func TestMovesWaitForWhoDoesNotAnswer(t *testing.T) {
 		nodes := g.nodes()
 		other := &nodes[1]
 		other.Down = c.silent // as gatherGroups does
-		p.heed(nodes)
-		doubts := p.doubts(placement.Group{Servers: []placement.Replica{{Server: other.Server(), Role: placement.Voter}}})
+		p.recordPolls(nodes)
+		doubts := p.hasSuspect(placement.Group{Servers: []placement.Replica{{Server: other.Server(), Role: placement.Voter}}})
 		if other.Down != c.down || doubts != c.doubts {
 			t.Errorf("look %d: down %v, in doubt %v, want %+v", look, other.Down, doubts, c)
 		}
 		lost := *other
 		lost.State = placement.Lost
-		if now, _ := p.witnessed(lost); (now.State == placement.Lost) != c.silent {
+		if now, _ := p.withLiveness(lost); (now.State == placement.Lost) != c.silent {
 			t.Errorf("look %d: a lost node is %s, want %+v", look, now.State, c)
 		}
 	}

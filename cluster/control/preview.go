@@ -10,34 +10,34 @@ import (
 
 // Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
 // contacts no other node.
-func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
+func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 	e, nodes := g.Directory.Load(), g.nodes()
 	var asked []placement.Move
 	var err error
 	switch at := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == intent.Node }); {
 	case intent.Verb == "transfer":
 		_, err = e.voter(intent.Shard, intent.To)
-		return placement.Outlook{}, err
+		return placement.Forecast{}, err
 	case intent.Verb == "split":
 		_, split, err := g.withSplit(e.Placement, intent.Shard)
-		return placement.Outlook{Split: split}, err
+		return placement.Forecast{Split: split}, err
 	case intent.Verb == "merge": // the survivor is chosen later, but the number of moves is the same
 		p, merge, err := g.withMerge(e.Placement, intent.Shard, intent.With)
 		if err != nil {
-			return placement.Outlook{}, err
+			return placement.Forecast{}, err
 		}
-		outlook := placement.Foresee(p, nodes, e.Settings, g.Now())
+		outlook := placement.Simulate(p, nodes, e.Settings, g.Now())
 		outlook.Moves = slices.DeleteFunc(outlook.Moves, func(m placement.Move) bool { return m.Shard != merge.Shard })
 		outlook.Merge = merge
 		return outlook, nil
 	case intent.Verb == "move":
-		remove, add, err := e.ends(intent.From, intent.To)
+		remove, add, err := e.moveEndpoints(intent.From, intent.To)
 		if err != nil {
-			return placement.Outlook{}, err
+			return placement.Forecast{}, err
 		}
-		move, err := drawMove(e.Placement, intent.Shard, remove, add)
+		move, err := buildMove(e.Placement, intent.Shard, remove, add)
 		if err != nil {
-			return placement.Outlook{}, err
+			return placement.Forecast{}, err
 		}
 		asked = append(asked, move)
 	case at < 0:
@@ -50,7 +50,7 @@ func (g *Control) Preview(intent placement.Intent) (placement.Outlook, error) {
 		err = refuse("there is no dry run of that change")
 	}
 	if err != nil {
-		return placement.Outlook{}, err
+		return placement.Forecast{}, err
 	}
-	return placement.Foresee(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
+	return placement.Simulate(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
 }

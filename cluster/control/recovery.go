@@ -15,19 +15,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// Lone holds the changes that make a node the sole member of its cluster.
-type Lone struct {
+// SoleNodeChanges holds the changes that make a node the sole member of its cluster.
+type SoleNodeChanges struct {
 	// Change is the mutation for the control group.
 	Change record.Mutation
 	// Notes holds the stable values to write to the node's data directory.
 	Notes map[string][]byte
 }
 
-// Alone returns the changes that make self the only server of its cluster. v and log belong to the control group. All
+// MakeSoleNode returns the changes that make self the only server of its cluster. v and log belong to the control group. All
 // other nodes are marked as removed, so they cannot rejoin with their data. cluster is the new cluster ID, which
 // separates the two clusters in gossip if the others restart. states must hold every shard, none of them frozen;
 // pending merges are dropped.
-func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l Lone, err error) {
+func MakeSoleNode(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l SoleNodeChanges, err error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil {
 		return l, err
@@ -41,7 +41,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 		l.Change.Reads = append(l.Change.Reads, record.Read{Key: key, Version: version})
 		l.Change.Writes = append(l.Change.Writes, record.Write{Key: key, Version: version + 1, Body: body})
 	}
-	nodes, err := Nodes(v)
+	nodes, err := nodes(v)
 	if err != nil {
 		return l, err
 	}
@@ -76,7 +76,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	}
 	for _, s := range states {
 		if b := s.Bounds(); b.Generation > 0 {
-			now.Formed, now.Retired = formed.Shards, max(now.Retired, placement.ShardID(b.Took))
+			now.Formed, now.Retired = formed.Shards, max(now.Retired, placement.ShardID(b.Absorbed))
 		}
 	}
 	now.Shards, now.Splits = placed(states)
@@ -91,7 +91,7 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 	claims := shard.ClaimsOf(states)
 	note, failed := json.Marshal(formed)
 	routes, _ := json.Marshal(claims) // cannot fail
-	l.Notes = map[string][]byte{formationNote: note, shard.ClaimsNote: routes}
+	l.Notes = map[string][]byte{formationNote: note, shard.ClaimsKey: routes}
 	return l, errors.Join(err, failed)
 }
 
@@ -99,9 +99,9 @@ func Alone(v *storage.View, log *storage.Log, self placement.Server, cluster uin
 // behind them.
 func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Split) {
 	for _, s := range states {
-		if b := s.Bounds(); b.Next != 0 {
+		if b := s.Bounds(); b.PendingChild != 0 {
 			splits = append(splits, placement.Split{
-				Shard: placement.ShardID(s.ID()), Generation: b.Generation, New: placement.ShardID(b.Next),
+				Shard: placement.ShardID(s.ID()), Generation: b.Generation, New: placement.ShardID(b.PendingChild),
 				Reason: "begun before", Started: time.UnixMicro(s.Time()),
 			})
 		}
@@ -109,10 +109,10 @@ func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Sp
 	return shardsOf(shard.ClaimsOf(states)), splits
 }
 
-// Succeed bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a recovery, but not
-// for a clone, which must leave the original running. v is the view passed to [Alone].
-func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
-	l.Notes[BarredNote] = nil
+// BarPreviousCluster bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a recovery, but not
+// for a clone, which must leave the original running. v is the view passed to [MakeSoleNode].
+func (l *SoleNodeChanges) BarPreviousCluster(v *storage.View, cluster uint64) error {
+	l.Notes[BarredStableKey] = nil
 	id, found, err := v.Get(ClusterIDKey())
 	if err != nil || !found {
 		return err
@@ -127,10 +127,10 @@ func (l *Lone) Succeed(v *storage.View, cluster uint64) error {
 // missedChanges exceeds the number of placement versions and moves that a stale control group replica can have missed.
 const missedChanges = 1 << 20
 
-// Without returns the first mutation of a control group that is recovered from one replica while other nodes keep
+// RemoveLostNodes returns the first mutation of a control group that is recovered from one replica while other nodes keep
 // running. It removes and bars the lost nodes. It also skips ahead in placement versions and move IDs, since the other
 // nodes may have seen later ones.
-func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
+func RemoveLostNodes(v *storage.View, lost []string) (m record.Mutation, err error) {
 	m.Subject = placementKey().Subject
 	var names []uint64
 	for _, id := range lost {
@@ -150,13 +150,13 @@ func Without(v *storage.View, lost []string) (m record.Mutation, err error) {
 	return m, err
 }
 
-// Stored reads the placement and all nodes, including removed ones, from a view of the control group. later holds
+// ReadState reads the placement and all nodes, including removed ones, from a view of the control group. later holds
 // logged but unapplied writes, each of which takes effect only if it is its record's next version.
-func Stored(v *storage.View, later ...record.Write) (e Entries, err error) {
+func ReadState(v *storage.View, later ...record.Write) (e ClusterState, err error) {
 	newest := map[record.Key]record.Write{}
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
 		if err != nil {
-			return Entries{}, err
+			return ClusterState{}, err
 		}
 		newest[found.Key] = record.Write{Version: found.Version, Body: slices.Clone(found.Body)}
 	}
@@ -174,21 +174,21 @@ func Stored(v *storage.View, later ...record.Write) (e Entries, err error) {
 			e.setNode(of)
 		}
 		if err != nil {
-			return Entries{}, err
+			return ClusterState{}, err
 		}
 	}
 	return e, nil
 }
 
-// Nodes returns the nodes in a view of the control group, sorted by ID and excluding removed ones.
-func Nodes(v *storage.View) ([]placement.Node, error) {
-	e, err := Stored(v)
+// nodes returns the nodes in a view of the control group, sorted by ID and excluding removed ones.
+func nodes(v *storage.View) ([]placement.Node, error) {
+	e, err := ReadState(v)
 	return slices.DeleteFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Removed }), err
 }
 
-// ShardsFormed returns the initial number of data shards stored in a data directory, or 0 if the node has not joined a
+// InitialShardCount returns the initial number of data shards stored in a data directory, or 0 if the node has not joined a
 // cluster.
-func ShardsFormed(log *storage.Log) (int, error) {
+func InitialShardCount(log *storage.Log) (int, error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil || raw == nil {
 		return 0, err

@@ -16,23 +16,23 @@ import (
 // registration groups the methods that register this node with the control group and detect its removal.
 type registration struct{ *Control }
 
-// registerSoon makes one attempt to register and reports whether it succeeded.
-func (g registration) registerSoon(ctx context.Context) bool {
-	registering, cancel := context.WithTimeout(ctx, planPatience)
+// tryRegister makes one attempt to register and reports whether it succeeded.
+func (g registration) tryRegister(ctx context.Context) bool {
+	registering, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 	return g.register(registering) == nil
 }
 
-// isForgotten reports whether this node was removed without being notified. A removed node receives no control group
+// wasRemoved reports whether this node was removed without being notified. A removed node receives no control group
 // log, so a node that sees no leader must check with its peers.
-func (g registration) isForgotten(ctx context.Context) bool {
-	asking, cancel := context.WithTimeout(ctx, planPatience)
+func (g registration) wasRemoved(ctx context.Context) bool {
+	asking, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return g.Numbered(0).Follows("") && errors.Is(g.belongs(asking), ErrRemoved)
+	return g.ShardByID(0).Follows("") && errors.Is(g.checkMembership(asking), ErrRemoved)
 }
 
-// belongs returns ErrRemoved if this node has been removed, for example while it was down.
-func (g registration) belongs(ctx context.Context) error {
+// checkMembership returns ErrRemoved if this node has been removed, for example while it was down.
+func (g registration) checkMembership(ctx context.Context) error {
 	key := nodeKey(g.identity.Node)
 	v, err := g.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
 	if err != nil {
@@ -63,12 +63,12 @@ func (g registration) belongs(ctx context.Context) error {
 // the fallback for a node that knows no live member of the control group, such as one removed soon after joining. A
 // bootstrap node without a cluster ID skips it, because the peer might belong to another cluster and admit it.
 func (g registration) askAdmitted(ctx context.Context) error {
-	if len(g.Numbered(0).Away()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
+	if len(g.ShardByID(0).RemoteReplicas()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
 		return nil
 	}
 	for _, server := range g.Connections.Others() {
-		var answer joinAnswer
-		if err := g.Ask(ctx, server, shard.CallJoin, joinRequest{g.self(placement.Joining), g.config.Knows}, &answer); err != nil {
+		var answer joinResponse
+		if err := g.CallJSON(ctx, server, shard.CallJoin, joinRequest{g.self(placement.Joining), g.config.Knows}, &answer); err != nil {
 			continue
 		}
 		if answer.Refused == refusedRemoved {
@@ -81,11 +81,11 @@ func (g registration) askAdmitted(ctx context.Context) error {
 
 // register stores this node's current version, lease setting and addresses in the control group.
 func (g registration) register(ctx context.Context) error {
-	err := g.belongs(ctx)
+	err := g.checkMembership(ctx)
 	if err == nil {
 		// This fails with ErrTooOld if the release does not support the cluster version.
 		id := g.identity.Node
-		_, err = g.Decide(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+		_, err = g.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 			err = g.changeVersion(&m, v, id, g.config.Knows)
 			return m, err
 		})
@@ -97,7 +97,7 @@ func (g registration) register(ctx context.Context) error {
 	if err != nil || g.config.Network == nil {
 		return err
 	}
-	if err := g.tellLeasing(ctx); err != nil {
+	if err := g.storeLeaseSetting(ctx); err != nil {
 		return err
 	}
 	if err := g.learnCluster(ctx); err != nil {
@@ -139,17 +139,17 @@ func (g registration) learnCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := arrival(g).noteFormation(formed); err != nil {
+	if err := startup(g).saveFormation(formed); err != nil {
 		return err
 	}
 	g.formed.Cluster = formed.Cluster // only this goroutine reads the field
-	g.Connections.Gossip.SetFounded(formed.Cluster)
+	g.Connections.Gossip.SetCluster(formed.Cluster)
 	return nil
 }
 
-// tellLeasing stores whether this node honours read leases, then waits until all earlier control group writes are
+// storeLeaseSetting stores whether this node honours read leases, then waits until all earlier control group writes are
 // visible locally.
-func (g registration) tellLeasing(ctx context.Context) error {
+func (g registration) storeLeaseSetting(ctx context.Context) error {
 	if g.leasesAreDue() {
 		g.ReadLeases.Begun.Store(true) // before any other node can rely on it
 	}

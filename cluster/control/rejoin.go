@@ -10,7 +10,7 @@ import (
 // Rejoining returns an error while a node has replaced its disk and the votes of its former disk are still missing.
 // An orchestrator that replaces machines one at a time waits for nothing but readiness. If it went on now, shards
 // would lose their majority for good. A node that only waits for `cluster add` is not rejoining.
-func (e *Entries) Rejoining(self placement.Server) error {
+func (e *ClusterState) Rejoining(self placement.Server) error {
 	if known, _ := e.Node(self.Node); known.Server() != self {
 		return errors.New("the node has not caught up with the control group")
 	}

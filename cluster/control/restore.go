@@ -33,23 +33,23 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 // ClusterIDKey returns the key of the cluster ID record.
 func ClusterIDKey() record.Key { return controlKey("cluster-id") }
 
-// Forget returns the changes that replace all nodes in a restored control group with self, in preparation for [Alone].
+// ResetMembers returns the changes that replace all nodes in a restored control group with self, in preparation for [MakeSoleNode].
 // The node is registered with the backup's cluster version, so that older releases cannot join.
-func Forget(v *storage.View, self placement.Node, version int) (l Lone, err error) {
+func ResetMembers(v *storage.View, self placement.Node, version int) (l SoleNodeChanges, err error) {
 	formed := formation{Founders: []placement.Node{self}, Restored: true}
 	l.Change.Subject = placementKey().Subject
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
 		switch key := found.Key; {
 		case err != nil:
 		case key == nodeKey(self.ID), key == versionKey(self.ID):
-		case isNodeKey(key), isVersionKey(key), isKeptKey(key), isLeasingKey(key):
+		case isNodeKey(key), isVersionKey(key), isPinnedKey(key), isLeasingKey(key):
 			l.Change.Writes = append(l.Change.Writes, record.Write{Key: key})
 		case key == settingsKey():
 			formed.Settings, err = placement.DecodeSettings(found.Body)
 		case key == placementKey():
 			var p placement.Placement
 			p, err = placement.DecodePlacement(found.Body)
-			formed.Shards = cmp.Or(p.Formed, shard.FormedWith(claimsIn(p)))
+			formed.Shards = cmp.Or(p.Formed, shard.InitialShardCount(claimsIn(p)))
 		}
 		if err != nil {
 			return l, err

@@ -15,9 +15,9 @@ const (
 	waitsAgain   = time.Minute
 )
 
-// waits reports why startup is blocked, to the log and to OnWaiting, until the returned function is called. Otherwise a
+// reportWaiting reports why startup is blocked, to the log and to OnWaiting, until the returned function is called. Otherwise a
 // wrong join address would look like a hang.
-func (g arrival) waits(why func() string) (over func()) {
+func (g startup) reportWaiting(why func() string) (over func()) {
 	ended := make(chan struct{})
 	g.Run(func() {
 		for wait, told := waitsQuietly, ""; ; {
@@ -42,25 +42,25 @@ func (g arrival) waits(why func() string) (over func()) {
 	return func() { close(ended) }
 }
 
-// forAnswer describes the wait for a first gossip peer.
-func (g arrival) forAnswer() string {
+// joinWaitReason describes the wait for a first gossip peer.
+func (g startup) joinWaitReason() string {
 	why := "no node answers at the gossip addresses to join"
-	if err := g.Connections.Gossip.Unanswered(); err != nil {
+	if err := g.Connections.Gossip.JoinError(); err != nil {
 		why += ": " + strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	return why
 }
 
-// forFounders describes the wait for the other bootstrap nodes.
-func (g arrival) forFounders() string {
-	if by := g.Connections.Gossip.Claimant(); by != "" {
+// bootstrapWaitReason describes the wait for the other bootstrap nodes.
+func (g startup) bootstrapWaitReason() string {
+	if by := g.Connections.Gossip.SuspendedBy(); by != "" {
 		return by + " belongs to a cluster that included this node, whose data directory is now empty or not mounted: this node will not form a new cluster, and waits for " + by + " to let it in"
 	}
 	return fmt.Sprintf("%d nodes are needed to form the cluster; found %s", g.config.Network.Expect, strings.Join(g.others(g.identity.Node), ", "))
 }
 
 // others appends the IDs of the live peers to ids.
-func (g arrival) others(ids ...string) []string {
+func (g startup) others(ids ...string) []string {
 	for _, m := range g.Connections.Gossip.Members() {
 		if m.ID != g.identity.Node && m.Liveness == membership.Alive {
 			ids = append(ids, m.ID)

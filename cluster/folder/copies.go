@@ -37,8 +37,8 @@ type divergence struct {
 	Shards map[shard.ShardID]uint64 `json:"shards"`
 }
 
-// Copies returns a status problem for each copy of diverged replicas.
-func (f *Folder) Copies() (notices []placement.Problem) {
+// DivergedCopies returns a status problem for each copy of diverged replicas.
+func (f *Folder) DivergedCopies() (notices []placement.Problem) {
 	folders, err := f.below.List(filepath.Join(f.config.Dir, damagedFolder))
 	if err != nil {
 		return nil // the directory was never created
@@ -89,7 +89,7 @@ func (f *Folder) KeepDiverged(id shard.ShardID, applied uint64) error {
 		if err := f.Store.Copy(f.CopyPath()); err != nil {
 			return err
 		}
-		if err := storage.SyncFolders(f.below, f.config.Dir); err != nil {
+		if err := storage.SyncDirs(f.below, f.config.Dir); err != nil {
 			return err
 		}
 		d = divergence{At: now, Shards: map[shard.ShardID]uint64{}}

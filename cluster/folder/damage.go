@@ -46,8 +46,8 @@ type damage struct {
 	At     time.Time `json:"at"`
 }
 
-// Noticed records corruption and stops the node. It does not block, because it is called from database callbacks.
-func (f *Folder) Noticed(folder, file, reason string) {
+// ReportDamage records corruption and stops the node. It does not block, because it is called from database callbacks.
+func (f *Folder) ReportDamage(folder, file, reason string) {
 	d := damage{folder, file, reason, f.Clock.Base.Now()}
 	if !f.damaged.CompareAndSwap(nil, &d) {
 		return
@@ -64,17 +64,17 @@ func (f *Folder) Noticed(folder, file, reason string) {
 	})
 }
 
-// OrDamaged wraps err in ErrDamaged if corruption has been detected.
-func (f *Folder) OrDamaged(err error) error {
+// WrapIfDamaged wraps err in ErrDamaged if corruption has been detected.
+func (f *Folder) WrapIfDamaged(err error) error {
 	if d := f.damaged.Load(); d != nil {
 		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, d.File, d.Reason, err)
 	}
 	return err
 }
 
-// recallDamage returns the corruption that an earlier process recorded. If the record cannot be parsed, the location is
+// readDamageNote returns the corruption that an earlier process recorded. If the record cannot be parsed, the location is
 // unknown, so it reports the log, which causes everything to be moved aside.
-func (f *Folder) recallDamage() (*storage.DamageError, error) {
+func (f *Folder) readDamageNote() (*storage.DamageError, error) {
 	note, err := f.below.Open(filepath.Join(f.config.Dir, damageNote))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -88,18 +88,18 @@ func (f *Folder) recallDamage() (*storage.DamageError, error) {
 	}
 	var d damage
 	if err := json.Unmarshal(raw, &d); err != nil {
-		d = damage{Folder: storage.LogFolder, File: damageNote, Reason: "the record of corruption is itself corrupt"}
+		d = damage{Folder: storage.LogDir, File: damageNote, Reason: "the record of corruption is itself corrupt"}
 	}
 	return &storage.DamageError{Folder: d.Folder, File: d.File, Reason: d.Reason}, nil
 }
 
-// openSound moves any corrupt data aside and opens the store.
-func (f *Folder) openSound() error {
+// openStore moves any corrupt data aside and opens the store.
+func (f *Folder) openStore() error {
 	found, err := f.openDisk()
 	if err != nil {
 		return err
 	}
-	noted, err := f.recallDamage()
+	noted, err := f.readDamageNote()
 	if err != nil {
 		return err
 	}
@@ -107,13 +107,13 @@ func (f *Folder) openSound() error {
 		found = noted
 	}
 	if found != nil { // the process that found it may still have the files open
-		if err := storage.InUse(f.below, f.config.Dir); err != nil {
+		if err := storage.CheckNotInUse(f.below, f.config.Dir); err != nil {
 			return fmt.Errorf("cluster: %w", err)
 		}
 	}
 	for tries := 0; tries < 3; tries++ { // first the state may turn out corrupt, then the log
 		if found != nil {
-			if err := f.putAside(found); err != nil {
+			if err := f.quarantine(found); err != nil {
 				return err
 			}
 		}
@@ -121,12 +121,12 @@ func (f *Folder) openSound() error {
 		f.Store, err = storage.Open(f.config.Dir, storage.Options{
 			FS: f.disk, CacheBytes: f.config.CacheBytes, MemTableBytes: f.config.MemTableBytes,
 			Logger: f.Log, Pacing: f.storePacing(),
-			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, AwaitRoom: f.config.AwaitRoom,
-			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.Noticed(d.Folder, d.File, d.Reason) }},
+			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, WaitForSpace: f.config.WaitForSpace,
+			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.ReportDamage(d.Folder, d.File, d.Reason) }},
 		})
 		found = nil
-		if errors.Is(err, syscall.ENOSPC) && f.config.AwaitRoom != nil { // a failed sync cannot be retried: reopen
-			f.config.AwaitRoom()
+		if errors.Is(err, syscall.ENOSPC) && f.config.WaitForSpace != nil { // a failed sync cannot be retried: reopen
+			f.config.WaitForSpace()
 			tries--
 			continue
 		}
@@ -137,21 +137,21 @@ func (f *Folder) openSound() error {
 	return fmt.Errorf("%w: %w", ErrDamaged, found)
 }
 
-// putAside moves the corrupt part aside, with everything that depends on it.
-func (f *Folder) putAside(d *storage.DamageError) error {
+// quarantine moves the corrupt part aside, with everything that depends on it.
+func (f *Folder) quarantine(d *storage.DamageError) error {
 	f.Log.Error("damage on disk", "file", d.File, "reason", d.Reason, "part", d.Folder)
-	f.Count(d.Folder)
-	if d.Folder != indexFolder && f.config.Alone {
+	f.CountDamage(d.Folder)
+	if d.Folder != indexFolder && f.config.Standalone {
 		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", ErrDamaged, d)
 	}
-	folders := []string{storage.ImportFolder, storage.StateFolder}
+	folders := []string{storage.ImportDir, storage.StateDir}
 	switch d.Folder {
 	case indexFolder:
 		folders = nil
-	case storage.LogFolder:
-		// The directories in Config.Beside belong to the former raft server too. The audit log cannot be opened under a
+	case storage.LogDir:
+		// The directories in Config.ExtraDirs belong to the former raft server too. The audit log cannot be opened under a
 		// new identity, and would keep the node from starting.
-		folders = append(append(folders, f.config.Beside...), storage.LogFolder)
+		folders = append(append(folders, f.config.Beside...), storage.LogDir)
 	}
 	if err := f.moveAside(folders); err != nil {
 		return fmt.Errorf("cluster: moving corrupt data aside: %w", err)
@@ -175,16 +175,16 @@ func (f *Folder) moveAside(folders []string) error {
 		return nil
 	}
 	fs, root := f.below, filepath.Join(f.config.Dir, damagedFolder)
-	if err := storage.MakeFolder(fs, root); err != nil {
+	if err := storage.MakeDir(fs, root); err != nil {
 		return err
 	}
 	for _, folder := range folders {
 		from, to := filepath.Join(f.config.Dir, folder), filepath.Join(root, folder)
 		if _, err := fs.Stat(from); errors.Is(err, os.ErrNotExist) {
-			if folder != storage.LogFolder {
+			if folder != storage.LogDir {
 				continue
 			}
-			if err := storage.MakeFolder(fs, to); err != nil { // [Founds] looks for it
+			if err := storage.MakeDir(fs, to); err != nil { // [MayBootstrap] looks for it
 				return err
 			}
 			continue
@@ -200,13 +200,13 @@ func (f *Folder) moveAside(folders []string) error {
 	if err := fs.Remove(filepath.Join(f.config.Dir, "sums")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return storage.SyncFolders(fs, root, f.config.Dir)
+	return storage.SyncDirs(fs, root, f.config.Dir)
 }
 
-// Founds reports whether the node may bootstrap a cluster. It may not if its log was moved aside: if that happened on
+// MayBootstrap reports whether the node may bootstrap a cluster. It may not if its log was moved aside: if that happened on
 // every node, they would form an empty cluster.
-func (f *Folder) Founds() (bool, error) {
-	_, err := f.below.Stat(filepath.Join(f.config.Dir, damagedFolder, storage.LogFolder))
+func (f *Folder) MayBootstrap() (bool, error) {
+	_, err := f.below.Stat(filepath.Join(f.config.Dir, damagedFolder, storage.LogDir))
 	if errors.Is(err, os.ErrNotExist) {
 		return true, nil
 	}
@@ -216,7 +216,7 @@ func (f *Folder) Founds() (bool, error) {
 // openIndex opens the search index. If the index is corrupt, outdated or wrongly encrypted, it is deleted and later
 // rebuilt from the state.
 func (f *Folder) openIndex(o index.Options) error {
-	err := f.openSoundIndex(o)
+	err := f.tryOpenIndex(o)
 	if err == nil {
 		return nil
 	}
@@ -224,24 +224,24 @@ func (f *Folder) openIndex(o index.Options) error {
 		f.Log.Info("the search index has an old format; rebuilding it in the background")
 	} else {
 		f.Log.Error("rebuilding the search index", "error", err)
-		f.Count(indexFolder)
+		f.CountDamage(indexFolder)
 	}
 	if err := os.RemoveAll(o.Dir); err != nil {
 		return err
 	}
-	return f.openSoundIndex(o)
+	return f.tryOpenIndex(o)
 }
 
-// openSoundIndex opens the search index, which reads all of its files. It recovers from the panics that corrupt data
+// tryOpenIndex opens the search index, which reads all of its files. It recovers from the panics that corrupt data
 // can cause in bleve.
-func (f *Folder) openSoundIndex(o index.Options) (err error) {
+func (f *Folder) tryOpenIndex(o index.Options) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%w: %v", index.ErrDamaged, r)
 		}
 	}()
 	o.Pace = func(int) error { return f.Ctx.Err() }
-	o.OnBroken = func(err error) { f.Noticed(indexFolder, indexFolder, err.Error()) }
+	o.OnBroken = func(err error) { f.ReportDamage(indexFolder, indexFolder, err.Error()) }
 	f.Index, err = index.Open(o)
 	return err
 }
@@ -257,13 +257,13 @@ func (f *Folder) Scrub(ctx context.Context) {
 	}
 	err := f.Store.Scrub(ctx, pace)
 	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
-		f.Noticed(d.Folder, d.File, d.Reason)
+		f.ReportDamage(d.Folder, d.File, d.Reason)
 		return
 	}
 	if err == nil {
 		err = f.Index.Verify(ctx, pace)
 		if errors.Is(err, index.ErrDamaged) {
-			f.Noticed(indexFolder, err.Error(), "checksum mismatch")
+			f.ReportDamage(indexFolder, err.Error(), "checksum mismatch")
 			return
 		}
 	}

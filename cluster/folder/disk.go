@@ -8,7 +8,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// keptFolders returns the store's directories and those of Config.Beside.
+// keptFolders returns the store's directories and those of Config.ExtraDirs.
 func (f *Folder) keptFolders() []string {
 	folders := storeFolders(f.config.Dir)
 	for _, name := range f.config.Beside {
@@ -17,19 +17,19 @@ func (f *Folder) keptFolders() []string {
 	return folders
 }
 
-// placeEvery is how often a node checks that its data directory is still in place.
-const placeEvery = time.Second
+// directoryCheckInterval is how often a node checks that its data directory is still in place.
+const directoryCheckInterval = time.Second
 
-// placeLoop stops the node if its data directory is deleted or unmounted, since it would acknowledge writes that vanish
+// watchDirectory stops the node if its data directory is deleted or unmounted, since it would acknowledge writes that vanish
 // when it exits. Two checks in a row must fail, because a symbolic link may be in the middle of being replaced.
-func (f *Folder) placeLoop(ctx context.Context) {
+func (f *Folder) watchDirectory(ctx context.Context) {
 	for missed := false; ; {
 		select {
-		case <-shard.OnTick(f.Clock.Base, placeEvery):
+		case <-shard.OnTick(f.Clock.Base, directoryCheckInterval):
 		case <-ctx.Done():
 			return
 		}
-		err := f.Store.InPlace()
+		err := f.Store.CheckDirs()
 		if err != nil && missed {
 			f.config.Fail(err)
 			return

@@ -30,7 +30,7 @@ type EncryptionStatus struct {
 
 // storeFolders returns the store's subdirectories of a data directory.
 func storeFolders(dir string) (folders []string) {
-	for _, folder := range []string{storage.StateFolder, storage.LogFolder, storage.ImportFolder} {
+	for _, folder := range []string{storage.StateDir, storage.LogDir, storage.ImportDir} {
 		folders = append(folders, filepath.Join(dir, folder))
 	}
 	return folders
@@ -41,7 +41,7 @@ func storeFolders(dir string) (folders []string) {
 func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 	f.disk = f.config.FS
 	if f.disk == nil {
-		f.disk = storage.MachineFS()
+		f.disk = storage.OSFS()
 	}
 	f.below = f.disk
 	found, err := sealed.Check(f.below, f.config.Keys, f.config.EncryptExisting, storeFolders(f.config.Dir)...)
@@ -49,13 +49,13 @@ func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	if f.config.Keys != nil {
-		f.sealed = sealed.New(f.below, f.config.Keys, sealed.Options{Adopt: f.config.EncryptExisting})
+		f.sealed = sealed.New(f.below, f.config.Keys, sealed.Options{AllowUnencrypted: f.config.EncryptExisting})
 		f.disk = f.sealed
 	}
 	if len(found) > 0 {
-		part := storage.StateFolder
-		if filepath.Base(filepath.Dir(found[0])) == storage.LogFolder {
-			part = storage.LogFolder
+		part := storage.StateDir
+		if filepath.Base(filepath.Dir(found[0])) == storage.LogDir {
+			part = storage.LogDir
 		}
 		return &storage.DamageError{Folder: part, File: found[0], Reason: sealed.ErrHeader.Error()}, nil
 	}
@@ -147,7 +147,7 @@ func (f *Folder) resealAll(ctx context.Context) error {
 		return err
 	}
 	_, err = f.sealed.Reseal(ctx, sealed.ResealOptions{
-		Folders: f.keptFolders(), Draft: filepath.Join(f.config.Dir, "reseal.draft"),
+		Dirs: f.keptFolders(), TempPath: filepath.Join(f.config.Dir, "reseal.draft"),
 		Pace: func(ctx context.Context, bytes int) error {
 			return f.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
 		},

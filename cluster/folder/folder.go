@@ -23,13 +23,13 @@ type Config struct {
 	EncryptExisting bool
 	CacheBytes      int64
 	MemTableBytes   int64
-	// Alone is true for a standalone node, which cannot rebuild data from others.
-	Alone bool
+	// Standalone is true for a standalone node, which cannot rebuild data from others.
+	Standalone bool
 	// UnsafeSkipLogSync injects the bug that the power-loss test must find.
 	UnsafeSkipLogSync bool
-	// Fail is called with a fatal error. AwaitRoom blocks until the disk has free space.
-	Fail      func(error)
-	AwaitRoom func()
+	// Fail is called with a fatal error. WaitForSpace blocks until the disk has free space.
+	Fail         func(error)
+	WaitForSpace func()
 }
 
 // Folder is a node's data directory.
@@ -63,7 +63,7 @@ func New(h *shard.Host, c Config) *Folder {
 
 // Open moves any corrupt data aside, opens the stores and returns the directory's identity.
 func (f *Folder) Open() (Identity, error) {
-	if err := f.openSound(); err != nil {
+	if err := f.openStore(); err != nil {
 		return Identity{}, err
 	}
 	identity, err := f.identify()
@@ -78,9 +78,9 @@ func (f *Folder) Open() (Identity, error) {
 	return identity, f.openIndex(options)
 }
 
-// Tend starts the background tasks, which run until the node closes. changed signals that the cluster version may have
+// StartTasks starts the background tasks, which run until the node closes. changed signals that the cluster version may have
 // changed.
-func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
+func (f *Folder) StartTasks(changed <-chan struct{}, version func() int) {
 	f.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
 		for {
 			f.Scrub(f.Ctx)
@@ -92,7 +92,7 @@ func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
 		}
 	})
 	f.Run(func() { f.formatLoop(f.Ctx, changed, version) })
-	f.Run(func() { f.placeLoop(f.Ctx) })
+	f.Run(func() { f.watchDirectory(f.Ctx) })
 	if f.sealed != nil {
 		f.Run(func() { f.resealLoop(f.Ctx) })
 	}
@@ -101,8 +101,8 @@ func (f *Folder) Tend(changed <-chan struct{}, version func() int) {
 // FS returns the file system of the data, which encrypts if there are keys.
 func (f *Folder) FS() storage.FS { return f.disk }
 
-// Count increments the corruption metric for a part.
-func (f *Folder) Count(part string) { f.found.WithLabelValues(part).Inc() }
+// CountDamage increments the corruption metric for a part.
+func (f *Folder) CountDamage(part string) { f.found.WithLabelValues(part).Inc() }
 
 // Collectors returns the metrics for registration.
 func (f *Folder) Collectors() []prometheus.Collector {

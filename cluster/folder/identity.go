@@ -30,7 +30,7 @@ var ErrNoNode = errors.New("cluster: not a node's data folder")
 // ReadIdentity returns the identity of a data directory, and creates nothing. keys is nil if the directory is
 // unencrypted. It returns storage.ErrInUse if a node is running there, and ErrNoNode if there is no store.
 func ReadIdentity(dir string, keys *sealed.Keyring) (found Identity, err error) {
-	err = Read(dir, keys, func(store *storage.Store) error {
+	err = read(dir, keys, func(store *storage.Store) error {
 		found, err = IdentityIn(store.Log(0))
 		return err
 	})
@@ -49,8 +49,8 @@ func IdentityIn(log *storage.Log) (found Identity, err error) {
 // ReadReplicas calls look for each replica of a stopped node, with a view at its applied index. It returns the errors
 // of ReadIdentity and of look.
 func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *storage.Shard) error) error {
-	return Read(dir, keys, func(store *storage.Store) error {
-		shards, err := store.Stored()
+	return read(dir, keys, func(store *storage.Store) error {
+		shards, err := store.OpenAllShards()
 		if err != nil {
 			return err
 		}
@@ -69,10 +69,10 @@ func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *st
 	})
 }
 
-// Read calls read with the store of a stopped node, opened read-only. It returns the errors of ReadIdentity and of
+// read calls read with the store of a stopped node, opened read-only. It returns the errors of ReadIdentity and of
 // read.
-func Read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) error {
-	return ReadOn(storage.MachineFS(), dir, keys, read)
+func read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) error {
+	return ReadOn(storage.OSFS(), dir, keys, read)
 }
 
 // ReadOn is like Read on the given file system.

@@ -13,7 +13,7 @@ import (
 // CheckOwner returns an error if dir belongs to another user, whose node could not open the files that this process
 // would create there. The owner is that of the store if there is one, because a mount point often has a different one.
 func CheckOwner(fs storage.FS, dir string) error {
-	for _, path := range []string{filepath.Join(dir, storage.LogFolder), dir} {
+	for _, path := range []string{filepath.Join(dir, storage.LogDir), dir} {
 		if info, err := fs.Stat(path); err == nil {
 			return checkUser(dir, ownerOf(info), os.Geteuid())
 		}

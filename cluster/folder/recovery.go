@@ -32,7 +32,7 @@ var ErrRecovering = errors.New("cluster: the data directory has an unfinished re
 
 // OpenStopped opens the store of a stopped node for writing. It returns the errors of ReadIdentity and CheckOwner.
 func OpenStopped(dir string, keys *sealed.Keyring) (*storage.Store, error) {
-	return OpenStoppedOn(storage.MachineFS(), dir, keys)
+	return OpenStoppedOn(storage.OSFS(), dir, keys)
 }
 
 // OpenStoppedOn is like OpenStopped on the given file system.
@@ -97,7 +97,7 @@ func (r Recovery) End(fs storage.FS, store *storage.Store, dir string, notes map
 			return err
 		}
 	}
-	if err := storage.SyncFolders(fs, dir, kept); err != nil {
+	if err := storage.SyncDirs(fs, dir, kept); err != nil {
 		return err
 	}
 	self, err := json.Marshal(r.Self)

@@ -42,7 +42,7 @@ func UnfinishedRestore(dir string, keys *sealed.Keyring) (RestoreSource, bool) {
 		return RestoreSource{}, false
 	}
 	var r Restore
-	err := Read(dir, keys, func(store *storage.Store) error {
+	err := read(dir, keys, func(store *storage.Store) error {
 		raw, err := store.Log(0).Stable(restoreNote)
 		return errors.Join(err, json.Unmarshal(raw, &r))
 	})
@@ -58,7 +58,7 @@ var ErrRestoring = errors.New("cluster: the data directory has an unfinished res
 // returns want with the incarnation and cluster id filled in. A nil fs means the operating system's.
 func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore) (_ *storage.Store, r Restore, err error) {
 	if fs == nil {
-		fs = storage.MachineFS()
+		fs = storage.OSFS()
 	}
 	if err := CheckOwner(fs, dir); err != nil {
 		return nil, r, err
@@ -72,7 +72,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 	if len(names) > 0 && !slices.Contains(names, restoreMarker) {
 		return nil, r, fmt.Errorf("%s is not empty: a backup is restored into an empty folder", dir)
 	}
-	if err := storage.MakeFolder(fs, filepath.Join(dir, restoreMarker)); err != nil {
+	if err := storage.MakeDir(fs, filepath.Join(dir, restoreMarker)); err != nil {
 		return nil, r, err
 	}
 	if _, err := sealed.Check(fs, keys, false, storeFolders(dir)...); err != nil {
@@ -122,7 +122,7 @@ const restoreMarker = "restoring"
 // WithScratch calls use with a temporary store inside a directory that is being restored.
 func WithScratch(fs storage.FS, dir string, keys *sealed.Keyring, use func(*storage.Store) error) error {
 	if fs == nil {
-		fs = storage.MachineFS()
+		fs = storage.OSFS()
 	}
 	scratch := filepath.Join(dir, restoreMarker, "scratch")
 	if err := fs.RemoveAll(scratch); err != nil { // left by a crash
@@ -145,7 +145,7 @@ func (Restore) End(fs storage.FS, store *storage.Store, dir string, notes map[st
 		return err
 	}
 	if fs == nil {
-		fs = storage.MachineFS()
+		fs = storage.OSFS()
 	}
 	return fs.Remove(filepath.Join(dir, restoreMarker))
 }

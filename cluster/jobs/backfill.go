@@ -21,9 +21,9 @@ type Backfill struct {
 	// Since is the cluster version from which all nodes maintain the data.
 	Since int
 	Table record.Table
-	// Owed returns the transaction that a record needs, or false if it needs none. The transaction may be on any
+	// TxnFor returns the transaction that a record needs, or false if it needs none. The transaction may be on any
 	// subject and must be idempotent.
-	Owed func(record.Record) (shard.Ask, bool)
+	TxnFor func(record.Record) (shard.BatchTxn, bool)
 }
 
 // CheckBackfills rejects a backfill whose cluster version this release can never reach.
@@ -36,8 +36,8 @@ func (c Config) CheckBackfills() error {
 	return nil
 }
 
-// backfilling is a replica's progress through one backfill.
-type backfilling struct {
+// backfillProgress is a replica's progress through one backfill.
+type backfillProgress struct {
 	// generation is the shard's generation when the scan began. A marker from an earlier generation may have been
 	// written too late to be inherited.
 	generation uint32
@@ -52,11 +52,11 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 	low, high := j.State.Slots()
 	if walk == nil || walk.generation != generation {
 		// Proposals from older releases precede the marker in the log, so the scan sees them.
-		done, err := j.noteBackfill(ctx, b, backfillBegun)
+		done, err := j.markBackfill(ctx, b, backfillBegun)
 		if err != nil {
 			return err
 		}
-		walk = &backfilling{generation: generation, began: j.Clock.Base.Now(), done: done, next: low}
+		walk = &backfillProgress{generation: generation, began: j.Clock.Base.Now(), done: done, next: low}
 		j.backfills[b.Name] = walk
 	}
 	if walk.done {
@@ -67,7 +67,7 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 			return err
 		}
 	}
-	if _, err := j.noteBackfill(ctx, b, BackfillDone); err != nil {
+	if _, err := j.markBackfill(ctx, b, BackfillDone); err != nil {
 		return err
 	}
 	walk.done = true
@@ -76,23 +76,23 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 }
 
 // backfillSome runs the transactions for the next batch of records.
-func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfilling, high record.Slot) error {
-	var asks []shard.Ask
+func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgress, high record.Slot) error {
+	var asks []shard.BatchTxn
 	looked, next, err := j.walk(ctx, b.Table, walk.next, high, func(_ *storage.View, found record.Record) error {
-		if ask, owed := b.Owed(found); owed {
+		if ask, owed := b.TxnFor(found); owed {
 			asks = append(asks, ask)
 		}
 		return nil
 	})
 	for len(asks) > 0 && err == nil {
 		some := asks[:min(len(asks), reindexAtOnce)]
-		for _, answer := range j.all.DecideAll(ctx, some) {
+		for _, answer := range j.all.UpdateAll(ctx, some) {
 			err = errors.Join(err, answer.Err)
 		}
 		asks, walk.owed = asks[len(some):], walk.owed+len(some)
 	}
 	if !j.Established() {
-		return errors.Join(errElsewhere, err)
+		return errors.Join(errLeaderChanged, err)
 	}
 	if err != nil {
 		return err
@@ -108,9 +108,9 @@ const (
 )
 
 // Backfilled reports whether the named backfill is complete on every data shard.
-func (a *All) Backfilled(ctx context.Context, name string) (bool, error) {
+func (a *Manager) Backfilled(ctx context.Context, name string) (bool, error) {
 	for _, s := range a.Shards()[1:] {
-		key := noteKey(s.Claim(), backfillNotes+name)
+		key := markerKey(s.Claim(), backfillNotes+name)
 		view, err := a.View(ctx, key.Subject, shard.Freshness{})
 		if err != nil {
 			return false, err
@@ -124,16 +124,16 @@ func (a *All) Backfilled(ctx context.Context, name string) (bool, error) {
 	return true, nil
 }
 
-// ShowsBackfilled implements shard.Jobs.
-func (j *jobs) ShowsBackfilled(view *storage.View, name string) (bool, error) {
-	note, _, err := view.Get(noteKey(shard.ClaimOf(j.ID, view.Bounds()), backfillNotes+name))
+// BackfilledAt implements shard.Jobs.
+func (j *jobs) BackfilledAt(view *storage.View, name string) (bool, error) {
+	note, _, err := view.Get(markerKey(shard.ClaimOf(j.ID, view.Bounds()), backfillNotes+name))
 	return err == nil && string(note.Body) == BackfillDone, err
 }
 
-// noteBackfill sets a backfill's marker, unless the backfill is already done, in which case it returns true.
-func (j *jobs) noteBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
-	key := noteKey(j.claim(), backfillNotes+b.Name)
-	err = j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
+// markBackfill sets a backfill's marker, unless the backfill is already done, in which case it returns true.
+func (j *jobs) markBackfill(ctx context.Context, b Backfill, stands string) (done bool, err error) {
+	key := markerKey(j.claim(), backfillNotes+b.Name)
+	err = j.updateMarker(ctx, key, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		if done = string(now.Body) == BackfillDone; done || err != nil {
 			return record.Mutation{}, err

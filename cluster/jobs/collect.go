@@ -63,7 +63,7 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 }
 
 // CollectLoop collects old versions in the shards that this node leads, until ctx is done.
-func (a *All) CollectLoop(ctx context.Context) {
+func (a *Manager) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
 	for {
 		select {
@@ -72,7 +72,7 @@ func (a *All) CollectLoop(ctx context.Context) {
 			return
 		}
 		for _, s := range a.Shards() {
-			r := s.Held.Load()
+			r := s.Local.Load()
 			if r == nil || !r.Established() {
 				continue
 			}
@@ -101,14 +101,14 @@ func (a *All) CollectLoop(ctx context.Context) {
 }
 
 // kept returns the highest collection floor that preserves all retained snapshots.
-func (a *All) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
+func (a *Manager) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 	if a.host.Places.Version() < shard.VersionBulk {
 		return math.MaxUint64, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, shard.ProofPatience)
+	ctx, cancel := context.WithTimeout(ctx, shard.ConfirmTimeout)
 	defer cancel()
 	low, high := r.State.Slots()
-	return a.Kept(ctx, low, high)
+	return a.OldestRetainedIndex(ctx, low, high)
 }
 
 // Collect removes obsolete versions up to floor, and does nothing if floor is 0. It works in small steps with pauses,

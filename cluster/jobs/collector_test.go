@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestCollectorCollectsWhatWasReplacedAMinuteAgoAndThenRests(t *testing.T) {
+func TestCollectorFloor(t *testing.T) {
 	var c collector
 	start := time.Unix(0, 0)
 	for _, step := range []struct {

@@ -14,15 +14,15 @@ import (
 // jobs holds one replica's background work. Every replica has one, which is idle unless the replica is the leader.
 type jobs struct {
 	*shard.Replica
-	all     *All
+	all     *Manager
 	pending pendingWork
 	timers  timers
 	outbox  outbox
-	// whole and made cache true results of IsWhole and IsMade.
+	// whole and made cache true results of IsWhole and IsReindexed.
 	whole, made atomic.Bool
 	// reindexing and backfills are owned by ReindexLoop. reindexing is nil until reindexing starts.
 	reindexing *reindexing
-	backfills  map[string]*backfilling
+	backfills  map[string]*backfillProgress
 	splitting  splitting
 	// absorbing wakes absorbLoop. Its capacity is 1.
 	absorbing chan struct{}
@@ -41,11 +41,11 @@ type splitting struct {
 func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.ID, j.State.Bounds()) }
 
 // isFrozen reports whether the shard is frozen for a merge, after which the surviving shard takes over its jobs.
-func (j *jobs) isFrozen() bool { return j.State.Bounds().Into != 0 }
+func (j *jobs) isFrozen() bool { return j.State.Bounds().MergeTarget != 0 }
 
-// All manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
+// Manager manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
 // subjects in any shard.
-type All struct {
+type Manager struct {
 	*shard.Table
 	host   *shard.Host
 	config Config
@@ -58,20 +58,20 @@ type Config struct {
 	Profiles  map[record.Table]*index.Profile
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	Backfills []Backfill
-	Timers    map[record.Table]TimerRule
+	Timers    map[record.Table]TimerFunc
 	Tasks     map[record.Table]TimerTask
 	TaskKind  func(record.Key) TaskKind
 	Outbox    *Outbox
 }
 
 // New creates the job manager for a node.
-func New(table *shard.Table, host *shard.Host, config Config) All {
-	return All{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
+func New(table *shard.Table, host *shard.Host, config Config) Manager {
+	return Manager{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
 }
 
 // Begin creates the jobs for a replica that is being opened.
-func (a *All) Begin(r *shard.Replica) shard.Jobs {
-	j := &jobs{Replica: r, all: a, backfills: map[string]*backfilling{}, absorbing: make(chan struct{}, 1)}
+func (a *Manager) Begin(r *shard.Replica) shard.Jobs {
+	j := &jobs{Replica: r, all: a, backfills: map[string]*backfillProgress{}, absorbing: make(chan struct{}, 1)}
 	j.timers.nudged, j.timers.low = make(chan struct{}, 1), never
 	j.outbox.nudged = make(chan struct{}, 1)
 	return j

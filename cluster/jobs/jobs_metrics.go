@@ -8,9 +8,9 @@ import (
 )
 
 // Collector returns the collector for the jobs' metrics.
-func (a *All) Collector() prometheus.Collector { return jobsCollector{a} }
+func (a *Manager) Collector() prometheus.Collector { return jobsCollector{a} }
 
-type jobsCollector struct{ all *All }
+type jobsCollector struct{ all *Manager }
 
 func (c jobsCollector) collectors() []prometheus.Collector {
 	o := &c.all.Outbox
@@ -33,7 +33,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 		one.Collect(to)
 	}
 	for _, s := range c.all.Shards() {
-		r := s.Held.Load()
+		r := s.Local.Load()
 		if r == nil {
 			continue
 		}

@@ -38,10 +38,10 @@ const freezeLead, freezeGap = 128, 4096
 
 // freezeStep performs steps 1 and 2, or returns the reason for waiting.
 func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error {
-	ctx, cancel := context.WithTimeout(ctx, splitPatience)
+	ctx, cancel := context.WithTimeout(ctx, splitStepTimeout)
 	defer cancel()
 	var into *shard.Replica
-	if s := j.all.Numbered(planned.Into); s != nil {
+	if s := j.all.ShardByID(planned.Into); s != nil {
 		into = s.Serving()
 	}
 	members := j.Group().Members()
@@ -106,7 +106,7 @@ func sameServers(a, b []raft.Server) bool {
 func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 	unfinished := errors.New("a shard is being reindexed or backfilled")
 	version, config := j.Host.Places.Version(), j.all.config
-	if version >= config.composedSince() && !(j.IsMade(ctx) && other.IsMade(ctx)) {
+	if version >= config.composedSince() && !(j.IsReindexed(ctx) && other.IsReindexed(ctx)) {
 		return unfinished
 	}
 	for _, of := range []*jobs{j, other} {
@@ -116,7 +116,7 @@ func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 		}
 		defer view.Close()
 		for _, b := range config.Backfills {
-			note, _, err := view.Get(noteKey(shard.ClaimOf(of.ID, view.State().Bounds()), backfillNotes+b.Name))
+			note, _, err := view.Get(markerKey(shard.ClaimOf(of.ID, view.State().Bounds()), backfillNotes+b.Name))
 			if err != nil {
 				return err
 			}
@@ -160,9 +160,9 @@ func (j *jobs) absorbLoop() {
 
 // absorb makes one attempt at steps 3 and 4.
 func (j *jobs) absorb(frozen *jobs) error {
-	ctx, cancel := context.WithTimeout(j.Ctx, splitPatience)
+	ctx, cancel := context.WithTimeout(j.Ctx, splitStepTimeout)
 	defer cancel()
-	merger, members, at := shard.Merger{Replica: j.Replica}, j.Group().Members(), frozen.State.Bounds().Frozen
+	merger, members, at := shard.Merger{Replica: j.Replica}, j.Group().Members(), frozen.State.Bounds().FrozenAt
 	if err := merger.Ready(ctx, members.Servers, shard.MergeRequest{Shard: frozen.ID, Into: j.ID, Frozen: at}); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (j *jobs) absorb(frozen *jobs) error {
 	}
 	defer ours.Close()
 	command := record.Command{Kind: record.KindAbsorb, Merge: record.Merge{Generation: ours.Bounds().Generation, With: uint16(frozen.ID), Frozen: at}}
-	if command.Mutation, err = j.takeOver(ours, frozen, theirs, waiting); err != nil {
+	if command.Mutation, err = j.mergeMutation(ours, frozen, theirs, waiting); err != nil {
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.MergeAbsorbing)
@@ -210,20 +210,20 @@ func (j *jobs) absorb(frozen *jobs) error {
 	return err
 }
 
-// takeOver builds the merge's mutation. It carries over the markers that both shards share, and makes the survivor's
+// mergeMutation builds the merge's mutation. It carries over the markers that both shards share, and makes the survivor's
 // delivery queues wait for those of the frozen shard.
-func (j *jobs) takeOver(ours *storage.View, frozen *jobs, theirs *storage.View, waiting []record.Subject) (m record.Mutation, err error) {
+func (j *jobs) mergeMutation(ours *storage.View, frozen *jobs, theirs *storage.View, waiting []record.Subject) (m record.Mutation, err error) {
 	own, other := shard.ClaimOf(j.ID, ours.Bounds()), shard.ClaimOf(frozen.ID, theirs.Bounds())
 	merged := shard.Claim{Shard: j.ID, Generation: max(own.Generation, other.Generation) + 1, Low: min(own.Low, other.Low), High: max(own.High, other.High)}
-	m.Subject = own.Own(compositesNote)
-	for _, name := range j.all.config.noteNames() {
-		note, found, err := ours.Get(noteKey(own, name))
-		same, _, failed := theirs.Get(noteKey(other, name))
+	m.Subject = own.InternalSubject(compositesNote)
+	for _, name := range j.all.config.markerNames() {
+		note, found, err := ours.Get(markerKey(own, name))
+		same, _, failed := theirs.Get(markerKey(other, name))
 		if err := errors.Join(err, failed); err != nil {
 			return m, err
 		}
 		if found && bytes.Equal(note.Body, same.Body) {
-			m.Writes = append(m.Writes, record.Write{Key: noteKey(merged, name), Version: 1, Body: note.Body})
+			m.Writes = append(m.Writes, record.Write{Key: markerKey(merged, name), Version: 1, Body: note.Body})
 		}
 	}
 	now := j.Clock.Now().UnixMicro()
@@ -235,7 +235,7 @@ func (j *jobs) takeOver(ours *storage.View, frozen *jobs, theirs *storage.View, 
 		}
 		next := version + 1
 		if version == 0 {
-			of, next = target{To: string(to), Due: now}, uint64(now) // see [Queueing]
+			of, next = target{To: string(to), Due: now}, uint64(now) // see [EnqueueMutation]
 		}
 		of.Behind = append(of.Behind, string(TargetKey(frozen.homeIn(theirs), to).Subject))
 		write, err := of.write(key, next)

@@ -26,7 +26,7 @@ type Outbox struct {
 	// several batches, some may be repeated, and Deliver must detect that.
 	Deliver func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error)
 	// If set, Withheld reports whether a delivery must be dropped. It is called for delayed and resent deliveries,
-	// whose match may be days old, and for those marked [Unjudged]. get reads a record from any shard and returns the
+	// whose match may be days old, and for those marked [NeedsCheck]. get reads a record from any shard and returns the
 	// zero Record if there is none. The read is linearizable for a marked delivery, and otherwise at most a second old.
 	Withheld func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error)
 	// Keep is how long events are retained for replay, in cluster time; 0 means seven days.
@@ -81,13 +81,13 @@ type Delivery struct {
 	Event EventID `json:"event"`
 	// Body is the payload for Deliver, at most 64 KiB.
 	Body []byte `json:"body"`
-	// Unpacked is the size to which Deliver expands Body, if that is larger.
-	Unpacked int `json:"unpacked,omitempty"`
-	// Unjudged requests a call to Withheld, because permission depends on records in other shards that Match cannot
+	// ExpandedSize is the size to which Deliver expands Body, if that is larger.
+	ExpandedSize int `json:"unpacked,omitempty"`
+	// NeedsCheck requests a call to Withheld, because permission depends on records in other shards that Match cannot
 	// read.
-	Unjudged bool `json:"-"`
-	// Again marks a delivery resent by an operator, which bypasses deduplication.
-	Again bool `json:"again,omitempty"`
+	NeedsCheck bool `json:"-"`
+	// Resent marks a delivery resent by an operator, which bypasses deduplication.
+	Resent bool `json:"again,omitempty"`
 	// More means that further deliveries of the same event to the same target follow. It is set by the outbox.
 	More bool `json:"more,omitempty"`
 
@@ -95,10 +95,10 @@ type Delivery struct {
 }
 
 // size returns the bytes that d counts towards a batch.
-func (d *Delivery) size() int { return max(len(d.Body), d.Unpacked) }
+func (d *Delivery) size() int { return max(len(d.Body), d.ExpandedSize) }
 
-// Follower is an in-memory cache of a control group table. Its methods are called synchronously from one goroutine.
-type Follower interface {
+// TableCache is an in-memory cache of a control group table. Its methods are called synchronously from one goroutine.
+type TableCache interface {
 	// Reset clears the cache. Put is then called for every existing record.
 	Reset()
 	// Put stores a record's new version. A nil body means that it was deleted.
@@ -116,22 +116,22 @@ const (
 	deliveryBody  = 64 << 10
 	// deliveryWorkers is the number of targets to which a shard delivers concurrently.
 	deliveryWorkers = 64
-	// DeliveryPatience is how long a target may take before its deliveries are queued for retry.
-	DeliveryPatience = 2 * time.Second
-	// outboxFirst and outboxMost bound the backoff after a failure that is not specific to a target.
-	outboxFirst = 50 * time.Millisecond
-	outboxMost  = 5 * time.Second
+	// DeliveryTimeout is how long a target may take before its deliveries are queued for retry.
+	DeliveryTimeout = 2 * time.Second
+	// minOutboxBackoff and maxOutboxBackoff bound the backoff after a failure that is not specific to a target.
+	minOutboxBackoff = 50 * time.Millisecond
+	maxOutboxBackoff = 5 * time.Second
 	// trimEvery is how often a leader deletes expired events.
 	trimEvery = time.Minute
-	// trimLook limits the events scanned each time.
-	trimLook    = 100_000
-	defaultKeep = 7 * 24 * time.Hour
+	// trimScanLimit limits the events scanned each time.
+	trimScanLimit = 100_000
+	defaultKeep   = 7 * 24 * time.Hour
 )
 
 // outbox is a replica's in-memory outbox state. Events and queues are in the store.
 type outbox struct {
 	nudged chan struct{} // capacity 1
-	drains shard.Drains
+	drains shard.Waiters
 	// delivered counts the deliveries that were completed or queued.
 	delivered atomic.Uint64
 	// behind is the age of the oldest undelivered event, in microseconds.
@@ -165,11 +165,11 @@ func (j *jobs) outboxLoop() {
 			(&OutboxRun{Jobs: j, term: term}).loop(j.Ctx)
 			continue
 		}
-		j.outbox.drains.Answer(j.outbox.drains.Asked(), shard.ErrNotLeader)
+		j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)
 		select {
 		case <-j.outbox.nudged:
 		case <-j.Ctx.Done():
 		}
 	}
-	j.outbox.drains.Answer(j.outbox.drains.Asked(), shard.ErrNotLeader)
+	j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)
 }

@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// targetFirst and targetMost bound the exponential backoff for a failing target, in cluster time.
-	targetFirst = time.Second
-	// TargetSoon is the maximum backoff if the failure lies with the target's shard.
-	TargetSoon = 5 * time.Second
-	targetMost = 10 * time.Minute
-	// TargetPatience is how long a delivery that its target rejects is retried before it is dead-lettered.
-	TargetPatience = 72 * time.Hour
+	// minTargetBackoff and maxTargetBackoff bound the exponential backoff for a failing target, in cluster time.
+	minTargetBackoff = time.Second
+	// MaxShardBackoff is the maximum backoff if the failure lies with the target's shard.
+	MaxShardBackoff  = 5 * time.Second
+	maxTargetBackoff = 10 * time.Minute
+	// MaxRetryAge is how long a delivery that its target rejects is retried before it is dead-lettered.
+	MaxRetryAge = 72 * time.Hour
 	// StuckTries is the number of consecutive errStuckAlone failures after which a delivery is dead-lettered. It is
 	// high because a shard that has just recovered may be slow.
 	StuckTries = 100
-	// MaxBuried is the number of dead letters that a shard keeps per target, which is as many as operators can list.
+	// MaxDeadLetters is the number of dead letters that a shard keeps per target, which is as many as operators can list.
 	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
-	MaxBuried = 1000
+	MaxDeadLetters = 1000
 )
 
 // target is the stored retry state of a target's queue. It exists while the queue is not empty, and its timer triggers
@@ -65,11 +65,11 @@ type QueuedDelivery struct {
 // TargetKey returns the key of a shard's retry state for a target. The queued deliveries have the same subject.
 func TargetKey(of shard.Claim, to record.Subject) record.Key {
 	sum := sha256.Sum256([]byte(to))
-	return record.Key{Subject: of.Own(hex.EncodeToString(sum[:16])), Table: record.OutboxTargets}
+	return record.Key{Subject: of.InternalSubject(hex.EncodeToString(sum[:16])), Table: record.OutboxTargets}
 }
 
-// PlaceRest returns the key suffix for an event's nth delivery. The keys sort in log order.
-func PlaceRest(at EventID, nth int) string {
+// QueueKeySuffix returns the key suffix for an event's nth delivery. The keys sort in log order.
+func QueueKeySuffix(at EventID, nth int) string {
 	b := binary.BigEndian.AppendUint64(nil, at.Index)
 	b = binary.BigEndian.AppendUint32(b, uint32(at.Ordinal))
 	return string(binary.BigEndian.AppendUint16(b, uint16(nth)))
@@ -84,21 +84,21 @@ func (t target) write(key record.Key, version uint64) (record.Write, error) {
 
 // enqueue adds deliveries to their target's queue and returns the log index of the write. It is idempotent, because the
 // keys are derived from the event IDs.
-func (j *jobs) enqueue(ctx context.Context, line *outboxLine, deliveries []Delivery) (at uint64, err error) {
+func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Delivery) (at uint64, err error) {
 	key, to := line.queue, line.to
 	rests := make([]string, len(deliveries))
 	for i, d := range deliveries {
-		rests[i] = PlaceRest(d.Event, d.nth)
+		rests[i] = QueueKeySuffix(d.Event, d.nth)
 	}
-	decided, err := j.Shard.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return Queueing(v, key, string(to), j.Clock.Now(), targetFirst, rests, deliveries)
+	decided, err := j.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		return EnqueueMutation(v, key, string(to), j.Clock.Now(), minTargetBackoff, rests, deliveries)
 	})
 	return decided.Position.Of(j.ID).Index, err
 }
 
-// Queueing builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
+// EnqueueMutation builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
 // delay.
-func Queueing(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []Delivery) (record.Mutation, error) {
+func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []Delivery) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
 		return record.Mutation{}, err
@@ -116,12 +116,12 @@ func Queueing(v record.Reader, key record.Key, to string, now time.Time, after t
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		if found && !d.Again { // preserve the resend flag
+		if found && !d.Resent { // preserve the resend flag
 			was, err := readDelivery(there)
 			if err != nil {
 				return record.Mutation{}, err
 			}
-			d.Again = was.Again
+			d.Resent = was.Resent
 		}
 		body, err := json.Marshal(QueuedDelivery{Delivery: d, Since: now.UnixMicro()})
 		if err != nil {
@@ -154,13 +154,13 @@ func readDelivery(found record.Record) (d QueuedDelivery, err error) {
 	return d, nil
 }
 
-// Waiting is a batch read from the head of a queue.
-type Waiting struct {
+// QueueBatch is a batch read from the head of a queue.
+type QueueBatch struct {
 	Keys       []record.Key
 	Deliveries []QueuedDelivery
 }
 
-func (w Waiting) plain() []Delivery {
+func (w QueueBatch) plain() []Delivery {
 	all := make([]Delivery, len(w.Deliveries))
 	for i, d := range w.Deliveries {
 		all[i] = d.Delivery
@@ -169,7 +169,7 @@ func (w Waiting) plain() []Delivery {
 }
 
 // ReadQueue returns the first batch of a queue, with at most the given number of deliveries.
-func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w Waiting, err error) {
+func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w QueueBatch, err error) {
 	size := 0
 	for found, err := range v.Scan(key.Subject, record.OutboxQueue) {
 		if err != nil {
@@ -188,18 +188,18 @@ func ReadQueue(v record.Reader, key record.Key, to record.Subject, most int) (w 
 			break
 		}
 	}
-	n := len(portion(w.plain(), most))
-	return Waiting{w.Keys[:n], w.Deliveries[:n]}, nil
+	n := len(nextBatch(w.plain(), most))
+	return QueueBatch{w.Keys[:n], w.Deliveries[:n]}, nil
 }
 
-// overdue reports whether the first delivery has been queued for longer than TargetPatience.
-func (w Waiting) overdue(now time.Time) bool {
-	return now.Sub(time.UnixMicro(w.Deliveries[0].Since)) > TargetPatience
+// overdue reports whether the first delivery has been queued for longer than MaxRetryAge.
+func (w QueueBatch) overdue(now time.Time) bool {
+	return now.Sub(time.UnixMicro(w.Deliveries[0].Since)) > MaxRetryAge
 }
 
 // unchanged returns the deliveries that have not been rewritten since they were read. One rewritten by a replay must
 // stay queued.
-func (w Waiting) unchanged(v record.Reader) (same Waiting, err error) {
+func (w QueueBatch) unchanged(v record.Reader) (same QueueBatch, err error) {
 	for i, k := range w.Keys {
 		now, there, err := v.Get(k)
 		if err != nil {
@@ -216,8 +216,8 @@ func (w Waiting) unchanged(v record.Reader) (same Waiting, err error) {
 // accepted another write. Such a delivery could otherwise block its queue forever.
 var errStuckAlone = errors.New("cluster: the target's shard makes changes, but not this one")
 
-// WorkOff is the TimerTask that delivers the first batch of a target's queue.
-func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error) {
+// RetryQueued is the TimerTask that delivers the first batch of a target's queue.
+func (j *jobs) RetryQueued(v record.Reader, key record.Key, _ time.Time) (Job, error) {
 	of, _, err := readTarget(v, key)
 	if err != nil {
 		return nil, err
@@ -230,20 +230,20 @@ func (j *jobs) WorkOff(v record.Reader, key record.Key, _ time.Time) (Job, error
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) TimerRule {
+	return func(ctx context.Context) TimerFunc {
 		var failed error
 		if len(first.Keys) > 0 {
-			failed = j.giveWaiting(ctx, to, first)
+			failed = j.deliverQueued(ctx, to, first)
 		}
 		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return AfterGiving(v, key, now, first, failed)
+			return RecordAttempt(v, key, now, first, failed)
 		}
 	}, nil
 }
 
 // awaitEarlier returns a job that checks whether a queue from before a split or merge has drained.
 func (j *jobs) awaitEarlier(earlier record.Key) Job {
-	return func(ctx context.Context) TimerRule {
+	return func(ctx context.Context) TimerFunc {
 		gone := false
 		if view, err := j.all.View(ctx, earlier.Subject, shard.Freshness{}); err == nil {
 			_, found, err := view.Get(earlier)
@@ -256,7 +256,7 @@ func (j *jobs) awaitEarlier(earlier record.Key) Job {
 				return record.Mutation{}, err
 			}
 			of.Tries++
-			of.Due = now.Add(min(targetFirst<<min(of.Tries-1, 16), TargetSoon)).UnixMicro()
+			of.Due = now.Add(min(minTargetBackoff<<min(of.Tries-1, 16), MaxShardBackoff)).UnixMicro()
 			if gone {
 				of.Behind = slices.DeleteFunc(of.Behind, func(queue string) bool { return queue == string(earlier.Subject) })
 				of.Tries, of.Due = 0, now.UnixMicro()+1
@@ -267,8 +267,8 @@ func (j *jobs) awaitEarlier(earlier record.Key) Job {
 	}
 }
 
-// giveWaiting delivers the first batch of a queue.
-func (j *jobs) giveWaiting(ctx context.Context, to record.Subject, first Waiting) error {
+// deliverQueued delivers the first batch of a queue.
+func (j *jobs) deliverQueued(ctx context.Context, to record.Subject, first QueueBatch) error {
 	// With a stale cache, a new target would appear not to exist and its deliveries would be dead-lettered.
 	if err := j.all.AwaitControl(ctx); err != nil {
 		return err
@@ -277,16 +277,16 @@ func (j *jobs) giveWaiting(ctx context.Context, to record.Subject, first Waiting
 	if err != nil || len(left) == 0 {
 		return err
 	}
-	err = j.give(ctx, to, left)
-	if len(first.Keys) == 1 && isNobodys(err) && first.overdue(j.Clock.Now()) && j.touch(ctx, to) == nil {
+	err = j.deliverBatch(ctx, to, left)
+	if len(first.Keys) == 1 && isShardFailure(err) && first.overdue(j.Clock.Now()) && j.touch(ctx, to) == nil {
 		return fmt.Errorf("%w: %w", errStuckAlone, err)
 	}
 	return err
 }
 
-// AfterGiving builds the mutation that records a delivery attempt. It removes or dead-letters the batch, or schedules a
+// RecordAttempt builds the mutation that records a delivery attempt. It removes or dead-letters the batch, or schedules a
 // retry.
-func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, failed error) (record.Mutation, error) {
+func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBatch, failed error) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
 		return record.Mutation{}, err
@@ -298,7 +298,7 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 		of.Stuck = 0
 	}
 	hopeless := !over && (none || errors.Is(failed, ErrUndeliverable) || errors.Is(failed, record.ErrTooLarge) ||
-		of.Stuck >= StuckTries || !isNobodys(failed) && given.overdue(now))
+		of.Stuck >= StuckTries || !isShardFailure(failed) && given.overdue(now))
 	tried := len(given.Keys)
 	if given, err = given.unchanged(v); err != nil {
 		return m, err
@@ -309,22 +309,22 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 		for _, k := range given.Keys {
 			m.Writes = append(m.Writes, record.Write{Key: k})
 		}
-	case tried > 1 && !none && (hopeless || isNobodys(failed)):
+	case tried > 1 && !none && (hopeless || isShardFailure(failed)):
 		of.Most, over = tried/2, hopeless
 	case hopeless:
 		if over = true; none {
 			of.Most = DeliveryCount
 		}
-		if m, err = Buried(v, key.Subject, given, failed); err != nil {
+		if m, err = ToDeadLetters(v, key.Subject, given, failed); err != nil {
 			return m, err
 		}
 	}
 	of.Tries++
-	most := targetMost
-	if isNobodys(failed) {
-		most = TargetSoon
+	most := maxTargetBackoff
+	if isShardFailure(failed) {
+		most = MaxShardBackoff
 	}
-	of.Due = now.Add(min(targetFirst<<min(of.Tries-1, 16), most)).UnixMicro()
+	of.Due = now.Add(min(minTargetBackoff<<min(of.Tries-1, 16), most)).UnixMicro()
 	if over {
 		of.Tries, of.Stuck, of.Due = 0, 0, now.UnixMicro()+1
 	}
@@ -344,9 +344,9 @@ func AfterGiving(v record.Reader, key record.Key, now time.Time, given Waiting, 
 	return m, nil
 }
 
-// Buried builds the mutation that moves deliveries to the dead letters. It evicts the target's oldest dead letters
-// beyond MaxBuried.
-func Buried(v record.Reader, queue record.Subject, given Waiting, failed error) (m record.Mutation, err error) {
+// ToDeadLetters builds the mutation that moves deliveries to the dead letters. It evicts the target's oldest dead letters
+// beyond MaxDeadLetters.
+func ToDeadLetters(v record.Reader, queue record.Subject, given QueueBatch, failed error) (m record.Mutation, err error) {
 	var before []record.Read
 	for found, err := range v.Scan(queue, record.DeadLetters) {
 		if err != nil {
@@ -357,7 +357,7 @@ func Buried(v record.Reader, queue record.Subject, given Waiting, failed error) 
 		}
 	}
 	// Older releases had no limit, so the excess may not fit in one mutation.
-	over := min(max(len(before)+len(given.Keys)-MaxBuried, 0), DeliveryCount)
+	over := min(max(len(before)+len(given.Keys)-MaxDeadLetters, 0), DeliveryCount)
 	for _, oldest := range before[:over] {
 		m.Reads, m.Writes = append(m.Reads, oldest), append(m.Writes, record.Write{Key: oldest.Key})
 	}

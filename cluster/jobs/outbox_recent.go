@@ -20,9 +20,9 @@ type RecentEvent struct {
 }
 
 // RecentEvents lists the newest events about a subject, in their order: up to 100, of the last 5,000 entries of its shard.
-func (a *All) RecentEvents(ctx context.Context, about record.Subject) ([]RecentEvent, error) {
+func (a *Manager) RecentEvents(ctx context.Context, about record.Subject) ([]RecentEvent, error) {
 	s := a.ShardOf(about)
-	answer, err := askOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
+	answer, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
 	return answer.Events, err
 }
 
@@ -32,7 +32,7 @@ func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []Re
 		return nil, err
 	}
 	defer view.Close()
-	for e, err := range EventsBehind(view, j.ID, EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
+	for e, err := range EventsAfter(view, j.ID, EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
 		if err != nil {
 			return nil, err
 		}

@@ -24,13 +24,13 @@ import (
 // round, and the targets' high-water marks filter the duplicates. After events without deliveries, the cursor is saved
 // only once per cursorEvery.
 type OutboxRun struct {
-	Jobs    *jobs
-	term    uint64
-	claim   shard.Claim // owner of the cursor and queues; a split starts new ones
-	cursor  EventID     // last event processed
-	version uint64      // of the stored cursor
-	replays bool        // also read the already delivered events of absorbed shards
-	Known   bool        // the stored cursor has been loaded
+	Jobs         *jobs
+	term         uint64
+	claim        shard.Claim // owner of the cursor and queues; a split starts new ones
+	cursor       EventID     // last event processed
+	version      uint64      // of the stored cursor
+	replays      bool        // also read the already delivered events of absorbed shards
+	CursorLoaded bool        // the stored cursor has been loaded
 	// waits is the log index of the last enqueue. An older view would miss that queue and deliver later events first,
 	// after which the queued ones would be dropped as duplicates.
 	waits uint64
@@ -73,24 +73,24 @@ func (d *downShards) is(id shard.ShardID, now time.Time) bool {
 
 // loop runs until this node stops leading the term or the shard is frozen.
 func (o *OutboxRun) loop(ctx context.Context) {
-	defer o.Moved() // do not leak the save's goroutine
+	defer o.WaitForSave() // do not leak the save's goroutine
 	j := o.Jobs
-	rest := outboxFirst
+	rest := minOutboxBackoff
 	for ctx.Err() == nil {
 		if term, _, leading := j.Tenure(); !leading || term != o.term || j.isFrozen() {
 			return
 		}
-		drains := j.outbox.drains.Asked()
+		drains := j.outbox.drains.Pending()
 		more, at, err := o.Round(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
 			o.fail(err)
 			o.rest(ctx, rest)
-			rest = min(2*rest, outboxMost)
+			rest = min(2*rest, maxOutboxBackoff)
 		case err == nil && !more:
-			rest = outboxFirst
+			rest = minOutboxBackoff
 			j.outbox.behind.Store(0)
-			j.outbox.drains.Settle(drains, int64(at))
+			j.outbox.drains.ReleaseUpTo(drains, int64(at))
 			o.sleep(ctx)
 		}
 	}
@@ -101,7 +101,7 @@ func (o *OutboxRun) fail(err error) {
 	j := o.Jobs
 	j.all.Outbox.failures.Inc()
 	j.Host.Log.Warn("outbox round failed; will retry", "shard", j.ID, "error", err)
-	o.Known = false
+	o.CursorLoaded = false
 }
 
 func (o *OutboxRun) rest(ctx context.Context, d time.Duration) {
@@ -134,7 +134,7 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 	case err := <-o.moving:
 		if o.moving = nil; err != nil && ctx.Err() == nil {
 			o.fail(err)
-			o.rest(ctx, outboxFirst)
+			o.rest(ctx, minOutboxBackoff)
 		}
 	case <-due:
 	case <-ctx.Done():
@@ -144,8 +144,8 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 // Round delivers one batch of events. It returns the index of its view, and whether undelivered events may remain at or
 // below that index.
 func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error) {
-	if !o.Known {
-		_ = o.Moved() // the view must include the pending save, if it commits
+	if !o.CursorLoaded {
+		_ = o.WaitForSave() // the view must include the pending save, if it commits
 	}
 	view, err := o.Jobs.View(ctx)
 	if err != nil {
@@ -161,12 +161,12 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if at < o.waits {
 		return false, at, shard.ErrNotLeader // this node has been deposed without noticing
 	}
-	if o.Known && o.Jobs.homeIn(view.State()) != o.claim {
-		o.Known = false
+	if o.CursorLoaded && o.Jobs.homeIn(view.State()) != o.claim {
+		o.CursorLoaded = false
 		return true, at, nil
 	}
-	if !o.Known {
-		if err := o.Recall(view); err != nil {
+	if !o.CursorLoaded {
+		if err := o.LoadCursor(view); err != nil {
 			return false, at, err
 		}
 	}
@@ -215,17 +215,17 @@ func (o *OutboxRun) save(ctx context.Context, now bool) error {
 	if o.unsaved.IsZero() || !now && o.Jobs.Clock.Base.Now().Sub(o.unsaved) < cursorEvery {
 		return nil
 	}
-	if err := o.Moved(); err != nil {
+	if err := o.WaitForSave(); err != nil {
 		return err
 	}
 	moving, to := make(chan error, 1), o.cursor
 	o.moving, o.unsaved = moving, time.Time{}
-	go func() { moving <- o.move(ctx, to) }()
+	go func() { moving <- o.storeCursor(ctx, to) }()
 	return nil
 }
 
-// Moved waits for the cursor save in progress, if any.
-func (o *OutboxRun) Moved() error {
+// WaitForSave waits for the cursor save in progress, if any.
+func (o *OutboxRun) WaitForSave() error {
 	if o.moving == nil {
 		return nil
 	}
@@ -235,27 +235,27 @@ func (o *OutboxRun) Moved() error {
 }
 
 func (o *OutboxRun) cursorKey() record.Key {
-	return record.Key{Subject: o.claim.Own("cursor"), Table: record.OutboxCursors}
+	return record.Key{Subject: o.claim.InternalSubject("cursor"), Table: record.OutboxCursors}
 }
 
-// Recall loads the stored cursor.
-func (o *OutboxRun) Recall(view *shard.View) error {
+// LoadCursor loads the stored cursor.
+func (o *OutboxRun) LoadCursor(view *shard.View) error {
 	o.claim = o.Jobs.homeIn(view.State())
 	found, _, err := view.Get(o.cursorKey())
 	if err != nil {
 		return err
 	}
-	if o.cursor, err = cutPlace(found.Body); found.Version == 0 {
-		o.cursor.Index = view.State().Bounds().Home().Since // all events before a split were delivered or queued
+	if o.cursor, err = decodeEventID(found.Body); found.Version == 0 {
+		o.cursor.Index = view.State().Bounds().Base().Since // all events before a split were delivered or queued
 	}
-	o.cursor.Shard, o.version, o.Known, o.unsaved = o.Jobs.ID, found.Version, err == nil, time.Time{}
+	o.cursor.Shard, o.version, o.CursorLoaded, o.unsaved = o.Jobs.ID, found.Version, err == nil, time.Time{}
 	return err
 }
 
 // read returns a batch of events after the cursor, and whether the view has more.
 func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error) {
 	size := 0
-	for e, err := range EventsBehind(view, o.Jobs.ID, o.cursor) {
+	for e, err := range EventsAfter(view, o.Jobs.ID, o.cursor) {
 		if err != nil {
 			return nil, false, err
 		}
@@ -270,8 +270,8 @@ func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error
 	return events, false, nil
 }
 
-// outboxLine holds one round's deliveries to one target, in order.
-type outboxLine struct {
+// targetBatch holds one round's deliveries to one target, in order.
+type targetBatch struct {
 	to         record.Subject
 	deliveries []Delivery
 	queue      record.Key // key of the target's retry state
@@ -282,11 +282,11 @@ type outboxLine struct {
 
 // match matches events until their deliveries reach outboxBytes. It returns the deliveries by target and the number of
 // events matched.
-func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event) (lines []*outboxLine, matched int, err error) {
+func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event) (lines []*targetBatch, matched int, err error) {
 	if err := o.Jobs.all.AwaitControl(ctx); err != nil {
 		return nil, 0, err
 	}
-	by := map[record.Subject]*outboxLine{}
+	by := map[record.Subject]*targetBatch{}
 	for size := 0; matched < len(events) && size <= outboxBytes; matched++ {
 		e := events[matched]
 		of := view
@@ -309,13 +309,13 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 			size += len(d.Body)
 			line := by[d.To]
 			if line == nil {
-				line = &outboxLine{to: d.To, queue: TargetKey(o.Jobs.homeIn(view.State()), d.To), since: e.Time}
+				line = &targetBatch{to: d.To, queue: TargetKey(o.Jobs.homeIn(view.State()), d.To), since: e.Time}
 				if _, line.queued, err = view.Get(line.queue); err != nil {
 					return nil, 0, err
 				}
 				by[d.To], lines = line, append(lines, line)
 			}
-			d.Event, d.Again, d.More, d.nth = e.EventID, false, false, 0
+			d.Event, d.Resent, d.More, d.nth = e.EventID, false, false, 0
 			if last := len(line.deliveries) - 1; last >= 0 && line.deliveries[last].Event == d.Event {
 				line.deliveries[last].More = true
 				d.nth = line.deliveries[last].nth + 1
@@ -327,7 +327,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 }
 
 // deliver sends each target its deliveries and queues those that fail.
-func (o *OutboxRun) deliver(ctx context.Context, lines []*outboxLine) error {
+func (o *OutboxRun) deliver(ctx context.Context, lines []*targetBatch) error {
 	workers := make(chan struct{}, deliveryWorkers)
 	errs := make([]error, len(lines))
 	var delivering sync.WaitGroup
@@ -335,7 +335,7 @@ func (o *OutboxRun) deliver(ctx context.Context, lines []*outboxLine) error {
 		workers <- struct{}{}
 		delivering.Go(func() {
 			defer func() { <-workers }()
-			errs[i] = o.deliverLine(ctx, line)
+			errs[i] = o.deliverOrQueue(ctx, line)
 		})
 	}
 	delivering.Wait()
@@ -349,20 +349,20 @@ func (o *OutboxRun) deliver(ctx context.Context, lines []*outboxLine) error {
 // blocked for hours, during which a patient in another shard may have become restricted.
 const lateDelivery = 5 * time.Second
 
-// deliverLine delivers to one target. It returns an error only if a delivery was neither completed nor queued.
-func (o *OutboxRun) deliverLine(ctx context.Context, line *outboxLine) error {
+// deliverOrQueue delivers to one target. It returns an error only if a delivery was neither completed nor queued.
+func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch) error {
 	j := o.Jobs
 	late := j.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
-	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.Unjudged })) {
+	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.NeedsCheck })) {
 		may, err := j.withhold(ctx, line.deliveries)
 		if line.queued = err != nil; err == nil {
 			line.deliveries = may
 		}
 	}
-	left := o.giveLine(ctx, line)
+	left := o.deliverDirectly(ctx, line)
 	j.outbox.delivered.Add(uint64(len(line.deliveries)))
 	for len(left) > 0 {
-		some := portion(left, DeliveryCount)
+		some := nextBatch(left, DeliveryCount)
 		at, err := j.enqueue(ctx, line, some)
 		if err != nil {
 			return fmt.Errorf("queueing a delivery: %w", err)
@@ -374,14 +374,14 @@ func (o *OutboxRun) deliverLine(ctx context.Context, line *outboxLine) error {
 	return nil
 }
 
-// giveLine delivers batches until one fails or DeliveryPatience has passed, and returns the remainder.
-func (o *OutboxRun) giveLine(ctx context.Context, line *outboxLine) (left []Delivery) {
+// deliverDirectly delivers batches until one fails or DeliveryTimeout has passed, and returns the remainder.
+func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (left []Delivery) {
 	j, left := o.Jobs, line.deliveries
 	shard, began := j.all.ShardOf(line.to).ID, j.Clock.Base.Now()
-	for len(left) > 0 && !line.queued && !o.down.is(shard, j.Clock.Base.Now()) && j.Clock.Base.Now().Sub(began) < DeliveryPatience {
-		some := portion(left, DeliveryCount)
-		if err := j.give(ctx, line.to, some); err != nil {
-			if isNobodys(err) {
+	for len(left) > 0 && !line.queued && !o.down.is(shard, j.Clock.Base.Now()) && j.Clock.Base.Now().Sub(began) < DeliveryTimeout {
+		some := nextBatch(left, DeliveryCount)
+		if err := j.deliverBatch(ctx, line.to, some); err != nil {
+			if isShardFailure(err) {
 				o.down.note(shard, j.Clock.Base.Now())
 			}
 			j.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.ID, "target", line.to, "error", err)
@@ -393,16 +393,16 @@ func (o *OutboxRun) giveLine(ctx context.Context, line *outboxLine) (left []Deli
 	return left
 }
 
-// isNobodys reports whether err is a failure of the target's shard, such as unavailability, overload or a full disk,
+// isShardFailure reports whether err is a failure of the target's shard, such as unavailability, overload or a full disk,
 // rather than of the target itself.
-func isNobodys(err error) bool {
+func isShardFailure(err error) bool {
 	return errors.Is(err, shard.ErrUnavailable) || errors.Is(err, shard.ErrOverloaded) || errors.Is(err, shard.ErrReadOnly) || errors.Is(err, shard.ErrOutcomeUnknown) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// portion returns the longest prefix that fits in one transaction. It ends at an event boundary, the granularity of a
+// nextBatch returns the longest prefix that fits in one transaction. It ends at an event boundary, the granularity of a
 // high-water mark, unless the first event alone is too large.
-func portion(deliveries []Delivery, most int) []Delivery {
+func nextBatch(deliveries []Delivery, most int) []Delivery {
 	size, whole := 0, 0
 	for i := range deliveries {
 		if size += deliveries[i].size(); i > 0 && (i >= most || size > deliveryBytes) {
@@ -418,11 +418,11 @@ func portion(deliveries []Delivery, most int) []Delivery {
 // errMoved means that another leader has advanced the cursor.
 var errMoved = errors.New("cluster: another leader advanced the outbox cursor")
 
-// move stores the cursor. It owns o.version until its result has been received.
-func (o *OutboxRun) move(ctx context.Context, to EventID) error {
+// storeCursor stores the cursor. It owns o.version until its result has been received.
+func (o *OutboxRun) storeCursor(ctx context.Context, to EventID) error {
 	key := o.cursorKey()
 	version := o.version
-	_, err := o.Jobs.Shard.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := o.Jobs.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err
@@ -433,7 +433,7 @@ func (o *OutboxRun) move(ctx context.Context, to EventID) error {
 		version = now.Version + 1
 		return record.Mutation{
 			Reads:  []record.Read{{Key: key, Version: now.Version}},
-			Writes: []record.Write{{Key: key, Version: version, Body: appendPlace(nil, to)}},
+			Writes: []record.Write{{Key: key, Version: version, Body: appendEventID(nil, to)}},
 		}, nil
 	})
 	if err == nil {
@@ -456,11 +456,11 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	}
 	defer view.Close()
 	floor, looked := uint64(0), 0
-	for e, err := range EventsBehind(view, j.ID, EventID{}) {
+	for e, err := range EventsAfter(view, j.ID, EventID{}) {
 		if err != nil {
 			return err
 		}
-		if looked++; e.Time >= oldest || e.Index >= o.cursor.Index && e.origin() == e.EventID || looked > trimLook {
+		if looked++; e.Time >= oldest || e.Index >= o.cursor.Index && e.origin() == e.EventID || looked > trimScanLimit {
 			floor = min(floor, e.Index-1) // after a merge an older event may have the same index
 			break
 		}
@@ -473,12 +473,12 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	return err
 }
 
-func appendPlace(b []byte, at EventID) []byte {
+func appendEventID(b []byte, at EventID) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, at.Index), uint64(at.Ordinal))
 }
 
-// cutPlace is the inverse of appendPlace. Empty input means the position before the first event.
-func cutPlace(b []byte) (at EventID, err error) {
+// decodeEventID is the inverse of appendEventID. Empty input means the position before the first event.
+func decodeEventID(b []byte) (at EventID, err error) {
 	if len(b) == 0 {
 		return EventID{Ordinal: -1}, nil
 	}

@@ -6,8 +6,8 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// EventsBehind yields the shard's events after the given one, in log order. v must be a local view.
-func EventsBehind(v *shard.View, of shard.ShardID, behind EventID) iter.Seq2[Event, error] {
+// EventsAfter yields the shard's events after the given one, in log order. v must be a local view.
+func EventsAfter(v *shard.View, of shard.ShardID, behind EventID) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		state := v.State()
 		if state == nil {

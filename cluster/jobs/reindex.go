@@ -16,7 +16,7 @@ import (
 )
 
 // A release may add composites or terms (index.Composite.Since, index.Term.Since) or change the content of search
-// records (index.Profile.Made). Each shard's leader then rewrites the existing records through the log, and stores a
+// records (index.Profile.DocumentVersion). Each shard's leader then rewrites the existing records through the log, and stores a
 // marker when it has finished. Until then, searches use plans that do not need the additions.
 
 const (
@@ -30,8 +30,8 @@ const (
 	lookedBytes, reindexedBytes = 128, 4 << 10
 )
 
-// errElsewhere means that leadership has moved. The new leader restarts the scan.
-var errElsewhere = errors.New("cluster: another node reindexes the shard")
+// errLeaderChanged means that leadership has moved. The new leader restarts the scan.
+var errLeaderChanged = errors.New("cluster: another node reindexes the shard")
 
 // reindexing is a replica's progress through reindexing.
 type reindexing struct {
@@ -42,7 +42,7 @@ type reindexing struct {
 }
 
 // ReindexLoop reindexes and backfills the shards that this node leads, one after the other.
-func (a *All) ReindexLoop(ctx context.Context) {
+func (a *Manager) ReindexLoop(ctx context.Context) {
 	for wait := reindexEvery; ; {
 		select {
 		case <-shard.OnTick(a.host.Clock.Base, wait):
@@ -51,7 +51,7 @@ func (a *All) ReindexLoop(ctx context.Context) {
 		}
 		next := reindexEvery
 		for _, s := range a.Shards()[1:] {
-			r := s.Held.Load()
+			r := s.Local.Load()
 			if r == nil || !r.Established() {
 				continue
 			}
@@ -70,10 +70,10 @@ func (a *All) ReindexLoop(ctx context.Context) {
 				}
 			}
 			// Wait until no older node can write records in the old format.
-			if j.Host.Places.Version() >= j.all.config.composedSince() && !j.IsMade(ctx) {
+			if j.Host.Places.Version() >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
-			if failed != nil && !errors.Is(failed, errElsewhere) && ctx.Err() == nil {
+			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
 				a.host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
 				next = min(2*wait, reindexPause)
 			}
@@ -93,7 +93,7 @@ func (c Config) composedSince() int {
 
 // ComposedSince returns the cluster version from which a profile has all its current composites, terms and content.
 func ComposedSince(profile *index.Profile) int {
-	since := profile.Made
+	since := profile.DocumentVersion
 	for _, composite := range profile.Composites {
 		since = max(since, composite.Since)
 	}
@@ -103,9 +103,9 @@ func ComposedSince(profile *index.Profile) int {
 	return since
 }
 
-// madeNote returns the marker value meaning that all search records have the format of a cluster version. It is greater
+// formatMarker returns the marker value meaning that all search records have the format of a cluster version. It is greater
 // than any composite number.
-func madeNote(version int) uint64 { return 1<<16 | uint64(version) }
+func formatMarker(version int) uint64 { return 1<<16 | uint64(version) }
 
 // Added returns the sorted marker values of the added composites and terms, which a shard must have before searches use
 // them.
@@ -118,7 +118,7 @@ func (c Config) Added() (notes []uint64) {
 		}
 		for _, t := range profile.Terms {
 			if t.Since > 0 {
-				notes = append(notes, madeNote(t.Since))
+				notes = append(notes, formatMarker(t.Since))
 			}
 		}
 	}
@@ -126,21 +126,21 @@ func (c Config) Added() (notes []uint64) {
 	return slices.Compact(notes)
 }
 
-// owed returns the values of [Config.Added] plus those for the content of search records.
-func (c Config) owed() []uint64 {
+// requiredMarkers returns the values of [Config.Added] plus those for the content of search records.
+func (c Config) requiredMarkers() []uint64 {
 	notes := c.Added()
 	for _, profile := range c.Profiles {
-		if profile.Made > 0 {
-			notes = append(notes, madeNote(profile.Made))
+		if profile.DocumentVersion > 0 {
+			notes = append(notes, formatMarker(profile.DocumentVersion))
 		}
 	}
 	slices.Sort(notes)
 	return slices.Compact(notes)
 }
 
-// IsWhole implements shard.Jobs. A true result is cached, since all later writes are complete too.
-func (j *jobs) IsWhole(ctx context.Context) bool {
-	if !j.whole.Load() && j.hasNoted(ctx, j.all.config.Added()) {
+// HasAllTerms implements shard.Jobs. A true result is cached, since all later writes are complete too.
+func (j *jobs) HasAllTerms(ctx context.Context) bool {
+	if !j.whole.Load() && j.hasMarkers(ctx, j.all.config.Added()) {
 		j.whole.Store(true)
 	}
 	return j.whole.Load()
@@ -148,19 +148,19 @@ func (j *jobs) IsWhole(ctx context.Context) bool {
 
 // HasPostings implements shard.Jobs.
 func (j *jobs) HasPostings(ctx context.Context) bool {
-	return j.whole.Load() || j.hasNoted(ctx, slices.DeleteFunc(j.all.config.Added(), func(note uint64) bool { return note >= madeNote(0) }))
+	return j.whole.Load() || j.hasMarkers(ctx, slices.DeleteFunc(j.all.config.Added(), func(note uint64) bool { return note >= formatMarker(0) }))
 }
 
-// IsMade implements shard.Jobs.
-func (j *jobs) IsMade(ctx context.Context) bool {
-	if !j.made.Load() && j.hasNoted(ctx, j.all.config.owed()) {
+// IsReindexed implements shard.Jobs.
+func (j *jobs) IsReindexed(ctx context.Context) bool {
+	if !j.made.Load() && j.hasMarkers(ctx, j.all.config.requiredMarkers()) {
 		j.made.Store(true)
 	}
 	return j.made.Load()
 }
 
-// hasNoted reports whether the shard's reindex marker contains all the values.
-func (j *jobs) hasNoted(ctx context.Context, notes []uint64) bool {
+// hasMarkers reports whether the shard's reindex marker contains all the values.
+func (j *jobs) hasMarkers(ctx context.Context, notes []uint64) bool {
 	if len(notes) == 0 {
 		return true
 	}
@@ -175,16 +175,16 @@ func (j *jobs) hasNoted(ctx context.Context, notes []uint64) bool {
 
 // CompositesKey returns the key of the shard's reindex marker.
 func (j *jobs) CompositesKey() record.Key {
-	return noteKey(j.claim(), compositesNote)
+	return markerKey(j.claim(), compositesNote)
 }
 
 // The stored name of the reindex marker and the prefix of the backfill markers. Splits and merges carry these markers
 // over.
 const compositesNote, backfillNotes = "composites", "backfill/"
 
-// noteKey returns the key of a shard's named marker.
-func noteKey(of shard.Claim, name string) record.Key {
-	return record.Key{Subject: of.Own(name), Table: record.ShardComposites}
+// markerKey returns the key of a shard's named marker.
+func markerKey(of shard.Claim, name string) record.Key {
+	return record.Key{Subject: of.InternalSubject(name), Table: record.ShardComposites}
 }
 
 // HasAll reports whether an encoded marker contains all the numbers, which must be sorted.
@@ -201,10 +201,10 @@ func HasAll(note []byte, numbers []uint64) bool {
 	return len(numbers) == 0
 }
 
-// noteComposites stores the reindex marker. If numbers is empty, it rewrites the current value.
-func (j *jobs) noteComposites(ctx context.Context, numbers []uint64) error {
+// markComposites stores the reindex marker. If numbers is empty, it rewrites the current value.
+func (j *jobs) markComposites(ctx context.Context, numbers []uint64) error {
 	key := j.CompositesKey()
-	return j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
+	return j.updateMarker(ctx, key, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		body := now.Body
 		if len(numbers) > 0 {
@@ -220,10 +220,10 @@ func (j *jobs) noteComposites(ctx context.Context, numbers []uint64) error {
 	})
 }
 
-// note runs a transaction on a marker and waits until it is visible locally. Without the wait, a deposed leader could
+// updateMarker runs a transaction on a marker and waits until it is visible locally. Without the wait, a deposed leader could
 // scan stale state and miss the last writes of older releases.
-func (j *jobs) note(ctx context.Context, key record.Key, rule shard.Rule) error {
-	noted, err := j.Shard.Decide(ctx, key.Subject, record.RequestID{}, rule)
+func (j *jobs) updateMarker(ctx context.Context, key record.Key, rule shard.TxnFunc) error {
+	noted, err := j.Shard.Update(ctx, key.Subject, record.RequestID{}, rule)
 	if err != nil {
 		return err
 	}
@@ -235,10 +235,10 @@ func (j *jobs) note(ctx context.Context, key record.Key, rule shard.Rule) error 
 func (j *jobs) Reindex(ctx context.Context) error {
 	if j.reindexing == nil {
 		// Proposals from older releases precede this write in the log, so the scan sees them.
-		if err := j.noteComposites(ctx, nil); err != nil {
+		if err := j.markComposites(ctx, nil); err != nil {
 			return err
 		}
-		since, err := j.noteBegun(ctx)
+		since, err := j.markReindexStart(ctx)
 		if err != nil {
 			return err
 		}
@@ -247,17 +247,17 @@ func (j *jobs) Reindex(ctx context.Context) error {
 	walk := j.reindexing
 	for table, profile := range j.Host.Profiles {
 		low, high := j.State.Slots()
-		to := remaking{profile: profile, document: j.all.config.Documents[table], clock: j.Clock}
-		if profile.Made > 0 {
+		to := reindexSpec{profile: profile, document: j.all.config.Documents[table], clock: j.Clock}
+		if profile.DocumentVersion > 0 {
 			to.since = walk.since
 		}
 		for low = max(low, walk.next[table]); low <= high; low = walk.next[table] {
-			some, err := j.look(ctx, table, to, low, high)
+			some, err := j.scanOutdated(ctx, table, to, low, high)
 			if err == nil {
 				err = j.reindexAll(ctx, to, some.lacking)
 			}
 			if !j.Established() {
-				return errors.Join(errElsewhere, err)
+				return errors.Join(errLeaderChanged, err)
 			}
 			if err != nil {
 				return err
@@ -269,18 +269,18 @@ func (j *jobs) Reindex(ctx context.Context) error {
 			}
 		}
 	}
-	if err := j.noteComposites(ctx, j.all.config.owed()); err != nil {
+	if err := j.markComposites(ctx, j.all.config.requiredMarkers()); err != nil {
 		return err
 	}
 	j.Host.Log.Info("a shard is reindexed", "shard", j.ID, "records", walk.records, "seconds", j.Clock.Base.Now().Sub(walk.began).Seconds())
 	return nil
 }
 
-// noteBegun returns the log index at which reindexing for the current format first started. The index is stored, so
+// markReindexStart returns the log index at which reindexing for the current format first started. The index is stored, so
 // that a later leader skips the records already rewritten.
-func (j *jobs) noteBegun(ctx context.Context) (uint64, error) {
-	key := noteKey(j.claim(), fmt.Sprint("composites/", j.all.config.composedSince()))
-	err := j.note(ctx, key, func(v record.Reader) (record.Mutation, error) {
+func (j *jobs) markReindexStart(ctx context.Context) (uint64, error) {
+	key := markerKey(j.claim(), fmt.Sprint("composites/", j.all.config.composedSince()))
+	err := j.updateMarker(ctx, key, func(v record.Reader) (record.Mutation, error) {
 		_, found, err := v.Get(key)
 		if found || err != nil {
 			return record.Mutation{}, err
@@ -299,15 +299,15 @@ func (j *jobs) noteBegun(ctx context.Context) (uint64, error) {
 	return begun.Index, err
 }
 
-// lookedAt is the result of scanning some slots.
-type lookedAt struct {
+// scanResult is the result of scanning some slots.
+type scanResult struct {
 	looked  int          // records scanned
 	lacking []record.Key // records that need rewriting
 	next    record.Slot  // next slot to scan
 }
 
-// look scans about reindexAtOnce records, starting at slot low, for those that need rewriting.
-func (j *jobs) look(ctx context.Context, table record.Table, to remaking, low, high record.Slot) (some lookedAt, err error) {
+// scanOutdated scans about reindexAtOnce records, starting at slot low, for those that need rewriting.
+func (j *jobs) scanOutdated(ctx context.Context, table record.Table, to reindexSpec, low, high record.Slot) (some scanResult, err error) {
 	some.looked, some.next, err = j.walk(ctx, table, low, high, func(view *storage.View, found record.Record) error {
 		_, _, lacks, err := to.reindexed(view, found.Key)
 		if lacks {
@@ -344,8 +344,8 @@ func (j *jobs) walk(ctx context.Context, table record.Table, low, high record.Sl
 	return visited, high + 1, nil
 }
 
-// remaking describes how to reindex the records of one table.
-type remaking struct {
+// reindexSpec describes how to reindex the records of one table.
+type reindexSpec struct {
 	profile *index.Profile
 	// Search records written before the log index since are regenerated. If it is 0, none are.
 	since    uint64
@@ -354,7 +354,7 @@ type remaking struct {
 }
 
 // reindexed returns a record's search record, the postings that it should have, and whether it needs rewriting.
-func (to remaking) reindexed(view *storage.View, key record.Key) (document []byte, postings []record.Posting, lacks bool, err error) {
+func (to reindexSpec) reindexed(view *storage.View, key record.Key) (document []byte, postings []record.Posting, lacks bool, err error) {
 	document, has, made, err := view.SearchRecord(key)
 	if err != nil || len(document) == 0 {
 		return nil, nil, false, err
@@ -367,7 +367,7 @@ func (to remaking) reindexed(view *storage.View, key record.Key) (document []byt
 }
 
 // postings returns the profile's postings for document, plus those in has that do not belong to the profile.
-func (to remaking) postings(document index.Document, has []record.Posting) (postings []record.Posting) {
+func (to reindexSpec) postings(document index.Document, has []record.Posting) (postings []record.Posting) {
 	for _, p := range to.profile.Postings(document) {
 		postings = append(postings, record.Posting(p))
 	}
@@ -380,13 +380,13 @@ func (to remaking) postings(document index.Document, has []record.Posting) (post
 }
 
 // reindexAll gives records the postings that they lack.
-func (j *jobs) reindexAll(ctx context.Context, to remaking, keys []record.Key) error {
+func (j *jobs) reindexAll(ctx context.Context, to reindexSpec, keys []record.Key) error {
 	for some := range slices.Chunk(keys, reindexAtOnce) {
-		asks := make([]shard.Ask, len(some))
+		asks := make([]shard.BatchTxn, len(some))
 		for i, key := range some {
-			asks[i] = shard.Ask{Subject: key.Subject, Rule: to.rule(key)}
+			asks[i] = shard.BatchTxn{Subject: key.Subject, Rule: to.rule(key)}
 		}
-		for i, answer := range j.all.DecideAll(ctx, asks) {
+		for i, answer := range j.all.UpdateAll(ctx, asks) {
 			if answer.Err != nil {
 				return fmt.Errorf("%v in table %d: %w", some[i].Subject, some[i].Table, answer.Err)
 			}
@@ -396,11 +396,11 @@ func (j *jobs) reindexAll(ctx context.Context, to remaking, keys []record.Key) e
 }
 
 // rule returns the transaction that reindexes a record without changing its client-visible version.
-func (to remaking) rule(key record.Key) shard.Rule {
+func (to reindexSpec) rule(key record.Key) shard.TxnFunc {
 	return func(v record.Reader) (record.Mutation, error) {
 		state, here := stateOf(v)
 		if !here {
-			return record.Mutation{}, errElsewhere
+			return record.Mutation{}, errLeaderChanged
 		}
 		now, found, err := state.Get(key)
 		if err != nil || !found {

@@ -32,11 +32,11 @@ const (
 	splitEvery = 200 * time.Millisecond
 	// sortBytes is the scheduler's charge for one sort command.
 	sortBytes = 128 << 10
-	// holdPatience limits how long writes with events are paused while the outbox drains. holdRest is the delay after a
+	// holdTimeout limits how long writes with events are paused while the outbox drains. holdCooldown is the delay after a
 	// failed attempt.
-	holdPatience, holdRest = time.Second, 5 * time.Second
-	// splitPatience bounds the other waits of a step.
-	splitPatience = 10 * time.Second
+	holdTimeout, holdCooldown = time.Second, 5 * time.Second
+	// splitStepTimeout bounds the other waits of a step.
+	splitStepTimeout = 10 * time.Second
 	// maxHeldTargets limits the targets with queued deliveries at a split. Each adds two records to the split's
 	// mutation.
 	maxHeldTargets = 1000
@@ -44,14 +44,14 @@ const (
 
 // SplitLoop advances the splits and merge freezes of the shards that this node leads, one step per shard in turn, until
 // ctx is done. It is woken by changed for placement changes, and by reshaped for splits and merges.
-func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
+func (a *Manager) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		busy := false
 		for _, s := range a.Shards()[1:] {
 			planned, merge := a.host.Places.Split(s.ID), a.host.Places.Merge(s.ID)
-			r := s.Held.Load()
-			if r == nil || planned.New == 0 && merge.Into == 0 && !r.State.Bounds().Sorting() {
+			r := s.Local.Load()
+			if r == nil || planned.New == 0 && merge.Into == 0 && !r.State.Bounds().MigratingKeys() {
 				continue
 			}
 			if again == nil {
@@ -59,7 +59,7 @@ func (a *All) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) 
 			}
 			switch {
 			case !r.Established():
-			case merge.Into != 0 && !r.State.Bounds().Sorting():
+			case merge.Into != 0 && !r.State.Bounds().MigratingKeys():
 				err := Of(r).freezeStep(ctx, merge)
 				Of(r).splitting.waits.Store(&err)
 			default:
@@ -107,21 +107,21 @@ func (j *jobs) SplitWaits() error {
 
 // splitStep performs the next step. sorted reports whether another can follow immediately.
 func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorted bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, splitPatience)
+	ctx, cancel := context.WithTimeout(ctx, splitStepTimeout)
 	defer cancel()
 	b := j.State.Bounds()
 	split := record.Split{Generation: b.Generation, New: uint16(planned.New)}
 	switch {
-	case b.Sorting():
-		if _, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindSort}, shard.Turn{}); err != nil {
+	case b.MigratingKeys():
+		if _, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindMigrateKeys}, shard.Turn{}); err != nil {
 			return false, err
 		}
 		faultpoint.Reach(ctx, faultpoint.SplitSorted)
 		return true, j.Host.Scheduler.WaitBytes(ctx, background.Split, sortBytes, background.NoLimit)
 	case planned.New == 0 || planned.Generation != b.Generation:
 		return false, nil // the placement has not observed the finished split yet
-	case b.Next == 0:
-		result, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindDivide, Split: split}, shard.Turn{})
+	case b.PendingChild == 0:
+		result, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindPrepareSplit, Split: split}, shard.Turn{})
 		return result.Conflict == nil, err
 	case planned.Moving:
 		return false, errMoving
@@ -137,7 +137,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	}
 	faultpoint.Reach(ctx, faultpoint.SplitReady)
 	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (record.Command, error) {
-		m, err := j.handDown(ctx, split)
+		m, err := j.splitMutation(ctx, split)
 		return record.Command{Kind: record.KindSplit, Split: split, Mutation: m}, err
 	})
 	if err == nil {
@@ -165,10 +165,10 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 		}
 	}
 	term, _, _ := j.Tenure()
-	holding, cancel := context.WithTimeout(ctx, holdPatience)
+	holding, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	context.AfterFunc(holding, shard.Splitter{Replica: j.Replica}.HoldEvents())
-	j.splitting.rested = j.Clock.Base.Now().Add(holdRest)
+	j.splitting.rested = j.Clock.Base.Now().Add(holdCooldown)
 	for holding.Err() == nil {
 		// The marker is a barrier for proposals made before the pause.
 		marked, err := j.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
@@ -182,7 +182,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 		}
 		faultpoint.Reach(ctx, faultpoint.OutboxDrained)
 		// Only an uninterrupted leader is sure to see every queue that its outbox has written.
-		if now, err := j.ProveHere(holding); err != nil || now != term {
+		if now, err := j.ConfirmLeadership(holding); err != nil || now != term {
 			break
 		}
 		command, err := last(holding)
@@ -204,8 +204,8 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 	return 0, errOutboxBehind
 }
 
-// handDown builds the split's mutation, which gives both halves the shard's markers and successors to its queues.
-func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutation, err error) {
+// splitMutation builds the split's mutation, which gives both halves the shard's markers and successors to its queues.
+func (j *jobs) splitMutation(ctx context.Context, split record.Split) (m record.Mutation, err error) {
 	view, _, err := j.StateView(ctx)
 	if err != nil {
 		return m, err
@@ -217,16 +217,16 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 		{Shard: j.ID, Generation: b.Generation + 1, Low: b.Low, High: b.Middle() - 1},
 		{Shard: shard.ShardID(split.New), Generation: b.Generation + 1, Low: b.Middle(), High: b.High},
 	}
-	m.Subject = whole.Own(compositesNote)
-	for _, name := range j.all.config.noteNames() {
-		note, found, err := view.Get(noteKey(whole, name))
+	m.Subject = whole.InternalSubject(compositesNote)
+	for _, name := range j.all.config.markerNames() {
+		note, found, err := view.Get(markerKey(whole, name))
 		if err != nil {
 			return m, err
 		}
-		m.Reads = append(m.Reads, record.Read{Key: noteKey(whole, name), Version: note.Version}) // do not lose a concurrent update
+		m.Reads = append(m.Reads, record.Read{Key: markerKey(whole, name), Version: note.Version}) // do not lose a concurrent update
 		for _, half := range halves {
 			if found {
-				m.Writes = append(m.Writes, record.Write{Key: noteKey(half, name), Version: 1, Body: note.Body})
+				m.Writes = append(m.Writes, record.Write{Key: markerKey(half, name), Version: 1, Body: note.Body})
 			}
 		}
 	}
@@ -248,8 +248,8 @@ func (j *jobs) handDown(ctx context.Context, split record.Split) (m record.Mutat
 	return m, nil
 }
 
-// noteNames returns the names of the reindex and backfill markers.
-func (c Config) noteNames() []string {
+// markerNames returns the names of the reindex and backfill markers.
+func (c Config) markerNames() []string {
 	names := []string{compositesNote}
 	for _, backfill := range c.Backfills {
 		names = append(names, backfillNotes+backfill.Name)

@@ -27,14 +27,14 @@ func (g *Gossip) SetBarred(names []uint64) {
 		packed = binary.BigEndian.AppendUint64(packed, name)
 	}
 	changed := false
-	g.voice.change(func(c *card) { changed, c.barred = c.barred != string(packed), string(packed) })
+	g.publisher.change(func(c *nodeMeta) { changed, c.barred = c.barred != string(packed), string(packed) })
 	if changed {
 		go func() { _ = g.list.UpdateNode(announceTimeout) }() // gossip retransmits it
 	}
 }
 
-// heedBarred emits a Barred event if c lists this node or its cluster.
-func (t *table) heedBarred(c card, address string) {
+// checkBarred emits a Barred event if c lists this node or its cluster.
+func (t *table) checkBarred(c nodeMeta, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	cluster, server := t.plans[t.self].cluster, ServerName(t.self, t.members[t.self].Incarnation)

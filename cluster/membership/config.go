@@ -29,10 +29,10 @@ type Profile int
 
 // The profiles.
 const (
-	// Wide is for nodes in several data centres.
-	Wide Profile = iota
-	// Near is for nodes in one data centre.
-	Near
+	// WAN is for nodes in several data centres.
+	WAN Profile = iota
+	// LAN is for nodes in one data centre.
+	LAN
 	// Loopback is for nodes on one machine.
 	Loopback
 )
@@ -43,8 +43,8 @@ type Config struct {
 	Node Node
 	// Expect is the number of nodes that bootstrap a new cluster. It is 0 on a node that already belongs to a cluster.
 	Expect int
-	// Terms encodes the settings on which bootstrap nodes must agree, such as the number of shards.
-	Terms string
+	// BootstrapSettings encodes the settings on which bootstrap nodes must agree, such as the number of shards.
+	BootstrapSettings string
 	// Bind is where gossip listens, "ip:port", TCP and UDP. Required without a Transport.
 	Bind string
 	// Advertise, if set, is advertised instead of Bind.
@@ -52,21 +52,21 @@ type Config struct {
 	// Transport replaces sockets.
 	Transport memberlist.Transport
 	// Keys holds the encryption keys. The first encrypts, and all are tried for decryption. It is required unless
-	// [Open] is set.
+	// [Insecure] is set.
 	Keys [][]byte
-	// Open lets a node gossip without encryption, on loopback.
-	Open bool
+	// Insecure lets a node gossip without encryption, on loopback.
+	Insecure bool
 	// Cluster is a label that separates clusters that share addresses and keys.
 	Cluster string
 	// Profile selects the timeouts.
 	Profile Profile
 	// OnEvent is called for each change, in order, from one goroutine.
 	OnEvent func(Event)
-	// Belongs, if set, reports whether to keep trying to reconnect to a missing node. By default all are tried.
-	Belongs func(id string) bool
-	// Listen is how long a node listens for an existing cluster before it votes to bootstrap one; 0 means three
+	// ShouldReconnect, if set, reports whether to keep trying to reconnect to a missing node. By default all are tried.
+	ShouldReconnect func(id string) bool
+	// BootstrapDelay is how long a node listens for an existing cluster before it votes to bootstrap one; 0 means three
 	// seconds.
-	Listen time.Duration
+	BootstrapDelay time.Duration
 	// Clock defaults to the system clock.
 	Clock Clock
 	// Logger, if set, receives memberlist's log at debug level.
@@ -77,10 +77,10 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Node.ID == "" || c.Node.Incarnation == "" {
 		return c, errors.New("membership: a node needs an id and an incarnation")
 	}
-	if c.Expect < 0 || c.Expect > maxFounders {
-		return c, fmt.Errorf("membership: %d founders: want 1 to %d, or 0", c.Expect, maxFounders)
+	if c.Expect < 0 || c.Expect > maxBootstrapNodes {
+		return c, fmt.Errorf("membership: %d founders: want 1 to %d, or 0", c.Expect, maxBootstrapNodes)
 	}
-	if len(c.Keys) > 0 || !c.Open {
+	if len(c.Keys) > 0 || !c.Insecure {
 		if err := checkKeys(c.Keys); err != nil {
 			return c, err
 		}
@@ -91,8 +91,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Listen == 0 {
-		c.Listen = listenFirst
+	if c.BootstrapDelay == 0 {
+		c.BootstrapDelay = listenFirst
 	}
 	if c.OnEvent == nil {
 		c.OnEvent = func(Event) {}
@@ -105,7 +105,7 @@ func (c Config) withDefaults() (Config, error) {
 // conflict.
 func (c Config) memberlist() (*memberlist.Config, error) {
 	profiles := map[Profile]func() *memberlist.Config{
-		Wide: memberlist.DefaultWANConfig, Near: memberlist.DefaultLANConfig, Loopback: memberlist.DefaultLocalConfig,
+		WAN: memberlist.DefaultWANConfig, LAN: memberlist.DefaultLANConfig, Loopback: memberlist.DefaultLocalConfig,
 	}
 	profile, known := profiles[c.Profile]
 	if !known {

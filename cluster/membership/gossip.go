@@ -17,32 +17,32 @@ const (
 	// joinBackoffMin and joinBackoffMax bound the wait between two attempts to join.
 	joinBackoffMin = 250 * time.Millisecond
 	joinBackoffMax = 10 * time.Second
-	// farewellTimeout limits how long Close waits to announce that the node is leaving.
-	farewellTimeout = 2 * time.Second
+	// leaveTimeout limits how long Close waits to announce that the node is leaving.
+	leaveTimeout = 2 * time.Second
 )
 
 // ErrClosed is returned after Close.
 var ErrClosed = errors.New("membership: closed")
 
-var errStranger = errors.New("the nodes there are of another cluster")
+var errForeignCluster = errors.New("the nodes there are of another cluster")
 
 // Gossip is a node's endpoint of the gossip protocol. It must be closed.
 type Gossip struct {
-	config Config
-	list   *memberlist.Memberlist
-	ring   *memberlist.Keyring
-	table  *table
-	voice  *voice
+	config    Config
+	list      *memberlist.Memberlist
+	ring      *memberlist.Keyring
+	table     *table
+	publisher *publisher
 
-	// second is set if an older process with this node's ID is still running.
-	second atomic.Bool
+	// duplicate is set if an older process with this node's ID is still running.
+	duplicate atomic.Bool
 
 	// joining holds the addresses last passed to Join.
 	joining atomic.Pointer[[]string]
-	// unanswered is the error of the last attempt to join.
-	unanswered atomic.Pointer[error]
-	contacts   contacts
-	began      time.Time
+	// joinErr is the error of the last attempt to join.
+	joinErr  atomic.Pointer[error]
+	contacts contacts
+	began    time.Time
 	// claim is the latest attempt to contact the previous incarnation.
 	claim atomic.Pointer[claim]
 
@@ -67,16 +67,16 @@ func Start(config Config) (*Gossip, error) {
 	}
 	g := &Gossip{config: config, ring: conf.Keyring, began: config.Clock.Now(), closed: make(chan struct{})}
 	g.table = newTable(config.Node.ID, config.Clock.Now)
-	g.voice = newVoice(card{node: config.Node, founding: founding{expect: uint64(config.Expect)}}, g.table)
-	if err := g.voice.check(); err != nil {
+	g.publisher = newPublisher(nodeMeta{node: config.Node, founding: bootstrapState{expect: uint64(config.Expect)}}, g.table)
+	if err := g.publisher.check(); err != nil {
 		return nil, err
 	}
-	ear := ear{g.table}
-	conf.Delegate, conf.Events, conf.Conflict, conf.Ping, conf.Alive, conf.Merge = g.voice, ear, ear, ear, ear, ear
+	ear := observer{g.table}
+	conf.Delegate, conf.Events, conf.Conflict, conf.Ping, conf.Alive, conf.Merge = g.publisher, ear, ear, ear, ear, ear
 	if g.list, err = memberlist.Create(conf); err != nil {
 		return nil, fmt.Errorf("membership: %w", err)
 	}
-	g.work.Go(g.tell)
+	g.work.Go(g.dispatchEvents)
 	g.work.Go(g.reconnect)
 	return g, nil
 }
@@ -91,14 +91,14 @@ func (g *Gossip) Members() []Member {
 	return members
 }
 
-// Strangers returns the recently seen nodes of other clusters.
-func (g *Gossip) Strangers() []Member { return g.table.strange() }
+// ForeignNodes returns the recently seen nodes of other clusters.
+func (g *Gossip) ForeignNodes() []Member { return g.table.foreignNodes() }
 
 // SetLoad broadcasts this node's load.
 func (g *Gossip) SetLoad(load Load) {
-	v := g.voice
+	v := g.publisher
 	var r report
-	v.change(func(c *card) {
+	v.change(func(c *nodeMeta) {
 		c.node.Load = load
 		v.number++
 		r = report{id: c.node.ID, started: c.node.Started.UnixMilli(), number: v.number, load: load}
@@ -115,7 +115,7 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) error {
 			return ErrClosed
 		}
 		err := g.joinOnce(ctx, addresses)
-		g.unanswered.Store(&err)
+		g.joinErr.Store(&err)
 		if err == nil {
 			return nil
 		}
@@ -129,9 +129,9 @@ func (g *Gossip) Join(ctx context.Context, addresses []string) error {
 	}
 }
 
-// Unanswered returns the error of the last attempt to join, or nil.
-func (g *Gossip) Unanswered() error {
-	if err := g.unanswered.Load(); err != nil {
+// JoinError returns the error of the last attempt to join, or nil.
+func (g *Gossip) JoinError() error {
+	if err := g.joinErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -162,20 +162,20 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 	return errors.Join(errs...)
 }
 
-// tell delivers events to OnEvent outside memberlist's locks.
-func (g *Gossip) tell() {
+// dispatchEvents delivers events to OnEvent outside memberlist's locks.
+func (g *Gossip) dispatchEvents() {
 	for {
 		for _, event := range g.table.take() {
 			if event.Kind == Conflict {
 				// A node that restarts at a new address conflicts with its own stale entry, so require both to respond.
-				both := g.answers(event.Was.ID, event.WasAddress) && (event.Self || g.answers(event.Member.ID, event.Member.Address))
+				both := g.respondsToPing(event.Was.ID, event.WasAddress) && (event.Self || g.respondsToPing(event.Member.ID, event.Member.Address))
 				if !both {
-					g.table.forgive(event)
+					g.table.forgetConflict(event)
 					continue
 				}
 			}
 			if event.MustStop() {
-				g.second.Store(true)
+				g.duplicate.Store(true)
 			}
 			g.config.OnEvent(event)
 		}
@@ -187,7 +187,7 @@ func (g *Gossip) tell() {
 	}
 }
 
-func (g *Gossip) answers(id, address string) bool {
+func (g *Gossip) respondsToPing(id, address string) bool {
 	if g.isClosed() {
 		return false // Close must not wait for pings
 	}
@@ -213,11 +213,11 @@ func (g *Gossip) isClosed() bool {
 func (g *Gossip) Close() (err error) {
 	g.closing.Do(func() {
 		close(g.closed)
-		if !g.second.Load() { // a duplicate's announcement would evict the original
-			g.voice.change(func(c *card) { c.leaving = true })
+		if !g.duplicate.Load() { // a duplicate's announcement would evict the original
+			g.publisher.change(func(c *nodeMeta) { c.leaving = true })
 			began := time.Now()
-			missed := g.list.UpdateNode(farewellTimeout)
-			left := max(farewellTimeout-time.Since(began), time.Millisecond) // zero would mean no timeout
+			missed := g.list.UpdateNode(leaveTimeout)
+			left := max(leaveTimeout-time.Since(began), time.Millisecond) // zero would mean no timeout
 			if missed = errors.Join(missed, g.list.Leave(left)); missed != nil {
 				g.config.Logger.Debug("no peer received the leave announcement", "error", missed)
 			}

@@ -49,7 +49,7 @@ func TestNodesFindEachOther(t *testing.T) {
 		}
 		await(t, time.Minute, "the round trip is measured", func() bool {
 			m := member(nodes[2], "n2")
-			return m.RoundTrip >= 40*time.Millisecond && m.RoundTrip < 60*time.Millisecond && !m.Heard.IsZero()
+			return m.RoundTrip >= 40*time.Millisecond && m.RoundTrip < 60*time.Millisecond && !m.LastProbe.IsZero()
 		})
 	})
 }
@@ -84,7 +84,7 @@ func TestDeadAndLeavingNodesAreToldApart(t *testing.T) {
 }
 
 // Close returns promptly even if all nodes stop together and none receives the announcement.
-func TestTheGoodbyeIsShort(t *testing.T) {
+func TestCloseIsPrompt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes, _ := three(t, newNetwork())
 		began := time.Now()
@@ -97,13 +97,13 @@ func TestTheGoodbyeIsShort(t *testing.T) {
 			})
 		}
 		closing.Wait()
-		if took := time.Since(began); took > farewellTimeout {
+		if took := time.Since(began); took > leaveTimeout {
 			t.Errorf("three nodes took %v to leave", took)
 		}
 	})
 }
 
-func TestACutHealsByItself(t *testing.T) {
+func TestPartitionHeals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
 		nodes, watchers := three(t, n)
@@ -210,7 +210,7 @@ func TestJoinTriesAgain(t *testing.T) {
 }
 
 // Two partitioned nodes whose join lists include themselves keep trying until they find each other.
-func TestWhoFoundOnlyItselfTriesAgain(t *testing.T) {
+func TestJoinRetriesAfterReachingOnlySelf(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
 		first := startGossip(t, testConfig(n, 1))
@@ -222,7 +222,7 @@ func TestWhoFoundOnlyItselfTriesAgain(t *testing.T) {
 	})
 }
 
-func TestKeysKeepStrangersOutAndRotate(t *testing.T) {
+func TestKeysAuthenticateAndRotate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
 		nodes, _ := three(t, n)

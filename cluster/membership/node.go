@@ -47,29 +47,29 @@ type Load struct {
 	Serving bool
 }
 
-// founding is a node's bootstrap state; see WaitForExpected.
-type founding struct {
+// bootstrapState is a node's bootstrap state; see WaitForExpected.
+type bootstrapState struct {
 	expect     uint64 // 0 if the node is not bootstrapping
 	seen, vote uint64 // digests of the proposed list and the list voted for
 	founded    bool   // the node belongs to a cluster
 	cluster    uint64 // the cluster's ID, or 0 if not yet known
 }
 
-// card is the content of memberlist's node metadata.
-type card struct {
+// nodeMeta is the content of memberlist's node metadata.
+type nodeMeta struct {
 	node     Node
-	founding founding
+	founding bootstrapState
 	leaving  bool
 	// barred holds the concatenated barred names; see barred.go.
 	barred string
 }
 
-const cardFormat = 1
+const metaFormat = 1
 
 // The errors of the codec.
 var (
-	ErrTooLarge = fmt.Errorf("membership: node metadata exceeds %d bytes", memberlist.MetaMaxSize)
-	errCard     = errors.New("membership: malformed message")
+	ErrTooLarge  = fmt.Errorf("membership: node metadata exceeds %d bytes", memberlist.MetaMaxSize)
+	errMalformed = errors.New("membership: malformed message")
 )
 
 const (
@@ -83,8 +83,8 @@ const (
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
-func (c card) encode() []byte {
-	b := []byte{cardFormat}
+func (c nodeMeta) encode() []byte {
+	b := []byte{metaFormat}
 	n := c.node
 	for _, text := range []string{n.ID, n.Incarnation, n.DataCentre, n.HTTP, n.GRPC, n.Peer, n.Version} {
 		b = record.AppendBytes(b, text)
@@ -105,10 +105,10 @@ func (c card) encode() []byte {
 	return record.AppendBytes(b, c.barred[:min(len(c.barred), room)])
 }
 
-func decodeCard(b []byte) (c card, err error) {
-	d := decoder{record.Cutter{Rest: b}}
-	if d.Byte() != cardFormat {
-		return c, errCard
+func decodeMeta(b []byte) (c nodeMeta, err error) {
+	d := decoder{record.Decoder{Rest: b}}
+	if d.Byte() != metaFormat {
+		return c, errMalformed
 	}
 	n := &c.node
 	for _, text := range []*string{&n.ID, &n.Incarnation, &n.DataCentre, &n.HTTP, &n.GRPC, &n.Peer, &n.Version} {
@@ -128,7 +128,7 @@ func decodeCard(b []byte) (c card, err error) {
 		c.barred = string(d.Bytes())
 	}
 	if d.Bad || n.ID == "" || n.Incarnation == "" {
-		return card{}, errCard
+		return nodeMeta{}, errMalformed
 	}
 	return c, nil
 }
@@ -185,19 +185,19 @@ func (r report) encode() []byte {
 }
 
 func decodeReport(b []byte) (r report, err error) {
-	d := decoder{record.Cutter{Rest: b}}
+	d := decoder{record.Decoder{Rest: b}}
 	if d.Byte() != reportFormat {
-		return r, errCard
+		return r, errMalformed
 	}
 	r = report{id: d.text(), started: d.Varint(), number: d.Uvarint(), load: d.load()}
 	if d.Bad || r.id == "" {
-		return report{}, errCard
+		return report{}, errMalformed
 	}
 	return r, nil
 }
 
 // decoder decodes the fields of a message.
-type decoder struct{ record.Cutter }
+type decoder struct{ record.Decoder }
 
 func (d *decoder) text() string {
 	n := d.Uvarint()

@@ -20,33 +20,33 @@ func drawLoad(t *rapid.T) Load {
 		rapid.Bool().Draw(t, "ahead"), rapid.Bool().Draw(t, "behind"), rapid.Bool().Draw(t, "serving")}
 }
 
-func TestCardsRoundTrip(t *testing.T) {
+func TestMetadataRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringN(0, 40, maxStringBytes)
-		c := card{
+		c := nodeMeta{
 			node: Node{
 				ID: "n" + rapid.StringN(0, 40, 200).Draw(t, "id"), Incarnation: "i", DataCentre: text.Draw(t, "dc"), HTTP: text.Draw(t, "http"),
 				GRPC: text.Draw(t, "grpc"), Peer: text.Draw(t, "peer"), Version: text.Draw(t, "version"),
 				Started: time.UnixMilli(rapid.Int64Range(0, 1<<45).Draw(t, "started")).UTC(), Load: drawLoad(t),
 			},
-			founding: founding{rapid.Uint64().Draw(t, "expect"), rapid.Uint64().Draw(t, "seen"), rapid.Uint64().Draw(t, "vote"), rapid.Bool().Draw(t, "founded"), rapid.Uint64().Draw(t, "cluster")},
+			founding: bootstrapState{rapid.Uint64().Draw(t, "expect"), rapid.Uint64().Draw(t, "seen"), rapid.Uint64().Draw(t, "vote"), rapid.Bool().Draw(t, "founded"), rapid.Uint64().Draw(t, "cluster")},
 			leaving:  rapid.Bool().Draw(t, "leaving"),
 		}
 		encoded := c.encode()
 		later := append(bytes.Clone(encoded), "what a later build adds"...)
 		for _, b := range [][]byte{encoded, later} {
-			if got, err := decodeCard(b); err != nil || got != c {
+			if got, err := decodeMeta(b); err != nil || got != c {
 				t.Fatalf("%+v became %+v: %v", c, got, err)
 			}
 		}
 		unbarred := len(encoded) - 1 // the length in a release without barred names
 		older := unbarred - len(binary.AppendUvarint(nil, c.founding.cluster))
 		c.founding.cluster = 0
-		if got, err := decodeCard(encoded[:older]); err != nil || got != c {
+		if got, err := decodeMeta(encoded[:older]); err != nil || got != c {
 			t.Fatalf("an older build's %+v became %+v: %v", c, got, err)
 		}
 		for cut := range encoded {
-			if _, err := decodeCard(encoded[:cut]); err == nil && cut != older && cut != unbarred {
+			if _, err := decodeMeta(encoded[:cut]); err == nil && cut != older && cut != unbarred {
 				t.Fatalf("%d of %d bytes were taken for a card", cut, len(encoded))
 			}
 		}
@@ -77,26 +77,26 @@ func TestTheLoadIsThatOfTheProcessThatRuns(t *testing.T) {
 		return report{id: "n2", started: started.UnixMilli(), number: number, load: Load{ReadOnly: full}}
 	}
 	for _, started := range []time.Time{later, earlier} {
-		table.heard(card{node: Node{ID: "n2", Incarnation: "a", Started: started}}, "127.0.0.1:1")
-		if !table.reported(of(started, 1, started == earlier)) {
+		table.recordAlive(nodeMeta{node: Node{ID: "n2", Incarnation: "a", Started: started}}, "127.0.0.1:1")
+		if !table.recordLoad(of(started, 1, started == earlier)) {
 			t.Errorf("nobody heard the process of %v", started)
 		}
 	}
-	if table.reported(of(later, 9, false)) || !table.members["n2"].Load.ReadOnly {
+	if table.recordLoad(of(later, 9, false)) || !table.members["n2"].Load.ReadOnly {
 		t.Error("a process that has ended was heard")
 	}
 }
 
 // A new incarnation resets Member.Since even if the old one was never seen to fail. Otherwise the status would report
 // the node as foreign.
-func TestANodeWithAnotherDiskIsHereSinceItCame(t *testing.T) {
+func TestNewIncarnationResetsSince(t *testing.T) {
 	now := time.UnixMilli(1000)
 	table := newTable("n1", func() time.Time { return now })
 	for _, of := range []struct {
 		incarnation string
 		since       int64
 	}{{"a", 1000}, {"a", 1000}, {"b", 3000}, {"b", 3000}} {
-		table.heard(card{node: Node{ID: "n2", Incarnation: of.incarnation}}, "127.0.0.1:1")
+		table.recordAlive(nodeMeta{node: Node{ID: "n2", Incarnation: of.incarnation}}, "127.0.0.1:1")
 		if since := table.members["n2"].Since.UnixMilli(); since != of.since {
 			t.Errorf("%s is alive since %d, want %d", of.incarnation, since, of.since)
 		}
@@ -105,22 +105,22 @@ func TestANodeWithAnotherDiskIsHereSinceItCame(t *testing.T) {
 }
 
 func FuzzMessages(f *testing.F) {
-	f.Add(card{node: Node{ID: "n1", Incarnation: "a"}}.encode())
+	f.Add(nodeMeta{node: Node{ID: "n1", Incarnation: "a"}}.encode())
 	f.Add(report{id: "n1", number: math.MaxUint64}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if c, err := decodeCard(b); err == nil {
-			if again, err := decodeCard(c.encode()); err != nil || again != c {
+		if c, err := decodeMeta(b); err == nil {
+			if again, err := decodeMeta(c.encode()); err != nil || again != c {
 				t.Errorf("%+v became %+v: %v", c, again, err)
 			}
 		}
-		v := newVoice(card{}, newTable("n1", time.Now))
+		v := newPublisher(nodeMeta{}, newTable("n1", time.Now))
 		v.NotifyMsg(b)
 		v.MergeRemoteState(b, false)
 	})
 }
 
-func TestANodeThatSaysTooMuch(t *testing.T) {
-	config := Config{Node: Node{ID: "n1", Incarnation: "a"}, Open: true, Bind: "127.0.0.1:0"}
+func TestMetadataTooLarge(t *testing.T) {
+	config := Config{Node: Node{ID: "n1", Incarnation: "a"}, Insecure: true, Bind: "127.0.0.1:0"}
 	config.Node.HTTP, config.Node.GRPC = strings.Repeat("h", 250), strings.Repeat("g", 250)
 	if _, err := Start(config); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("%v", err)
@@ -129,7 +129,7 @@ func TestANodeThatSaysTooMuch(t *testing.T) {
 	if _, err := Start(config); err == nil {
 		t.Error("a text that nobody can read was taken")
 	}
-	usual := card{node: Node{
+	usual := nodeMeta{node: Node{
 		ID: "node-017", Incarnation: "0123456789abcdef", DataCentre: "leeds-east-2", HTTP: "node-017.leeds.example.org:8080",
 		GRPC: "node-017.leeds.example.org:9090", Peer: "node-017.leeds.example.org:7000", Version: "v1.22.333-0123456789ab",
 	}}
@@ -154,14 +154,14 @@ func TestParseKeys(t *testing.T) {
 	}
 }
 
-func TestConfigsThatAreRefused(t *testing.T) {
+func TestInvalidConfigs(t *testing.T) {
 	good := Config{Node: Node{ID: "n1", Incarnation: "a"}, Keys: [][]byte{testKey}, Bind: "127.0.0.1:0"}
 	for name, spoil := range map[string]func(*Config){
 		"no id":          func(c *Config) { c.Node.ID = "" },
 		"no incarnation": func(c *Config) { c.Node.Incarnation = "" },
 		"no key":         func(c *Config) { c.Keys = nil },
 		"odd key":        func(c *Config) { c.Keys = [][]byte{{1}} },
-		"founders":       func(c *Config) { c.Expect = maxFounders + 1 },
+		"founders":       func(c *Config) { c.Expect = maxBootstrapNodes + 1 },
 		"profile":        func(c *Config) { c.Profile = 9 },
 		"bind":           func(c *Config) { c.Bind = "nowhere" },
 		"advertise":      func(c *Config) { c.Advertise = "host:1" },
@@ -176,12 +176,12 @@ func TestConfigsThatAreRefused(t *testing.T) {
 }
 
 // The metadata holds as many whole barred names as fit, newest first.
-func TestBarredNamesFitTheCard(t *testing.T) {
+func TestBarredNamesFitMetadata(t *testing.T) {
 	names := strings.Repeat("01234567", 30)
 	for length := 0; length <= maxStringBytes; length++ {
-		c := card{node: Node{ID: "n", Incarnation: "i", Version: strings.Repeat("v", length), HTTP: strings.Repeat("h", 200)}, barred: names}
+		c := nodeMeta{node: Node{ID: "n", Incarnation: "i", Version: strings.Repeat("v", length), HTTP: strings.Repeat("h", 200)}, barred: names}
 		encoded := c.encode()
-		got, err := decodeCard(encoded)
+		got, err := decodeMeta(encoded)
 		room := memberlist.MetaMaxSize - len(encoded)
 		if err != nil || room < 0 || len(got.barred)%nameBytes != 0 || !strings.HasPrefix(names, got.barred) || got.barred != names && room > nameBytes {
 			t.Fatalf("%d bytes with %d of names: %v", len(encoded), len(got.barred), err)

@@ -49,7 +49,7 @@ func (g *Gossip) reconnect() {
 		}
 		for _, m := range g.Members() {
 			missing = slices.DeleteFunc(missing, func(address string) bool { return address == m.Address })
-			if m.Liveness != Alive && (g.config.Belongs == nil || g.config.Belongs(m.ID)) {
+			if m.Liveness != Alive && (g.config.ShouldReconnect == nil || g.config.ShouldReconnect(m.ID)) {
 				missing = append(missing, m.Address)
 			}
 		}
@@ -80,7 +80,7 @@ func (g *Gossip) contact(address string) {
 		delete(c.underWay, address)
 		maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return now.Sub(at) >= namedEvery })
 		// Memberlist preserves only the text of the error.
-		if err == nil || strings.Contains(err.Error(), errStranger.Error()) {
+		if err == nil || strings.Contains(err.Error(), errForeignCluster.Error()) {
 			c.answered[address] = now
 		}
 	}()

@@ -13,8 +13,8 @@ const (
 	maxMembers = 1024
 	// maxEvents bounds the events that wait for OnEvent.
 	maxEvents = 4096
-	// strangerKept is how long a node of another cluster is remembered. It exceeds Join's maximum backoff.
-	strangerKept = time.Minute
+	// foreignTTL is how long a node of another cluster is remembered. It exceeds Join's maximum backoff.
+	foreignTTL = time.Minute
 	// roundTripWeight is the inverse weight of a new sample in the smoothed round-trip time.
 	roundTripWeight = 4
 )
@@ -39,8 +39,8 @@ type Member struct {
 	Since time.Time
 	// RoundTrip is the smoothed round-trip time, or 0 before the first probe.
 	RoundTrip time.Duration
-	// Heard is the time of the last successful probe, or zero.
-	Heard time.Time
+	// LastProbe is the time of the last successful probe, or zero.
+	LastProbe time.Time
 	// Cluster is the id of the node's cluster. It is set only for nodes of other clusters.
 	Cluster uint64
 }
@@ -61,8 +61,8 @@ const (
 	// Conflict means that two live processes have the same node ID, for example after a data directory was copied.
 	// Member is the accepted process and Was is the other.
 	Conflict EventKind = "conflict"
-	// Stranger means that a node of another cluster was seen. If it was listed as a member, it has been removed.
-	Stranger EventKind = "stranger"
+	// Foreign means that a node of another cluster was seen. If it was listed as a member, it has been removed.
+	Foreign EventKind = "stranger"
 	// Barred means that, according to Member, a recovery has excluded this node.
 	Barred EventKind = "barred"
 	// Overrun means that events were dropped. Call Members to resynchronise.
@@ -93,10 +93,10 @@ type table struct {
 	self    string
 	now     func() time.Time
 	members map[string]Member
-	plans   map[string]founding
+	plans   map[string]bootstrapState
 	reports map[string]report
-	// strangers holds recently seen nodes of other clusters.
-	strangers map[string]Member
+	// foreign holds recently seen nodes of other clusters.
+	foreign map[string]Member
 	// conflicts deduplicates Conflict events.
 	conflicts map[conflict]bool
 	events    []Event
@@ -113,13 +113,13 @@ type conflict struct {
 
 func newTable(self string, now func() time.Time) *table {
 	return &table{
-		self: self, now: now, members: map[string]Member{}, plans: map[string]founding{}, reports: map[string]report{},
-		strangers: map[string]Member{}, conflicts: map[conflict]bool{}, waiting: make(chan struct{}, 1), changed: make(chan struct{}),
+		self: self, now: now, members: map[string]Member{}, plans: map[string]bootstrapState{}, reports: map[string]report{},
+		foreign: map[string]Member{}, conflicts: map[conflict]bool{}, waiting: make(chan struct{}, 1), changed: make(chan struct{}),
 	}
 }
 
-// heard records a live node's metadata.
-func (t *table) heard(c card, address string) {
+// recordAlive records a live node's metadata.
+func (t *table) recordAlive(c nodeMeta, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old, known := t.members[c.node.ID]
@@ -154,9 +154,9 @@ func (t *table) heard(c card, address string) {
 	t.wake()
 }
 
-// stranger reports whether c belongs to another cluster, and records it if so. A node without a cluster ID, such as a
+// checkForeign reports whether c belongs to another cluster, and records it if so. A node without a cluster ID, such as a
 // new node or an older release, is accepted.
-func (t *table) stranger(c card, address string) bool {
+func (t *table) checkForeign(c nodeMeta, address string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own := t.plans[t.self].cluster
@@ -164,17 +164,17 @@ func (t *table) stranger(c card, address string) bool {
 		return false
 	}
 	id, now := c.node.ID, t.now()
-	m := t.strangers[id]
-	isNew := now.Sub(m.Heard) > strangerKept
+	m := t.foreign[id]
+	isNew := now.Sub(m.LastProbe) > foreignTTL
 	if isNew {
 		m.Since = now
 	}
-	m.Node, m.Address, m.Liveness, m.Heard = c.node, address, Alive, now
+	m.Node, m.Address, m.Liveness, m.LastProbe = c.node, address, Alive, now
 	m.Cluster = c.founding.cluster
-	if len(t.strangers) >= maxMembers {
-		clear(t.strangers) // live ones will be added again
+	if len(t.foreign) >= maxMembers {
+		clear(t.foreign) // live ones will be added again
 	}
-	t.strangers[id] = m
+	t.foreign[id] = m
 	was, known := t.members[id]
 	if known = known && was.Incarnation == m.Incarnation; known { // it joined before both sides knew their cluster IDs
 		delete(t.members, id)
@@ -183,17 +183,17 @@ func (t *table) stranger(c card, address string) bool {
 		t.wake()
 	}
 	if isNew || known {
-		t.emit(Event{Kind: Stranger, Member: m})
+		t.emit(Event{Kind: Foreign, Member: m})
 	}
 	return true
 }
 
-// strange returns the recently seen nodes of other clusters, sorted by ID.
-func (t *table) strange() []Member {
+// foreignNodes returns the recently seen nodes of other clusters, sorted by ID.
+func (t *table) foreignNodes() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.strangers, func(_ string, m Member) bool { return t.now().Sub(m.Heard) > strangerKept })
-	return slices.SortedFunc(maps.Values(t.strangers), byID)
+	maps.DeleteFunc(t.foreign, func(_ string, m Member) bool { return t.now().Sub(m.LastProbe) > foreignTTL })
+	return slices.SortedFunc(maps.Values(t.foreign), byID)
 }
 
 func byID(a, b Member) int { return cmp.Compare(a.ID, b.ID) }
@@ -204,8 +204,8 @@ func (t *table) member(id string) Member {
 	return t.members[id]
 }
 
-// parted records that a node has failed or left gracefully.
-func (t *table) parted(id string, said bool) {
+// recordDeparture records that a node has failed or left gracefully.
+func (t *table) recordDeparture(id string, said bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, known := t.members[id]
@@ -223,8 +223,8 @@ func (t *table) parted(id string, said bool) {
 	t.wake()
 }
 
-// clash records that a second process is using a node's ID.
-func (t *table) clash(other card, address string) {
+// recordConflict records that a second process is using a node's ID.
+func (t *table) recordConflict(other nodeMeta, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := conflict{other.node.ID, address, other.node.Incarnation, other.node.Started.UnixMilli()}
@@ -238,15 +238,15 @@ func (t *table) clash(other card, address string) {
 	t.emit(Event{Kind: Conflict, Member: t.members[c.id], Was: other.node, WasAddress: address})
 }
 
-// forgive forgets an unconfirmed conflict, so that it is checked again if it recurs.
-func (t *table) forgive(e Event) {
+// forgetConflict forgets an unconfirmed conflict, so that it is checked again if it recurs.
+func (t *table) forgetConflict(e Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.conflicts, conflict{e.Was.ID, e.WasAddress, e.Was.Incarnation, e.Was.Started.UnixMilli()})
 }
 
-// measured records a probe's round-trip time.
-func (t *table) measured(id string, roundTrip time.Duration) {
+// recordRoundTrip records a probe's round-trip time.
+func (t *table) recordRoundTrip(id string, roundTrip time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, known := t.members[id]
@@ -257,12 +257,12 @@ func (t *table) measured(id string, roundTrip time.Duration) {
 		m.RoundTrip = roundTrip
 	}
 	m.RoundTrip += (roundTrip - m.RoundTrip) / roundTripWeight
-	m.Heard = t.now()
+	m.LastProbe = t.now()
 	t.members[id] = m
 }
 
-// reported stores a load report and returns whether it was new.
-func (t *table) reported(r report) bool {
+// recordLoad stores a load report and returns whether it was new.
+func (t *table) recordLoad(r report) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old, known := t.reports[r.id]
@@ -284,7 +284,7 @@ func (t *table) allReports() []report {
 }
 
 // snapshot lists the members by id, with a channel that is closed at the next change.
-func (t *table) snapshot() ([]Member, map[string]founding, <-chan struct{}) {
+func (t *table) snapshot() ([]Member, map[string]bootstrapState, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	members := slices.SortedFunc(maps.Values(t.members), byID)

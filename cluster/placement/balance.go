@@ -9,9 +9,9 @@ func (d *draft) spread() (change, bool) {
 		if !d.healthy(s.ID, Server{}) {
 			continue
 		}
-		for _, server := range d.with(s.ID, Voter) {
+		for _, server := range d.serversWithRole(s.ID, Voter) {
 			n, found := d.target(s, server)
-			if found && d.crowd(s.ID, n.DataCentre, server) < d.crowd(s.ID, d.centre(server), server) {
+			if found && d.votersInCentre(s.ID, n.DataCentre, server) < d.votersInCentre(s.ID, d.centre(server), server) {
 				return change{shard: s.ID, add: n.Server(), as: Voter, remove: server, reason: "spread over data centres"}, true
 			}
 		}
@@ -25,10 +25,10 @@ type hop struct {
 	to    int // index into draft.nodes
 }
 
-// level returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of moves:
+// rebalance returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of moves:
 // given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. level returns the last
 // hop of the shortest chain. Each move shortens the remaining chain, so balancing terminates.
-func (d *draft) level(role Role) (change, bool) {
+func (d *draft) rebalance(role Role) (change, bool) {
 	// hops[i] lists the possible moves away from node i.
 	hops := make([][]hop, len(d.nodes))
 	for _, s := range d.movable() {
@@ -40,7 +40,7 @@ func (d *draft) level(role Role) (change, bool) {
 				continue
 			}
 			for to, m := range d.nodes {
-				if !d.busy[m.ID] && d.mayTake(m, s, role) && d.standsAsWell(s, n, m, role) {
+				if !d.busy[m.ID] && d.mayTake(m, s, role) && d.preservesSpread(s, n, m, role) {
 					hops[from] = append(hops[from], hop{s.ID, to})
 				}
 			}
@@ -55,16 +55,16 @@ func (d *draft) level(role Role) (change, bool) {
 		return d.count[role][b1.Server()]*a1.capacity() - d.count[role][a1.Server()]*b1.capacity()
 	})
 	for _, from := range order {
-		if c, ok := d.relieve(from, hops, role); ok {
+		if c, ok := d.findChain(from, hops, role); ok {
 			return c, true
 		}
 	}
 	return change{}, false
 }
 
-// relieve searches breadth-first for a chain of moves from a node to a sufficiently emptier one, and returns the last
+// findChain searches breadth-first for a chain of moves from a node to a sufficiently emptier one, and returns the last
 // move.
-func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
+func (d *draft) findChain(from int, hops [][]hop, role Role) (change, bool) {
 	seen, full := make([]bool, len(d.nodes)), d.nodes[from]
 	seen[from] = true
 	for queue := []int{from}; len(queue) > 0; queue = queue[1:] {
@@ -85,10 +85,10 @@ func (d *draft) relieve(from int, hops [][]hop, role Role) (change, bool) {
 	return change{}, false
 }
 
-// standsAsWell reports whether moving a replica from n to m keeps the shard at least as well spread.
-func (d *draft) standsAsWell(s Shard, n, m Node, role Role) bool {
+// preservesSpread reports whether moving a replica from n to m keeps the shard at least as well spread.
+func (d *draft) preservesSpread(s Shard, n, m Node, role Role) bool {
 	if role == Learner {
 		return n.DataCentre == m.DataCentre
 	}
-	return d.crowd(s.ID, m.DataCentre, n.Server()) <= d.crowd(s.ID, n.DataCentre, n.Server())
+	return d.votersInCentre(s.ID, m.DataCentre, n.Server()) <= d.votersInCentre(s.ID, n.DataCentre, n.Server())
 }

@@ -151,12 +151,12 @@ func (d *draft) centre(server Server) string {
 	return n.DataCentre
 }
 
-func (d *draft) onlyReads(centre string) bool {
+func (d *draft) isReadOnlyCentre(centre string) bool {
 	return slices.Contains(d.settings.ReadingCentres, centre)
 }
 
-// with lists a shard's servers of one role.
-func (d *draft) with(shard ShardID, role Role) (servers []Server) {
+// serversWithRole lists a shard's servers of one role.
+func (d *draft) serversWithRole(shard ShardID, role Role) (servers []Server) {
 	for _, r := range d.replicas[shard] {
 		if r.Role == role {
 			servers = append(servers, r.Server)
@@ -170,7 +170,7 @@ func (d *draft) wanted(s Shard) int { return cmp.Or(s.Voters, d.settings.Voters)
 // healthy reports whether all voters of the shard other than but are live. An unhealthy shard is moved only for repair,
 // since a promotion would have to wait anyway.
 func (d *draft) healthy(shard ShardID, but Server) bool {
-	for _, server := range d.with(shard, Voter) {
+	for _, server := range d.serversWithRole(shard, Voter) {
 		if server != but && d.dead(server) {
 			return false
 		}
@@ -178,9 +178,9 @@ func (d *draft) healthy(shard ShardID, but Server) bool {
 	return true
 }
 
-// crowd counts the shard's voters in a data centre, excluding the server without.
-func (d *draft) crowd(shard ShardID, centre string, without Server) (voters int) {
-	for _, server := range d.with(shard, Voter) {
+// votersInCentre counts the shard's voters in a data centre, excluding the server without.
+func (d *draft) votersInCentre(shard ShardID, centre string, without Server) (voters int) {
+	for _, server := range d.serversWithRole(shard, Voter) {
 		if server != without && d.centre(server) == centre {
 			voters++
 		}
@@ -190,7 +190,7 @@ func (d *draft) crowd(shard ShardID, centre string, without Server) (voters int)
 
 // mayTake reports whether a node can be given a replica of the shard.
 func (d *draft) mayTake(n Node, s Shard, role Role) bool {
-	if !n.takes() || d.onlyReads(n.DataCentre) != (role == Learner) {
+	if !n.acceptsReplicas() || d.isReadOnlyCentre(n.DataCentre) != (role == Learner) {
 		return false
 	}
 	has := d.role(s.ID, n.Server())
@@ -205,7 +205,7 @@ func (d *draft) target(s Shard, without Server) (best Node, found bool) {
 			continue
 		}
 		if !found || cmp.Or(
-			cmp.Compare(d.crowd(s.ID, n.DataCentre, without), d.crowd(s.ID, best.DataCentre, without)),
+			cmp.Compare(d.votersInCentre(s.ID, n.DataCentre, without), d.votersInCentre(s.ID, best.DataCentre, without)),
 			d.compareFill(n, best, Voter)) < 0 {
 			best, found = n, true
 		}

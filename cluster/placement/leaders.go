@@ -53,8 +53,8 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	may := map[int]float64{} // node index to its data centre's share of the shard's writes
 	best := 0.0
 	for i, n := range d.nodes {
-		if n.takes() && !n.Load.Slow && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
-			if n.ID == d.settings.Kept[shard] {
+		if n.acceptsReplicas() && !n.Load.Slow && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
+			if n.ID == d.settings.PinnedLeaders[shard] {
 				return []int{i}
 			}
 			may[i] = 0
@@ -85,7 +85,7 @@ func (d *draft) shiftLeader(near [][]int, chosen, led []int) bool {
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return led[b] - led[a] })
 	for _, from := range order {
-		if way, to := shorterLed(from, near, chosen, led); way != nil {
+		if way, to := findLeaderChain(from, near, chosen, led); way != nil {
 			led[from]--
 			led[to]++
 			for at := to; at != from; {
@@ -98,9 +98,9 @@ func (d *draft) shiftLeader(near [][]int, chosen, led []int) bool {
 	return false
 }
 
-// shorterLed finds the shortest such chain that starts at from. The result maps each node on it to the shard that the
+// findLeaderChain finds the shortest such chain that starts at from. The result maps each node on it to the shard that the
 // node would take over, and is nil if there is no chain.
-func shorterLed(from int, near [][]int, chosen, led []int) (way map[int]int, to int) {
+func findLeaderChain(from int, near [][]int, chosen, led []int) (way map[int]int, to int) {
 	way = map[int]int{}
 	for queue := []int{from}; len(queue) > 0; queue = queue[1:] {
 		for shard, leader := range chosen {

@@ -2,15 +2,15 @@ package placement
 
 import "slices"
 
-// tendLearners adds learners in read-only data centres. It removes learners from nodes that are gone and, except for
+// reconcileLearners adds learners in read-only data centres. It removes learners from nodes that are gone and, except for
 // Everywhere shards, from all other data centres.
-func (d *draft) tendLearners() (change, bool) {
-	for _, s := range d.open() {
-		for _, server := range d.with(s.ID, Learner) {
+func (d *draft) reconcileLearners() (change, bool) {
+	for _, s := range d.unplannedShards() {
+		for _, server := range d.serversWithRole(s.ID, Learner) {
 			switch {
 			case d.gone(server):
 				return change{shard: s.ID, remove: server, reason: server.Node + " is lost"}, true
-			case !s.Everywhere && !d.onlyReads(d.centre(server)):
+			case !s.Everywhere && !d.isReadOnlyCentre(d.centre(server)):
 				return change{shard: s.ID, remove: server, reason: d.centre(server) + " has no learners"}, true
 			}
 		}
@@ -18,7 +18,7 @@ func (d *draft) tendLearners() (change, bool) {
 			continue
 		}
 		for _, centre := range d.settings.ReadingCentres {
-			if c, ok := d.tendCentre(s, centre); ok {
+			if c, ok := d.reconcileCentre(s, centre); ok {
 				return c, true
 			}
 		}
@@ -26,10 +26,10 @@ func (d *draft) tendLearners() (change, bool) {
 	return change{}, false
 }
 
-// follow adds every running node as a learner of the Everywhere shards. It has the highest priority because a node
+// addControlLearner adds every running node as a learner of the Everywhere shards. It has the highest priority because a node
 // cannot open any other shard until it has read the placement from the control group.
-func (d *draft) follow() (change, bool) {
-	for _, s := range d.open() {
+func (d *draft) addControlLearner() (change, bool) {
+	for _, s := range d.unplannedShards() {
 		if !s.Everywhere {
 			continue
 		}
@@ -43,10 +43,10 @@ func (d *draft) follow() (change, bool) {
 	return change{}, false
 }
 
-// tendCentre brings a shard to the configured number of learners in one data centre. A draining learner is replaced if
+// reconcileCentre brings a shard to the configured number of learners in one data centre. A draining learner is replaced if
 // possible and otherwise just removed, which costs no vote.
-func (d *draft) tendCentre(s Shard, centre string) (change, bool) {
-	learners := d.with(s.ID, Learner)
+func (d *draft) reconcileCentre(s Shard, centre string) (change, bool) {
+	learners := d.serversWithRole(s.ID, Learner)
 	learners = slices.DeleteFunc(learners, func(server Server) bool { return d.centre(server) != centre })
 	var target Node
 	found := false

@@ -55,9 +55,9 @@ func (p Placement) WithMerge(merge Merge) (Placement, error) {
 	return p, nil
 }
 
-// TurnMerges reverses each merge whose surviving shard trails by more than MaxLogGap after a recovery. This is safe
+// ReverseMerges reverses each merge whose surviving shard trails by more than MaxLogGap after a recovery. This is safe
 // because a shard is never frozen across such a gap.
-func (p Placement) TurnMerges(groups []Group) (_ Placement, changed bool) {
+func (p Placement) ReverseMerges(groups []Group) (_ Placement, changed bool) {
 	for i, m := range p.Merges {
 		if into := groupOf(p, groups, m.Into).Changed; into > 0 && groupOf(p, groups, m.Shard).Changed > into+MaxLogGap {
 			p, changed = p.clone(), true
@@ -87,7 +87,7 @@ func (d *draft) align() (change, bool) {
 			continue
 		}
 		for _, role := range []Role{Voter, Learner} {
-			has, wants := d.with(m.Shard, role), d.with(m.Into, role)
+			has, wants := d.serversWithRole(m.Shard, role), d.serversWithRole(m.Into, role)
 			spare := slices.DeleteFunc(slices.Clone(has), func(server Server) bool { return slices.Contains(wants, server) })
 			for _, server := range wants {
 				if n, _ := d.node(server); len(spare) > 0 && d.mayTake(n, s, role) && d.healthy(s.ID, spare[0]) {
@@ -101,7 +101,7 @@ func (d *draft) align() (change, bool) {
 
 // movable returns the shards that may be moved for balance.
 func (d *draft) movable() []Shard {
-	return slices.DeleteFunc(d.open(), func(s Shard) bool {
+	return slices.DeleteFunc(d.unplannedShards(), func(s Shard) bool {
 		_, merging := Placement{Merges: d.merges}.MergeOf(s.ID)
 		return merging
 	})

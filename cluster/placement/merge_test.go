@@ -37,7 +37,7 @@ func TestAMergeGivesBothShardsTheSameServers(t *testing.T) {
 		}
 		return all
 	}
-	want, moves := servers(3), Foresee(p, nodes, Settings{}, time.Time{}).Moves
+	want, moves := servers(3), Simulate(p, nodes, Settings{}, time.Time{}).Moves
 	if slices.Equal(servers(4), want) {
 		t.Fatal("they have the same servers from the start")
 	}
@@ -65,10 +65,10 @@ func TestTheNumberOfAMergedShardIsNotUsedAgain(t *testing.T) {
 	}
 }
 
-func TestARecoveryTurnsAMergeRound(t *testing.T) {
+func TestRecoveryReversesMerge(t *testing.T) {
 	p, _ := mergingPlacement(t)
 	for changed, want := range map[uint64]Merge{1 << 20: {Shard: 4, Into: 3}, 1 << 40: {Shard: 3, Into: 4}} {
-		if next, _ := p.TurnMerges([]Group{{Shard: 3, Changed: 100}, {Shard: 4, Changed: changed}}); !reflect.DeepEqual(next.Merges, []Merge{want}) {
+		if next, _ := p.ReverseMerges([]Group{{Shard: 3, Changed: 100}, {Shard: 4, Changed: changed}}); !reflect.DeepEqual(next.Merges, []Merge{want}) {
 			t.Errorf("with a log of %d entries the merge is %+v", changed, next.Merges)
 		}
 	}

@@ -155,7 +155,7 @@ func (m Move) advance(v groupView) Step {
 	case !v.survivesPromotion():
 		return Step{Hold, m.Add}
 	}
-	if late, found := v.uninformed(m.Remove); found {
+	if late, found := v.staleVoter(m.Remove); found {
 		return Step{Hold, late}
 	}
 	return Step{Promote, m.Add}
@@ -231,7 +231,7 @@ func (v groupView) leave(s Server, kind StepKind) Step {
 	if votes && !v.survivesLeaving(s) {
 		return Step{Hold, s}
 	}
-	if late, found := v.uninformed(s); votes && found {
+	if late, found := v.staleVoter(s); votes && found {
 		return Step{Hold, late}
 	}
 	if v.group.Leader == s {
@@ -240,14 +240,14 @@ func (v groupView) leave(s Server, kind StepKind) Step {
 	return Step{kind, s}
 }
 
-// uninformed returns a voter that must receive the latest configuration before the voters change again. The leaving
+// staleVoter returns a voter that must receive the latest configuration before the voters change again. The leaving
 // voter, but, is exempt.
 //
 // A voter does not vote for a candidate that its own configuration lacks. If the leader of three voters failed, the
 // survivors could be a stale voter and a new one with a longer log, and neither could ever be elected.
 //
 // A voter with a full disk is exempt too: it may stay behind for long, and moves may be the way to free its disk.
-func (v groupView) uninformed(but Server) (Server, bool) {
+func (v groupView) staleVoter(but Server) (Server, bool) {
 	for _, s := range v.group.Behind {
 		if s != but && (v.live[s] || v.live[but]) && !v.full[s] {
 			return s, true
@@ -256,10 +256,10 @@ func (v groupView) uninformed(but Server) (Server, bool) {
 	return Server{}, false
 }
 
-// relieve redirects a move that is waiting for a stale, draining voter so that it removes that voter, which needs no
+// redirectToDraining redirects a move that is waiting for a stale, draining voter so that it removes that voter, which needs no
 // current configuration to leave. A shard has one move at a time, so the drain and the move could otherwise both wait
 // forever. Replacing a dead voter takes priority.
-func (m *Move) relieve(g Group, nodes []Node, everywhere bool) {
+func (m *Move) redirectToDraining(g Group, nodes []Node, everywhere bool) {
 	v, step := viewGroup(g, nodes), m.Next(g, nodes)
 	if step.Kind != Hold || step.Server == m.Add || step.Server == m.Remove || v.alive < v.voters {
 		return
@@ -297,7 +297,7 @@ func (p Placement) Observe(g Group, nodes []Node) (_ Placement, changed bool) {
 	})
 	for j := range next.Moves {
 		if m := &next.Moves[j]; m.Shard == g.Shard {
-			m.relieve(g, nodes, p.Shards[i].Everywhere)
+			m.redirectToDraining(g, nodes, p.Shards[i].Everywhere)
 		}
 	}
 	if slices.Equal(next.Replicas, p.Replicas) && slices.Equal(next.Moves, p.Moves) && !p.Shards[i].Unobserved() {

@@ -22,7 +22,7 @@ func steps(w *world, m Move) (transcript []string) {
 func TestMoveSteps(t *testing.T) {
 	n := func(i int) Server { return Server{fmt.Sprintf("n%02d", i), "a"} }
 	die := func(w *world, i int) {
-		w.set(n(i).Node, func(n *Node) { *n, _ = n.Witness(true, w.now) })
+		w.set(n(i).Node, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	}
 	replace := Move{ID: 1, Shard: 1, Add: n(4), As: Voter, Remove: n(1)}
 	late := func(i int) func(*world) {

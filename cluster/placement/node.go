@@ -36,9 +36,9 @@ type Addresses struct {
 	Gossip string `json:"gossip,omitempty"`
 }
 
-// IsEveryHost reports whether address has an empty or unspecified host, which suits a listener but cannot be
+// IsWildcardAddress reports whether address has an empty or unspecified host, which suits a listener but cannot be
 // advertised.
-func IsEveryHost(address string) bool {
+func IsWildcardAddress(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())
@@ -88,12 +88,12 @@ func (n Node) capacity() int { return max(n.Capacity, 1) }
 // live reports whether the node is currently able to vote.
 func (n Node) live() bool { return !n.Down && n.State != Removed && n.State != Lost }
 
-// takes reports whether the node may be given a shard.
-func (n Node) takes() bool { return n.State == Active && !n.Down && !n.Load.ReadOnly }
+// acceptsReplicas reports whether the node may be given a shard.
+func (n Node) acceptsReplicas() bool { return n.State == Active && !n.Down && !n.Load.ReadOnly }
 
-// Witness returns n updated with its reachability according to gossip. An active node that is down becomes lost, and a
+// WithLiveness returns n updated with its reachability according to gossip. An active node that is down becomes lost, and a
 // lost node that is up becomes active. Other states belong to the operator and do not change.
-func (n Node) Witness(down bool, now time.Time) (_ Node, changed bool) {
+func (n Node) WithLiveness(down bool, now time.Time) (_ Node, changed bool) {
 	n.Down = down
 	switch {
 	case down && n.State == Active:

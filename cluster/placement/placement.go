@@ -85,8 +85,8 @@ func (p Placement) ReplicasOf(id ShardID) (found []Replica) {
 	return found
 }
 
-// Holds lists the replicas that a server has.
-func (p Placement) Holds(server Server) (held []Replica) {
+// ReplicasOn lists the replicas that a server has.
+func (p Placement) ReplicasOn(server Server) (held []Replica) {
 	for _, r := range p.Replicas {
 		if r.Server == server {
 			held = append(held, r)
@@ -149,8 +149,8 @@ type Settings struct {
 	// Origins holds each shard's recent write volume by data centre, in any unit that is consistent within the shard.
 	// It is measured, not stored.
 	Origins map[ShardID]map[string]float64 `json:"-"`
-	// Kept holds the leaders that an operator has recently pinned.
-	Kept map[ShardID]string `json:"-"`
+	// PinnedLeaders holds the leaders that an operator has recently pinned.
+	PinnedLeaders map[ShardID]string `json:"-"`
 }
 
 // DefaultVoters is the default for Settings.Voters.

@@ -30,7 +30,7 @@ func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error)
 	}
 	p := Placement{Version: 1, Shards: d.shards, NextMove: 1}
 	for _, s := range d.shards {
-		if len(d.with(s.ID, Voter)) == 0 {
+		if len(d.serversWithRole(s.ID, Voter)) == 0 {
 			return Placement{}, fmt.Errorf("%w: shard %d", ErrNoNodes, s.ID)
 		}
 		p.Replicas = append(p.Replicas, d.replicas[s.ID]...)
@@ -39,13 +39,13 @@ func Initial(nodes []Node, shards []Shard, settings Settings) (Placement, error)
 	return p, nil
 }
 
-// traffic counts pending moves, in total and by target node.
-type traffic struct {
+// moveCounts counts pending moves, in total and by target node.
+type moveCounts struct {
 	moves int
 	to    map[string]int
 }
 
-func (t *traffic) add(to Server) {
+func (t *moveCounts) add(to Server) {
 	t.moves++
 	t.to[to.Node]++
 }
@@ -61,7 +61,7 @@ func Plan(p Placement, nodes []Node, settings Settings, now time.Time) Decision 
 	d.merges = p.Merges
 	next := p.clone()
 	changed := d.abandon(next.Moves)
-	all, repairs := &traffic{to: map[string]int{}}, &traffic{to: map[string]int{}}
+	all, repairs := &moveCounts{to: map[string]int{}}, &moveCounts{to: map[string]int{}}
 	count := func(c change) {
 		all.add(c.add)
 		if d.repairs(c) {
@@ -128,7 +128,7 @@ func (d *draft) abandon(moves []Move) (changed bool) {
 			continue
 		}
 		adds := m.Add != (Server{}) && d.role(m.Shard, m.Add) != m.As
-		stuck := slices.ContainsFunc(d.with(m.Shard, Voter), func(s Server) bool {
+		stuck := slices.ContainsFunc(d.serversWithRole(m.Shard, Voter), func(s Server) bool {
 			return s != m.Remove && d.writtenOff(s)
 		})
 		group := viewGroup(Group{Servers: d.replicas[m.Shard]}, d.nodes)
@@ -161,9 +161,9 @@ func (d *draft) mayStillTake(m Move) bool {
 // next returns the change with the highest priority.
 func (d *draft) next() (change, bool) {
 	for _, find := range []func() (change, bool){
-		d.follow, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.tendLearners, d.align, d.spread,
-		func() (change, bool) { return d.level(Voter) },
-		func() (change, bool) { return d.level(Learner) },
+		d.addControlLearner, d.replaceDead, d.addVoter, d.replaceDraining, d.dropVoter, d.reconcileLearners, d.align, d.spread,
+		func() (change, bool) { return d.rebalance(Voter) },
+		func() (change, bool) { return d.rebalance(Learner) },
 	} {
 		if c, ok := find(); ok {
 			return c, true
@@ -172,8 +172,8 @@ func (d *draft) next() (change, bool) {
 	return change{}, false
 }
 
-// open lists the shards that may get a move.
-func (d *draft) open() (shards []Shard) {
+// unplannedShards lists the shards that may get a move.
+func (d *draft) unplannedShards() (shards []Shard) {
 	for _, s := range d.shards {
 		if !d.settled[s.ID] {
 			shards = append(shards, s)
@@ -188,7 +188,7 @@ func (d *draft) replaceDead() (change, bool) {
 
 // replaceDraining moves a voter off a draining node or out of a read-only data centre.
 func (d *draft) replaceDraining() (change, bool) {
-	leaves := func(server Server) bool { return d.draining(server) || d.onlyReads(d.centre(server)) }
+	leaves := func(server Server) bool { return d.draining(server) || d.isReadOnlyCentre(d.centre(server)) }
 	return d.replaceVoter(leaves, func(server Server) string {
 		if d.draining(server) {
 			return "draining " + server.Node
@@ -200,9 +200,9 @@ func (d *draft) replaceDraining() (change, bool) {
 // replaceVoter finds a voter for which must returns true, and a node to replace it. A shard with surplus voters gets no
 // replacement. Dead voters go first, because removing a live one may be unsafe while they remain.
 func (d *draft) replaceVoter(must func(Server) bool, reason func(Server) string) (change, bool) {
-	for _, s := range d.open() {
+	for _, s := range d.unplannedShards() {
 		var dead, live []Server
-		for _, server := range d.with(s.ID, Voter) {
+		for _, server := range d.serversWithRole(s.ID, Voter) {
 			if d.dead(server) {
 				dead = append(dead, server)
 			} else {
@@ -231,8 +231,8 @@ func (d *draft) replaceVoter(must func(Server) bool, reason func(Server) string)
 }
 
 func (d *draft) addVoter() (change, bool) {
-	for _, s := range d.open() {
-		if len(d.with(s.ID, Voter)) >= d.wanted(s) || !d.healthy(s.ID, Server{}) {
+	for _, s := range d.unplannedShards() {
+		if len(d.serversWithRole(s.ID, Voter)) >= d.wanted(s) || !d.healthy(s.ID, Server{}) {
 			continue
 		}
 		if n, found := d.target(s, Server{}); found {
@@ -245,8 +245,8 @@ func (d *draft) addVoter() (change, bool) {
 // dropVoter removes a surplus voter. It prefers dead voters, then the data centre with the most voters, then the
 // fullest node.
 func (d *draft) dropVoter() (change, bool) {
-	for _, s := range d.open() {
-		voters := d.with(s.ID, Voter)
+	for _, s := range d.unplannedShards() {
+		voters := d.serversWithRole(s.ID, Voter)
 		if len(voters) <= d.wanted(s) {
 			continue
 		}
@@ -254,7 +254,7 @@ func (d *draft) dropVoter() (change, bool) {
 			voters = dead
 		}
 		worst := slices.MaxFunc(voters, func(a, b Server) int {
-			byCrowd := d.crowd(s.ID, d.centre(a), Server{}) - d.crowd(s.ID, d.centre(b), Server{})
+			byCrowd := d.votersInCentre(s.ID, d.centre(a), Server{}) - d.votersInCentre(s.ID, d.centre(b), Server{})
 			if byCrowd != 0 {
 				return byCrowd
 			}
@@ -270,7 +270,7 @@ func (d *draft) dropVoter() (change, bool) {
 // unmet lists the requirements that the current nodes cannot satisfy.
 func (d *draft) unmet() (blocked []Blocked) {
 	for _, s := range d.shards {
-		voters := d.with(s.ID, Voter)
+		voters := d.serversWithRole(s.ID, Voter)
 		if len(voters) < d.wanted(s) {
 			reason := fmt.Sprintf("%d of %d voters", len(voters), d.wanted(s))
 			if _, free := d.target(s, Server{}); !free {

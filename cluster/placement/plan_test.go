@@ -53,7 +53,7 @@ func TestScaleOutMovesLittle(t *testing.T) {
 }
 
 // The simulation detects each injected bug that costs a group its quorum.
-func TestPlantedSteps(t *testing.T) {
+func TestUnsafeStepsAreDetected(t *testing.T) {
 	plants := map[string]func(Step, Move, Group) Step{
 		"removes before it promotes": func(s Step, m Move, g Group) Step {
 			if s.Kind == CatchUp && slices.Contains(votersOf(g), m.Remove) && m.As == Voter {
@@ -71,7 +71,7 @@ func TestPlantedSteps(t *testing.T) {
 	for name, plant := range plants {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, newNodes("a", "a", "b", "b", "c", "c"), newShards(4), Settings{Moves: 4})
-			w.carelessly = plant
+			w.injectBug = plant
 			w.set("n01", func(n *Node) { n.State = Draining })
 			for range 40 {
 				w.round()
@@ -89,7 +89,7 @@ func TestPlantedSteps(t *testing.T) {
 
 func TestALostNodeKeepsItsPlaceForTheGrace(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c", "c"), newShards(2), Settings{})
-	w.set("n01", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+	w.set("n01", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	w.settle()
 	if w.moves != 0 {
 		t.Fatalf("moved at once: %v", w.placement.Moves)
@@ -120,7 +120,7 @@ func TestRepairsDoNotWaitForBalance(t *testing.T) {
 }
 
 // A voter that is up but receives no log blocks the shard's moves. Draining it must unblock them.
-func TestAVoterThatHearsNothingCanBeDrained(t *testing.T) {
+func TestDrainStaleVoter(t *testing.T) {
 	for rounds := range 8 { // try each step of the move
 		w := newWorld(t, newNodes("a", "a", "a", "a", "a"), newShards(1), Settings{})
 		voters := votersOf(*w.groups[1])
@@ -134,7 +134,7 @@ func TestAVoterThatHearsNothingCanBeDrained(t *testing.T) {
 		drain(voters[1])
 		w.settle()
 		w.sound()
-		w.bare()
+		w.checkDrained()
 	}
 }
 
@@ -160,10 +160,10 @@ func TestLeadersStandNearTheirWriters(t *testing.T) {
 
 // An eligible pinned leader overrides both write locality and balance.
 func TestLeadersStayWhereAnOperatorWantsThem(t *testing.T) {
-	settings := Settings{Origins: map[ShardID]map[string]float64{}, Kept: map[ShardID]string{}}
+	settings := Settings{Origins: map[ShardID]map[string]float64{}, PinnedLeaders: map[ShardID]string{}}
 	for id := range ShardID(5) {
 		settings.Origins[id] = map[string]float64{"a": 100}
-		settings.Kept[id] = "n03"
+		settings.PinnedLeaders[id] = "n03"
 	}
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(4), settings)
 	w.settle()
@@ -178,7 +178,7 @@ func TestLeadersStayWhereAnOperatorWantsThem(t *testing.T) {
 }
 
 // Write shares that fluctuate around the threshold do not move leaders.
-func TestLeadersDoNotWander(t *testing.T) {
+func TestLeadersDoNotFlap(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(5), Settings{})
 	w.settle()
 	var first []Leader
@@ -213,7 +213,7 @@ func TestReadingCentresHaveLearners(t *testing.T) {
 	w.set("n04", func(n *Node) { n.State = Draining })
 	w.settle()
 	w.sound()
-	for _, r := range w.placement.Holds(Server{"n04", "a"}) {
+	for _, r := range w.placement.ReplicasOn(Server{"n04", "a"}) {
 		if r.Shard != 0 {
 			t.Errorf("a drained node still has %v", r)
 		}
@@ -235,7 +235,7 @@ func TestTheLastReaderDrains(t *testing.T) {
 	w.set("n04", func(n *Node) { n.State = Draining })
 	w.settle()
 	w.sound()
-	if held := w.status().Held("n04"); len(held) > 0 {
+	if held := w.status().ShardsToDrain("n04"); len(held) > 0 {
 		t.Errorf("it still holds %v", held)
 	}
 }
@@ -252,7 +252,7 @@ func TestAShardThatGrowsIsRepaired(t *testing.T) {
 			if len(w.placement.Moves) == 0 {
 				t.Fatal("nothing grows")
 			}
-			w.set("n03", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+			w.set("n03", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 			w.now = w.now.Add(defaultGrace)
 			w.settle()
 			w.sound()
@@ -282,7 +282,7 @@ func TestAShardThatShrinksIsRepaired(t *testing.T) {
 			}
 			w.placement, _ = w.placement.Observe(*w.groups[1], w.nodes)
 			w.placement.Moves, w.placement.NextMove = []Move{c.move}, 2
-			w.set("n02", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+			w.set("n02", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 			w.settle()
 			if len(w.placement.Moves) != 1 {
 				t.Fatalf("not waited for: %v", votes(w.placement))
@@ -303,7 +303,7 @@ func TestAShardWithVotersToSpareDrains(t *testing.T) {
 	w.settings.Voters = 3
 	w.set("n01", func(n *Node) { n.State = Draining })
 	w.set("n02", func(n *Node) { n.State, n.Down = Draining, true })
-	w.set("n03", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+	w.set("n03", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	w.settle()
 	w.sound()
 	if got := votes(w.placement); len(got) != 3 || got["n01"]+got["n02"] > 0 {
@@ -316,7 +316,7 @@ func TestAShardWithVotersToSpareDrains(t *testing.T) {
 func TestAShardThatLosesTwoInTurnIsRepaired(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c", "d", "e", "f"), []Shard{{ID: 1, High: 4095}}, Settings{Voters: 4})
 	lose := func(id string) {
-		w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) })
+		w.set(id, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 		w.now = w.now.Add(defaultGrace)
 	}
 	lose("n01")
@@ -332,10 +332,10 @@ func TestAShardThatLosesTwoInTurnIsRepaired(t *testing.T) {
 }
 
 // When four voters shrink to three, the unreachable one is removed, so that the shard tolerates another failure.
-func TestAVoterTooManyIsTheDeadOne(t *testing.T) {
+func TestDeadSurplusVoterIsRemovedFirst(t *testing.T) {
 	w := newWorld(t, newNodes("a", "a", "b", "c"), []Shard{{ID: 1, High: 4095}}, Settings{Voters: 4})
 	w.settings.Voters = 3
-	w.set("n04", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+	w.set("n04", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	w.settle()
 	w.sound()
 	if got := votes(w.placement); got["n04"] != 0 || len(got) != 3 {
@@ -361,7 +361,7 @@ func TestTheControlGroupIsFollowedByAll(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeDoneIsSaid(t *testing.T) {
+func TestBlockedChangesAreReported(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(1), Settings{})
 	w.set("n03", func(n *Node) { n.State = Draining })
 	d := Plan(w.placement, w.nodes, w.settings, w.now)
@@ -395,7 +395,7 @@ func TestNodesThatDrainAndDieAreReplaced(t *testing.T) {
 		w.set(id, func(n *Node) { n.State = Draining })
 	}
 	for _, id := range []string{"n01", "n02"} {
-		w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) })
+		w.set(id, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	}
 	w.now = w.now.Add(time.Hour)
 	w.settle()

@@ -16,8 +16,8 @@ type Route struct {
 	// Leader is the leader's node ID, or "" if there is no leader.
 	Leader string `json:"leader"`
 	// From is the node that receives the request.
-	From     string     `json:"from"`
-	Replicas []Standing `json:"replicas"` // sorted by data centre
+	From     string          `json:"from"`
+	Replicas []ReplicaStatus `json:"replicas"` // sorted by data centre
 	// Alive is the number of reachable voters.
 	Alive  int `json:"alive"`
 	Voters int `json:"voters"`
@@ -29,8 +29,8 @@ type Route struct {
 	Write        string `json:"write"`
 }
 
-// Standing describes a replica's location and health.
-type Standing struct {
+// ReplicaStatus describes a replica's location and health.
+type ReplicaStatus struct {
 	Node       string `json:"node"`
 	DataCentre string `json:"dataCentre"`
 	Role       Role   `json:"role"`
@@ -50,12 +50,12 @@ func Explain(p Placement, nodes []Node, groups []Group, slot uint16, from string
 	v := viewGroup(g, nodes)
 	r := Route{
 		Slot: slot, Shard: shard.ID, Low: shard.Low, High: shard.High, Leader: g.Leader.Node, From: from,
-		Replicas: standings(g, nodes), Alive: v.alive, Voters: v.voters,
+		Replicas: replicaStatuses(g, nodes), Alive: v.alive, Voters: v.voters,
 	}
 	if m, under := p.MoveOf(shard.ID); under {
 		r.Move = &MoveStatus{m, m.Next(g, nodes)}
 	}
-	slices.SortStableFunc(r.Replicas, func(a, b Standing) int {
+	slices.SortStableFunc(r.Replicas, func(a, b ReplicaStatus) int {
 		return cmp.Or(cmp.Compare(a.DataCentre, b.DataCentre), cmp.Compare(a.Node, b.Node))
 	})
 	centre := ""
@@ -66,10 +66,10 @@ func Explain(p Placement, nodes []Node, groups []Group, slot uint16, from string
 	return r, true
 }
 
-// standings describes each replica of g.
-func standings(g Group, nodes []Node) (found []Standing) {
+// replicaStatuses describes each replica of g.
+func replicaStatuses(g Group, nodes []Node) (found []ReplicaStatus) {
 	for _, replica := range g.Servers {
-		standing := Standing{Node: replica.Server.Node, Role: replica.Role}
+		standing := ReplicaStatus{Node: replica.Server.Node, Role: replica.Role}
 		if i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == replica.Server.Node }); i >= 0 {
 			standing.DataCentre = nodes[i].DataCentre
 			standing.Former = nodes[i].Server() != replica.Server
@@ -83,7 +83,7 @@ func standings(g Group, nodes []Node) (found []Standing) {
 // hops fills in the request paths. A leader confirms its term with a quorum, a follower gets the visible index from the
 // leader, and a node without a replica forwards the request once.
 func (r *Route) hops(centre string) {
-	led := slices.IndexFunc(r.Replicas, func(s Standing) bool { return s.Node == r.Leader && s.Up })
+	led := slices.IndexFunc(r.Replicas, func(s ReplicaStatus) bool { return s.Node == r.Leader && s.Up })
 	nearest, held := r.nearest(centre)
 	switch {
 	case led < 0:
@@ -114,8 +114,8 @@ func (r *Route) hops(centre string) {
 
 // nearest picks a live replica: the local one, one in the same data centre, the leader, or any other, in that order.
 // This approximates real routing, which uses measured round-trip times.
-func (r *Route) nearest(centre string) (best Standing, found bool) {
-	rank := func(s Standing) int {
+func (r *Route) nearest(centre string) (best ReplicaStatus, found bool) {
+	rank := func(s ReplicaStatus) int {
 		switch {
 		case s.Node == r.From:
 			return 0
@@ -134,7 +134,7 @@ func (r *Route) nearest(centre string) (best Standing, found bool) {
 	return best, found
 }
 
-func (s Standing) name() string { return fmt.Sprintf("%s (%s)", s.Node, s.DataCentre) }
+func (s ReplicaStatus) name() string { return fmt.Sprintf("%s (%s)", s.Node, s.DataCentre) }
 
 // Text formats the route for display.
 func (r Route) Text() string {

@@ -21,12 +21,12 @@ type world struct {
 	now       time.Time
 	moves     int
 	// If set, carelessly injects a bug by altering each step before it runs.
-	carelessly func(Step, Move, Group) Step
-	broken     string
+	injectBug func(Step, Move, Group) Step
+	broken    string
 	// deaf holds the running servers that no leader can reach, and heard holds each server's latest configuration. If
 	// both are nil, replication is instant.
 	deaf  map[Server]bool
-	heard map[ShardID]map[Server]heard
+	heard map[ShardID]map[Server]knownConfig
 }
 
 var start = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
@@ -75,7 +75,7 @@ func (w *world) live(s Server) bool {
 // elect gives each group that lacks a live leader the first live voter.
 func (w *world) elect() {
 	for _, g := range w.groups {
-		w.tell(g)
+		w.replicateConfig(g)
 		leads := slices.ContainsFunc(g.Servers, func(r Replica) bool {
 			return r.Server == g.Leader && r.Role == Voter && w.hears(r.Server)
 		})
@@ -121,8 +121,8 @@ func quorate(g Group, live func(Server) bool) bool {
 func (w *world) step(m Move) bool {
 	g := w.groups[m.Shard]
 	step := m.Next(*g, w.nodes)
-	if w.carelessly != nil {
-		step = w.carelessly(step, m, *g)
+	if w.injectBug != nil {
+		step = w.injectBug(step, m, *g)
 	}
 	if !quorate(*g, w.hears) || w.deaf[step.Server] && (step.Kind == AddLearner || step.Kind == CatchUp) {
 		return false // the group cannot be changed, or the learner is unreachable
@@ -270,7 +270,7 @@ func spreadOut(t rapid.TB, w *world) {
 			switch {
 			case slices.Contains(w.placement.Replicas, Replica{s.ID, n.Server(), Voter}):
 				crowd[n.DataCentre]++
-			case n.takes() && !slices.Contains(w.settings.ReadingCentres, n.DataCentre):
+			case n.acceptsReplicas() && !slices.Contains(w.settings.ReadingCentres, n.DataCentre):
 				free[n.DataCentre]++
 			}
 		}
@@ -289,7 +289,7 @@ func evenBy(t rapid.TB, what string, count map[string]int, nodes []Node) {
 	t.Helper()
 	least, most := 1<<30, 0
 	for _, n := range nodes {
-		if n.takes() {
+		if n.acceptsReplicas() {
 			least, most = min(least, count[n.ID]), max(most, count[n.ID])
 		}
 	}
@@ -307,7 +307,7 @@ func drawCentres(t *rapid.T) (centres []string) {
 	return centres
 }
 
-func TestPlanCompletesWhatHappensToNodes(t *testing.T) {
+func TestPlanConvergesAfterNodeEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := newNodes(drawCentres(t)...)
 		shards := newShards(rapid.IntRange(1, 12).Draw(t, "shards"))
@@ -317,7 +317,7 @@ func TestPlanCompletesWhatHappensToNodes(t *testing.T) {
 			t.Fatalf("a new cluster is not left alone: %v", w.placement.Moves)
 		}
 		for range rapid.IntRange(1, 4).Draw(t, "events") {
-			w.happen(t)
+			w.randomEvent(t)
 			for range rapid.IntRange(0, 12).Draw(t, "rounds") {
 				w.round()
 			}
@@ -326,7 +326,7 @@ func TestPlanCompletesWhatHappensToNodes(t *testing.T) {
 		w.now = w.now.Add(time.Hour)
 		w.settle()
 		w.sound()
-		w.bare()
+		w.checkDrained()
 		spreadOut(t, w)
 		evenBy(t, "leaders", leads(w.placement), leadable(w))
 	})
@@ -338,8 +338,8 @@ func (w *world) knowsPlacement(shard ShardID, s Server) bool {
 	return shard == 0 || control == nil || slices.ContainsFunc(control.Servers, func(r Replica) bool { return r.Server == s })
 }
 
-// happen applies a random event that leaves every group a quorum.
-func (w *world) happen(t *rapid.T) {
+// randomEvent applies a random event that leaves every group a quorum.
+func (w *world) randomEvent(t *rapid.T) {
 	id := rapid.SampledFrom(w.nodes).Draw(t, "node").ID
 	switch rapid.SampledFrom([]string{"add", "drain", "remove", "die", "back", "wiped"}).Draw(t, "event") {
 	case "add":
@@ -355,9 +355,9 @@ func (w *world) happen(t *rapid.T) {
 	case "remove":
 		w.unlessFatal(id, func(n *Node) { n.State = Removed })
 	case "die":
-		w.unlessFatal(id, func(n *Node) { *n, _ = n.Witness(true, w.now) })
+		w.unlessFatal(id, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	case "back":
-		w.set(id, func(n *Node) { *n, _ = n.Witness(false, w.now) })
+		w.set(id, func(n *Node) { *n, _ = n.WithLiveness(false, w.now) })
 	case "wiped":
 		w.unlessFatal(id, func(n *Node) {
 			n.Incarnation += "a"
@@ -382,12 +382,12 @@ func (w *world) unlessFatal(id string, edit func(*Node)) {
 	}
 }
 
-// bare checks that no draining or lost node is a voter while a replacement is available.
-func (w *world) bare() {
+// checkDrained checks that no draining or lost node is a voter while a replacement is available.
+func (w *world) checkDrained() {
 	for _, g := range w.groups {
 		room := 0
 		for _, n := range w.nodes {
-			if n.takes() && !slices.Contains(g.Servers, Replica{g.Shard, n.Server(), Voter}) {
+			if n.acceptsReplicas() && !slices.Contains(g.Servers, Replica{g.Shard, n.Server(), Voter}) {
 				room++
 			}
 		}

@@ -108,8 +108,8 @@ func (s Shard) Unobserved() bool { return s.Generation > 0 && s.Configured == 0 
 const (
 	// largeBytes is about two million patients. From this size on, replacing a lost replica takes minutes.
 	largeBytes = 4 << 30
-	// worthBytes is the minimum size for a split whose purpose is to give every node a shard to lead.
-	worthBytes = 256 << 20
+	// minSplitBytes is the minimum size for a split whose purpose is to give every node a shard to lead.
+	minSplitBytes = 256 << 20
 )
 
 // DueSplit returns the shard that should be split next, with a reason that is empty if there is none. It picks the
@@ -118,7 +118,7 @@ const (
 func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ ShardID, reason string) {
 	var largest Group
 	for _, g := range groups {
-		if g.Bytes < worthBytes || g.Bytes <= largest.Bytes {
+		if g.Bytes < minSplitBytes || g.Bytes <= largest.Bytes {
 			continue
 		}
 		s, known := p.Shard(g.Shard)

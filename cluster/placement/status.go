@@ -37,12 +37,12 @@ type Status struct {
 type NodeStatus struct {
 	Node
 	Up bool `json:"up"`
-	// Replaces is the cluster time at which a lost node's replicas will be replaced.
-	Replaces time.Time `json:"replaces,omitzero"`
-	Leads    int       `json:"leads"`
-	Votes    int       `json:"votes"`
-	Learns   int       `json:"learns"`
-	Busy     Load      `json:"load"`
+	// ReplaceAt is the cluster time at which a lost node's replicas will be replaced.
+	ReplaceAt time.Time `json:"replaces,omitzero"`
+	Leads     int       `json:"leads"`
+	Votes     int       `json:"votes"`
+	Learns    int       `json:"learns"`
+	Busy      Load      `json:"load"`
 }
 
 // ShardStatus is a shard with its replicas.
@@ -53,7 +53,7 @@ type ShardStatus struct {
 	// Preferred is the node that should lead.
 	Preferred string `json:"preferred"`
 	// Replicas lists the members of the raft configuration, voters first.
-	Replicas []Standing `json:"replicas"`
+	Replicas []ReplicaStatus `json:"replicas"`
 	// Alive is the number of reachable voters.
 	Alive int `json:"alive"`
 }
@@ -91,7 +91,7 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 		leads[g.Leader.Node]++
 		s.Shards = append(s.Shards, ShardStatus{
 			Shard: shard, Leader: g.Leader.Node, Preferred: p.Leader(shard.ID),
-			Replicas: standings(g, nodes), Alive: viewGroup(g, nodes).alive,
+			Replicas: replicaStatuses(g, nodes), Alive: viewGroup(g, nodes).alive,
 		})
 		if m, under := p.MoveOf(shard.ID); under {
 			s.Moves = append(s.Moves, MoveStatus{m, m.Next(g, nodes)})
@@ -101,9 +101,9 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	for _, n := range sortedNodes(nodes) {
 		node := NodeStatus{Node: n, Up: !n.Down, Leads: leads[n.ID], Busy: n.Load}
 		if n.State == Lost {
-			node.Replaces = n.Since.Add(settings.withDefaults().Grace)
+			node.ReplaceAt = n.Since.Add(settings.withDefaults().Grace)
 		}
-		for _, r := range p.Holds(n.Server()) {
+		for _, r := range p.ReplicasOn(n.Server()) {
 			if r.Role == Voter {
 				node.Votes++
 			} else {
@@ -147,7 +147,7 @@ func groupOf(p Placement, groups []Group, shard ShardID) Group {
 // Voters counts the voters of the shard.
 func (s ShardStatus) Voters() int { return len(s.with(Voter)) }
 
-func (s ShardStatus) with(role Role) (found []Standing) {
+func (s ShardStatus) with(role Role) (found []ReplicaStatus) {
 	for _, r := range s.Replicas {
 		if r.Role == role {
 			found = append(found, r)
@@ -156,9 +156,9 @@ func (s ShardStatus) with(role Role) (found []Standing) {
 	return found
 }
 
-// served reports whether the shard can accept writes, which needs a live leader and a live quorum.
-func (s ShardStatus) served() bool {
-	led := slices.ContainsFunc(s.Replicas, func(r Standing) bool { return r.Node == s.Leader && r.Up && r.Role == Voter })
+// acceptsWrites reports whether the shard can accept writes, which needs a live leader and a live quorum.
+func (s ShardStatus) acceptsWrites() bool {
+	led := slices.ContainsFunc(s.Replicas, func(r ReplicaStatus) bool { return r.Node == s.Leader && r.Up && r.Role == Voter })
 	return led && s.Alive >= majority(s.Voters())
 }
 
@@ -180,11 +180,11 @@ func (s Status) Shard(id ShardID) (ShardStatus, bool) {
 	return s.Shards[i], true
 }
 
-// Held lists the shards that must be moved off a node before it can be removed. Learners of Everywhere shards do not
+// ShardsToDrain lists the shards that must be moved off a node before it can be removed. Learners of Everywhere shards do not
 // count.
-func (s Status) Held(node string) (held []ShardID) {
+func (s Status) ShardsToDrain(node string) (held []ShardID) {
 	for _, shard := range s.Shards {
-		if slices.ContainsFunc(shard.Replicas, func(r Standing) bool {
+		if slices.ContainsFunc(shard.Replicas, func(r ReplicaStatus) bool {
 			return r.Node == node && (r.Role == Voter || !shard.Everywhere)
 		}) {
 			held = append(held, shard.ID)
@@ -213,7 +213,7 @@ func (s Status) Losses(node string) (losses []Loss) {
 				alive++
 			}
 		}
-		if slices.ContainsFunc(voters, func(r Standing) bool { return r.Node == node }) {
+		if slices.ContainsFunc(voters, func(r ReplicaStatus) bool { return r.Node == node }) {
 			losses = append(losses, Loss{shard.ID, alive, len(voters), alive < majority(len(voters))})
 		}
 	}

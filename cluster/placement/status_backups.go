@@ -18,7 +18,7 @@ func (b *Backups) line(now time.Time) string {
 	case b.Last.IsZero():
 		return "no backup has been taken\n"
 	case b.Restorable.IsZero():
-		return "last backup " + lasted(b.Last, now) + " ago\n"
+		return "last backup " + formatElapsed(b.Last, now) + " ago\n"
 	}
-	return "last backup " + lasted(b.Last, now) + " ago, restorable up to " + lasted(b.Restorable, now) + " ago\n"
+	return "last backup " + formatElapsed(b.Last, now) + " ago, restorable up to " + formatElapsed(b.Restorable, now) + " ago\n"
 }

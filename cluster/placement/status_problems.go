@@ -54,8 +54,8 @@ func sortProblems(found []Problem) {
 	})
 }
 
-// Notice adds problems that cannot be derived from the placement.
-func (s *Status) Notice(found ...Problem) {
+// AddProblems adds problems that cannot be derived from the placement.
+func (s *Status) AddProblems(found ...Problem) {
 	s.Problems = append(s.Problems, found...)
 	sortProblems(s.Problems)
 	s.Healthy = isHealthy(s.Problems)
@@ -66,22 +66,22 @@ func isHealthy(found []Problem) bool {
 }
 
 func (s Status) shardProblems() []Problem {
-	var g grouping
+	var g problemGroups
 	for _, shard := range s.Shards {
-		voters, missing := shard.Voters(), slices.DeleteFunc(shard.with(Voter), func(r Standing) bool { return r.Up })
+		voters, missing := shard.Voters(), slices.DeleteFunc(shard.with(Voter), func(r ReplicaStatus) bool { return r.Up })
 		answering := fmt.Sprintf("%d of %d voters %s", shard.Alive, voters, verb(shard.Alive, "answers", "answer"))
 		switch {
 		case shard.Alive < majority(voters):
-			g.add(shard.ID, saying{Outage, "", "takes", "take", "no writes: " + answering + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
-		case !shard.served():
-			g.add(shard.ID, saying{Outage, "", "has", "have", "no leader, though " + answering + ": an election should end this in seconds"})
+			g.add(shard.ID, problemText{Outage, "", "takes", "take", "no writes: " + answering + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
+		case !shard.acceptsWrites():
+			g.add(shard.ID, problemText{Outage, "", "has", "have", "no leader, though " + answering + ": an election should end this in seconds"})
 		case shard.Alive < voters && shard.Alive == majority(voters):
-			g.add(shard.ID, saying{Risk, "", "has", "have", "lost " + names(missing) + ": one failure more stops writes"})
+			g.add(shard.ID, problemText{Risk, "", "has", "have", "lost " + names(missing) + ": one failure more stops writes"})
 		case shard.Alive < voters:
-			g.add(shard.ID, saying{Risk, "", "has", "have", "lost " + names(missing)})
+			g.add(shard.ID, problemText{Risk, "", "has", "have", "lost " + names(missing)})
 		case voters <= 2:
 			if to, found := s.awaited(shard); found {
-				g.add(shard.ID, saying{Risk, "", "has", "have", count(voters, "voter") + " until " + to + " has a copy: one failure more stops writes"})
+				g.add(shard.ID, problemText{Risk, "", "has", "have", count(voters, "voter") + " until " + to + " has a copy: one failure more stops writes"})
 			}
 		}
 	}
@@ -96,26 +96,26 @@ func (s Status) awaited(shard ShardStatus) (node string, found bool) {
 		return "", false
 	}
 	votes := func(node string) bool {
-		return slices.ContainsFunc(shard.with(Voter), func(r Standing) bool { return r.Node == node && !r.Former })
+		return slices.ContainsFunc(shard.with(Voter), func(r ReplicaStatus) bool { return r.Node == node && !r.Former })
 	}
 	m := s.Moves[i]
 	return m.Add.Node, !votes(m.Add.Node) && !votes(m.Remove.Node)
 }
 
-// saying is a problem text without its subject: the singular and plural verbs, and the rest of the sentence.
-type saying struct {
+// problemText is a problem text without its subject: the singular and plural verbs, and the rest of the sentence.
+type problemText struct {
 	severity        Severity
 	node            string
 	one, many, rest string
 }
 
-// grouping groups shards that have the same problem.
-type grouping struct {
-	said   []saying
+// problemGroups groups shards that have the same problem.
+type problemGroups struct {
+	said   []problemText
 	shards [][]ShardID
 }
 
-func (g *grouping) add(shard ShardID, what saying) {
+func (g *problemGroups) add(shard ShardID, what problemText) {
 	i := slices.Index(g.said, what)
 	if i < 0 {
 		i = len(g.said)
@@ -124,7 +124,7 @@ func (g *grouping) add(shard ShardID, what saying) {
 	g.shards[i] = append(g.shards[i], shard)
 }
 
-func (g *grouping) problems() (found []Problem) {
+func (g *problemGroups) problems() (found []Problem) {
 	for i, what := range g.said {
 		ids := g.shards[i]
 		text := shardNames(ids) + " " + verb(len(ids), what.one, what.many) + " " + what.rest
@@ -158,7 +158,7 @@ func shardNames(ids []ShardID) string {
 	return "shards " + strings.Join(words, " ") + more
 }
 
-func names(replicas []Standing) string {
+func names(replicas []ReplicaStatus) string {
 	var words []string
 	for _, r := range replicas {
 		name := r.Node
@@ -204,17 +204,17 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	say := func(severity Severity, format string, args ...any) {
 		found = append(found, Problem{Severity: severity, Node: n.ID, Text: fmt.Sprintf("%s (%s) ", n.ID, orDash(n.DataCentre)) + fmt.Sprintf(format, args...)})
 	}
-	held := len(s.Held(n.ID))
+	held := len(s.ShardsToDrain(n.ID))
 	switch {
 	case n.State == Removed && held > 0:
 		say(Note, "is removed, but stays a member of %s until it is replaced", count(held, "shard"))
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
 		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
-	case n.State == Lost && s.At.Before(n.Replaces):
-		say(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), lasted(n.Since, s.At), clock(n.Replaces))
+	case n.State == Lost && s.At.Before(n.ReplaceAt):
+		say(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
 	case n.State == Lost:
-		say(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), lasted(n.Since, s.At), held)
+		say(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
 	case !n.Up && held == 0:
 		say(Note, "does not answer and holds nothing: remove it with --lost, unless it comes back")
 	case !n.Up:
@@ -245,15 +245,15 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 }
 
 func (s Status) blockedProblems() []Problem {
-	var g grouping
+	var g problemGroups
 	for _, b := range s.Blocked {
 		switch {
 		case b.Server.Node != "":
-			g.add(b.Shard, saying{Risk, b.Server.Node, "is", "are", "stuck with " + b.Server.Node + ": " + b.Reason})
+			g.add(b.Shard, problemText{Risk, b.Server.Node, "is", "are", "stuck with " + b.Server.Node + ": " + b.Reason})
 		case len(s.Nodes) == 1: // a single-node cluster is intentional
-			g.add(b.Shard, saying{Note, "", "has", "have", b.Reason})
+			g.add(b.Shard, problemText{Note, "", "has", "have", b.Reason})
 		default:
-			g.add(b.Shard, saying{Risk, "", "has", "have", b.Reason})
+			g.add(b.Shard, problemText{Risk, "", "has", "have", b.Reason})
 		}
 	}
 	return g.problems()

@@ -12,7 +12,7 @@ import (
 // Each problem is reported once, worst first.
 func TestProblems(t *testing.T) {
 	lost := func(id string) func(*world) {
-		return func(w *world) { w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) }) }
+		return func(w *world) { w.set(id, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) }) }
 	}
 	drain := func(id string) func(*world) {
 		return func(w *world) { w.set(id, func(n *Node) { n.State = Draining }) }
@@ -130,7 +130,7 @@ func TestProblems(t *testing.T) {
 
 // A node that does not know the placement yet must not report a healthy cluster, because rolling restarts rely on that
 // status.
-func TestWhatIsNotKnownIsNotHealthy(t *testing.T) {
+func TestUnknownPlacementIsUnhealthy(t *testing.T) {
 	s := Describe(Placement{}, nil, nil, Settings{}, start)
 	if s.Healthy || len(s.Problems) != 1 || s.Problems[0].Severity != Outage {
 		t.Errorf("healthy %v, %+v", s.Healthy, s.Problems)
@@ -156,7 +156,7 @@ func TestStatusOfManyShards(t *testing.T) {
 	if rows := strings.Count(w.status().Text(), "\n"); rows > 16 {
 		t.Errorf("%d rows:\n%s", rows, w.status().Text())
 	}
-	w.set("n03", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+	w.set("n03", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	s := w.status()
 	if len(s.Problems) != 2 || len(s.Problems[0].Shards) != 101 || !strings.HasPrefix(s.Problems[0].Text, "the control group and shards 1 2 3 4 5 6 7 8 9 10 11 12 and 88 more have lost n03") {
 		t.Errorf("%+v", s.Problems)
@@ -194,15 +194,15 @@ func TestSettled(t *testing.T) {
 		t.Error("settled, and a move is under way")
 	}
 	w.settle()
-	if s := w.status(); !s.Settled || len(s.Held("n01")) > 0 {
-		t.Errorf("not settled at rest, or n01 holds %v", s.Held("n01"))
+	if s := w.status(); !s.Settled || len(s.ShardsToDrain("n01")) > 0 {
+		t.Errorf("not settled at rest, or n01 holds %v", s.ShardsToDrain("n01"))
 	}
 }
 
 // Losing a node stops exactly the shards whose other live voters are not a quorum.
 func TestLosses(t *testing.T) {
 	w := busyWorld(t)
-	down := func(id string) { w.set(id, func(n *Node) { *n, _ = n.Witness(true, w.now) }) }
+	down := func(id string) { w.set(id, func(n *Node) { *n, _ = n.WithLiveness(true, w.now) }) }
 	losses := func(id string) string {
 		var words []string
 		for _, l := range w.status().Losses(id) {

@@ -62,7 +62,7 @@ func TestStatusText(t *testing.T) {
 	w.round()
 	w.now = w.now.Add(75 * time.Second)
 	w.round()
-	w.set("n03", func(n *Node) { *n, _ = n.Witness(true, w.now) })
+	w.set("n03", func(n *Node) { *n, _ = n.WithLiveness(true, w.now) })
 	golden(t, "status_moving.txt", w.status().Text())
 }
 
@@ -103,7 +103,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t, newNodes(drawCentres(t)...), newShards(rapid.IntRange(1, 9).Draw(t, "shards")), Settings{})
 		for range rapid.IntRange(0, 3).Draw(t, "events") {
-			w.happen(t)
+			w.randomEvent(t)
 			w.round()
 		}
 		encoded, err := EncodePlacement(w.placement)
@@ -138,7 +138,7 @@ func TestSettingsRoundTrip(t *testing.T) {
 	}
 }
 
-func TestRecordsThatAreRefused(t *testing.T) {
+func TestInvalidRecords(t *testing.T) {
 	for name, test := range map[string]struct {
 		body string
 		want error

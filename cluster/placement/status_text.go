@@ -52,19 +52,19 @@ func (s Status) Text() string {
 			if m.Abandoned {
 				reason += ", given up"
 			}
-			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s\t%s\t%s", m.ID, m.Shard, orDash(m.Remove.Node), orDash(m.Add.Node), m.Step, lasted(m.Started, s.At), reason)
+			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s\t%s\t%s", m.ID, m.Shard, orDash(m.Remove.Node), orDash(m.Add.Node), m.Step, formatElapsed(m.Started, s.At), reason)
 		})
 	}
 	if len(s.Splits) > 0 {
 		table(&b, "SPLIT\tNEW\tFOR\tWHY\tWAITS BECAUSE", len(s.Splits), func(i int) string {
 			split := s.Splits[i]
-			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s", split.Shard, split.New, lasted(split.Started, s.At), split.Reason, orDash(split.Waits))
+			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s", split.Shard, split.New, formatElapsed(split.Started, s.At), split.Reason, orDash(split.Waits))
 		})
 	}
 	if len(s.Merges) > 0 {
 		table(&b, "MERGE\tINTO\tFOR\tWAITS BECAUSE", len(s.Merges), func(i int) string {
 			merge := s.Merges[i]
-			return fmt.Sprintf("%d\t%d\t%s\t%s", merge.Shard, merge.Into, lasted(merge.Started, s.At), orDash(merge.Waits))
+			return fmt.Sprintf("%d\t%d\t%s\t%s", merge.Shard, merge.Into, formatElapsed(merge.Started, s.At), orDash(merge.Waits))
 		})
 	}
 	return strings.TrimSuffix(b.String(), "\n")
@@ -91,7 +91,7 @@ func (s Status) NodesText() string {
 	var b strings.Builder
 	table(&b, "NODE\tDC\tSTATE\tFOR\tUP\tHOLDS\tCAPACITY\tUSED\tFREE\tHTTP\tGRPC\tPEER\tGOSSIP\tINCARNATION\tVERSION", len(s.Nodes), func(i int) string {
 		n := s.Nodes[i]
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", n.ID, n.DataCentre, n.State, lasted(n.Since, s.At), yes(n.Up),
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", n.ID, n.DataCentre, n.State, formatElapsed(n.Since, s.At), yes(n.Up),
 			n.Votes+n.Learns, n.capacity(), size(n.Busy.DiskUsedBytes), size(n.Busy.DiskFreeBytes), orDash(n.Addresses.HTTP), orDash(n.Addresses.GRPC),
 			orDash(n.Addresses.Peer), orDash(n.Addresses.Gossip), orDash(n.Incarnation), orDash(n.Version))
 	})
@@ -108,7 +108,7 @@ func (s Status) ShardsText(node string) string {
 // ShardsOf lists the shards of which a node has a replica, or all for "".
 func (s Status) ShardsOf(node string) []ShardStatus {
 	return slices.DeleteFunc(slices.Clone(s.Shards), func(shard ShardStatus) bool {
-		return node != "" && !slices.ContainsFunc(shard.Replicas, func(r Standing) bool { return r.Node == node })
+		return node != "" && !slices.ContainsFunc(shard.Replicas, func(r ReplicaStatus) bool { return r.Node == node })
 	})
 }
 
@@ -123,7 +123,7 @@ func shardTable(b *strings.Builder, shards []ShardStatus) {
 		if s.ID == 0 {
 			slots = "control"
 		}
-		return fmt.Sprintf("%d\t%s\t%s\t%d/%d\t%s\t%s", s.ID, slots, leader, s.Alive, s.Voters(), marked(s.with(Voter)), marked(s.with(Learner)))
+		return fmt.Sprintf("%d\t%s\t%s\t%d/%d\t%s\t%s", s.ID, slots, leader, s.Alive, s.Voters(), formatReplicas(s.with(Voter)), formatReplicas(s.with(Learner)))
 	})
 }
 
@@ -135,7 +135,7 @@ func (s Status) shown() (shown []ShardStatus, well int) {
 	}
 	for _, shard := range s.Shards {
 		moving := slices.ContainsFunc(s.Moves, func(m MoveStatus) bool { return m.Shard == shard.ID })
-		if shard.served() && shard.Alive == shard.Voters() && !moving {
+		if shard.acceptsWrites() && shard.Alive == shard.Voters() && !moving {
 			well++
 		} else {
 			shown = append(shown, shard)
@@ -163,8 +163,8 @@ func (s Status) health() string {
 	return "healthy"
 }
 
-// marked lists the replicas' node IDs with the suffixes described at [Status.Text].
-func marked(replicas []Standing) string {
+// formatReplicas lists the replicas' node IDs with the suffixes described at [Status.Text].
+func formatReplicas(replicas []ReplicaStatus) string {
 	names := make([]string, len(replicas))
 	for i, r := range replicas {
 		names[i] = r.Node
@@ -203,8 +203,8 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// lasted formats the time elapsed since an event, clamped to zero in case of clock skew.
-func lasted(since, now time.Time) string {
+// formatElapsed formats the time elapsed since an event, clamped to zero in case of clock skew.
+func formatElapsed(since, now time.Time) string {
 	if since.IsZero() {
 		return "-"
 	}

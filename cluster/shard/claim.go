@@ -19,13 +19,13 @@ type Claim struct {
 	High       record.Slot `json:"high"`
 }
 
-// ClaimsNote is the key under which a node persists all claims. It is written together with the node's list of
+// ClaimsKey is the key under which a node persists all claims. It is written together with the node's list of
 // replicas, which may include a shard that the control group's state on disk does not have yet.
-const ClaimsNote = "claims"
+const ClaimsKey = "claims"
 
-// FormedWith returns the number of data shards that the cluster started with. It assumes that there have been no
+// InitialShardCount returns the number of data shards that the cluster started with. It assumes that there have been no
 // merges, so that each generation has halved a shard.
-func FormedWith(claims []Claim) int {
+func InitialShardCount(claims []Claim) int {
 	shares := 0
 	for _, c := range claims {
 		shares += record.Slots >> c.Generation
@@ -48,7 +48,7 @@ func ClaimOf(id ShardID, b *storage.Bounds) Claim { return Claim{id, b.Generatio
 
 // HomeOf returns the claim that a shard had before it absorbed others.
 func HomeOf(id ShardID, b *storage.Bounds) Claim {
-	home := b.Home()
+	home := b.Base()
 	return Claim{id, home.Generation, home.Low, home.High}
 }
 
@@ -70,9 +70,9 @@ func (c Claim) Bounds() storage.Bounds {
 	return storage.Bounds{Low: c.Low, High: c.High, Generation: c.Generation}
 }
 
-// Own returns an internal subject that hashes into the claim's slots and is unique to the name and generation. After a
+// InternalSubject returns an internal subject that hashes into the claim's slots and is unique to the name and generation. After a
 // split, subjects of earlier generations stay in whichever half owns their slot.
-func (c Claim) Own(name string) record.Subject {
+func (c Claim) InternalSubject(name string) record.Subject {
 	if c.Shard == 0 {
 		return record.Subject(record.ControlPrefix + "outbox/" + name)
 	}

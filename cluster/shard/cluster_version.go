@@ -39,9 +39,9 @@ const (
 	VersionMessagePlaces
 	// VersionStatedRoles makes every node reject a healthcare worker's token that has no role.
 	VersionStatedRoles
-	// VersionTidyPeople normalises loaded patients regardless of the file format, and indexes the digits of their phone
+	// VersionNormalisedPatients normalises loaded patients regardless of the file format, and indexes the digits of their phone
 	// numbers.
-	VersionTidyPeople
+	VersionNormalisedPatients
 	// VersionImmunisations added the vaccination tables.
 	VersionImmunisations
 	// VersionMatching added matching searches, death registrations and batch traces.

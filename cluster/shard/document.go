@@ -37,9 +37,9 @@ func DocumentKey(id string) (record.Key, bool) {
 	return record.Key{Table: record.Table(id[0]), Subject: record.Subject(strings.Clone(subject)), Rest: strings.Clone(rest)}, ok
 }
 
-// Recalled describes how to index the tables for which record.Table.IsRecalled is true. Their documents are neither
+// RecallIndexing describes how to index the tables for which record.Table.FeedsRecallIndex is true. Their documents are neither
 // logged nor stored: each node derives one from the record when it indexes or checks it.
-type Recalled struct {
+type RecallIndexing struct {
 	Profile *index.Profile
 	// Documents holds a pure function for each table. A record with an empty document is not indexed.
 	Documents map[record.Table]func(record.Record) index.Document

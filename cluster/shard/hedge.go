@@ -18,8 +18,8 @@ type hedge struct {
 const (
 	hedgeEvery = 20
 	hedgeBurst = 16
-	// hedgeLeast is the minimum delay before hedging.
-	hedgeLeast = 10 * time.Millisecond
+	// minHedgeDelay is the minimum delay before hedging.
+	minHedgeDelay = 10 * time.Millisecond
 	// hedgeTrips is the hedging delay in round trips: one to the replica and one from there to its leader, doubled.
 	hedgeTrips = 4
 )
@@ -41,8 +41,8 @@ func (h *hedge) spend() bool {
 	return true
 }
 
-// answered is one replica's response.
-type answered struct {
+// hedgeResult is one replica's response.
+type hedgeResult struct {
 	body   []byte
 	server string
 	err    error
@@ -50,7 +50,7 @@ type answered struct {
 
 // call sends a request to first and, if that is slow, to also, which may be nil. It returns the first success. The
 // request must be read-only, since it may run twice.
-func (h *hedge) call(ctx context.Context, first standing, also *standing, kind byte, question []byte) ([]byte, string, error) {
+func (h *hedge) call(ctx context.Context, first remoteReplica, also *remoteReplica, kind byte, question []byte) ([]byte, string, error) {
 	h.earn()
 	if also == nil {
 		body, err := h.Host.CallAt(ctx, first.server, kind, question)
@@ -58,16 +58,16 @@ func (h *hedge) call(ctx context.Context, first standing, also *standing, kind b
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answered, 2)
+	answers := make(chan hedgeResult, 2)
 	ask := func(server string) {
 		body, err := h.Host.CallAt(ctx, server, kind, question)
-		answers <- answered{body, server, err}
+		answers <- hedgeResult{body, server, err}
 	}
 	go ask(first.server)
 	select {
 	case a := <-answers:
 		return a.body, a.server, a.err
-	case <-h.Host.Clock.Base.After(max(hedgeLeast, hedgeTrips*first.roundTrip)):
+	case <-h.Host.Clock.Base.After(max(minHedgeDelay, hedgeTrips*first.roundTrip)):
 	case <-ctx.Done():
 		return nil, "", ctx.Err()
 	}

@@ -8,8 +8,8 @@ import (
 	"vertebra/consensus"
 )
 
-// meeting identifies a leader and its term.
-type meeting struct {
+// leaderTerm identifies a leader and its term.
+type leaderTerm struct {
 	leader string
 	term   uint64
 }
@@ -22,15 +22,15 @@ type HistoryRequest struct {
 	Candidate bool    `json:"candidate,omitempty"`
 }
 
-// CandidatePatience is the timeout for a candidate to report its log tail. A candidate that cannot should not be
+// CandidateTimeout is the timeout for a candidate to report its log tail. A candidate that cannot should not be
 // elected.
-const CandidatePatience = 500 * time.Millisecond
+const CandidateTimeout = 500 * time.Millisecond
 
-// meet compares this replica's log with the leader's, once per leader and term, and has the replica rebuilt if they
+// checkDivergence compares this replica's log with the leader's, once per leader and term, and has the replica rebuilt if they
 // have diverged. Raft's own check assumes that no term is used twice, which can be false after disks are rolled back.
-func (r *Replica) meet(ctx context.Context, leader string) error {
+func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	g := r.Group()
-	now := meeting{leader, g.Term()}
+	now := leaderTerm{leader, g.Term()}
 	last := r.met.Load()
 	if last != nil && *last == now || r.Host.Places.Version() < VersionHistory {
 		return nil
@@ -40,19 +40,19 @@ func (r *Replica) meet(ctx context.Context, leader string) error {
 		return err
 	}
 	now.term = g.Term() // read after the extent, so no local entry has a later term
-	tail, err := r.Shard.AskHistory(ctx, leader, HistoryRequest{Shard: r.ID, UpTo: own.Last})
+	tail, err := r.Shard.FetchLogTail(ctx, leader, HistoryRequest{Shard: r.ID, UpTo: own.Last})
 	if err != nil {
 		return err
 	}
 	if tail.Term < now.term {
 		return ErrNotLeader
 	}
-	if err := g.Meet(own, tail); errors.As(err, new(*consensus.DivergedError)) {
+	if err := g.CheckDivergence(own, tail); errors.As(err, new(*consensus.DivergedError)) {
 		select {
 		case <-r.Ctx.Done(): // the replica is being rebuilt; others serve the read
 		case <-ctx.Done():
 		}
-		return ErrNotHeld
+		return ErrNoReplica
 	} else if err != nil {
 		return err
 	}
@@ -60,9 +60,9 @@ func (r *Replica) meet(ctx context.Context, leader string) error {
 	return nil
 }
 
-// AskHistory fetches the tail of a server's log for the shard.
-func (s *Shard) AskHistory(ctx context.Context, server string, q HistoryRequest) (tail consensus.Tail, err error) {
-	err = s.Host.Ask(ctx, server, CallHistory, q, &tail)
+// FetchLogTail fetches the tail of a server's log for the shard.
+func (s *Shard) FetchLogTail(ctx context.Context, server string, q HistoryRequest) (tail consensus.Tail, err error) {
+	err = s.Host.CallJSON(ctx, server, CallHistory, q, &tail)
 	return tail, err
 }
 
@@ -73,7 +73,7 @@ func (s *Shard) LeaderEnd(ctx context.Context) (end consensus.LogEnd, err error)
 		return end, nil // unsupported by older releases; the leader's term is nearly always later anyway
 	}
 	err = s.AtLeader(ctx, func(*Replica) error { return ErrNotLeader }, func(leader string) error {
-		tail, err := s.AskHistory(ctx, leader, HistoryRequest{Shard: s.ID})
+		tail, err := s.FetchLogTail(ctx, leader, HistoryRequest{Shard: s.ID})
 		end = consensus.LogEnd{Term: tail.Term, Index: tail.Last}
 		return err
 	})

@@ -8,22 +8,22 @@ import (
 // Backups need two things from a shard. The leader briefly holds its visible index, so that the indexes of all shards
 // form a consistent snapshot, and replicas retain their log until it is archived.
 
-// HoldMost is the time after which an unreleased hold expires.
-const HoldMost = 500 * time.Millisecond
+// MaxHold is the time after which an unreleased hold expires.
+const MaxHold = 500 * time.Millisecond
 
-// Source exposes the backup operations of a replica.
-type Source struct{ *Replica }
+// BackupSource exposes the backup operations of a replica.
+type BackupSource struct{ *Replica }
 
 // hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.Mu. The zero value means no
 // hold.
 type hold struct{ id, term uint64 }
 
-// Hold stops the leader's visible index from advancing until Release is called or HoldMost has passed. Appends, applies
+// Hold stops the leader's visible index from advancing until Release is called or MaxHold has passed. Appends, applies
 // and reads continue, but writes are not acknowledged. id must not be 0, and a new hold replaces any earlier one.
 //
 // Hold returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
 // replica is the leader and all entries of earlier terms are visible.
-func (r Source) Hold(id uint64) (term, visible uint64, err error) {
+func (r BackupSource) Hold(id uint64) (term, visible uint64, err error) {
 	term, marker, leading := r.Tenure()
 	g := &r.Grants
 	g.Mu.Lock()
@@ -31,7 +31,7 @@ func (r Source) Hold(id uint64) (term, visible uint64, err error) {
 	if visible = r.Visible.Load(); !leading || visible < marker || g.term != term {
 		return 0, 0, ErrNotLeader
 	}
-	lapse := r.Clock.Base.After(HoldMost)
+	lapse := r.Clock.Base.After(MaxHold)
 	if !r.Host.Run(func() {
 		select {
 		case <-lapse:
@@ -46,7 +46,7 @@ func (r Source) Hold(id uint64) (term, visible uint64, err error) {
 }
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.
-func (r Source) endHold(id uint64) (term uint64) {
+func (r BackupSource) endHold(id uint64) (term uint64) {
 	g := &r.Grants
 	g.Mu.Lock()
 	if g.hold.id == id {
@@ -54,20 +54,20 @@ func (r Source) endHold(id uint64) (term uint64) {
 	}
 	g.Mu.Unlock()
 	if term != 0 {
-		r.Expose()
+		r.AdvanceVisible()
 	}
 	return term
 }
 
 // Release ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
 // confirms that it still leads the same term, which shows that no other leader made anything visible during the hold.
-func (r Source) Release(id uint64) (prove func(context.Context) error) {
+func (r BackupSource) Release(id uint64) (prove func(context.Context) error) {
 	held := r.endHold(id)
 	return func(ctx context.Context) error {
 		if held == 0 {
 			return ErrNotLeader
 		}
-		term, err := r.Group().ProveLeader(ctx)
+		term, err := r.Group().ConfirmLeadership(ctx)
 		if err == nil && term != held {
 			return ErrNotLeader
 		}
@@ -83,7 +83,7 @@ type LogClaim struct {
 
 // keepForArchive returns the lowest log index that the archive still needs, or 0 if there is none or the disk is short
 // of space.
-func (r Source) keepForArchive() uint64 {
+func (r BackupSource) keepForArchive() uint64 {
 	claim := r.Shard.Unarchived.Load()
 	if claim == nil || r.Clock.Base.Now().After(claim.Until) || r.Host.Disk.IsReadOnly() {
 		return 0

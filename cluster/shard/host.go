@@ -34,13 +34,13 @@ type Host struct {
 	Clock ClusterClock
 	Store *storage.Store
 	Index *index.Engine
-	Beside
+	BackgroundWork
 	Peers  Peers
-	Places Map
+	Places ClusterMap
 	Disk   Disk
 	Contention
-	Counts Counts
-	Rounds roundsOf
+	Counts Metrics
+	Rounds roundBatcher
 	Hedge  hedge
 
 	ElectionTimeout time.Duration
@@ -57,11 +57,11 @@ type Host struct {
 	Background
 }
 
-// Beside groups the work that runs off the write path.
-type Beside struct {
+// BackgroundWork groups the work that runs off the write path.
+type BackgroundWork struct {
 	Scheduler *background.Scheduler
 	Indexer   Indexer
-	Recalled  Recalled
+	Recalled  RecallIndexing
 }
 
 // Peers is the transport to other nodes, which it identifies by raft server ID.
@@ -76,7 +76,7 @@ type Peers interface {
 	// Group returns a shard's raft transport, or nil on a standalone node.
 	Group(id ShardID) (*transport.Group, error)
 	// Spread sends a visible index to a peer, with no guarantee of delivery.
-	Spread(to raft.ServerID, v transport.Visible) error
+	Spread(to raft.ServerID, v transport.VisibleIndex) error
 	// Alive reports whether a server is believed to be reachable. Others lists all such peers.
 	Alive(server placement.Server) bool
 	Others() []string
@@ -85,8 +85,8 @@ type Peers interface {
 	Loads() map[string]placement.Load
 }
 
-// Map is this node's possibly stale view of the control group's state.
-type Map interface {
+// ClusterMap is this node's possibly stale view of the control group's state.
+type ClusterMap interface {
 	Replicas(id ShardID) []placement.Replica
 	// Leader returns the preferred leader's server ID, or "" if unknown.
 	Leader(id ShardID) string
@@ -106,9 +106,9 @@ type Map interface {
 type Disk interface {
 	// Starts records the start time of an operation in under. Ends clears it and records the latency.
 	Starts(under *atomic.Int64) time.Duration
-	Ends(under *atomic.Int64, began time.Duration, of func(*Pacer) *Latencies)
-	// RoomForLog blocks until there is enough disk space to append to the log.
-	RoomForLog(ctx context.Context) error
+	Ends(under *atomic.Int64, began time.Duration, of func(*SlowDetector) *Latencies)
+	// WaitForLogSpace blocks until there is enough disk space to append to the log.
+	WaitForLogSpace(ctx context.Context) error
 	// IsReadOnly reports whether there is too little disk space to accept writes.
 	IsReadOnly() bool
 	// Hangs reports whether the disk has been stalled for some time.
@@ -157,16 +157,16 @@ func (h *Host) CentreOfServer(server string) string {
 func (h *Host) CallAt(ctx context.Context, server string, kind byte, question []byte) ([]byte, error) {
 	answer, err := h.Peers.Call(ctx, server, kind, question)
 	if err != nil || len(answer) == 0 {
-		return nil, ErrNotHeld
+		return nil, ErrNoReplica
 	}
-	if err := Verdict(answer[0]).err(); err != nil {
+	if err := RPCStatus(answer[0]).err(); err != nil {
 		return nil, err
 	}
 	return answer[1:], nil
 }
 
-// Ask is like CallAt, but encodes the request and response as JSON.
-func (h *Host) Ask(ctx context.Context, server string, kind byte, question, answer any) error {
+// CallJSON is like CallAt, but encodes the request and response as JSON.
+func (h *Host) CallJSON(ctx context.Context, server string, kind byte, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
 		return err
@@ -178,8 +178,8 @@ func (h *Host) Ask(ctx context.Context, server string, kind byte, question, answ
 	return json.Unmarshal(raw, answer)
 }
 
-// AnswerJSON decodes a JSON request from [Host.Ask], calls the handler and encodes its result.
-func AnswerJSON[Q, A any](question []byte, answer func(Q) (A, error)) ([]byte, error) {
+// HandleJSON decodes a JSON request from [Host.CallJSON], calls the handler and encodes its result.
+func HandleJSON[Q, A any](question []byte, answer func(Q) (A, error)) ([]byte, error) {
 	var q Q
 	if err := json.Unmarshal(question, &q); err != nil {
 		return nil, ErrPeerCodec

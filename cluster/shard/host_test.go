@@ -16,31 +16,31 @@ import (
 	"vertebra/storage/record"
 )
 
-// lonely is a fake environment with no peers, a healthy disk and no jobs.
-type lonely struct {
+// standaloneEnv is a fake environment with no peers, a healthy disk and no jobs.
+type standaloneEnv struct {
 	Peers
-	Map
+	ClusterMap
 }
 
-func (*lonely) Version() int                         { return VersionNewest }
-func (*lonely) Replicas(ShardID) []placement.Replica { return nil }
-func (*lonely) Leader(ShardID) string                { return "" }
-func (*lonely) Others() []string                     { return nil }
+func (*standaloneEnv) Version() int                         { return VersionNewest }
+func (*standaloneEnv) Replicas(ShardID) []placement.Replica { return nil }
+func (*standaloneEnv) Leader(ShardID) string                { return "" }
+func (*standaloneEnv) Others() []string                     { return nil }
 
-func (*lonely) Group(ShardID) (*transport.Group, error)                    { return nil, nil }
-func (*lonely) Starts(*atomic.Int64) time.Duration                         { return 0 }
-func (*lonely) Ends(*atomic.Int64, time.Duration, func(*Pacer) *Latencies) {}
-func (*lonely) RoomForLog(context.Context) error                           { return nil }
-func (*lonely) IsReadOnly() bool                                           { return false }
-func (*lonely) Hangs() bool                                                { return false }
-func (*lonely) Begin()                                                     {}
-func (*lonely) Wake()                                                      {}
-func (*lonely) OnApplied([]storage.Entry, [][]record.Result)               {}
-func (*lonely) OnVisible(uint64)                                           {}
-func (*lonely) HasPostings(context.Context) bool                           { return true }
-func (*lonely) IsWhole(context.Context) bool                               { return true }
-func (*lonely) ShowsBackfilled(*storage.View, string) (bool, error)        { return true, nil }
-func (*lonely) IsMade(context.Context) bool                                { return true }
+func (*standaloneEnv) Group(ShardID) (*transport.Group, error)                           { return nil, nil }
+func (*standaloneEnv) Starts(*atomic.Int64) time.Duration                                { return 0 }
+func (*standaloneEnv) Ends(*atomic.Int64, time.Duration, func(*SlowDetector) *Latencies) {}
+func (*standaloneEnv) WaitForLogSpace(context.Context) error                             { return nil }
+func (*standaloneEnv) IsReadOnly() bool                                                  { return false }
+func (*standaloneEnv) Hangs() bool                                                       { return false }
+func (*standaloneEnv) Begin()                                                            {}
+func (*standaloneEnv) Wake()                                                             {}
+func (*standaloneEnv) OnApplied([]storage.Entry, [][]record.Result)                      {}
+func (*standaloneEnv) OnVisible(uint64)                                                  {}
+func (*standaloneEnv) HasPostings(context.Context) bool                                  { return true }
+func (*standaloneEnv) HasAllTerms(context.Context) bool                                  { return true }
+func (*standaloneEnv) BackfilledAt(*storage.View, string) (bool, error)                  { return true, nil }
+func (*standaloneEnv) IsReindexed(context.Context) bool                                  { return true }
 
 // A shard serves transactions and reads without a Node.
 func TestAShardRunsOnAHostAlone(t *testing.T) {
@@ -48,10 +48,10 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stands := &lonely{}
+	stands := &standaloneEnv{}
 	h := &Host{
 		Server: "n1", Log: slog.New(slog.DiscardHandler), Store: store, Peers: stands, Places: stands, Disk: stands,
-		Counts: NewCounts(), EarlierLeases: func() bool { return false },
+		Counts: NewMetrics(), EarlierLeases: func() bool { return false },
 	}
 	h.Clock.Base = SystemClock{}
 	h.Indexer.Begin(h)
@@ -60,7 +60,7 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 	}
 	defer h.Index.Close()
 	h.Ctx, h.Stop = context.WithCancel(t.Context())
-	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: NewSubjectQueue(8, 8)}
+	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: newSubjectQueue(8, 8)}
 	r, err := s.OpenReplica(func(*Replica) Jobs { return stands }, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -68,14 +68,14 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 	if err := r.Join([]raft.Server{{ID: "n1", Address: "n1"}}); err != nil {
 		t.Fatal(err)
 	}
-	s.Held.Store(r)
+	s.Local.Store(r)
 	key := record.Key{Subject: "s", Table: record.Demographics}
 	put := func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{
 			Reads: []record.Read{{Key: key}}, Writes: []record.Write{{Key: key, Version: 1, Body: []byte("ann")}},
 		}, nil
 	}
-	if _, err := s.Decide(t.Context(), "s", record.RequestID{}, put); err != nil {
+	if _, err := s.Update(t.Context(), "s", record.RequestID{}, put); err != nil {
 		t.Fatal(err)
 	}
 	view, err := s.View(t.Context(), "s", Freshness{}, nil)

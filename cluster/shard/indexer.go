@@ -20,7 +20,7 @@ import (
 // index queue in the store. One loop for all replicas then repeats these steps:
 //
 //  1. Feed the visible part of each queue to the engine, in batches.
-//  2. Rebuild from the shard's records if the queue does not continue the index (storage.Shard.QueueContinues).
+//  2. Rebuild from the shard's records if the queue does not continue the index (storage.Shard.QueueBaseIndex).
 //  3. Pause, to stay within the node's budget for background work.
 //
 // A search that needs the index performs step 1 itself, up to its views (catchUp). If the backlog is too large, the
@@ -35,7 +35,7 @@ type Indexer struct {
 	mu sync.Mutex
 	// replicas holds the data shards' replicas. The map is copied on write, under mu.
 	replicas atomic.Pointer[map[ShardID]*Replica]
-	// noting makes reading QueueContinues and setting Searchable atomic.
+	// noting makes reading QueueBaseIndex and setting Searchable atomic.
 	noting sync.Mutex
 	// damaged is set when a search cannot read the index. The node then exits, and until it does, other nodes serve the
 	// searches.
@@ -77,10 +77,10 @@ func (p progress) remaining(now time.Time, at, end uint64) int64 {
 const (
 	// followEvery is how long changes accumulate between passes of the loop.
 	followEvery = 500 * time.Millisecond
-	// portion is the approximate number of queue items in a batch.
-	portion = 256
-	// searchPortions is the maximum number of batches that a search processes.
-	searchPortions = 32
+	// indexBatchSize is the approximate number of queue items in a batch.
+	indexBatchSize = 256
+	// maxSearchBatches is the maximum number of batches that a search processes.
+	maxSearchBatches = 32
 	// maxWaiting limits the updates buffered in the engine. The loop leaves a third of it for searches.
 	maxWaiting = 45_000
 )
@@ -121,9 +121,9 @@ func (x *Indexer) open(r *Replica) error {
 	switch has := engine.Indexed(uint16(r.ID)); {
 	case err != nil:
 	case applied == 0:
-		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueContinues(engine.Name(), b.Generation))
+		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueBaseIndex(engine.Name(), b.Generation))
 	case has < dropped: // the index was rolled back
-		err = r.State.SetQueueContinues("", b.Generation)
+		err = r.State.SetQueueBaseIndex("", b.Generation)
 	default:
 		// Index replayed entries again: an older version of a record may arrive from a queue that a merge had emptied.
 		r.ahead = has
@@ -135,7 +135,7 @@ func (x *Indexer) open(r *Replica) error {
 	replicas := maps.Clone(*x.replicas.Load())
 	replicas[r.ID] = r
 	x.replicas.Store(&replicas)
-	return x.recall(r)
+	return x.updateSearchable(r)
 }
 
 // close unregisters a replica.
@@ -152,11 +152,11 @@ func (x *Indexer) close(r *Replica) {
 	}
 }
 
-// recall sets Searchable from the store's QueueContinues value. Call it whenever that value changes.
-func (x *Indexer) recall(r *Replica) error {
+// updateSearchable sets Searchable from the store's QueueBaseIndex value. Call it whenever that value changes.
+func (x *Indexer) updateSearchable(r *Replica) error {
 	x.noting.Lock()
 	defer x.noting.Unlock()
-	name, err := r.State.QueueContinues()
+	name, err := r.State.QueueBaseIndex()
 	if name != x.host.Index.Name() {
 		r.epoch.Add(1)
 	}
@@ -237,8 +237,8 @@ func (x *Indexer) awaitRoom(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Settle blocks until all visible changes are indexed and flushed to disk.
-func (x *Indexer) Settle(ctx context.Context) error {
+// Sync blocks until all visible changes are indexed and flushed to disk.
+func (x *Indexer) Sync(ctx context.Context) error {
 	for {
 		whole, err := x.drain(ctx, false)
 		if err == nil {
@@ -269,7 +269,7 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	visible, now := r.Visible.Load(), x.host.Clock.Base.Now()
-	if more, err = x.give(r, visible); !more {
+	if more, err = x.feedBatch(r, visible); !more {
 		r.backlog = progress{}
 		r.lagging.Store(r.lagging.Load() && err != nil)
 		return false, err
@@ -292,27 +292,27 @@ func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 		return errNotIndexed
 	}
 	for portions := 0; r.followed.Load() < view.At(); portions++ {
-		if portions == searchPortions || x.host.Index.Lag().Queued > maxWaiting {
+		if portions == maxSearchBatches || x.host.Index.Lag().Queued > maxWaiting {
 			r.lagging.Store(true)
 			x.wake()
 			return errNotIndexed
 		}
 		before := r.followed.Load()
-		if _, err := x.give(r, view.At()); err != nil || r.followed.Load() == before {
+		if _, err := x.feedBatch(r, view.At()); err != nil || r.followed.Load() == before {
 			return errNotIndexed
 		}
 	}
 	if now, then := r.State.Bounds(), view.Bounds(); now.Generation != then.Generation {
-		return ErrNotHeld // after a split, the queue omits slots that the view still has
+		return ErrNoReplica // after a split, the queue omits slots that the view still has
 	}
 	return nil
 }
 
-// give feeds the engine one batch of the queue, up to the visible index to, and reports whether more remains. The
+// feedBatch feeds the engine one batch of the queue, up to the visible index to, and reports whether more remains. The
 // caller must hold mu.
-func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
+func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 	from := r.followed.Load()
-	if from >= to || r.paused || r.State.Bounds().Into != 0 { // a frozen shard's queue passes to the surviving shard
+	if from >= to || r.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
 	var updates []index.Update
@@ -322,7 +322,7 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if more = read >= portion && queued.Index > reached.Index; more {
+		if more = read >= indexBatchSize && queued.Index > reached.Index; more {
 			break
 		}
 		read, reached.Index = read+1, queued.Index
@@ -350,12 +350,12 @@ func (x *Indexer) give(r *Replica, to uint64) (more bool, err error) {
 		}
 		if made != nil {
 			now, exists, err := view.Get(queued.Key)
-			if u.Skips = now.Index != queued.Index; err != nil {
+			if u.SkipsStates = now.Index != queued.Index; err != nil {
 				return false, err
 			} else if exists {
 				u.Document = made(now)
 			}
-			if queued.First && !u.Skips && len(u.Document) == 0 {
+			if queued.First && !u.SkipsStates && len(u.Document) == 0 {
 				continue // a needless deletion would make bleve search every segment
 			}
 		}

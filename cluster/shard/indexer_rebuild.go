@@ -39,7 +39,7 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	}
 	r.walk = nil
 	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
-	return documents, true, errors.Join(r.State.SetQueueContinues(x.host.Index.Name(), w.generation), x.recall(r))
+	return documents, true, errors.Join(r.State.SetQueueBaseIndex(x.host.Index.Name(), w.generation), x.updateSearchable(r))
 }
 
 // walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
@@ -59,7 +59,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	}
 	defer view.Close()
 	b := view.Bounds()
-	if at < b.Since || b.Into != 0 {
+	if at < b.Since || b.MergeTarget != 0 {
 		return nil, 0, false, nil
 	}
 	if r.walk == nil || r.walk.generation != b.Generation {
@@ -70,7 +70,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 		r.followed.Store(at)
 	}
 	var updates []index.Update
-	for first := r.walk.next; r.walk.next <= b.High && len(updates) < portion; r.walk.next++ {
+	for first := r.walk.next; r.walk.next <= b.High && len(updates) < indexBatchSize; r.walk.next++ {
 		some, err := x.Documents(view, r.walk.next)
 		if err != nil {
 			r.walk.next = first
@@ -124,7 +124,7 @@ func (x *Indexer) Discard(r *Replica) error {
 	r.followed.Store(0)
 	err := x.discard(r.State)
 	r.paused, r.walk = err == nil, nil
-	return errors.Join(err, x.recall(r))
+	return errors.Join(err, x.updateSearchable(r))
 }
 
 // Resume restarts indexing after Discard, beginning with a rebuild.
@@ -147,7 +147,7 @@ func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 // index that appears complete.
 func (x *Indexer) discard(state *storage.Shard) error {
 	b := state.Bounds()
-	if err := errors.Join(state.SetQueueContinues("", b.Generation), state.Flush()); err != nil {
+	if err := errors.Join(state.SetQueueBaseIndex("", b.Generation), state.Flush()); err != nil {
 		return err
 	}
 	return FromIndex(x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())}))

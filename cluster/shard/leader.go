@@ -14,16 +14,16 @@ import (
 // ErrNotLeader means that the node does not lead the shard. Nothing was changed.
 var ErrNotLeader = errors.New("cluster: not the shard's leader")
 
-// errSilent means that the presumed leader did not respond. The request is safe to retry.
-var errSilent = fmt.Errorf("%w: no answer", ErrNotLeader)
+// errNoResponse means that the presumed leader did not respond. The request is safe to retry.
+var errNoResponse = fmt.Errorf("%w: no answer", ErrNotLeader)
 
 const (
-	// LeaderPatience is how long a request waits for a leader. It allows for one failed election round and fits within
+	// LeaderTimeout is how long a request waits for a leader. It allows for one failed election round and fits within
 	// clients' deadlines.
-	LeaderPatience = 4 * time.Second
-	// ProofPatience is how long a read waits for a leadership confirmation. It is twice the length of an election.
+	LeaderTimeout = 4 * time.Second
+	// ConfirmTimeout is how long a read waits for a leadership confirmation. It is twice the length of an election.
 	// After it, a partitioned node fails the read so that the client can try another node.
-	ProofPatience = 2500 * time.Millisecond
+	ConfirmTimeout = 2500 * time.Millisecond
 	// LeaderPoll is the maximum interval between attempts to find the leader. The interval starts at leaderSoon,
 	// because a leadership transfer is quick.
 	LeaderPoll = 15 * time.Millisecond
@@ -35,7 +35,7 @@ const (
 )
 
 // AtLeader calls here if this node leads the shard, and otherwise calls there with the presumed leader. It retries on
-// ErrNotLeader until LeaderPatience has passed or ctx is done.
+// ErrNotLeader until LeaderTimeout has passed or ctx is done.
 func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there func(leader string) error) error {
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
@@ -50,12 +50,12 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if leader == silent && !s.Follows(leader) {
 			leader = "" // avoid a second timeout while a new leader is being elected
 		}
-		if r := s.Leads(); r != nil {
+		if r := s.LocalLeader(); r != nil {
 			err, leader = here(r), ""
 		} else if leader != "" && leader != s.Host.Server {
 			err = there(leader)
 		}
-		if errors.Is(err, errSilent) {
+		if errors.Is(err, errNoResponse) {
 			silent = leader
 		}
 		if !errors.Is(err, ErrNotLeader) {
@@ -67,7 +67,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		}
 		hint, hints = "", 0
 		if patience == nil { // created lazily, as a timer would dominate the cost of a read
-			patience = s.Host.Clock.Base.After(LeaderPatience)
+			patience = s.Host.Clock.Base.After(LeaderTimeout)
 		}
 		select {
 		case <-s.Host.Clock.Base.After(wait):
@@ -82,7 +82,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 
 // hint returns the leader named by the last redirect, unless it is this node or the server just tried.
 func (s *Shard) hint(asked string) string {
-	told := s.told.Load()
+	told := s.leaderHint.Load()
 	if asked == "" || told == nil || *told == asked || *told == s.Host.Server {
 		return ""
 	}
@@ -92,40 +92,40 @@ func (s *Shard) hint(asked string) string {
 // Ready returns nil once the shard has a confirmed leader and the local replica has caught up with it. A replica that
 // is still receiving a snapshot need not catch up.
 func (s *Shard) Ready(ctx context.Context) error {
-	r := s.Held.Load()
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil || r.restoring.Load() {
 		return s.AtLeader(ctx,
-			func(r *Replica) error { return r.Prove(ctx) },
+			func(r *Replica) error { return r.ReadBarrier(ctx) },
 			func(leader string) error {
-				_, err := s.askProof(ctx, leader)
+				_, err := s.fetchReadIndex(ctx, leader)
 				return err
 			})
 	}
-	return r.Gone(r.Prove(ctx))
+	return r.NoReplicaIfClosed(r.ReadBarrier(ctx))
 }
 
-// Prove is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
-// confirms the leader's term and waits for the leader's visible index, for at most ProofPatience.
-func (r *Replica) Prove(ctx context.Context) error {
+// ReadBarrier is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
+// confirms the leader's term and waits for the leader's visible index, for at most ConfirmTimeout.
+func (r *Replica) ReadBarrier(ctx context.Context) error {
 	began := r.Clock.Base.Now()
 	if r.Established() && !r.Pace.IsStuck.Load() { // fast path, which allocates no closure
-		if _, err := r.ProveHere(ctx); !errors.Is(err, ErrNotLeader) {
+		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, ErrNotLeader) {
 			return err
 		}
 	}
-	patient, cancel := context.WithTimeout(ctx, ProofPatience-r.Clock.Base.Now().Sub(began))
+	patient, cancel := context.WithTimeout(ctx, ConfirmTimeout-r.Clock.Base.Now().Sub(began))
 	defer cancel()
 	return r.Shard.AtLeader(patient,
 		func(r *Replica) error {
-			_, err := r.ProveHere(patient)
+			_, err := r.ConfirmLeadership(patient)
 			return err
 		},
-		func(leader string) error { return r.proveThere(patient, leader) })
+		func(leader string) error { return r.followerBarrier(patient, leader) })
 }
 
-// proveThere is the read barrier on a follower.
-func (r *Replica) proveThere(ctx context.Context, leader string) error {
-	ctx, hop := r.Shard.Hop(ctx, hopProof)
+// followerBarrier is the read barrier on a follower.
+func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
+	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	if hop.On() {
 		hop.at(r.Host.CentreOfServer(leader))
 	}
@@ -134,20 +134,20 @@ func (r *Replica) proveThere(ctx context.Context, leader string) error {
 	return err
 }
 
-// ProveHere is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
+// ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
 // all previously acknowledged writes are visible.
-func (r *Replica) ProveHere(ctx context.Context) (uint64, error) {
-	if held := r.Lease.Held.Load(); held.Lasts(r.Clock.Base.Now()) && r.leads(held) {
+func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
+	if held := r.Lease.Held.Load(); held.ValidAt(r.Clock.Base.Now()) && r.leads(held) {
 		return held.term, nil
 	}
-	return r.proveAnew(ctx)
+	return r.confirmWithQuorum(ctx)
 }
 
-// proveAnew is like ProveHere but always contacts a quorum.
-func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
-	ctx, hop := r.Shard.Hop(ctx, hopProof)
+// confirmWithQuorum is like ConfirmLeadership but always contacts a quorum.
+func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
+	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	asked := r.Clock.Base.Now()
-	term, err := r.Group().ProveLeader(ctx)
+	term, err := r.Group().ConfirmLeadership(ctx)
 	if err == nil {
 		// Writes acknowledged by earlier leaders must be visible. OnLeadership normally ensures this before the term's
 		// first confirmation, but an earlier leader's read leases can delay it.
@@ -159,7 +159,7 @@ func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 	}
 	if err == nil {
 		r.Current.Store(true)
-		r.leadOn(asked, term)
+		r.takeLeaderLease(asked, term)
 	}
 	err = fromConsensus(err)
 	hop.End(err)
@@ -171,12 +171,12 @@ func (r *Replica) proveAnew(ctx context.Context) (uint64, error) {
 func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (result record.Result, err error) {
 	err = s.AtLeader(ctx,
 		func(r *Replica) error {
-			made := r.proposeHere(ctx, []record.Command{command}, s.Host.DataCentre)[0]
+			made := r.proposeLocal(ctx, []record.Command{command}, s.Host.DataCentre)[0]
 			result = made.result
 			return made.err
 		},
 		func(leader string) error {
-			result, err = s.proposeThere(ctx, leader, command, t.at(leader))
+			result, err = s.proposeRemote(ctx, leader, command, t.at(leader))
 			if err == nil && t.Server == leader {
 				t = Turn{} // the leader released it
 			}
@@ -186,43 +186,43 @@ func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (re
 	return result, err
 }
 
-// proposed is the result of proposing one command.
-type proposed struct {
+// proposalResult is the result of proposing one command.
+type proposalResult struct {
 	result record.Result
 	err    error
 }
 
 // proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
 // fail with ErrNotLeader and have no effect.
-func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposed {
-	if r := s.Leads(); r != nil {
-		return r.proposeHere(ctx, commands, s.Host.DataCentre)
+func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposalResult {
+	if r := s.LocalLeader(); r != nil {
+		return r.proposeLocal(ctx, commands, s.Host.DataCentre)
 	}
 	if leader := s.Leader(); leader != "" && leader != s.Host.Server {
-		return s.proposeAllThere(ctx, leader, commands)
+		return s.proposeAllRemote(ctx, leader, commands)
 	}
 	return failing(len(commands), ErrNotLeader)
 }
 
 // failing returns n results with the same error.
-func failing(n int, err error) []proposed {
-	all := make([]proposed, n)
+func failing(n int, err error) []proposalResult {
+	all := make([]proposalResult, n)
 	for i := range all {
 		all[i].err = err
 	}
 	return all
 }
 
-// proposeHere stamps commands with the cluster time and replicates them. from is their data centre of origin.
-func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, from string) []proposed {
-	ctx, hop := r.Shard.Hop(ctx, HopPropose)
+// proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
+func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, from string) []proposalResult {
+	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
 	r.Origins.Count(from, len(commands), r.Clock.Base.Now())
-	ctx, done := r.Pace.WhileMoving(ctx)
+	ctx, done := r.Pace.UntilStuck(ctx)
 	defer done()
 	if held := r.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
 		<-*held // a second at most
 	}
-	made := make([]proposed, len(commands))
+	made := make([]proposalResult, len(commands))
 	proposals := make([]consensus.Proposal, 0, len(commands))
 	places := make([]int, 0, len(commands))
 	for i := range commands {
@@ -236,7 +236,7 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 	}
 	for i, answer := range r.Group().ProposeAll(ctx, proposals) {
 		hop.Stages(answer.Stages)
-		made[places[i]] = r.shown(ctx, answer)
+		made[places[i]] = r.awaitResult(ctx, answer)
 	}
 	hop.End(made[0].err)
 	return made
@@ -244,14 +244,14 @@ func (r *Replica) proposeHere(ctx context.Context, commands []record.Command, fr
 
 // proposal validates, timestamps and encodes a command.
 func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err error) {
-	if err := r.mayTake(command.Kind); err != nil {
+	if err := r.checkAccepting(command.Kind); err != nil {
 		return p, err
 	}
-	if r.State.Bounds().Into != 0 && command.Kind != record.KindMarker {
+	if r.State.Bounds().MergeTarget != 0 && command.Kind != record.KindMarker {
 		return p, ErrMoved
 	}
 	if command.Kind == record.KindMutation {
-		if err := r.State.Accepts(&command.Mutation); err != nil {
+		if err := r.State.CheckMutation(&command.Mutation); err != nil {
 			if hasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
 				return p, ErrMoved
 			}
@@ -264,28 +264,28 @@ func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err e
 	return p, err
 }
 
-// shown waits until a proposal is visible and returns its result.
-func (r *Replica) shown(ctx context.Context, answer consensus.Answer) proposed {
+// awaitResult waits until a proposal is visible and returns its result.
+func (r *Replica) awaitResult(ctx context.Context, answer consensus.ProposalResult) proposalResult {
 	if answer.Err != nil {
-		return proposed{err: r.elsewhere(fromConsensus(answer.Err))}
+		return proposalResult{err: r.redirectIfStuck(fromConsensus(answer.Err))}
 	}
 	r.Led.Add(1)
 	result := answer.Result.(record.Result)
 	if err := r.Visible.Wait(ctx, max(result.Index, result.ReplayIndex)); err != nil {
-		return proposed{err: errors.Join(ErrOutcomeUnknown, err)}
+		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
 	}
-	return proposed{result: result}
+	return proposalResult{result: result}
 }
 
-// mayTake returns an error if this leader cannot accept a command now. It rejects mutations until it has checked its
+// checkAccepting returns an error if this leader cannot accept a command now. It rejects mutations until it has checked its
 // clock against a peer's. It also rejects them while short of disk space, with ErrNotLeader if another voter can take
 // over. The space check exempts the control group, which records repairs, and other kinds of command, which can free
 // space.
-func (r *Replica) mayTake(kind record.Kind) error {
+func (r *Replica) checkAccepting(kind record.Kind) error {
 	switch {
 	case kind != record.KindMutation:
 		return nil
-	case r.Clock.Others.Load() == nil && !r.Group().IsAlone():
+	case r.Clock.Others.Load() == nil && !r.Group().IsSoleVoter():
 		return ErrNotLeader // the local clock is unverified; the caller retries
 	case r.ID == 0, !r.Host.Disk.IsReadOnly():
 		return nil
@@ -295,10 +295,10 @@ func (r *Replica) mayTake(kind record.Kind) error {
 	return ErrNotLeader
 }
 
-// elsewhere converts the error of a proposal that was withdrawn from a stuck or closed replica to ErrNotLeader, so that
+// redirectIfStuck converts the error of a proposal that was withdrawn from a stuck or closed replica to ErrNotLeader, so that
 // the caller retries at another leader.
-func (r *Replica) elsewhere(err error) error {
-	if errors.Is(r.Gone(err), ErrNotHeld) && !errors.Is(err, ErrOutcomeUnknown) {
+func (r *Replica) redirectIfStuck(err error) error {
+	if errors.Is(r.NoReplicaIfClosed(err), ErrNoReplica) && !errors.Is(err, ErrOutcomeUnknown) {
 		return ErrNotLeader
 	}
 	if r.Pace.IsStuck.Load() && !errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {

@@ -18,8 +18,8 @@ type transfers struct {
 	failed map[string]time.Time
 }
 
-// transferRest is how long a target is avoided after a failed leadership transfer.
-const transferRest = 45 * time.Second
+// transferCooldown is how long a target is avoided after a failed leadership transfer.
+const transferCooldown = 45 * time.Second
 
 // Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. It rejects a target that is
 // unreachable, is lagging or has recently failed to take over.
@@ -56,7 +56,7 @@ func (t *transfers) May(to string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	at, failed := t.failed[to]
-	return !failed || now.Sub(at) >= transferRest
+	return !failed || now.Sub(at) >= transferCooldown
 }
 
 func (t *transfers) Note(to string, now time.Time) {

@@ -21,7 +21,7 @@ type LeaseSetting struct {
 // leaseDemand weighs a replica's linearizable reads against its shard's writes. A lease saves each read a round trip to
 // the leader and costs each write at most one, so it is worthwhile while reads dominate.
 //
-// Reads and writes only increment counters. These are folded into a balance at most once per LeaseRenewed, so that an
+// Reads and writes only increment counters. These are folded into a balance at most once per LeaseRenewalAge, so that an
 // entry with hundreds of writes is weighed against the reads around it. The balance is clamped so that it reacts
 // quickly to a new workload, and decays so that an idle replica drops its lease.
 type leaseDemand struct {
@@ -33,13 +33,13 @@ type leaseDemand struct {
 }
 
 const (
-	// demandMost bounds the balance in both directions.
-	demandMost = 8
+	// maxDemand bounds the balance in both directions.
+	maxDemand = 8
 	// demandWrite is the weight of a write, in reads. It exceeds 1 so that a read-modify-write workload gets no lease.
 	demandWrite = 1.25
-	// demandLeast is the balance above which a lease is worthwhile. One read keeps the balance above it for one
+	// minDemand is the balance above which a lease is worthwhile. One read keeps the balance above it for one
 	// demandHalfLife, and many reads for four.
-	demandLeast    = 0.5
+	minDemand      = 0.5
 	demandHalfLife = 5 * time.Second
 )
 
@@ -62,10 +62,10 @@ func (d *leaseDemand) pays(uptime time.Duration, leads bool) bool {
 	}
 	passed := max(0, uptime-d.set)
 	balance := d.balance*math.Exp2(-passed.Seconds()/demandHalfLife.Seconds()) + change
-	if passed >= LeaseRenewed {
+	if passed >= LeaseRenewalAge {
 		d.reads.Add(-reads)
 		d.writes.Add(-writes)
-		d.balance, d.set = min(max(balance, -demandMost), demandMost), uptime
+		d.balance, d.set = min(max(balance, -maxDemand), maxDemand), uptime
 	}
-	return balance > demandLeast
+	return balance > minDemand
 }

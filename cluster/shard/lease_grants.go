@@ -40,7 +40,7 @@ type LeaseGrant struct {
 	// shunned is the end of the server's suspension from leases. Shun is the length of the next suspension.
 	shunned time.Time
 	Shun    time.Duration
-	// asked is the time of the last lease request. The server's latency is measured for leaseShun afterwards, whether
+	// asked is the time of the last lease request. The server's latency is measured for leaseSuspension afterwards, whether
 	// or not it got a lease.
 	asked    time.Time
 	lateness lateness
@@ -51,14 +51,14 @@ const (
 	leaseSlow = 200 * time.Millisecond
 	// leaseBehind is how many entries a holder may lack.
 	leaseBehind = 1024
-	// leaseShun is the length of the first suspension. Each repeat doubles it, up to leaseShunMost.
-	leaseShun     = 10 * time.Second
-	leaseShunMost = 5 * time.Minute
+	// leaseSuspension is the length of the first suspension. Each repeat doubles it, up to maxLeaseSuspension.
+	leaseSuspension    = 10 * time.Second
+	maxLeaseSuspension = 5 * time.Minute
 )
 
-// RaiseAs advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
+// AdvanceAsLeader advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
 // whether this call made the term's marker visible.
-func (r *Replica) RaiseAs(term, marker, applied uint64) (visible uint64, raised, first bool) {
+func (r *Replica) AdvanceAsLeader(term, marker, applied uint64) (visible uint64, raised, first bool) {
 	g := &r.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
@@ -75,7 +75,7 @@ func (r *Replica) RaiseAs(term, marker, applied uint64) (visible uint64, raised,
 }
 
 // begin resets the state for a new term, and returns false for a stale one. Leases from earlier terms expire within
-// LeaseGiven, because they were requested before a quorum entered this term.
+// LeaderLeaseDuration, because they were requested before a quorum entered this term.
 func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 	if g.term >= term {
 		return g.term == term
@@ -86,7 +86,7 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 		return true
 	}
 	if r.ID != 0 && r.Host.EarlierLeases() {
-		g.earlier = r.Clock.Base.Now().Add(LeaseGiven)
+		g.earlier = r.Clock.Base.Now().Add(LeaderLeaseDuration)
 	}
 	return true
 }
@@ -99,14 +99,14 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	// Set the flag before reading the match indexes, so that a concurrent acknowledgement is not missed.
 	g.Blocked.Store(true)
 	now := r.Clock.Base.Now()
-	free, next := to, time.Duration(LeaseGiven)
+	free, next := to, time.Duration(LeaderLeaseDuration)
 	wait := func(has uint64, until time.Time) {
 		if has < to {
 			free, next = min(free, has), min(next, until.Sub(now))
 		}
 	}
 	if now.Before(g.earlier) {
-		wait(r.hadByAll(now), g.earlier)
+		wait(r.minMatchIndex(now), g.earlier)
 	} else {
 		g.earlier = time.Time{}
 	}
@@ -128,11 +128,11 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	return free
 }
 
-// hadByAll returns the lowest match index in the group, which covers every holder of a previous leader's lease. It
+// minMatchIndex returns the lowest match index in the group, which covers every holder of a previous leader's lease. It
 // returns 0 if a server was removed so recently that it could still hold one.
-func (r *Replica) hadByAll(now time.Time) uint64 {
+func (r *Replica) minMatchIndex(now time.Time) uint64 {
 	members := r.Group().Members()
-	if now.Sub(members.Removed) < LeaseGiven {
+	if now.Sub(members.Removed) < LeaderLeaseDuration {
 		return 0
 	}
 	had := r.Fed.Load()
@@ -157,7 +157,7 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 		g.Mu.Lock()
 		g.waking = false
 		g.Mu.Unlock()
-		r.Expose()
+		r.AdvanceVisible()
 	})
 }
 
@@ -192,14 +192,14 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	if at.lateness.isSlow(now) {
 		return false
 	}
-	at.Until = now.Add(LeaseGiven)
+	at.Until = now.Add(LeaderLeaseDuration)
 	return true
 }
 
 // time starts timing an applied entry that the server lacks, unless one is already being timed. It reports whether a
 // measurement is in progress.
 func (at *LeaseGrant) time(has, applied uint64, now time.Time) bool {
-	if now.Sub(at.asked) > leaseShun {
+	if now.Sub(at.asked) > leaseSuspension {
 		at.lateness.index = 0
 	} else if at.lateness.begin(has, applied, now) {
 		at.moved = now // it has every entry timed so far, so it is not stuck
@@ -226,7 +226,7 @@ func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has u
 func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
 	at := g.Given[server]
 	if at == nil {
-		at = &LeaseGrant{Shun: leaseShun}
+		at = &LeaseGrant{Shun: leaseSuspension}
 		if g.Given == nil {
 			g.Given = map[raft.ServerID]*LeaseGrant{}
 		}
@@ -240,7 +240,7 @@ func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	g, now := &r.Grants, r.Clock.Base.Now()
 	g.Mu.Lock()
 	at := g.of(of)
-	at.shunned = now.Add(leaseShun)
+	at.shunned = now.Add(leaseSuspension)
 	lasts := at.Until.Sub(now)
 	g.Mu.Unlock()
 	if lasts > 0 {
@@ -275,11 +275,11 @@ func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	case has == 0 || has+leaseBehind < all:
 		return false // still catching up, so no penalty
 	case now.Sub(at.moved) > leaseSlow:
-		if now.Sub(at.shunned) > leaseShunMost { // the last suspension was long ago
-			at.Shun = leaseShun
+		if now.Sub(at.shunned) > maxLeaseSuspension { // the last suspension was long ago
+			at.Shun = leaseSuspension
 		}
 		at.shunned = now.Add(at.Shun)
-		at.Shun = min(2*at.Shun, leaseShunMost)
+		at.Shun = min(2*at.Shun, maxLeaseSuspension)
 		return false
 	}
 	return true
@@ -293,7 +293,7 @@ type lateness struct {
 	// index is the entry being timed, or 0, and since is the start time. last is the newest entry sampled.
 	index, last uint64
 	since       time.Time
-	// count rises with each late entry and falls with each timely one. The server becomes slow at lateMost and recovers
+	// count rises with each late entry and falls with each timely one. The server becomes slow at maxLateCount and recovers
 	// at 0.
 	count  int
 	slow   bool
@@ -302,8 +302,8 @@ type lateness struct {
 
 const (
 	// lateSlack is how much longer than a round trip an entry may take.
-	lateSlack = 20 * time.Millisecond
-	lateMost  = 4
+	lateSlack    = 20 * time.Millisecond
+	maxLateCount = 4
 )
 
 // begin starts timing the entry at applied if the server lacks it, and reports whether it did.
@@ -333,13 +333,13 @@ func (l *lateness) end(has uint64, now time.Time) bool {
 
 func (l *lateness) judge(late bool, now time.Time) {
 	if late {
-		l.count, l.lateAt = min(l.count+1, lateMost), now
+		l.count, l.lateAt = min(l.count+1, maxLateCount), now
 	} else {
 		l.count = max(l.count-1, 0)
 	}
-	l.slow = l.count == lateMost || l.slow && l.count > 0
+	l.slow = l.count == maxLateCount || l.slow && l.count > 0
 }
 
 // isSlow reports whether the server is too slow for a lease. Without new writes to measure, the status expires after
-// leaseShun.
-func (l *lateness) isSlow(now time.Time) bool { return l.slow && now.Sub(l.lateAt) < leaseShun }
+// leaseSuspension.
+func (l *lateness) isSlow(now time.Time) bool { return l.slow && now.Sub(l.lateAt) < leaseSuspension }

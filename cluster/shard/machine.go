@@ -66,13 +66,13 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 			m.effects(&entry.Commands[j], results[i][j])
 		}
 	}
-	if m.settings != nil && (hasWipe(batch) || m.Recalls.CompareAndSwap(true, false)) {
-		if err := m.settings.RecallControl(m.State); err != nil {
+	if m.settings != nil && (hasWipe(batch) || m.ReloadPending.CompareAndSwap(true, false)) {
+		if err := m.settings.ReloadControl(m.State); err != nil {
 			return nil, err
 		}
 	}
 	if m.State.Bounds().Generation != generation {
-		if err := m.Host.Indexer.recall(m.Replica); err != nil {
+		if err := m.Host.Indexer.updateSearchable(m.Replica); err != nil {
 			return nil, err
 		}
 	}
@@ -80,7 +80,7 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 	m.Fed.Store(batch[len(batch)-1].Index)
 	m.Stall.Unlock()
 	m.Jobs.OnApplied(batch, results)
-	m.Expose()
+	m.AdvanceVisible()
 	return answers, nil
 }
 
@@ -100,12 +100,12 @@ func DecodeEntries(entries []consensus.Entry) ([]storage.Entry, error) {
 	return batch, nil
 }
 
-// holdBack throttles log replication to a learner that is catching up, to protect the node's clients. Voters are not
+// throttleCatchUp throttles log replication to a learner that is catching up, to protect the node's clients. Voters are not
 // throttled, since they may have to lead.
 //
 // It blocks raft's loop before the append, which applies backpressure to the leader. Throttling only the apply would
 // let the whole log arrive at once and saturate both nodes.
-func (r *Replica) holdBack(entries [][]byte) {
+func (r *Replica) throttleCatchUp(entries [][]byte) {
 	if r.Current.Load() || r.Votes() {
 		return
 	}
@@ -113,16 +113,16 @@ func (r *Replica) holdBack(entries [][]byte) {
 	for _, entry := range entries {
 		size += len(entry)
 	}
-	atMost := holdBackMost
+	atMost := maxCatchUpDelay
 	if growth := r.headway.note(r.Clock.Base.Now(), r.announced.Load()); growth > 0 {
 		atMost = min(atMost, time.Duration(float64(len(entries))/(catchUpBy*growth)*float64(time.Second)))
 	}
 	_ = r.Host.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // fails only if the replica closes
 }
 
-// holdBackMost limits one wait. Up to sixteen parts of an append can queue, and the leader times out after ten seconds
+// maxCatchUpDelay limits one wait. Up to sixteen parts of an append can queue, and the leader times out after ten seconds
 // (transport.Timing.Append).
-const holdBackMost = 500 * time.Millisecond
+const maxCatchUpDelay = 500 * time.Millisecond
 
 // catchUpBy is the minimum catch-up rate as a multiple of the shard's write rate. It ensures that a throttled replica
 // eventually catches up.
@@ -144,7 +144,7 @@ func (m Machine) effects(c *record.Command, result record.Result) {
 		m.Changes.Add(1)
 		m.Lease.demand.countWrite(&c.Mutation)
 		if m.settings != nil {
-			m.settings.FollowControl(&c.Mutation)
+			m.settings.ApplyControl(&c.Mutation)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	}
 	r.Grants.acknowledged(r, peer, term, index)
 	if r.Grants.Blocked.Load() {
-		r.Expose()
+		r.AdvanceVisible()
 	}
 }
 
@@ -82,7 +82,7 @@ func (r *Replica) spread(term, marker, visible uint64) {
 // the message can also advance the peer's commit index after raft's usual check of index and term. A peer that lacks
 // the entry is notified again by [Replica.Matched].
 func (r *Replica) spreadTo(peer raft.ServerID, term, marker, visible uint64) {
-	v := transport.Visible{Group: uint32(r.ID), Term: term, Index: visible}
+	v := transport.VisibleIndex{Group: uint32(r.ID), Term: term, Index: visible}
 	if visible >= marker {
 		v.PrevIndex, v.PrevTerm = visible, term
 	}

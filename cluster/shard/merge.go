@@ -44,14 +44,14 @@ type MergeRequest struct {
 	Above          uint64 `json:"above,omitempty"`
 }
 
-// AnswerMerge handles a MergeRequest. Before the freeze, a node is ready if both replicas have finished any earlier
+// HandleMerge handles a MergeRequest. Before the freeze, a node is ready if both replicas have finished any earlier
 // split or merge and compaction is keeping up. After the freeze, it is ready once the frozen state is durable. It
 // flushes in both phases so that the second flush, which blocks requests, is short.
-func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
+func (t *Table) HandleMerge(ctx context.Context, q MergeRequest) (ready bool, err error) {
 	var both [2]*Replica
 	for i, id := range []ShardID{q.Shard, q.Into} {
-		if s := t.Numbered(id); s != nil {
-			both[i] = s.Held.Load()
+		if s := t.ShardByID(id); s != nil {
+			both[i] = s.Local.Load()
 		}
 		if both[i] == nil || both[i].Group() == nil {
 			return false, nil
@@ -59,17 +59,17 @@ func (t *Table) AnswerMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	}
 	ends, into := both[0], both[1]
 	if q.Frozen != 0 {
-		if err := ends.Visible.Wait(ctx, q.Frozen); err != nil || ends.State.Bounds().Frozen != q.Frozen {
+		if err := ends.Visible.Wait(ctx, q.Frozen); err != nil || ends.State.Bounds().FrozenAt != q.Frozen {
 			return false, err
 		}
 		return true, ends.State.Flush()
 	}
-	if t.Host.Store.Behind() {
+	if t.Host.Store.CompactionBacklogged() {
 		return false, nil
 	}
 	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
 		r := both[i]
-		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.Next != 0 || b.Sorting() || b.Into != 0 || !r.Searchable.Load() {
+		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.PendingChild != 0 || b.MigratingKeys() || b.MergeTarget != 0 || !r.Searchable.Load() {
 			return false, nil
 		}
 	}
@@ -96,9 +96,9 @@ func (r Merger) RaiseLog(ctx context.Context, to uint64) error {
 	return r.Visible.Wait(ctx, to)
 }
 
-// stragglerPatience is how long a frozen shard waits for replicas beyond a quorum. A slower replica may need a snapshot
+// stragglerTimeout is how long a frozen shard waits for replicas beyond a quorum. A slower replica may need a snapshot
 // of the merged shard.
-const stragglerPatience = 500 * time.Millisecond
+const stragglerTimeout = 500 * time.Millisecond
 
 // Ready returns nil if the servers are ready for the next step of a merge. Before the freeze, all reachable servers
 // must be ready. Afterwards, a quorum that includes this server is enough: each of them can apply the merge, so it
@@ -127,14 +127,14 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 			var ready bool
 			var err error
 			if string(of.ID) == r.Server {
-				ready, err = r.Shard.table.AnswerMerge(ctx, q)
+				ready, err = r.Shard.table.HandleMerge(ctx, q)
 			} else {
-				err = r.Host.Ask(ctx, string(of.ID), CallMerge, q, &ready)
+				err = r.Host.CallJSON(ctx, string(of.ID), CallMerge, q, &ready)
 			}
 			answers <- answer{of, ready && err == nil}
 		})
 	}
-	late, waited, votes, self := r.Clock.Base.After(stragglerPatience), false, 0, false
+	late, waited, votes, self := r.Clock.Base.After(stragglerTimeout), false, 0, false
 	for asked > 0 && !(waited && self && 2*votes > voters) {
 		select {
 		case a := <-answers:
@@ -169,14 +169,14 @@ func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error)
 	return answers, err
 }
 
-// freezePatience is how long applying a merge waits for the neighbouring replica to apply its freeze.
-const freezePatience = 2 * time.Second
+// freezeTimeout is how long applying a merge waits for the neighbouring replica to apply its freeze.
+const freezeTimeout = 2 * time.Second
 
-// awaitFrozen waits up to freezePatience for the local replica of the absorbed shard, if any, to freeze.
+// awaitFrozen waits up to freezeTimeout for the local replica of the absorbed shard, if any, to freeze.
 func (r Merger) awaitFrozen(merge record.Merge) {
-	other := r.Shard.table.Numbered(ShardID(merge.With))
-	for late := r.Clock.Base.Now().Add(freezePatience); other != nil && !r.Clock.Base.Now().After(late); {
-		if held := other.Held.Load(); held == nil || held.Fed.Load() >= merge.Frozen {
+	other := r.Shard.table.ShardByID(ShardID(merge.With))
+	for late := r.Clock.Base.Now().Add(freezeTimeout); other != nil && !r.Clock.Base.Now().After(late); {
+		if held := other.Local.Load(); held == nil || held.Fed.Load() >= merge.Frozen {
 			return
 		}
 		select {
@@ -190,11 +190,11 @@ func (r Merger) awaitFrozen(merge record.Merge) {
 // showFrozen wakes the jobs of the surviving shard once this shard's freeze is visible.
 func (r Merger) showFrozen(visible uint64) {
 	b := r.State.Bounds()
-	if b.Into == 0 || visible < b.Frozen || r.Shard.table == nil || r.shownFrozen.Swap(true) {
+	if b.MergeTarget == 0 || visible < b.FrozenAt || r.Shard.table == nil || r.shownFrozen.Swap(true) {
 		return
 	}
-	if s := r.Shard.table.Numbered(ShardID(b.Into)); s != nil {
-		if into := s.Held.Load(); into != nil {
+	if s := r.Shard.table.ShardByID(ShardID(b.MergeTarget)); s != nil {
+		if into := s.Local.Load(); into != nil {
 			into.Jobs.Wake()
 		}
 	}
@@ -207,8 +207,8 @@ func (r Merger) FrozenNeighbour() *Replica {
 		return nil
 	}
 	for _, s := range r.Shard.table.Shards() {
-		if other := s.Held.Load(); other != nil && other.shownFrozen.Load() {
-			if b := other.State.Bounds(); ShardID(b.Into) == r.ID && r.Host.Store.Has(other.State.ID()) {
+		if other := s.Local.Load(); other != nil && other.shownFrozen.Load() {
+			if b := other.State.Bounds(); ShardID(b.MergeTarget) == r.ID && r.Host.Store.Has(other.State.ID()) {
 				return other
 			}
 		}
@@ -221,14 +221,14 @@ func (r Merger) FrozenNeighbour() *Replica {
 // which delivers all claims together.
 func (r Merger) learn(b *storage.Bounds) {
 	routes := r.Shard.table.routes.Load()
-	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Took))
+	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Absorbed))
 	merged := Claim{r.ID, max(own.Generation, took.Generation) + 1, min(own.Low, took.Low), max(own.High, took.High)}
 	if took != (Claim{}) && merged == ClaimOf(r.ID, b) {
-		r.Shard.table.Learn(merged)
+		r.Shard.table.ApplyClaims(merged)
 	}
 }
 
 // Awaits reports whether the replica still needs the frozen state in order to apply a merge from its log.
 func (r Merger) Awaits(frozen *storage.Shard) bool {
-	return ShardID(frozen.Bounds().Into) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
+	return ShardID(frozen.Bounds().MergeTarget) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
 }

@@ -25,10 +25,10 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 	r.Visible.over = r.Ctx.Done()
 	r.Fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	if control != nil {
-		return r, control.RecallControl(state)
+		return r, control.ReloadControl(state)
 	}
 	if h.ReadLeases.Always || h.ReadLeases.Auto {
-		r.Lease.Touched = newTouched(SlotRange{0, record.Slots - 1}) // a merge may add any slot
+		r.Lease.Touched = newSlotTracker(SlotRange{0, record.Slots - 1}) // a merge may add any slot
 	}
 	return r, h.Indexer.open(r)
 }
@@ -41,14 +41,14 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Group: uint32(r.ID), ServerID: r.Server, Address: r.Server,
 		Log: WatchedLog{h.Store.Log(uint32(r.ID)), r}, Machine: Machine{r}, Bootstrap: servers,
 		ElectionTimeout: h.ElectionTimeout, Limits: h.Limits, Logger: h.Log,
-		OnLeadership:   func(bool, uint64) { r.Expose(); r.Jobs.Wake() },
+		OnLeadership:   func(bool, uint64) { r.AdvanceVisible(); r.Jobs.Wake() },
 		OnFailure:      func(err error) { h.Failed(r, err) },
-		KeepForArchive: Source{r}.keepForArchive,
+		KeepForArchive: BackupSource{r}.keepForArchive,
 		Observers:      h.Counts.observers(r.ID),
-		Compresses:     func() bool { return h.Places.Version() >= VersionCompressed },
+		CanCompress:    func() bool { return h.Places.Version() >= VersionCompressed },
 	}
 	if r.State.Bounds().Generation > 0 { // the log may predate a split and write another local replica's slots
-		config.FirstState = binary.AppendUvarint(nil, 1)
+		config.InitialState = binary.AppendUvarint(nil, 1)
 	}
 	group, err := h.Peers.Group(r.ID)
 	if err != nil {
@@ -74,7 +74,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Assert(r.Lease.Touched.all.Load() >= applied, "entries from before the start count as touching every slot")
 	}
 	r.raft.Store(opened)
-	r.Expose() // catch up on events from before the group was published
+	r.AdvanceVisible() // catch up on events from before the group was published
 	r.Jobs.Begin()
 	return nil
 }
@@ -101,11 +101,11 @@ func (r *Replica) Close() error {
 	return err
 }
 
-// Gone converts err to ErrNotHeld if the replica has closed while the node is still running, so that the caller tries
+// NoReplicaIfClosed converts err to ErrNoReplica if the replica has closed while the node is still running, so that the caller tries
 // another replica.
-func (r *Replica) Gone(err error) error {
+func (r *Replica) NoReplicaIfClosed(err error) error {
 	if err != nil && r.Ctx.Err() != nil && r.Host.Ctx.Err() == nil {
-		return ErrNotHeld
+		return ErrNoReplica
 	}
 	return err
 }

@@ -12,73 +12,73 @@ import (
 // ErrPeerCodec means that a peer sent a malformed message.
 var ErrPeerCodec = errors.New("cluster: malformed message from a peer")
 
-// Verdict is the status byte that starts an RPC response. Its values are part of the wire format.
-type Verdict byte
+// RPCStatus is the status byte that starts an RPC response. Its values are part of the wire format.
+type RPCStatus byte
 
 const (
-	// VerdictDone means success.
-	VerdictDone Verdict = iota + 1
-	// VerdictNotLeader means that the node is not the leader and did nothing.
-	VerdictNotLeader
-	verdictOverloaded
-	// VerdictUnavailable means that the node cannot serve the request now.
-	VerdictUnavailable
-	// VerdictUnknown means that the command was proposed and may or may not commit.
-	VerdictUnknown
-	verdictTooLarge
-	verdictStale
-	verdictBadPosition
-	verdictMisplaced
-	verdictTooBroad
-	verdictNotHeld
-	verdictReadOnly
-	verdictCollected
-	verdictMoved
+	// StatusOK means success.
+	StatusOK RPCStatus = iota + 1
+	// StatusNotLeader means that the node is not the leader and did nothing.
+	StatusNotLeader
+	statusOverloaded
+	// StatusUnavailable means that the node cannot serve the request now.
+	StatusUnavailable
+	// StatusOutcomeUnknown means that the command was proposed and may or may not commit.
+	StatusOutcomeUnknown
+	statusTooLarge
+	statusStale
+	statusBadPosition
+	statusMisplaced
+	statusTooBroad
+	statusNoReplica
+	statusReadOnly
+	statusCollected
+	statusMoved
 )
 
-// verdicts maps statuses to errors. An error is sent as the first status that matches.
-var verdicts = []struct {
-	verdict Verdict
+// statusErrors maps statuses to errors. An error is sent as the first status that matches.
+var statusErrors = []struct {
+	verdict RPCStatus
 	err     error
 }{
-	{VerdictUnknown, ErrOutcomeUnknown},
-	{verdictOverloaded, ErrOverloaded},
-	{verdictTooLarge, record.ErrTooLarge},
-	{VerdictNotLeader, ErrNotLeader},
-	{verdictStale, ErrStale},
-	{verdictBadPosition, ErrBadPosition},
-	{verdictMisplaced, storage.ErrMisplaced},
-	{verdictTooBroad, ErrTooBroad},
-	{verdictCollected, storage.ErrCollected},
-	{verdictNotHeld, ErrNotHeld},
-	{verdictReadOnly, ErrReadOnly},
-	{verdictMoved, ErrMoved},
+	{StatusOutcomeUnknown, ErrOutcomeUnknown},
+	{statusOverloaded, ErrOverloaded},
+	{statusTooLarge, record.ErrTooLarge},
+	{StatusNotLeader, ErrNotLeader},
+	{statusStale, ErrStale},
+	{statusBadPosition, ErrBadPosition},
+	{statusMisplaced, storage.ErrMisplaced},
+	{statusTooBroad, ErrTooBroad},
+	{statusCollected, storage.ErrCollected},
+	{statusNoReplica, ErrNoReplica},
+	{statusReadOnly, ErrReadOnly},
+	{statusMoved, ErrMoved},
 }
 
-// verdictOf returns the status for err.
-func verdictOf(err error) Verdict {
+// statusOf returns the status for err.
+func statusOf(err error) RPCStatus {
 	if err == nil {
-		return VerdictDone
+		return StatusOK
 	}
-	for _, v := range verdicts {
+	for _, v := range statusErrors {
 		if errors.Is(err, v.err) {
 			return v.verdict
 		}
 	}
-	return VerdictUnavailable
+	return StatusUnavailable
 }
 
 // err returns the error for the status, or nil for success.
-func (v Verdict) err() error {
-	if v == VerdictDone {
+func (v RPCStatus) err() error {
+	if v == StatusOK {
 		return nil
 	}
-	for _, known := range verdicts {
+	for _, known := range statusErrors {
 		switch {
 		case known.verdict != v:
-		case v == verdictOverloaded:
+		case v == statusOverloaded:
 			return Retry(ErrOverloaded, time.Second)
-		case v == verdictReadOnly:
+		case v == statusReadOnly:
 			return Retry(ErrReadOnly, readOnlyRetry)
 		default:
 			return known.err
@@ -95,15 +95,15 @@ func appendResult(b []byte, r record.Result) []byte {
 	switch {
 	case r.Conflict != nil:
 		// The conflicting key is omitted, since the caller just retries.
-		return binary.AppendUvarint(append(b, 'c'), r.Conflict.Have)
+		return binary.AppendUvarint(append(b, 'c'), r.Conflict.CurrentVersion)
 	case r.Replay != nil:
 		return r.Replay.AppendBinary(append(b, 'r'))
 	}
 	return append(b, 'd')
 }
 
-// cutResult is the inverse of appendResult.
-func cutResult(b []byte) (r record.Result, err error) {
+// decodeResult is the inverse of appendResult.
+func decodeResult(b []byte) (r record.Result, err error) {
 	var ordinal uint64
 	for _, field := range []*uint64{&r.Index, &ordinal, &r.ReplayIndex} {
 		v, n := binary.Uvarint(b)
@@ -127,7 +127,7 @@ func cutResult(b []byte) (r record.Result, err error) {
 		if n <= 0 || n != len(b) {
 			return record.Result{}, ErrPeerCodec
 		}
-		r.Conflict = &record.Conflict{Have: have}
+		r.Conflict = &record.Conflict{CurrentVersion: have}
 	case 'r':
 		outcome, err := record.DecodeOutcome(b)
 		if err != nil {
@@ -148,7 +148,7 @@ const (
 	CallPropose byte = 2
 	// CallSettle waits until a node has caught up with all acknowledged writes in every shard.
 	CallSettle byte = 3
-	// CallVisible fetches the visible indexes of the shards that a node leads; see roundsOf.
+	// CallVisible fetches the visible indexes of the shards that a node leads; see roundBatcher.
 	CallVisible byte = 4
 	// CallTurn and CallTurnEnd acquire and release a [Turn].
 	CallTurn    byte = 5
@@ -161,8 +161,8 @@ const (
 	CallDrain byte = 10
 	// CallDeliver waits until a leader has delivered its pending events.
 	CallDeliver byte = 11
-	// CallTold fetches a node's payload for a periodic exchange.
-	CallTold byte = 12
+	// CallExchange fetches a node's payload for a periodic exchange.
+	CallExchange byte = 12
 	// CallProposeAll is the batch form of CallPropose. It carries no turns.
 	CallProposeAll byte = 13
 	// CallClock reads a node's wall clock; see OtherClocks.
@@ -186,12 +186,12 @@ const (
 	CallBackup byte = 30
 )
 
-// SayVerdict builds an RPC response: the status for err, followed by body if err is nil.
-func SayVerdict(body []byte, err error) ([]byte, error) {
+// EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.
+func EncodeResponse(body []byte, err error) ([]byte, error) {
 	if err != nil {
 		body = nil
 	}
-	return append([]byte{byte(verdictOf(err))}, body...), nil
+	return append([]byte{byte(statusOf(err))}, body...), nil
 }
 
 // MaxCallBytes limits an RPC message. It fits the largest record with its metadata.

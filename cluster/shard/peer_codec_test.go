@@ -11,31 +11,31 @@ import (
 func FuzzPeerCodec(f *testing.F) {
 	const id = ShardID(1)
 	key := record.Key{Subject: "9000000009", Table: record.Demographics, Rest: "r"}
-	f.Add(appendResult(nil, record.Result{Index: 7, Conflict: &record.Conflict{Have: 3}}))
-	f.Add(appendReadQuestion(nil, id, 9, 1, key, 2)[1:])
-	f.Add(appendViewQuestion(nil, id, Freshness{Level: Bounded, MaxAge: 5}, key.Subject, record.RequestID{1})[1:])
+	f.Add(appendResult(nil, record.Result{Index: 7, Conflict: &record.Conflict{CurrentVersion: 3}}))
+	f.Add(appendReadRequest(nil, id, 9, 1, key, 2)[1:])
+	f.Add(appendViewRequest(nil, id, Freshness{Level: Bounded, MaxAge: 5}, key.Subject, record.RequestID{1})[1:])
 	f.Add(appendBundle([]byte{1, 2, 3}, bundle{Complete: true, Records: []record.Record{{Key: key, Version: 1, Body: []byte("{}")}}}))
-	f.Add(appendFound(nil, Found{TooMany: true, Position: Position{}.With(Place{id, 1, 2})}))
+	f.Add(appendSearchResult(nil, SearchResult{TooMany: true, Position: Position{}.With(LogPosition{id, 1, 2})}))
 	f.Fuzz(func(t *testing.T, said []byte) {
-		_, _, _, _ = cutViewAnswer(said, id, key.Subject)
-		_, _ = cutFound(said)
-		_, _, _ = cutShown(said)
-		_ = cutProposed(said)
-		if result, err := cutResult(said); err == nil {
+		_, _, _, _ = decodeViewResponse(said, id, key.Subject)
+		_, _ = decodeSearchResult(said)
+		_, _, _ = decodeVisibleReport(said)
+		_ = decodeProposalResult(said)
+		if result, err := decodeResult(said); err == nil {
 			once := appendResult(nil, result)
-			if again, err := cutResult(once); err != nil || !bytes.Equal(appendResult(nil, again), once) {
+			if again, err := decodeResult(once); err != nil || !bytes.Equal(appendResult(nil, again), once) {
 				t.Errorf("%x is %x", said, once)
 			}
 		}
-		if at, what, of, skip, err := cutReadQuestion(said); err == nil {
-			once := appendReadQuestion(nil, id, at, what, of, skip)[1:]
-			if a, w, o, s, err := cutReadQuestion(once); err != nil || a != at || w != what || o != of || s != skip {
+		if at, what, of, skip, err := decodeReadRequest(said); err == nil {
+			once := appendReadRequest(nil, id, at, what, of, skip)[1:]
+			if a, w, o, s, err := decodeReadRequest(once); err != nil || a != at || w != what || o != of || s != skip {
 				t.Errorf("%x is %x", said, once)
 			}
 		}
-		if fresh, subject, request, err := cutViewQuestion(said, id); err == nil {
-			once := appendViewQuestion(nil, id, fresh, subject, request)[1:]
-			if _, s, r, err := cutViewQuestion(once, id); err != nil || s != subject || r != request {
+		if fresh, subject, request, err := decodeViewRequest(said, id); err == nil {
+			once := appendViewRequest(nil, id, fresh, subject, request)[1:]
+			if _, s, r, err := decodeViewRequest(once, id); err != nil || s != subject || r != request {
 				t.Errorf("%x is %x", said, once)
 			}
 		}

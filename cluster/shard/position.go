@@ -12,8 +12,8 @@ type ShardID uint16
 // maxPositionShards bounds what a client's header can make us allocate.
 const maxPositionShards = 1024
 
-// Place is a position in one shard's log.
-type Place struct {
+// LogPosition is a position in one shard's log.
+type LogPosition struct {
 	Shard ShardID
 	// Generation increases with each split or merge of the shard. A slot's log index keeps increasing across both.
 	Generation uint32
@@ -23,12 +23,12 @@ type Place struct {
 
 // Position is a set of log positions, at most one per shard. A client passes it back to read its own writes. The zero
 // value precedes everything. A Position is immutable.
-type Position struct{ places []Place }
+type Position struct{ places []LogPosition }
 
 // With returns p advanced to at least place.
-func (p Position) With(place Place) Position {
+func (p Position) With(place LogPosition) Position {
 	places := slices.Clone(p.places)
-	at, found := slices.BinarySearchFunc(places, place.Shard, func(q Place, s ShardID) int { return int(q.Shard) - int(s) })
+	at, found := slices.BinarySearchFunc(places, place.Shard, func(q LogPosition, s ShardID) int { return int(q.Shard) - int(s) })
 	switch {
 	case !found:
 		places = slices.Insert(places, at, place)
@@ -47,13 +47,13 @@ func (p Position) Join(q Position) Position {
 }
 
 // Of returns the position in one shard. The index is 0 if p does not mention the shard.
-func (p Position) Of(shard ShardID) Place {
+func (p Position) Of(shard ShardID) LogPosition {
 	for _, place := range p.places {
 		if place.Shard == shard {
 			return place
 		}
 	}
-	return Place{Shard: shard}
+	return LogPosition{Shard: shard}
 }
 
 // IsZero reports whether p is empty.
@@ -98,7 +98,7 @@ func ParsePosition(s string) (Position, error) {
 		if n[0] > 1<<16-1 || n[1] > 1<<32-1 || len(p.places) == maxPositionShards {
 			return Position{}, ErrBadPosition
 		}
-		p = p.With(Place{ShardID(n[0]), uint32(n[1]), n[2]})
+		p = p.With(LogPosition{ShardID(n[0]), uint32(n[1]), n[2]})
 	}
 	if p.String() != s { // accept only the canonical form: no line breaks or repeated shards
 		return Position{}, ErrBadPosition

@@ -10,7 +10,7 @@ import (
 func drawPosition(t *rapid.T) Position {
 	var p Position
 	for range rapid.IntRange(0, 6).Draw(t, "places") {
-		p = p.With(Place{
+		p = p.With(LogPosition{
 			Shard:      ShardID(rapid.IntRange(0, 9).Draw(t, "shard")),
 			Generation: uint32(rapid.IntRange(0, 2).Draw(t, "generation")),
 			Index:      rapid.Uint64Range(1, 1<<40).Draw(t, "index"),
@@ -45,7 +45,7 @@ func TestPositionJoinIsALeastUpperBound(t *testing.T) {
 	})
 }
 
-func TestParsePositionRefusesWhatItDidNotWrite(t *testing.T) {
+func TestParsePositionRejectsInvalidInput(t *testing.T) {
 	for _, s := range []string{"!", "A", "AQ==", "Ag", "AQE", "AQEA", "AQ\n", "AQEA_____________w"} {
 		if p, err := ParsePosition(s); !errors.Is(err, ErrBadPosition) {
 			t.Errorf("%q: %v, %v", s, p, err)
@@ -55,7 +55,7 @@ func TestParsePositionRefusesWhatItDidNotWrite(t *testing.T) {
 
 func FuzzParsePosition(f *testing.F) {
 	f.Add("")
-	f.Add(Position{}.With(Place{1, 0, 7}).With(Place{3, 1, 900}).String())
+	f.Add(Position{}.With(LogPosition{1, 0, 7}).With(LogPosition{3, 1, 900}).String())
 	f.Fuzz(func(t *testing.T, s string) {
 		p, err := ParsePosition(s)
 		if err != nil {

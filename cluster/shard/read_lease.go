@@ -20,19 +20,19 @@ import (
 // writes never wait for an idle replica (lease_demand.go). docs/operations.md states the assumptions about clocks.
 
 const (
-	// LeaseHeld is how long the holder uses a lease, counted from its request. The margin to LeaseGiven tolerates clock
+	// HolderLeaseDuration is how long the holder uses a lease, counted from its request. The margin to LeaderLeaseDuration tolerates clock
 	// rates that differ by 50%. A shorter lease would expire before it could be renewed between data centres, and a
 	// longer one would block writes for longer when a holder fails.
-	LeaseHeld = 320 * time.Millisecond
-	// LeaseGiven is how long the leader honours a lease, counted from the grant. A new leader assumes that leases exist
+	HolderLeaseDuration = 320 * time.Millisecond
+	// LeaderLeaseDuration is how long the leader honours a lease, counted from the grant. A new leader assumes that leases exist
 	// for this long.
-	LeaseGiven = 480 * time.Millisecond
-	// LeaseRenewed is the age at which a read triggers a background renewal.
-	LeaseRenewed = 100 * time.Millisecond
+	LeaderLeaseDuration = 480 * time.Millisecond
+	// LeaseRenewalAge is the age at which a read triggers a background renewal.
+	LeaseRenewalAge = 100 * time.Millisecond
 	// leaseWanted is the longest interval between reads that justifies a lease.
 	leaseWanted = time.Second
-	// leasePatience is how long a leased read waits for a logged entry to become visible before it contacts the leader.
-	leasePatience = 50 * time.Millisecond
+	// leaseWaitTimeout is how long a leased read waits for a logged entry to become visible before it contacts the leader.
+	leaseWaitTimeout = 50 * time.Millisecond
 	// leaseMargin is the minimum time between a renewal and the expiry.
 	leaseMargin = 50 * time.Millisecond
 )
@@ -40,7 +40,7 @@ const (
 // lease is a replica's read lease.
 type lease struct {
 	// Touched is nil if leases are disabled.
-	Touched *Touched
+	Touched *SlotTracker
 	Held    atomic.Pointer[HeldLease]
 	// With LeaseSetting.Always, asked is the uptime of the last linearizable read, and wanted is the uptime until which
 	// to request leases.
@@ -56,8 +56,10 @@ type HeldLease struct {
 	term uint64
 }
 
-// Lasts reports whether the lease is valid at now.
-func (h *HeldLease) Lasts(now time.Time) bool { return h != nil && passed(h.Since, now) < LeaseHeld }
+// ValidAt reports whether the lease is valid at now.
+func (h *HeldLease) ValidAt(now time.Time) bool {
+	return h != nil && passed(h.Since, now) < HolderLeaseDuration
+}
 
 // hold stores a lease that was requested at since, unless a newer one is held.
 func (l *lease) hold(since time.Time, term uint64) {
@@ -80,11 +82,11 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	now := r.Clock.Base.Now()
 	r.Lease.countRead(r.Host, now)
 	held := r.Lease.Held.Load()
-	if !held.Lasts(now) {
+	if !held.ValidAt(now) {
 		return false
 	}
-	if now.Sub(held.Since) > LeaseRenewed {
-		r.Pull()
+	if now.Sub(held.Since) > LeaseRenewalAge {
+		r.RefreshAsync()
 	}
 	if held.term != 0 {
 		return r.leads(held)
@@ -93,7 +95,7 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	if r.Visible.Load() >= need {
 		return true
 	}
-	patient, cancel := context.WithTimeout(ctx, leasePatience)
+	patient, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 	defer cancel()
 	return r.Visible.Wait(patient, need) == nil
 }
@@ -108,7 +110,7 @@ func (l *lease) countRead(h *Host, now time.Time) {
 		return
 	}
 	uptime := h.Uptime(now)
-	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewed/10 { // limit cache-line contention
+	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewalAge/10 { // limit cache-line contention
 		l.asked.Store(int64(uptime))
 		if before != 0 && uptime-time.Duration(before) < leaseWanted {
 			l.wanted.Store(int64(uptime + leaseWanted))
@@ -125,11 +127,11 @@ func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
 		return false
 	}
 	took := r.Clock.Base.Now().Sub(held.Since)
-	if PullEvery+took+leaseMargin < LeaseHeld {
+	if RefreshInterval+took+leaseMargin < HolderLeaseDuration {
 		return false
 	}
 	select {
-	case <-r.Clock.Base.After(max(0, LeaseRenewed-took)):
+	case <-r.Clock.Base.After(max(0, LeaseRenewalAge-took)):
 		return true
 	case <-r.Ctx.Done():
 		return false
@@ -146,7 +148,7 @@ func (r *Replica) leads(held *HeldLease) bool {
 
 // covers reports whether the lease lets a replica at the given visible index serve any read without waiting.
 func (l *lease) covers(now time.Time, visible uint64) bool {
-	return l.Touched != nil && l.Held.Load().Lasts(now) && visible >= l.Touched.Last.Load()
+	return l.Touched != nil && l.Held.Load().ValidAt(now) && visible >= l.Touched.Last.Load()
 }
 
 // wantsLease reports whether to request a lease. A restarted replica waits until it has received entries, because raft
@@ -169,9 +171,9 @@ func (r *Replica) MayBeLeased(members consensus.Members) bool {
 	return members.Committed && r.Host.Places.Leases(members.Servers)
 }
 
-// leadOn turns a leadership confirmation that started at asked into the leader's own lease, if one is wanted and
+// takeLeaderLease turns a leadership confirmation that started at asked into the leader's own lease, if one is wanted and
 // allowed.
-func (r *Replica) leadOn(asked time.Time, term uint64) {
+func (r *Replica) takeLeaderLease(asked time.Time, term uint64) {
 	if !r.wantsLease(asked) {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // A lease expires across a suspend, which only the wall clock shows, and even if the wall clock is set back.
-func TestALeaseLasts(t *testing.T) {
+func TestLeaseExpiry(t *testing.T) {
 	asked := time.Now()
 	h := &HeldLease{Since: asked}
 	asleep := &HeldLease{Since: asked.Round(0).Add(-time.Minute)} // without a monotonic reading, the wall clock counts
@@ -21,24 +21,24 @@ func TestALeaseLasts(t *testing.T) {
 	}{
 		"none":        {nil, asked, false},
 		"just given":  {h, asked, true},
-		"to its end":  {h, asked.Add(LeaseHeld - 1), true},
-		"over":        {h, asked.Add(LeaseHeld), false},
+		"to its end":  {h, asked.Add(HolderLeaseDuration - 1), true},
+		"over":        {h, asked.Add(HolderLeaseDuration), false},
 		"after sleep": {asleep, asked, false},
 	} {
-		if test.lease.Lasts(test.at) != test.lasts {
+		if test.lease.ValidAt(test.at) != test.lasts {
 			t.Errorf("%s: lasts is %v", name, !test.lasts)
 		}
 	}
 }
 
 // A holder that does not keep up loses the lease, for longer each time.
-func TestASlowHolderIsShunned(t *testing.T) {
-	at, now := &LeaseGrant{Shun: leaseShun}, time.Now()
+func TestSlowHolderIsSuspended(t *testing.T) {
+	at, now := &LeaseGrant{Shun: leaseSuspension}, time.Now()
 	ask := func(after time.Duration, has, all uint64) bool {
 		now = now.Add(after)
 		given := at.keepsUp(has, all, now)
 		if given {
-			at.Until = now.Add(LeaseGiven)
+			at.Until = now.Add(LeaderLeaseDuration)
 		}
 		return given
 	}
@@ -47,20 +47,20 @@ func TestASlowHolderIsShunned(t *testing.T) {
 		has, all uint64
 		given    bool
 	}{
-		{0, 0, 5, false},                            // match index unknown
-		{0, 5, 5, true},                             // caught up
-		{LeaseRenewed, 5, 9, true},                  // slightly behind
-		{LeaseRenewed, 7, 19, true},                 // making progress
-		{LeaseRenewed, 7, 20, true},                 // brief pause
-		{2 * leaseSlow, 7, 20, false},               // stuck
-		{leaseShun - 1, 20, 20, false},              // suspended
-		{time.Second, 20, 20, true},                 // reinstated
-		{LeaseRenewed, 20, 30, true},                // behind again
-		{2 * leaseSlow, 20, 30, false},              // stuck once more
-		{leaseShun + 1, 30, 30, false},              // suspended for longer
-		{leaseShun, 30, 30, true},                   // reinstated
-		{time.Hour, 30, 31, true},                   // idle for long, and the last entry is new
-		{LeaseRenewed, 31, 33 + leaseBehind, false}, // far behind
+		{0, 0, 5, false},                               // match index unknown
+		{0, 5, 5, true},                                // caught up
+		{LeaseRenewalAge, 5, 9, true},                  // slightly behind
+		{LeaseRenewalAge, 7, 19, true},                 // making progress
+		{LeaseRenewalAge, 7, 20, true},                 // brief pause
+		{2 * leaseSlow, 7, 20, false},                  // stuck
+		{leaseSuspension - 1, 20, 20, false},           // suspended
+		{time.Second, 20, 20, true},                    // reinstated
+		{LeaseRenewalAge, 20, 30, true},                // behind again
+		{2 * leaseSlow, 20, 30, false},                 // stuck once more
+		{leaseSuspension + 1, 30, 30, false},           // suspended for longer
+		{leaseSuspension, 30, 30, true},                // reinstated
+		{time.Hour, 30, 31, true},                      // idle for long, and the last entry is new
+		{LeaseRenewalAge, 31, 33 + leaseBehind, false}, // far behind
 	} {
 		if given := ask(step.after, step.has, step.all); given != step.given {
 			t.Fatalf("step %d: given is %v", i, given)
@@ -69,9 +69,9 @@ func TestASlowHolderIsShunned(t *testing.T) {
 }
 
 // When in doubt, the tracker reports the newer entry.
-func TestTouched(t *testing.T) {
+func TestSlotTracker(t *testing.T) {
 	slots := SlotRange{Low: 10, High: 19}
-	touched := newTouched(slots)
+	touched := newSlotTracker(slots)
 	expect := func(what string, of10, of11, last uint64) {
 		t.Helper()
 		if a, b, c := touched.Newest(10), touched.Newest(11), touched.Last.Load(); a != of10 || b != of11 || c != last {
@@ -102,9 +102,9 @@ func TestTouched(t *testing.T) {
 // A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
 func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
 	now := time.Now()
-	at := &LeaseGrant{Shun: leaseShun, asked: now, Until: now.Add(LeaseGiven)}
+	at := &LeaseGrant{Shun: leaseSuspension, asked: now, Until: now.Add(LeaderLeaseDuration)}
 	at.keepsUp(5, 5, now)
-	now = now.Add(PullEvery)
+	now = now.Add(RefreshInterval)
 	at.time(5, 6, now.Add(-time.Millisecond))
 	if !at.keepsUp(5, 6, now) {
 		t.Error("it lost its lease for an entry of a millisecond ago")
@@ -148,7 +148,7 @@ func TestLateness(t *testing.T) {
 				t.Errorf("%s: after entry %d slow is %v", name, index, l.isSlow(now))
 			}
 		}
-		if l.isSlow(now.Add(leaseShun)) {
+		if l.isSlow(now.Add(leaseSuspension)) {
 			t.Errorf("%s: it is slow for good", name)
 		}
 	}
@@ -157,7 +157,7 @@ func TestLateness(t *testing.T) {
 func TestLeaseDemand(t *testing.T) {
 	// A phase gives the numbers of reads, writes and audit blocks per tick.
 	type phase struct{ ticks, reads, writes, blocks int }
-	const second = int(time.Second / LeaseRenewed)
+	const second = int(time.Second / LeaseRenewalAge)
 	busy := phase{second, 1000, 0, 0}
 	for name, test := range map[string]struct {
 		phases      []phase
@@ -188,7 +188,7 @@ func TestLeaseDemand(t *testing.T) {
 					}
 					d.countWrite(&record.Mutation{Writes: []record.Write{{Key: key}}})
 				}
-				uptime += LeaseRenewed
+				uptime += LeaseRenewalAge
 				pays = d.pays(uptime, test.leads)
 			}
 		}

@@ -20,10 +20,10 @@ import (
 //
 // A log entry goes through these steps:
 //
-//  1. Raft stores it (WatchedLog). If read leases are enabled, [Touched] records its slots.
+//  1. Raft stores it (WatchedLog). If read leases are enabled, [SlotTracker] records its slots.
 //  2. Once it is committed, Machine.Apply writes it to the state as part of a batch.
 //  3. In-memory state derived from it is updated, and [Fed] advances.
-//  4. [Expose] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
+//  4. [AdvanceVisible] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
 //     leader has announced.
 //  5. Waiting readers and writers resume, and the other replicas, the jobs and the indexer are notified.
 //
@@ -54,15 +54,15 @@ type Replica struct {
 	restoring atomic.Bool
 	reshaping
 	// Pace exposes the operations in progress to the watchdog.
-	Pace pace
+	Pace activity
 	// Changes counts the mutations applied since the start.
 	Changes atomic.Uint64
 	// Jobs is the background work that runs while this replica is the leader.
 	Jobs Jobs
 	// settings is the node's cache of the control group's state. It is nil for data shards.
 	settings settings
-	// Recalls requests a full reload of that cache when the next entry is applied.
-	Recalls atomic.Bool
+	// ReloadPending requests a full reload of that cache when the next entry is applied.
+	ReloadPending atomic.Bool
 
 	// life is write-locked to close the replica, after which the visible index never advances.
 	life sync.RWMutex
@@ -82,10 +82,10 @@ type feeding struct {
 
 // asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	Grants  leaseGrants // followers' read leases
-	Matches matches     // followers' match indexes
-	Reports reports     // followers' visible indexes
-	fills   fills       // followers receiving a snapshot
+	Grants  leaseGrants    // followers' read leases
+	Matches matches        // followers' match indexes
+	Reports reports        // followers' visible indexes
+	fills   snapshotOffers // followers receiving a snapshot
 	// Transfers records failed leadership transfers.
 	Transfers transfers
 	// Origins counts recent writes by data centre, and Led counts the commands committed through this replica.
@@ -105,11 +105,11 @@ type asFollower struct {
 	// then, other replicas serve its reads.
 	Current atomic.Bool
 	// met is the leader against which the log was last checked for divergence, or nil.
-	met atomic.Pointer[meeting]
+	met atomic.Pointer[leaderTerm]
 	// Pulling is set while a poll of the leader is in flight.
 	Pulling atomic.Bool
 	lag     lag
-	headway headway // growth rate of the leader's log
+	headway growthRate // growth rate of the leader's log
 }
 
 // reshaping is a replica's state for splits and merges.
@@ -124,17 +124,17 @@ type reshaping struct {
 
 // settings is a node's in-memory cache of the control group's state. The apply loop calls its methods.
 type settings interface {
-	FollowControl(applied *record.Mutation)
-	// RecallControl reloads the whole cache.
-	RecallControl(state *storage.Shard) error
+	ApplyControl(applied *record.Mutation)
+	// ReloadControl reloads the whole cache.
+	ReloadControl(state *storage.Shard) error
 }
 
 // Group returns the replica's raft group, or nil if it is not open yet.
 func (r *Replica) Group() *consensus.Group { return r.raft.Load() }
 
-// behindBy is how many entries a replica may lag and still serve reads. Applying that many is quicker than reading from
+// maxServingLag is how many entries a replica may lag and still serve reads. Applying that many is quicker than reading from
 // a distant replica.
-const behindBy = 4096
+const maxServingLag = 4096
 
 // behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
@@ -144,7 +144,7 @@ func (r *Replica) behind() bool {
 	if !r.Current.Load() {
 		return !r.Established()
 	}
-	return r.announced.Load() > r.Fed.Load()+behindBy
+	return r.announced.Load() > r.Fed.Load()+maxServingLag
 }
 
 // Established reports whether this node leads the shard and has applied all writes acknowledged by earlier leaders.
@@ -162,14 +162,14 @@ func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 	return g.Tenure()
 }
 
-// Expose advances the visible index. An established leader advances it as far as read leases allow, and any other
+// AdvanceVisible advances the visible index. An established leader advances it as far as read leases allow, and any other
 // replica as far as the leader has announced. It is called after an apply, when leadership is established, and when a
 // lease stops blocking.
 //
 // The upper bound is [Fed] rather than the store's applied index, so that no setting becomes visible before the node
 // enforces it. The term is read after that index, so that a deposed leader cannot expose a later term's entries under
 // its old term.
-func (r *Replica) Expose() {
+func (r *Replica) AdvanceVisible() {
 	r.life.RLock()
 	defer r.life.RUnlock()
 	if r.Ctx.Err() != nil {
@@ -179,7 +179,7 @@ func (r *Replica) Expose() {
 	term, marker, leading := r.Tenure()
 	if leading {
 		raised, first := false, false
-		if to, raised, first = r.RaiseAs(term, marker, to); raised {
+		if to, raised, first = r.AdvanceAsLeader(term, marker, to); raised {
 			r.spread(term, marker, to)
 		}
 		if first { // jobs start once all earlier terms are visible
@@ -207,14 +207,14 @@ func (r *Replica) Announce(visible uint64) {
 			return
 		}
 		if r.announced.CompareAndSwap(have, visible) {
-			r.Expose()
+			r.AdvanceVisible()
 			return
 		}
 	}
 }
 
-// Freshened records that the replica has caught up with the leader's visible index as of the time asked.
-func (r *Replica) Freshened(asked time.Time) {
+// MarkFresh records that the replica has caught up with the leader's visible index as of the time asked.
+func (r *Replica) MarkFresh(asked time.Time) {
 	r.Current.Store(true)
 	for {
 		have := r.freshAt.Load()
@@ -267,12 +267,12 @@ type Jobs interface {
 	// advances.
 	OnApplied(entries []storage.Entry, results [][]record.Result)
 	OnVisible(visible uint64)
-	// IsWhole reports whether every record has all the postings and terms that this release's searches use.
-	IsWhole(ctx context.Context) bool
-	// HasPostings is like IsWhole but considers only postings.
+	// HasAllTerms reports whether every record has all the postings and terms that this release's searches use.
+	HasAllTerms(ctx context.Context) bool
+	// HasPostings is like HasAllTerms but considers only postings.
 	HasPostings(ctx context.Context) bool
-	// IsMade reports whether, in addition to IsWhole, every search record has this release's format.
-	IsMade(ctx context.Context) bool
-	// ShowsBackfilled reports whether the named backfill is complete in view.
-	ShowsBackfilled(view *storage.View, name string) (bool, error)
+	// IsReindexed reports whether, in addition to HasAllTerms, every search record has this release's format.
+	IsReindexed(ctx context.Context) bool
+	// BackfilledAt reports whether the named backfill is complete in view.
+	BackfilledAt(view *storage.View, name string) (bool, error)
 }

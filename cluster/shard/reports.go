@@ -77,16 +77,16 @@ func (r *reports) forget(server string) {
 	delete(r.of, server)
 }
 
-// shownBy is how far a learner's visible index may lag when it is promoted, about a second of heavy writes. A voter
+// maxPromotionLag is how far a learner's visible index may lag when it is promoted, about a second of heavy writes. A voter
 // applies its backlog unthrottled, so a larger one would starve the node's other work.
-const shownBy = 1024
+const maxPromotionLag = 1024
 
-// Shows reports whether the server's last report was within shownBy of the leader.
-func (r *reports) Shows(server string) bool {
+// CaughtUp reports whether the server's last report was within maxPromotionLag of the leader.
+func (r *reports) CaughtUp(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	said, told := r.of[server]
-	return told && said.lacks <= shownBy
+	return told && said.lacks <= maxPromotionLag
 }
 
 // Least returns the lowest visible index of the servers other than self. It returns false unless all have reported

@@ -28,15 +28,15 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if t := r.Shard.table; !r.wantsCopy.Swap(true) && t != nil {
 		t.notify() // a local replica of an absorbed shard may have to be dropped first
 	}
-	hop := snapshotHop(r)
+	hop := startSnapshotSpan(r)
 	defer func() { hop.End(err) }()
 	from := &SnapshotSources{Replica: r}
 	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
 	counted := func(p transfer.Progress) { gauge.Set(float64(p.Bytes)) }
 	importer, manifest, err := transfer.Pull(r.Ctx, from.dial, r.Host.Store, transfer.PullRequest{
-		Shard: storage.ShardID(r.ID), AtLeast: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
+		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
 	}, func(p transfer.Progress) {
-		from.judge(p)
+		from.recordProgress(p)
 		counted(p)
 	})
 	if err != nil {
@@ -57,12 +57,12 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	r.Fed.Store(r.State.AppliedIndex())
 	if r.settings != nil {
-		if err := r.settings.RecallControl(r.State); err != nil {
+		if err := r.settings.ReloadControl(r.State); err != nil {
 			return err
 		}
 	}
 	r.Host.Log.Info("installed a snapshot from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
-	r.Expose()
+	r.AdvanceVisible()
 	return nil
 }
 
@@ -77,17 +77,17 @@ type SnapshotSources struct {
 	broken   int
 }
 
-// judge penalises the current source if it returned an error or is making no progress.
-func (s *SnapshotSources) judge(p transfer.Progress) {
-	if p.Problem == nil {
+// recordProgress penalises the current source if it returned an error or is making no progress.
+func (s *SnapshotSources) recordProgress(p transfer.Progress) {
+	if p.LastErr == nil {
 		return
 	}
 	if p.Received > s.received {
 		s.received, s.broken = p.Received, 0
 	}
 	s.broken++
-	var refused *transfer.RefusedError
-	if errors.As(p.Problem, &refused) || errors.Is(p.Problem, transport.ErrPeerDown) || errors.Is(p.Problem, transfer.ErrStalled) || s.broken > 1 {
+	var refused *transfer.RemoteError
+	if errors.As(p.LastErr, &refused) || errors.Is(p.LastErr, transport.ErrPeerDown) || errors.Is(p.LastErr, transfer.ErrStalled) || s.broken > 1 {
 		if s.failed == nil {
 			s.failed = map[string]int{}
 		}
@@ -107,7 +107,7 @@ func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, erro
 
 // Servers lists the sources, best first. A slow node counts as having failed twice.
 func (s *SnapshotSources) Servers() (servers []string) {
-	for _, at := range s.Replica.Shard.Away() {
+	for _, at := range s.Replica.Shard.RemoteReplicas() {
 		servers = append(servers, at.server)
 	}
 	if leader := s.Replica.Shard.Leader(); leader != "" && leader != s.Replica.Server {

@@ -16,17 +16,17 @@ func TestAnotherSourceIsTaken(t *testing.T) {
 		left     bool
 	}{
 		"it brings parts":               {[]transfer.Progress{{Received: 1}, {Received: 2}}, false},
-		"one broken line":               {[]transfer.Progress{{Received: 1}, {Received: 1, Problem: lost}}, false},
-		"parts between broken lines":    {[]transfer.Progress{{Received: 1, Problem: lost}, {Received: 2, Problem: lost}, {Received: 3, Problem: lost}}, false},
-		"nothing between broken lines":  {[]transfer.Progress{{Received: 1, Problem: lost}, {Received: 1, Problem: lost}}, true},
-		"it refuses":                    {[]transfer.Progress{{Received: 1}, {Received: 1, Problem: &transfer.RefusedError{Reason: transfer.ErrBusy}}}, true},
-		"its disk hangs":                {[]transfer.Progress{{Received: 1}, {Received: 1, Problem: &transfer.RefusedError{Reason: transfer.ErrStalled}}}, true},
-		"it only says that it is there": {[]transfer.Progress{{Received: 1, Problem: transfer.ErrStalled}}, true},
+		"one broken line":               {[]transfer.Progress{{Received: 1}, {Received: 1, LastErr: lost}}, false},
+		"parts between broken lines":    {[]transfer.Progress{{Received: 1, LastErr: lost}, {Received: 2, LastErr: lost}, {Received: 3, LastErr: lost}}, false},
+		"nothing between broken lines":  {[]transfer.Progress{{Received: 1, LastErr: lost}, {Received: 1, LastErr: lost}}, true},
+		"it refuses":                    {[]transfer.Progress{{Received: 1}, {Received: 1, LastErr: &transfer.RemoteError{Reason: transfer.ErrBusy}}}, true},
+		"its disk hangs":                {[]transfer.Progress{{Received: 1}, {Received: 1, LastErr: &transfer.RemoteError{Reason: transfer.ErrStalled}}}, true},
+		"it only says that it is there": {[]transfer.Progress{{Received: 1, LastErr: transfer.ErrStalled}}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := SnapshotSources{asked: "a"}
 			for _, p := range c.progress {
-				s.judge(p)
+				s.recordProgress(p)
 			}
 			if left := s.failed["a"] > 0; left != c.left {
 				t.Errorf("it is left: %v, want %v", left, c.left)

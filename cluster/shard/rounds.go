@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Shown is a leader's unconfirmed report of its visible index. The requester must confirm that the sender was still the
+// VisibleReport is a leader's unconfirmed report of its visible index. The requester must confirm that the sender was still the
 // leader.
-type Shown struct {
-	Verdict Verdict
+type VisibleReport struct {
+	Verdict RPCStatus
 	// Term is the leader's term, and configuration is the log index of its raft configuration.
 	Term, configuration uint64
 	Visible             uint64
@@ -23,9 +23,9 @@ type Shown struct {
 	lease bool
 }
 
-// roundsOf batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
+// roundBatcher batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
 // readers and shards. A read that arrives while the maximum number of rounds is in flight joins the next round.
-type roundsOf struct {
+type roundBatcher struct {
 	Host *Host
 	// Visible returns a shard's local visible index, or 0 if there is no local replica.
 	Visible func(ShardID) uint64
@@ -36,9 +36,9 @@ type roundsOf struct {
 
 // rounds holds the state of the rounds to one node.
 type rounds struct {
-	server string
-	Flying int
-	next   *round
+	server   string
+	InFlight int
+	next     *round
 	// took estimates the minimum duration of a round, or is 0 if unknown.
 	took time.Duration
 	// Gathering means that a goroutine is about to send next. Readers can still join it.
@@ -47,39 +47,39 @@ type rounds struct {
 
 // round is one request and its response.
 type round struct {
-	shards  map[ShardID]Shown
+	shards  map[ShardID]VisibleReport
 	sent    time.Time
 	done    chan struct{}
 	failure error
 }
 
-// roundPatience is the timeout for a round. It is long enough for an unresponsive leader to be replaced, and leaves
-// readers one second of ProofPatience to try the successor.
-const roundPatience = 1500 * time.Millisecond
+// roundTimeout is the timeout for a round. It is long enough for an unresponsive leader to be replaced, and leaves
+// readers one second of ConfirmTimeout to try the successor.
+const roundTimeout = 1500 * time.Millisecond
 
-// roundsFlying limits the rounds in flight to a node at least roundFar away. With only one, a reader would wait up to
+// maxRoundsInFlight limits the rounds in flight to a node at least roundFar away. With only one, a reader would wait up to
 // two round trips. A nearer node gets one round at a time, which saves messages and adds little latency.
 const (
-	roundsFlying = 3
-	roundFar     = 5 * time.Millisecond
+	maxRoundsInFlight = 3
+	roundFar          = 5 * time.Millisecond
 )
 
 // ask returns the server's report for a shard, from a round sent after the call began, and the time at which it was
 // sent. It optionally requests a read lease.
-func (q *roundsOf) ask(ctx context.Context, server string, id ShardID, lease bool) (Shown, time.Time, error) {
+func (q *roundBatcher) ask(ctx context.Context, server string, id ShardID, lease bool) (VisibleReport, time.Time, error) {
 	r := q.join(server, id, lease)
 	select {
 	case <-r.done:
 	case <-ctx.Done():
-		return Shown{}, time.Time{}, ctx.Err()
+		return VisibleReport{}, time.Time{}, ctx.Err()
 	}
 	if r.failure != nil {
-		return Shown{}, time.Time{}, r.failure
+		return VisibleReport{}, time.Time{}, r.failure
 	}
 	return r.shards[id], r.sent, nil
 }
 
-func (q *roundsOf) join(server string, id ShardID, lease bool) *round {
+func (q *roundBatcher) join(server string, id ShardID, lease bool) *round {
 	q.Mu.Lock()
 	defer q.Mu.Unlock()
 	if q.To == nil {
@@ -91,17 +91,17 @@ func (q *roundsOf) join(server string, id ShardID, lease bool) *round {
 		q.To[server] = at
 	}
 	if at.next == nil {
-		at.next = &round{shards: map[ShardID]Shown{}, done: make(chan struct{})}
+		at.next = &round{shards: map[ShardID]VisibleReport{}, done: make(chan struct{})}
 	}
 	joined := at.next
-	joined.shards[id] = Shown{lease: lease || joined.shards[id].lease}
+	joined.shards[id] = VisibleReport{lease: lease || joined.shards[id].lease}
 	q.launch(at)
 	return joined
 }
 
 // take closes the next round to new readers and returns it, or nil if it was cancelled. It yields first, so that
 // runnable readers can join.
-func (q *roundsOf) take(at *rounds) *round {
+func (q *roundBatcher) take(at *rounds) *round {
 	runtime.Gosched()
 	q.Mu.Lock()
 	defer q.Mu.Unlock()
@@ -111,26 +111,26 @@ func (q *roundsOf) take(at *rounds) *round {
 }
 
 // launch sends the next round if the limit allows. The caller must hold q.Mu.
-func (q *roundsOf) launch(at *rounds) {
-	most := roundsFlying
+func (q *roundBatcher) launch(at *rounds) {
+	most := maxRoundsInFlight
 	if at.took > 0 && at.took < roundFar {
 		most = 1
 	}
-	if at.next == nil || at.Gathering || at.Flying >= most {
+	if at.next == nil || at.Gathering || at.InFlight >= most {
 		return
 	}
-	at.Flying++
+	at.InFlight++
 	at.Gathering = true
 	// This goroutine is untracked. It exits when the node closes the transport.
 	go func() {
 		r := q.take(at)
 		if r != nil {
-			q.fly(r, at.server)
+			q.send(r, at.server)
 			close(r.done)
 		}
 		q.Mu.Lock()
 		defer q.Mu.Unlock()
-		at.Flying--
+		at.InFlight--
 		if r != nil && r.failure == nil {
 			// Track the recent minimum. Let it rise only slowly, because CPU contention delays most rounds.
 			took := q.Host.Clock.Base.Now().Sub(r.sent)
@@ -141,19 +141,19 @@ func (q *roundsOf) launch(at *rounds) {
 		}
 		if r != nil && r.failure != nil && at.next != nil {
 			// Fail the queued readers too, so that they look for a new leader instead of timing out again.
-			at.next.failure = errSilent
+			at.next.failure = errNoResponse
 			close(at.next.done)
 			at.next = nil
 		}
 		q.launch(at)
-		if at.Flying == 0 && at.next == nil {
+		if at.InFlight == 0 && at.next == nil {
 			delete(q.To, at.server) // do not accumulate departed servers
 		}
 	}()
 }
 
-func (q *roundsOf) fly(r *round, server string) {
-	ctx, cancel := context.WithTimeout(q.Host.Ctx, roundPatience)
+func (q *roundBatcher) send(r *round, server string) {
+	ctx, cancel := context.WithTimeout(q.Host.Ctx, roundTimeout)
 	defer cancel()
 	ids := make([]ShardID, 0, len(r.shards))
 	question := binary.AppendUvarint(nil, uint64(len(r.shards)))
@@ -161,7 +161,7 @@ func (q *roundsOf) fly(r *round, server string) {
 		ids = append(ids, id)
 		what := uint64(id)
 		if asked.lease {
-			what |= LeaseAsked
+			what |= LeaseRequested
 		}
 		question = binary.AppendUvarint(question, what)
 		question = binary.AppendUvarint(question, q.Visible(id))
@@ -169,12 +169,12 @@ func (q *roundsOf) fly(r *round, server string) {
 	r.sent = q.Host.Clock.Base.Now()
 	answer, err := q.Host.Peers.Call(ctx, server, CallVisible, question)
 	if err != nil {
-		r.failure = errSilent // safe to retry, possibly at another leader
+		r.failure = errNoResponse // safe to retry, possibly at another leader
 		return
 	}
 	for _, id := range ids {
-		var s Shown
-		if s, answer, err = cutShown(answer); err != nil {
+		var s VisibleReport
+		if s, answer, err = decodeVisibleReport(answer); err != nil {
 			r.failure = err
 			return
 		}
@@ -182,37 +182,37 @@ func (q *roundsOf) fly(r *round, server string) {
 	}
 }
 
-// LeaseAsked is set in the shard ID to request a lease, and leaseGranted in the status byte to grant one. Releases
-// without lease support never receive them; see [Map].
+// LeaseRequested is set in the shard ID to request a lease, and leaseGranted in the status byte to grant one. Releases
+// without lease support never receive them; see [ClusterMap].
 const (
-	LeaseAsked   = 1 << 15
-	leaseGranted = 1 << 7
+	LeaseRequested = 1 << 15
+	leaseGranted   = 1 << 7
 )
 
-// Show returns this leader's report for a peer, and tries to grant a lease if one is requested. seen is the peer's
+// ReportVisible returns this leader's report for a peer, and tries to grant a lease if one is requested. seen is the peer's
 // visible index.
-func (r *Replica) Show(from string, seen uint64, lease bool) Shown {
+func (r *Replica) ReportVisible(from string, seen uint64, lease bool) VisibleReport {
 	r.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
 	term, marker, leading := r.Tenure()
 	if !leading {
-		return Shown{Verdict: VerdictNotLeader}
+		return VisibleReport{Verdict: StatusNotLeader}
 	}
 	members := r.Group().Members()
 	lease = lease && r.grant(raft.ServerID(from), term, members)
 	visible := r.Visible.Load() // must be read after the grant
 	if visible < marker {
 		// Until the marker is visible, the index may not cover all writes that the previous leader acknowledged.
-		return Shown{Verdict: VerdictNotLeader}
+		return VisibleReport{Verdict: StatusNotLeader}
 	}
 	configuration := uint64(0) // 0 if uncommitted, which makes the requester use CallProve
 	if members.Committed {
 		configuration = members.Index
 	}
-	return Shown{VerdictDone, term, configuration, visible, lease}
+	return VisibleReport{StatusOK, term, configuration, visible, lease}
 }
 
-// AppendShown appends the encoding of s to b.
-func AppendShown(b []byte, s Shown) []byte {
+// AppendVisibleReport appends the encoding of s to b.
+func AppendVisibleReport(b []byte, s VisibleReport) []byte {
 	what := byte(s.Verdict)
 	if s.lease {
 		what |= leaseGranted
@@ -223,11 +223,11 @@ func AppendShown(b []byte, s Shown) []byte {
 	return binary.AppendUvarint(b, s.Visible)
 }
 
-func cutShown(b []byte) (s Shown, rest []byte, err error) {
+func decodeVisibleReport(b []byte) (s VisibleReport, rest []byte, err error) {
 	if len(b) == 0 {
 		return s, nil, ErrPeerCodec
 	}
-	s.Verdict, s.lease, b = Verdict(b[0]&^leaseGranted), b[0]&leaseGranted != 0, b[1:]
+	s.Verdict, s.lease, b = RPCStatus(b[0]&^leaseGranted), b[0]&leaseGranted != 0, b[1:]
 	for _, field := range []*uint64{&s.Term, &s.configuration, &s.Visible} {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
@@ -241,7 +241,7 @@ func cutShown(b []byte) (s Shown, rest []byte, err error) {
 // catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the
 // request was sent.
 func (r *Replica) catchUp(ctx context.Context, leader string) error {
-	visible, sent, lease, err := r.provenVisible(ctx, leader)
+	visible, sent, lease, err := r.confirmedVisible(ctx, leader)
 	if err != nil {
 		return err
 	}
@@ -250,31 +250,31 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 		return err
 	}
 	if r.met.Load() == nil { // check for divergence before serving the first read
-		if err := r.meet(ctx, leader); err != nil {
+		if err := r.checkDivergence(ctx, leader); err != nil {
 			return err
 		}
 	}
-	r.Freshened(sent)
+	r.MarkFresh(sent)
 	if lease {
 		r.Lease.hold(sent, 0)
 	}
 	return nil
 }
 
-// provenVisible returns the leader's visible index after confirming its leadership, with the time of the request and
+// confirmedVisible returns the leader's visible index after confirming its leadership, with the time of the request and
 // whether a lease was granted.
 //
 // Leadership is confirmed if a quorum of voters reports the leader's term after the request began, since a later leader
 // must first move a quorum to a higher term. With three voters, the leader and this one are a quorum, so a follower
 // read costs one round trip. Otherwise the other voters are queried in parallel with the leader. If the local
 // configuration differs from the leader's, the leader performs the confirmation instead.
-func (r *Replica) provenVisible(ctx context.Context, leader string) (visible uint64, sent time.Time, lease bool, err error) {
+func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible uint64, sent time.Time, lease bool, err error) {
 	voters, at := r.Group().Voters()
 	members := r.Group().Members() // may be newer than voters
 	sent = r.Clock.Base.Now()
 	others := r.askTerms(ctx, voters, leader)
 	s, _, err := r.Host.Rounds.ask(ctx, leader, r.ID, r.wantsLease(sent))
-	if errors.Is(err, errSilent) {
+	if errors.Is(err, errNoResponse) {
 		return 0, sent, false, err
 	}
 	if err != nil {
@@ -287,7 +287,7 @@ func (r *Replica) provenVisible(ctx context.Context, leader string) (visible uin
 	if same && others.confirm(ctx, r.Group().Term(), s.Term) {
 		return s.Visible, sent, s.lease, nil
 	}
-	visible, err = r.Shard.askProof(ctx, leader)
+	visible, err = r.Shard.fetchReadIndex(ctx, leader)
 	return visible, sent, false, err
 }
 
@@ -348,13 +348,13 @@ func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
 	return needed <= 0
 }
 
-// askProof has the leader confirm its leadership and return its visible index.
-func (s *Shard) askProof(ctx context.Context, leader string) (uint64, error) {
+// fetchReadIndex has the leader confirm its leadership and return its visible index.
+func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
 	answer, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
 	if err != nil || len(answer) == 0 {
 		return 0, ErrNotLeader // safe to retry, possibly at another leader
 	}
-	if err := s.Judge(answer); err != nil {
+	if err := s.ResponseError(answer); err != nil {
 		return 0, err
 	}
 	visible, n := binary.Uvarint(answer[1:])
@@ -364,20 +364,20 @@ func (s *Shard) askProof(ctx context.Context, leader string) (uint64, error) {
 	return visible, nil
 }
 
-// Judge converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
-func (s *Shard) Judge(answer []byte) error {
-	err := Verdict(answer[0]).err()
+// ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
+func (s *Shard) ResponseError(answer []byte) error {
+	err := RPCStatus(answer[0]).err()
 	if errors.Is(err, ErrNotLeader) {
-		s.Tell(string(answer[1:]))
+		s.SetLeaderHint(string(answer[1:]))
 	}
 	return err
 }
 
-// PullEvery is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
-const PullEvery = 250 * time.Millisecond
+// RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
+const RefreshInterval = 250 * time.Millisecond
 
-// Pull starts a background [Replica.Refresh] unless one is running.
-func (r *Replica) Pull() {
+// RefreshAsync starts a background [Replica.Refresh] unless one is running.
+func (r *Replica) RefreshAsync() {
 	if r.Pulling.Load() || !r.Pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
 		return
 	}
@@ -400,11 +400,11 @@ func (r *Replica) Pull() {
 func (r *Replica) Refresh(ctx context.Context) error {
 	if r.Established() {
 		asked := r.Clock.Base.Now()
-		ctx, cancel := context.WithTimeout(ctx, LeaderPatience)
+		ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 		defer cancel()
-		_, err := r.proveAnew(ctx)
+		_, err := r.confirmWithQuorum(ctx)
 		if err == nil {
-			r.Freshened(asked)
+			r.MarkFresh(asked)
 		}
 		return err
 	}
@@ -412,22 +412,22 @@ func (r *Replica) Refresh(ctx context.Context) error {
 	if leader == "" || leader == r.Server {
 		return ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, LeaderPatience)
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	return errors.Join(r.catchUp(ctx, leader), r.meet(ctx, leader))
+	return errors.Join(r.catchUp(ctx, leader), r.checkDivergence(ctx, leader))
 }
 
-// AnswerProve handles CallProve.
-func (s *Shard) AnswerProve(ctx context.Context) ([]byte, error) {
-	r := s.Leads()
+// HandleProve handles CallProve.
+func (s *Shard) HandleProve(ctx context.Context) ([]byte, error) {
+	r := s.LocalLeader()
 	if r == nil {
-		return s.NotLeading(), nil
+		return s.NotLeaderResponse(), nil
 	}
-	if _, err := r.ProveHere(ctx); err != nil {
+	if _, err := r.ConfirmLeadership(ctx); err != nil {
 		if errors.Is(err, ErrNotLeader) {
-			return s.NotLeading(), nil
+			return s.NotLeaderResponse(), nil
 		}
-		return SayVerdict(nil, err)
+		return EncodeResponse(nil, err)
 	}
-	return SayVerdict(binary.AppendUvarint(nil, r.Visible.Load()), nil)
+	return EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
 }

@@ -63,8 +63,8 @@ func (r *routes) fresh(f Freshness) Freshness {
 	return f
 }
 
-// NewRoutes initialises the table with the cluster's original shards. It must be called before the table is used.
-func (t *Table) NewRoutes(h *Host, shards int) {
+// InitRoutes initialises the table with the cluster's original shards. It must be called before the table is used.
+func (t *Table) InitRoutes(h *Host, shards int) {
 	t.Host = h
 	t.routes.Store(t.routesOf(&routes{first: shards}, FirstClaims(shards)))
 }
@@ -75,7 +75,7 @@ func (t *Table) routesOf(was *routes, claims []Claim) *routes {
 	copy(next.byID, was.byID)
 	for _, c := range claims {
 		if next.byID[c.Shard] == nil {
-			s := &Shard{ID: c.Shard, Slots: SlotRange{c.Low, c.High}, Host: t.Host, Queue: NewSubjectQueue(perSubjectQueue, totalQueue), table: t}
+			s := &Shard{ID: c.Shard, Slots: SlotRange{c.Low, c.High}, Host: t.Host, Queue: newSubjectQueue(perSubjectQueue, totalQueue), table: t}
 			if len(was.byID) > 0 {
 				s.parent = was.byID[was.bySlot[c.Low]]
 			}
@@ -90,10 +90,10 @@ func (t *Table) routesOf(was *routes, claims []Claim) *routes {
 	return next
 }
 
-// Learn adds claims of newer generations to the routes, and retires the shards that they supersede. It does nothing
+// ApplyClaims adds claims of newer generations to the routes, and retires the shards that they supersede. It does nothing
 // unless every slot ends up with exactly one shard: an intermediate step is then missing, and the claims will arrive
 // again with it.
-func (t *Table) Learn(claims ...Claim) {
+func (t *Table) ApplyClaims(claims ...Claim) {
 	t.learning.Lock()
 	defer t.learning.Unlock()
 	was := t.routes.Load()
@@ -165,7 +165,7 @@ func (t *Table) notify() {
 	}
 }
 
-// Shards returns the known shards sorted by ID, control group first, or nil before NewRoutes. The caller must not
+// Shards returns the known shards sorted by ID, control group first, or nil before InitRoutes. The caller must not
 // modify the slice.
 func (t *Table) Shards() []*Shard {
 	if r := t.routes.Load(); r != nil {
@@ -174,8 +174,8 @@ func (t *Table) Shards() []*Shard {
 	return nil
 }
 
-// Numbered returns the shard with the given ID, which may be retired, or nil if it is unknown.
-func (t *Table) Numbered(id ShardID) *Shard {
+// ShardByID returns the shard with the given ID, which may be retired, or nil if it is unknown.
+func (t *Table) ShardByID(id ShardID) *Shard {
 	if r := t.routes.Load(); r != nil && int(id) < len(r.byID) {
 		return r.byID[id]
 	}
@@ -218,36 +218,36 @@ func (s *Shard) follow(ctx context.Context, subject record.Subject, since *time.
 	first := since.IsZero()
 	if first {
 		*since = now
-	} else if now.Sub(*since) > LeaderPatience {
+	} else if now.Sub(*since) > LeaderTimeout {
 		return s, Retry(ErrUnavailable, time.Second)
 	}
-	if r := s.Held.Load(); first && r != nil && r.State.Bounds().Generation < s.Claim().Generation {
+	if r := s.Local.Load(); first && r != nil && r.State.Bounds().Generation < s.Claim().Generation {
 		return s.table.ShardOf(subject), nil
 	}
 	err := s.awaitRoutes(ctx, func(asked int) bool {
-		return s.table.ShardOf(subject) != s || s.Host.Clock.Base.Now().Sub(now) > followPatience && asked >= len(s.Away())
+		return s.table.ShardOf(subject) != s || s.Host.Clock.Base.Now().Sub(now) > rerouteTimeout && asked >= len(s.RemoteReplicas())
 	})
 	return s.table.ShardOf(subject), err
 }
 
 const (
-	// askPatience is the timeout for fetching a peer's claims.
-	askPatience = 500 * time.Millisecond
-	// followPatience is how long a request waits for new routes before it retries the same shard.
-	followPatience = 50 * time.Millisecond
+	// claimsTimeout is the timeout for fetching a peer's claims.
+	claimsTimeout = 500 * time.Millisecond
+	// rerouteTimeout is how long a request waits for new routes before it retries the same shard.
+	rerouteTimeout = 50 * time.Millisecond
 )
 
 // awaitRoutes fetches claims from the shard's replicas until known, which receives the number of attempts, returns
 // true. Using the replicas keeps requests independent of the control group.
 func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, LeaderPatience)
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, min(2*wait, LeaderPoll) {
-		if away := s.Away(); len(away) > 0 {
-			asking, cancel := context.WithTimeout(ctx, askPatience)
-			var said SplitAnswer
-			if s.Host.Ask(asking, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &said) == nil {
-				s.table.Learn(said.Claims...)
+		if away := s.RemoteReplicas(); len(away) > 0 {
+			asking, cancel := context.WithTimeout(ctx, claimsTimeout)
+			var said SplitResponse
+			if s.Host.CallJSON(asking, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &said) == nil {
+				s.table.ApplyClaims(said.Claims...)
 			}
 			if cancel(); known(attempt + 1) {
 				break

@@ -25,7 +25,7 @@ func (v *View) shareDocuments(m *record.Mutation) error {
 		}
 		same, err := state.SameDocument(w.Key, w.Document, w.Postings)
 		if err != nil {
-			return v.failed(err)
+			return v.readError(err)
 		}
 		if same == 0 {
 			continue

@@ -25,8 +25,8 @@ const candidateLimit = 200_000
 // costs about a tenth as much as a candidate.
 const PostingLimit = 10 * candidateLimit
 
-// Found is the result of a search.
-type Found struct {
+// SearchResult is the result of a search.
+type SearchResult struct {
 	// Matches are the distinct subjects found, in no order.
 	Matches []index.Match
 	// TooMany means that the query's limit was exceeded and Matches is incomplete.
@@ -40,8 +40,8 @@ type Found struct {
 	routes *routes
 }
 
-// IsAway reports whether any shard was searched remotely, in which case reading its matches costs a round trip.
-func (f Found) IsAway() bool { return len(f.Servers) > 0 }
+// IsRemote reports whether any shard was searched remotely, in which case reading its matches costs a round trip.
+func (f SearchResult) IsRemote() bool { return len(f.Servers) > 0 }
 
 // older returns the greater of two ages, or AgeUnknown if either is unknown.
 func older(a, b time.Duration) time.Duration {
@@ -52,32 +52,32 @@ func older(a, b time.Duration) time.Duration {
 }
 
 // add merges a partial result into f.
-func (f *Found) add(part Found, limit int) {
+func (f *SearchResult) add(part SearchResult, limit int) {
 	best := make(map[string]float64, len(f.Matches)+len(part.Matches))
 	for _, m := range f.Matches {
-		best[m.Of] = m.Score
+		best[m.Subject] = m.Score
 	}
 	for _, m := range part.Matches {
-		best[m.Of] = max(best[m.Of], m.Score)
+		best[m.Subject] = max(best[m.Subject], m.Score)
 	}
 	f.Matches = f.Matches[:0]
 	for of, score := range best {
-		f.Matches = append(f.Matches, index.Match{Of: of, Score: score})
+		f.Matches = append(f.Matches, index.Match{Subject: of, Score: score})
 	}
 	f.TooMany = f.TooMany || part.TooMany || len(best) > limit
 	f.Position = f.Position.Join(part.Position)
 	f.Age = older(f.Age, part.Age)
 }
 
-// ViewFound returns a view of a subject's shard at the position of the search, so that the records read still match the
+// ViewAtSearch returns a view of a subject's shard at the position of the search, so that the records read still match the
 // query. If that position has been collected, which takes at least a minute, it returns a later view.
-func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subject) (*View, error) {
+func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
-	if r := s.Held.Load(); r != nil && found.Servers[s.ID] == "" {
+	if r := s.Local.Load(); r != nil && found.Servers[s.ID] == "" {
 		if v, err := r.State.View(at.Index); err == nil && !v.Bounds().Owns(subject.Slot()) {
 			v.Close()
-			return &View{Reading: &ReadingAway{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
+			return &View{Reading: &RemoteRead{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
 		} else if err == nil {
 			return &View{Reading: v, Place: at, age: found.Age}, nil
 		}
@@ -91,13 +91,13 @@ func (t *Table) ViewFound(ctx context.Context, found Found, subject record.Subje
 		return v, err
 	}
 	// Read at exactly that index, since a later version may not match.
-	reading := &ReadingAway{ctx: ctx, shard: s, server: server, at: at.Index}
+	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: at.Index}
 	return &View{Reading: reading, Place: at, age: found.Age}, nil
 }
 
 // Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
 // set of nearby nodes. It returns ErrTooBroad if the search exceeds candidateLimit or PostingLimit.
-func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
+func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
 	found, err := t.searchOnce(ctx, q, f)
 	if errors.Is(err, errStuck) { // the retry bypasses the stuck replica
 		return t.searchOnce(ctx, q, f)
@@ -105,8 +105,8 @@ func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (Found,
 	return found, err
 }
 
-func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
-	ctx, hop := t.Host.hop(ctx, hopSearch)
+func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
+	ctx, hop := t.Host.startSpan(ctx, spanSearch)
 	found, err := t.search(ctx, q, f)
 	hop.End(err)
 	return found, err
@@ -114,26 +114,26 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Fo
 
 // search runs the query according to the current routes. The partial results cover each slot exactly once only if their
 // generations match the routes, so it retries on a mismatch.
-func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found, error) {
+func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
 	indexed, waited := false, time.Duration(0) // whether the index is needed, and the time spent waiting for it
 	for tries := 0; tries < searchTries; {
 		routes := t.routes.Load()
 		here, away := routes.searchers(indexed)
-		if q.In != "" {
-			in := routes.shardOf(record.Subject(q.In))
+		if q.ShardOf != "" {
+			in := routes.shardOf(record.Subject(q.ShardOf))
 			here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard != in })
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
 		}
-		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.Away()) == 0 }) {
+		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.RemoteReplicas()) == 0 }) {
 			// No other node has the shard, so wait for the local index if it is nearly ready.
-			if waited += LeaderPoll; waited > indexPatience || t.Host.Indexer.Remaining() > indexPatience || ctx.Err() != nil {
+			if waited += LeaderPoll; waited > indexWaitTimeout || t.Host.Indexer.Remaining() > indexWaitTimeout || ctx.Err() != nil {
 				break
 			}
 			<-t.Host.Clock.Base.After(LeaderPoll)
 			continue
 		}
 		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away, indexed)
-		if errors.Is(err, ErrNotHeld) {
+		if errors.Is(err, ErrNoReplica) {
 			indexed = indexed || errors.Is(err, errNotIndexed)
 			tries++
 			continue
@@ -143,11 +143,11 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 		}
 		if errors.Is(err, ErrMoved) { // a shard is frozen; any node may have the new routes
 			if err := routes.shards[0].awaitRoutes(ctx, func(int) bool { return t.routes.Load() != routes }); err != nil {
-				return Found{}, err
+				return SearchResult{}, err
 			}
 			continue
 		}
-		other := slices.IndexFunc(found.Position.places, func(at Place) bool { return at.Generation != routes.claim(at.Shard).Generation })
+		other := slices.IndexFunc(found.Position.places, func(at LogPosition) bool { return at.Generation != routes.claim(at.Shard).Generation })
 		if err != nil || other < 0 {
 			found.routes = routes
 			return found, err
@@ -155,36 +155,36 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Found,
 		at := found.Position.places[other]
 		s := routes.byID[at.Shard]
 		if err := s.awaitRoutes(ctx, func(int) bool { return s.IsRetired() || s.Claim().Generation >= at.Generation }); err != nil {
-			return Found{}, err
+			return SearchResult{}, err
 		}
 		if at.Generation < routes.claim(at.Shard).Generation { // the replica is behind the routes, and has to catch up
 			f.Level, tries = Linearizable, tries+1
 		}
 	}
 	if indexed {
-		return Found{}, Retry(ErrUnavailable, max(time.Second, t.Host.Indexer.Remaining()))
+		return SearchResult{}, Retry(ErrUnavailable, max(time.Second, t.Host.Indexer.Remaining()))
 	}
-	return Found{}, Retry(ErrUnavailable, time.Second)
+	return SearchResult{}, Retry(ErrUnavailable, time.Second)
 }
 
-// indexPatience is how long a search waits for the search index.
-const indexPatience = 2 * time.Second
+// indexWaitTimeout is how long a search waits for the search index.
+const indexWaitTimeout = 2 * time.Second
 
 // errNotIndexed means that the search needs an index that is being rebuilt or is far behind.
-var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNotHeld)
+var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNoReplica)
 
-// SearchHere searches the given local replicas. It serves each conjunction from a posting list if possible, and
+// SearchLocal searches the given local replicas. It serves each conjunction from a posting list if possible, and
 // otherwise from the search index. If the index is behind, it falls back to longer posting lists. Candidates are
 // checked at the visible index, so a match is never stale.
 //
-// It returns ErrNotHeld if a replica closes before its view is open, or if the index is unavailable and there is no
+// It returns ErrNoReplica if a replica closes before its view is open, or if the index is unavailable and there is no
 // fallback.
-func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (found Found, err error) {
+func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (found SearchResult, err error) {
 	if found.Age, err = awaitAll(ctx, in, f); err != nil {
-		return Found{}, err
+		return SearchResult{}, err
 	}
-	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.IsWhole(ctx) })
-	s := NewSearch(ctx, q, whole, len(q.Narrow) > 0 && AreAll(in, func(r *Replica) bool { return r.Jobs.IsMade(ctx) }))
+	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
+	s := NewSearch(ctx, q, whole, len(q.Narrow) > 0 && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) }))
 	if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, errWide) {
 		s = newNarrowSearch(ctx, q)
 		found.Position, err = s.searchIn(t.Host, in)
@@ -196,18 +196,18 @@ func (t *Table) SearchHere(ctx context.Context, q *index.Query, f Freshness, in 
 	if errors.Is(err, errNotIndexed) {
 		whole = AreAll(in, func(r *Replica) bool { return r.Jobs.HasPostings(ctx) })
 		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
-			return Found{}, errNotIndexed
+			return SearchResult{}, errNotIndexed
 		}
 		if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, ErrTooBroad) {
 			err = errNotIndexed
 		}
 	}
 	if err != nil {
-		return Found{}, err
+		return SearchResult{}, err
 	}
 	found.TooMany = s.full()
 	for of, score := range s.Matches {
-		found.Matches = append(found.Matches, index.Match{Of: of, Score: score})
+		found.Matches = append(found.Matches, index.Match{Subject: of, Score: score})
 	}
 	return found, nil
 }
@@ -267,7 +267,7 @@ func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Dura
 		wait := func() error {
 			age, err := r.await(ctx, f, wholeShard)
 			ages[i] = age
-			return r.Gone(err)
+			return r.NoReplicaIfClosed(err)
 		}
 		if i == len(in)-1 || r.isFresh(f) { // no goroutine needed
 			if err := wait(); err != nil {
@@ -294,7 +294,7 @@ type search struct {
 	views    []*storage.View
 	scans    []index.Scan
 	open     *index.Query // the part that needs the index, or nil
-	reading  *index.Reading
+	reading  *index.Searcher
 	recalled map[record.Table]func(record.Record) index.Document
 	owners   map[record.Subject]*storage.View // subjects awaiting Query.Owner
 	matcher  *index.Matcher
@@ -318,7 +318,7 @@ const WideFrom = 500
 var errWide = errors.New("cluster: the search is wide")
 
 // NewSearch divides a query into posting-list scans and conjunctions for the search index. whole and made are the
-// results of Jobs.IsWhole and Jobs.IsMade for the shards to be searched.
+// results of Jobs.HasAllTerms and Jobs.IsReindexed for the shards to be searched.
 func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
 	profile := q.Profile
 	if !whole {
@@ -355,10 +355,10 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 	for _, r := range in {
 		view, place, err := r.StateView(s.ctx)
 		if err != nil {
-			return at, r.Gone(HeldNoMore(err))
+			return at, r.NoReplicaIfClosed(AsNoReplica(err))
 		}
 		s.views = append(s.views, view)
-		if view.Bounds().Into != 0 {
+		if view.Bounds().MergeTarget != 0 {
 			return at, ErrMoved
 		}
 		at = at.With(place)
@@ -386,7 +386,7 @@ func (s *search) run() error {
 		switch {
 		case !ok || at < 0:
 		case c.Certain && s.query.Owner != nil:
-			if failed = s.look(); failed == nil {
+			if failed = s.countCandidate(); failed == nil {
 				s.own(s.views[at], key.Subject)
 			}
 		default:
@@ -404,10 +404,10 @@ func (s *search) Postings(view *storage.View) error {
 			if err != nil {
 				return err
 			}
-			if err := s.pass(); err != nil {
+			if err := s.countPosting(); err != nil {
 				return err
 			}
-			if !scan.Admits(posting.Value) {
+			if !scan.MayMatch(posting.Value) {
 				continue
 			}
 			if err := s.Consider(view, posting.Key, posting.Document); err != nil || s.full() {
@@ -418,13 +418,13 @@ func (s *search) Postings(view *storage.View) error {
 	return nil
 }
 
-// pass counts a posting. It returns an error if a limit is exceeded or the context is done.
-func (s *search) pass() error {
+// countPosting counts a posting. It returns an error if a limit is exceeded or the context is done.
+func (s *search) countPosting() error {
 	s.Passed++
 	if s.enough > 0 && s.Passed > PostingLimit/candidateLimit*s.enough {
 		return errWide
 	}
-	if s.Passed > PostingLimit || s.query.Passed > 0 && s.Passed > s.query.Passed {
+	if s.Passed > PostingLimit || s.query.MaxPostings > 0 && s.Passed > s.query.MaxPostings {
 		return ErrTooBroad
 	}
 	if s.Passed%256 == 0 {
@@ -443,7 +443,7 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 			s.done[key] = struct{}{}
 		}
 	}
-	err := s.look()
+	err := s.countCandidate()
 	if document == nil && err == nil {
 		document, err = documentOf(view, key, s.recalled[key.Table])
 	}
@@ -462,13 +462,13 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 		return nil
 	}
 	// m.Of may alias the iterator's buffer, and a map assignment replaces the key even if an equal one exists.
-	of := strings.Clone(m.Of)
+	of := strings.Clone(m.Subject)
 	s.Matches[of] = max(s.Matches[of], m.Score)
 	return nil
 }
 
-// look counts a candidate. It returns an error if a limit is exceeded or the context is done.
-func (s *search) look() error {
+// countCandidate counts a candidate. It returns an error if a limit is exceeded or the context is done.
+func (s *search) countCandidate() error {
 	s.looked++
 	switch {
 	case s.enough > 0 && s.looked > s.enough:

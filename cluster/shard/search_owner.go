@@ -29,9 +29,9 @@ func (s *search) askOwner(in []*Replica) error {
 		}
 		slices.Sort(subjects)
 		read := subjects
-		whole, err := in[i].Jobs.ShowsBackfilled(view, owner.Backfill)
+		whole, err := in[i].Jobs.BackfilledAt(view, owner.Backfill)
 		if whole {
-			read, err = posted(view, owner.Unusual, subjects)
+			read, err = posted(view, owner.ExceptionField, subjects)
 		}
 		if err != nil {
 			return err
@@ -47,7 +47,7 @@ func (s *search) askOwner(in []*Replica) error {
 				}
 			}
 			m := owner.Match(string(subject), own.Attributes)
-			s.Matches[m.Of] = max(s.Matches[m.Of], m.Score)
+			s.Matches[m.Subject] = max(s.Matches[m.Subject], m.Score)
 		}
 	}
 	return nil

@@ -10,13 +10,15 @@ import (
 
 // The records of a merged patient match under the same NHS number, which must survive the reuse of the posting's
 // buffer.
-func TestWhoIsFoundTwiceKeepsTheNumber(t *testing.T) {
+func TestDuplicateMatchSurvivesBufferReuse(t *testing.T) {
 	const name, number index.Field = 1, 2
 	q := &index.Query{
 		Profile: &index.Profile{Number: 1, Name: "test"},
 		Any:     [][]index.Criterion{{{Fields: []index.Field{name}, Op: index.Equal, Values: []string{"smith"}}}},
 		Limit:   50,
-		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Of: d.First(number), Score: 1}, true },
+		Check: func(d index.Document) (index.Match, bool) {
+			return index.Match{Subject: d.First(number), Score: 1}, true
+		},
 	}
 	s := NewSearch(t.Context(), q, true, false)
 	var memory index.Document

@@ -21,26 +21,26 @@ type Shard struct {
 	parent *Shard
 	// generation comes from the shard's last claim in the routes.
 	generation atomic.Uint32
-	// Held is the local replica, or nil.
-	Held atomic.Pointer[Replica]
-	// told is the latest leader hint, used when no local replica knows the leader.
-	told atomic.Pointer[string]
+	// Local is the local replica, or nil.
+	Local atomic.Pointer[Replica]
+	// leaderHint is the latest leader hint, used when no local replica knows the leader.
+	leaderHint atomic.Pointer[string]
 	// Unarchived, if set, is the part of the local log that backups still need.
 	Unarchived atomic.Pointer[LogClaim]
 }
 
 // Serving returns the local replica if it can serve reads, and nil otherwise.
 func (s *Shard) Serving() *Replica {
-	r := s.Held.Load()
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil || r.behind() {
 		return nil
 	}
 	return r
 }
 
-// Leads returns the local replica if it believes itself to be the leader, and nil otherwise.
-func (s *Shard) Leads() *Replica {
-	r := s.Held.Load()
+// LocalLeader returns the local replica if it believes itself to be the leader, and nil otherwise.
+func (s *Shard) LocalLeader() *Replica {
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil || r.Pace.IsStuck.Load() {
 		return nil // a stuck replica cannot serve, and its view of leadership may be stale
 	}
@@ -52,7 +52,7 @@ func (s *Shard) Leads() *Replica {
 
 // Follows reports whether the local replica regards leader as the leader. It returns true if there is no local replica.
 func (s *Shard) Follows(leader string) bool {
-	r := s.Held.Load()
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil {
 		return true
 	}
@@ -60,10 +60,10 @@ func (s *Shard) Follows(leader string) bool {
 	return heard == leader
 }
 
-// succeeded reports whether the local replica knows of a leader other than the given one. Outstanding proposals to the
+// leaderChanged reports whether the local replica knows of a leader other than the given one. Outstanding proposals to the
 // old leader may have committed, so only those with a request ID are retried.
-func (s *Shard) succeeded(leader string) bool {
-	r := s.Held.Load()
+func (s *Shard) leaderChanged(leader string) bool {
+	r := s.Local.Load()
 	if r == nil || r.Group() == nil {
 		return false
 	}
@@ -74,24 +74,24 @@ func (s *Shard) succeeded(leader string) bool {
 // Leader returns the probable leader, or "". It consults the local replica, the last hint and the placement, in that
 // order.
 func (s *Shard) Leader() string {
-	if r := s.Held.Load(); r != nil && r.Group() != nil && !r.Pace.IsStuck.Load() {
+	if r := s.Local.Load(); r != nil && r.Group() != nil && !r.Pace.IsStuck.Load() {
 		if leader, _ := r.Group().Leader(); leader != "" {
 			return leader
 		}
 	}
-	if told := s.told.Load(); told != nil {
+	if told := s.leaderHint.Load(); told != nil {
 		return *told
 	}
 	return s.Host.Places.Leader(s.ID)
 }
 
-// Tell sets the leader hint. The empty string clears it.
-func (s *Shard) Tell(leader string) {
+// SetLeaderHint sets the leader hint. The empty string clears it.
+func (s *Shard) SetLeaderHint(leader string) {
 	if leader == "" {
-		s.told.Store(nil)
+		s.leaderHint.Store(nil)
 		return
 	}
-	s.told.Store(&leader)
+	s.leaderHint.Store(&leader)
 }
 
 // leaderAt returns the server to try in the given attempt. It alternates between the probable leader and each remote
@@ -102,15 +102,15 @@ func (s *Shard) leaderAt(attempt int) string {
 			return leader
 		}
 	}
-	away := s.Away()
+	away := s.RemoteReplicas()
 	if len(away) == 0 {
 		return ""
 	}
 	return away[attempt/2%len(away)].server
 }
 
-// standing is a remote replica and its distance.
-type standing struct {
+// remoteReplica is a remote replica and its distance.
+type remoteReplica struct {
 	server string
 	centre string
 	// roundTrip is measured if possible, and otherwise estimated from the data centres.
@@ -123,9 +123,9 @@ const (
 	guessFar  = 50 * time.Millisecond
 )
 
-// Away lists the shard's reachable remote replicas, nearest first.
-func (s *Shard) Away() []standing {
-	var found []standing
+// RemoteReplicas lists the shard's reachable remote replicas, nearest first.
+func (s *Shard) RemoteReplicas() []remoteReplica {
+	var found []remoteReplica
 	replicas := s.Host.Places.Replicas(s.ID)
 	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the local placement predates the split
 		replicas = s.Host.Places.Replicas(from.ID)
@@ -135,7 +135,7 @@ func (s *Shard) Away() []standing {
 		if server == s.Host.Server || !s.Host.Peers.Alive(r.Server) {
 			continue
 		}
-		at := standing{server: server, centre: s.Host.Places.Centre(r.Server.Node), roundTrip: guessFar}
+		at := remoteReplica{server: server, centre: s.Host.Places.Centre(r.Server.Node), roundTrip: guessFar}
 		if measured, ok := s.Host.Peers.RoundTrip(server); ok {
 			at.roundTrip = measured
 		} else if at.centre == s.Host.DataCentre {
@@ -143,15 +143,15 @@ func (s *Shard) Away() []standing {
 		}
 		found = append(found, at)
 	}
-	slices.SortStableFunc(found, func(a, b standing) int { return cmp.Compare(a.roundTrip, b.roundTrip) })
+	slices.SortStableFunc(found, func(a, b remoteReplica) int { return cmp.Compare(a.roundTrip, b.roundTrip) })
 	return found
 }
 
-// NotLeading returns a "not leader" RPC response, with a leader hint if one is known.
-func (s *Shard) NotLeading() []byte {
+// NotLeaderResponse returns a "not leader" RPC response, with a leader hint if one is known.
+func (s *Shard) NotLeaderResponse() []byte {
 	leader := ""
-	if r := s.Held.Load(); r != nil && r.Group() != nil {
+	if r := s.Local.Load(); r != nil && r.Group() != nil {
 		leader, _ = r.Group().Leader()
 	}
-	return append([]byte{byte(VerdictNotLeader)}, leader...)
+	return append([]byte{byte(StatusNotLeader)}, leader...)
 }

@@ -41,7 +41,7 @@ func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (
 	}
 }
 
-// Decide runs a transaction on a subject. It calls rule with a view, replicates the mutation, and returns once that is
+// Update runs a transaction on a subject. It calls rule with a view, replicates the mutation, and returns once that is
 // visible on the leader. An error from rule is returned unchanged, after the view is confirmed as current.
 //
 // If request is not zero and an outcome was stored for it through Mutation.Request, the outcome is returned in Replay
@@ -49,42 +49,42 @@ func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (
 //
 // ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
 // nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
-func (t *Table) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule Rule) (decided Decided, err error) {
+func (t *Table) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (decided TxnResult, err error) {
 	s := t.ShardOf(subject)
-	ctx, hop := s.Hop(ctx, hopDecide)
+	ctx, hop := s.StartSpan(ctx, spanUpdate)
 	defer func() { hop.End(err) }()
-	// This repeats [Shard.Decide] to keep the call stack shallow.
+	// This repeats [Shard.Update] to keep the call stack shallow.
 	if err := s.enter(ctx, subject); err != nil {
-		return Decided{}, err
+		return TxnResult{}, err
 	}
 	defer s.Queue.Leave(subject)
-	d := &Decision{Shard: s, Subject: subject, Request: request, Rule: rule}
-	decided, err = d.take(ctx, false)
-	return d.Settle(ctx, decided, err)
+	d := &Txn{Shard: s, Subject: subject, Request: request, Rule: rule}
+	decided, err = d.attempt(ctx, false)
+	return d.RetryUntilFinal(ctx, decided, err)
 }
 
-// DecideAll runs a batch of transactions in no particular order, each with the semantics of [Table.Decide].
+// UpdateAll runs a batch of transactions in no particular order, each with the semantics of [Table.Update].
 // Transactions on the same shard share the view, the message to the leader and the wait for the log.
-func (t *Table) DecideAll(ctx context.Context, asks []Ask) []Answer {
-	answers := make([]Answer, len(asks))
+func (t *Table) UpdateAll(ctx context.Context, asks []BatchTxn) []BatchResult {
+	answers := make([]BatchResult, len(asks))
 	var first *Shard
-	shards := map[*Shard][]*joined{}
+	shards := map[*Shard][]*batchedTxn{}
 	for i, ask := range asks {
 		s := t.ShardOf(ask.Subject)
 		if first == nil {
 			first = s
 		}
-		d := Decision{Shard: s, Subject: ask.Subject, Request: ask.Request, Rule: ask.Rule}
-		shards[s] = append(shards[s], &joined{Decision: d, answer: &answers[i]})
+		d := Txn{Shard: s, Subject: ask.Subject, Request: ask.Request, Rule: ask.Rule}
+		shards[s] = append(shards[s], &batchedTxn{Txn: d, answer: &answers[i]})
 	}
 	var others sync.WaitGroup
 	for s, decisions := range shards {
 		if s != first {
-			others.Go(func() { s.decideAll(ctx, decisions) })
+			others.Go(func() { s.updateAll(ctx, decisions) })
 		}
 	}
 	if first != nil {
-		first.decideAll(ctx, shards[first])
+		first.updateAll(ctx, shards[first])
 	}
 	others.Wait()
 	return answers
@@ -92,16 +92,16 @@ func (t *Table) DecideAll(ctx context.Context, asks []Ask) []Answer {
 
 // AwaitControl blocks until all previously acknowledged control group writes are visible locally.
 func (t *Table) AwaitControl(ctx context.Context) error {
-	control := t.Numbered(0).Held.Load()
+	control := t.ShardByID(0).Local.Load()
 	if control == nil || control.Group() == nil {
 		return Retry(ErrUnavailable, 50*time.Millisecond)
 	}
-	return control.Prove(ctx)
+	return control.ReadBarrier(ctx)
 }
 
-// AtEach calls ask for all shards concurrently and reports whether any call returned true. It starts over if a shard is
+// ForEachShard calls ask for all shards concurrently and reports whether any call returned true. It starts over if a shard is
 // absorbed during the calls.
-func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
+func (t *Table) ForEachShard(ask func(*Shard) (bool, error)) (any bool, err error) {
 	shards := t.Shards()
 	yes, errs := make([]bool, len(shards)), make([]error, len(shards))
 	var asking sync.WaitGroup
@@ -110,7 +110,7 @@ func (t *Table) AtEach(ask func(*Shard) (bool, error)) (any bool, err error) {
 	}
 	asking.Wait()
 	if slices.ContainsFunc(shards, (*Shard).IsRetired) {
-		any, err = t.AtEach(ask)
+		any, err = t.ForEachShard(ask)
 		return any || slices.Contains(yes, true), err
 	}
 	return slices.Contains(yes, true), errors.Join(errs...)

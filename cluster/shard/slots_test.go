@@ -10,7 +10,7 @@ import (
 func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 	for _, shards := range []int{1, 2, 3, 6, 7, 100, 1024} {
 		var routed Table
-		routed.NewRoutes(nil, shards)
+		routed.InitRoutes(nil, shards)
 		table := routed.routes.Load().bySlot
 		held := make([]int, shards+1)
 		for slot, shard := range table {
@@ -33,8 +33,8 @@ func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 // Routes accept splits in any order, always cover every slot, and keep FirstShard stable.
 func TestRoutesLearnSplits(t *testing.T) {
 	var table, first Table
-	table.NewRoutes(nil, 3)
-	first.NewRoutes(nil, 3)
+	table.InitRoutes(nil, 3)
+	first.InitRoutes(nil, 3)
 	one := []Claim{{1, 1, 0, 681}, {4, 1, 682, 1364}}
 	two := []Claim{{1, 2, 0, 340}, {6, 2, 341, 681}}
 	for _, step := range []struct {
@@ -48,8 +48,8 @@ func TestRoutesLearnSplits(t *testing.T) {
 		{"the next one, whose number leaves a gap", two, 6},
 		{"the first one again", one, 6},
 	} {
-		table.Learn(step.claims...)
-		if len(table.Shards()) != step.shards || !Covers(table.routes.Load().claims) || FormedWith(table.routes.Load().claims) != 3 {
+		table.ApplyClaims(step.claims...)
+		if len(table.Shards()) != step.shards || !Covers(table.routes.Load().claims) || InitialShardCount(table.routes.Load().claims) != 3 {
 			t.Fatalf("after %s the routes are %v", step.what, table.routes.Load().claims)
 		}
 	}
@@ -59,7 +59,7 @@ func TestRoutesLearnSplits(t *testing.T) {
 			t.Fatalf("slot %d is in %v, and was in shard %d", subject.Slot(), now, table.FirstShard(subject))
 		}
 	}
-	for at, want := range map[Place]Level{{4, 1, 9}: Positioned, {1, 0, 9}: Positioned, {4, 2, 9}: Linearizable, {5, 1, 9}: Linearizable} {
+	for at, want := range map[LogPosition]Level{{4, 1, 9}: Positioned, {1, 0, 9}: Positioned, {4, 2, 9}: Linearizable, {5, 1, 9}: Linearizable} {
 		if got := table.routes.Load().fresh(Freshness{Level: Positioned, Position: Position{}.With(at)}); got.Level != want {
 			t.Errorf("a read at %v has the level %d", at, got.Level)
 		}

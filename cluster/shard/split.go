@@ -36,18 +36,18 @@ type SplitRequest struct {
 	New   ShardID `json:"new,omitempty"`
 }
 
-// SplitAnswer is the response to a SplitRequest.
-type SplitAnswer struct {
+// SplitResponse is the response to a SplitRequest.
+type SplitResponse struct {
 	Claims []Claim `json:"claims,omitempty"`
 	Ready  bool    `json:"ready,omitempty"`
 }
 
-// AnswerSplit handles a SplitRequest. A replica is ready once it has copied all keys, compaction is keeping up, and it
+// HandleSplit handles a SplitRequest. A replica is ready once it has copied all keys, compaction is keeping up, and it
 // is fully indexed; without the last, both halves would be reindexed. A ready replica flushes its state to shorten the
 // flush that must precede opening the new shard.
-func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
-	answer := SplitAnswer{Claims: t.Claims()}
-	s := t.Numbered(q.Shard)
+func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
+	answer := SplitResponse{Claims: t.Claims()}
+	s := t.ShardByID(q.Shard)
 	if q.New == 0 || s == nil {
 		return answer, nil
 	}
@@ -56,7 +56,7 @@ func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 		return answer, nil
 	}
 	b := r.State.Bounds()
-	if answer.Ready = ShardID(b.Next) == q.New && !b.Sorting() && r.Searchable.Load() && !t.Host.Store.Behind(); !answer.Ready {
+	if answer.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.Searchable.Load() && !t.Host.Store.CompactionBacklogged(); !answer.Ready {
 		return answer, nil
 	}
 	return answer, r.State.Flush()
@@ -67,14 +67,14 @@ func (t *Table) AnswerSplit(q SplitRequest) (SplitAnswer, error) {
 func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes ShardID) error {
 	for _, of := range servers {
 		server, err := placement.ParseServer(string(of.ID))
-		q, said := SplitRequest{Shard: r.ID, New: makes}, SplitAnswer{}
+		q, said := SplitRequest{Shard: r.ID, New: makes}, SplitResponse{}
 		switch {
 		case err != nil:
 			return err
 		case string(of.ID) == r.Server:
-			said, err = r.Shard.table.AnswerSplit(q)
+			said, err = r.Shard.table.HandleSplit(q)
 		case r.Host.Peers.Alive(server):
-			err = r.Host.Ask(ctx, string(of.ID), CallSplit, q, &said)
+			err = r.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &said)
 		default:
 			continue
 		}
@@ -92,10 +92,10 @@ func (r Splitter) showSplit(visible uint64) {
 		return
 	}
 	r.shownGeneration.Store(b.Generation)
-	if b.Gave != 0 {
-		t.Learn(ClaimOf(r.ID, b), Claim{ShardID(b.Gave), b.Generation, b.High + 1, b.GaveHigh})
+	if b.SplitChild != 0 {
+		t.ApplyClaims(ClaimOf(r.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
 	}
-	if b.Took != 0 {
+	if b.Absorbed != 0 {
 		Merger(r).learn(b)
 	}
 	t.notify() // even if the routes had it, the new shard can only now be opened
@@ -122,7 +122,7 @@ func isHeld(c record.Command) bool {
 // SeedLog initialises the raft log of a shard created by a split, with the configuration that the split recorded. It
 // makes the state durable first.
 func SeedLog(store *storage.Store, state *storage.Shard) error {
-	named, err := state.FirstServers()
+	named, err := state.InitialServers()
 	if err != nil {
 		return err
 	}
@@ -137,10 +137,10 @@ func SeedLog(store *storage.Store, state *storage.Shard) error {
 	return consensus.Seed(store.Log(uint32(state.ID())), state.AppliedIndex(), servers, meta)
 }
 
-// Stand starts an election in a newly split shard as soon as a quorum has opened it. Otherwise requests would wait for
+// Campaign starts an election in a newly split shard as soon as a quorum has opened it. Otherwise requests would wait for
 // an election timeout.
-func (r Splitter) Stand() {
-	ctx, cancel := context.WithTimeout(r.Ctx, LeaderPatience)
+func (r Splitter) Campaign() {
+	ctx, cancel := context.WithTimeout(r.Ctx, LeaderTimeout)
 	defer cancel()
 	g := r.Group()
 	if r.Link.Load() == nil || !r.Votes() {
@@ -171,6 +171,6 @@ func (r Splitter) Stand() {
 		}
 	}
 	if g.Term() == 1 {
-		_ = g.Urge(ctx, r.Server) // the election timeout is the fallback
+		_ = g.TriggerElection(ctx, r.Server) // the election timeout is the fallback
 	}
 }

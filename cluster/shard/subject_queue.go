@@ -26,15 +26,15 @@ const subjectStripes = 64
 
 type subjectStripe struct {
 	mu    sync.Mutex
-	lines map[record.Subject]*line
+	lines map[record.Subject]*waitQueue
 	_     [48]byte // pad to a cache line
 }
 
-// line is one subject's queue, with a channel for each waiter. It exists only while a transaction holds the subject.
-type line struct{ waiting []chan struct{} }
+// waitQueue is one subject's queue, with a channel for each waiter. It exists only while a transaction holds the subject.
+type waitQueue struct{ waiting []chan struct{} }
 
-// NewSubjectQueue returns a queue with the given limits.
-func NewSubjectQueue(perSubject, total int) *SubjectQueue {
+// newSubjectQueue returns a queue with the given limits.
+func newSubjectQueue(perSubject, total int) *SubjectQueue {
 	return &SubjectQueue{perSubject: perSubject, total: total}
 }
 
@@ -94,9 +94,9 @@ func (q *SubjectQueue) enterFree(s record.Subject) bool {
 // begin creates the subject's queue, held by the caller. The stripe must be locked.
 func (stripe *subjectStripe) begin(s record.Subject) {
 	if stripe.lines == nil {
-		stripe.lines = map[record.Subject]*line{}
+		stripe.lines = map[record.Subject]*waitQueue{}
 	}
-	stripe.lines[s] = &line{}
+	stripe.lines[s] = &waitQueue{}
 }
 
 // Leave passes the subject to the next waiter.

@@ -19,7 +19,7 @@ func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
-			q := NewSubjectQueue(1000, 1000)
+			q := newSubjectQueue(1000, 1000)
 			var mu sync.Mutex
 			inside, served, gaveUp := map[record.Subject]int{}, 0, 0
 			var all sync.WaitGroup
@@ -63,7 +63,7 @@ func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
 
 func TestSubjectQueueIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := NewSubjectQueue(2, 4)
+		q := newSubjectQueue(2, 4)
 		ctx, cancel := context.WithCancel(t.Context())
 		for _, s := range []record.Subject{"a", "b"} {
 			if err := q.Enter(ctx, s); err != nil {

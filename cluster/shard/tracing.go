@@ -19,83 +19,83 @@ import (
 
 // Span names.
 const (
-	HopView    = "cluster/view"
-	hopSearch  = "cluster/search"
-	hopDecide  = "cluster/decide"
-	hopQueue   = "cluster/queue"   // waiting in the local subject queue
-	hopTurn    = "cluster/turn"    // waiting in the leader's subject queue
-	HopPropose = "cluster/propose" // proposing on the leader
-	hopProof   = "cluster/proof"   // confirming leadership
-	HopPeer    = "cluster/peer"    // client side of an RPC
-	HopAnswer  = "cluster/answer"  // server side of an RPC
+	SpanView      = "cluster/view"
+	spanSearch    = "cluster/search"
+	spanUpdate    = "cluster/decide"
+	spanQueue     = "cluster/queue"   // waiting in the local subject queue
+	spanTurn      = "cluster/turn"    // waiting in the leader's subject queue
+	SpanPropose   = "cluster/propose" // proposing on the leader
+	spanConfirm   = "cluster/proof"   // confirming leadership
+	SpanRPCClient = "cluster/peer"    // client side of an RPC
+	SpanRPCServer = "cluster/answer"  // server side of an RPC
 
 	// SpanSnapshot covers a snapshot transfer. It is the root of its own trace, and is rare enough to be sampled
 	// always.
 	SpanSnapshot = "cluster/snapshot"
 )
 
-// Hop is the trace span for one step of a request. The zero value is a free no-op. Spans record shards, data centres,
+// Span is the trace span for one step of a request. The zero value is a free no-op. Spans record shards, data centres,
 // durations and error kinds, but never subjects or error texts.
-type Hop struct{ span trace.Span }
+type Span struct{ span trace.Span }
 
-// hop starts an internal span if ctx is sampled. It never starts a trace, because frequent background work would drown
+// startSpan starts an internal span if ctx is sampled. It never starts a trace, because frequent background work would drown
 // out client requests.
-func (h *Host) hop(ctx context.Context, name string) (context.Context, Hop) {
-	return h.HopAs(ctx, name, trace.SpanKindInternal)
+func (h *Host) startSpan(ctx context.Context, name string) (context.Context, Span) {
+	return h.StartSpanKind(ctx, name, trace.SpanKindInternal)
 }
 
-// HopAs starts a span of the given kind if ctx is sampled.
-func (h *Host) HopAs(ctx context.Context, name string, kind trace.SpanKind) (context.Context, Hop) {
+// StartSpanKind starts a span of the given kind if ctx is sampled.
+func (h *Host) StartSpanKind(ctx context.Context, name string, kind trace.SpanKind) (context.Context, Span) {
 	if h.Tracer == nil || !trace.SpanContextFromContext(ctx).IsSampled() {
-		return ctx, Hop{}
+		return ctx, Span{}
 	}
 	ctx, span := h.Tracer.Start(ctx, name, trace.WithSpanKind(kind))
-	return ctx, Hop{span}
+	return ctx, Span{span}
 }
 
-// Hop starts a span labelled with the shard.
-func (s *Shard) Hop(ctx context.Context, name string) (context.Context, Hop) {
-	ctx, h := s.Host.hop(ctx, name)
+// StartSpan starts a span labelled with the shard.
+func (s *Shard) StartSpan(ctx context.Context, name string) (context.Context, Span) {
+	ctx, h := s.Host.startSpan(ctx, name)
 	h.shard(s.ID)
 	return ctx, h
 }
 
-// snapshotHop starts the trace of a snapshot transfer.
-func snapshotHop(r *Replica) Hop {
+// startSnapshotSpan starts the trace of a snapshot transfer.
+func startSnapshotSpan(r *Replica) Span {
 	if r.Host.Tracer == nil {
-		return Hop{}
+		return Span{}
 	}
 	_, span := r.Host.Tracer.Start(r.Ctx, SpanSnapshot, trace.WithNewRoot())
-	h := Hop{span}
+	h := Span{span}
 	h.shard(r.ID)
 	return h
 }
 
 // On reports whether there is a span.
-func (h Hop) On() bool { return h.span != nil }
+func (h Span) On() bool { return h.span != nil }
 
-func (h Hop) shard(id ShardID) {
+func (h Span) shard(id ShardID) {
 	if h.On() {
 		h.span.SetAttributes(attribute.Int("vertebra.shard", int(id)))
 	}
 }
 
 // Call records the RPC's kind and the peer's data centre.
-func (h Hop) Call(kind byte, centre string) {
+func (h Span) Call(kind byte, centre string) {
 	if h.On() {
 		h.span.SetAttributes(attribute.String("vertebra.call", CallName(kind)), attribute.String("vertebra.peer.data_centre", centre))
 	}
 }
 
 // at records the peer's data centre.
-func (h Hop) at(centre string) {
+func (h Span) at(centre string) {
 	if h.On() {
 		h.span.SetAttributes(attribute.String("vertebra.peer.data_centre", centre))
 	}
 }
 
 // Stages records the time that a proposal spent in each stage.
-func (h Hop) Stages(s *consensus.Stages) {
+func (h Span) Stages(s *consensus.Stages) {
 	if !h.On() || s == nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (h Hop) Stages(s *consensus.Stages) {
 }
 
 // snapshot records a snapshot's index and size.
-func (h Hop) snapshot(m storage.Manifest) {
+func (h Span) snapshot(m storage.Manifest) {
 	if h.On() {
 		h.span.SetAttributes(attribute.Int64("vertebra.log_index", int64(m.Index)), attribute.Int64("vertebra.bytes", int64(m.Bytes())))
 	}
@@ -114,7 +114,7 @@ func (h Hop) snapshot(m storage.Manifest) {
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // End ends the span. Only cluster errors mark it as failed; an error from a transaction function is a normal result.
-func (h Hop) End(err error) {
+func (h Span) End(err error) {
 	if !h.On() {
 		return
 	}
@@ -129,9 +129,9 @@ func (h Hop) End(err error) {
 }
 
 // EndCall ends an RPC's span with err, or else with the response's status.
-func (h Hop) EndCall(answer []byte, err error) {
+func (h Span) EndCall(answer []byte, err error) {
 	if h.On() && err == nil && len(answer) > 0 {
-		err = Verdict(answer[0]).err()
+		err = RPCStatus(answer[0]).err()
 	}
 	h.End(err)
 }
@@ -150,7 +150,7 @@ var failures = []struct {
 	{ErrTooBroad, "too_broad"},
 	{ErrClosed, "closed"},
 	{ErrNotLeader, "not_leader"},
-	{ErrNotHeld, "not_held"},
+	{ErrNoReplica, "not_held"},
 	{ErrPeerCodec, "malformed"},
 	{record.ErrTooLarge, "too_large"},
 	{storage.ErrMisplaced, "misplaced"},
@@ -195,7 +195,7 @@ func CallName(kind byte) string {
 		return "read"
 	case CallSearch:
 		return "search"
-	case CallTold:
+	case CallExchange:
 		return "told"
 	case CallClock:
 		return "clock"

@@ -80,12 +80,12 @@ func (s *Shard) FinishTurn(id uint64) {
 
 // TakeTurn tries to get a turn from the leader. On failure the transaction proceeds without one, which its
 // preconditions make safe.
-func (d *Decision) TakeTurn(ctx context.Context) {
+func (d *Txn) TakeTurn(ctx context.Context) {
 	leader := d.Shard.Leader()
 	if leader == "" || leader == d.Shard.Host.Server || d.turn != (Turn{}) {
 		return // on the leader, the local queue is enough
 	}
-	ctx, hop := d.Shard.Hop(ctx, hopTurn)
+	ctx, hop := d.Shard.StartSpan(ctx, spanTurn)
 	defer hop.End(nil) // the RPC's span records any error
 	// The timeout breaks a deadlock: after a leader change, two nodes can wait in each other's queues.
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
@@ -114,7 +114,7 @@ func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject
 	defer cancel()
 	question := append(binary.AppendUvarint(nil, uint64(s.ID)), subject...)
 	answer, err := s.Host.Peers.Call(ctx, leader, CallTurn, question)
-	if err != nil || len(answer) == 0 || Verdict(answer[0]) != VerdictDone {
+	if err != nil || len(answer) == 0 || RPCStatus(answer[0]) != StatusOK {
 		return Turn{}
 	}
 	id, n := binary.Uvarint(answer[1:])

@@ -10,8 +10,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// Reading reads a local or remote replica at a fixed position.
-type Reading interface {
+// StateReader reads a local or remote replica at a fixed position.
+type StateReader interface {
 	Get(record.Key) (record.Record, bool, error)
 	ScanFrom(record.Subject, record.Table, string) iter.Seq2[record.Record, error]
 	History(record.Key) iter.Seq2[record.Record, error]
@@ -22,8 +22,8 @@ type Reading interface {
 // View is a consistent snapshot of one shard. It retains the versions that it needs, so it must be closed. It is not
 // safe for concurrent use.
 type View struct {
-	Reading Reading
-	Place   Place
+	Reading StateReader
+	Place   LogPosition
 	age     time.Duration
 	// Of is the local replica, or nil for a remote view. slot is the slot for which the view was opened.
 	Of   *Replica
@@ -40,12 +40,12 @@ func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	if v.shares {
 		r.SameDocument = r.Index
 	}
-	return r, found, v.failed(err)
+	return r, found, v.readError(err)
 }
 
-// failed translates a read error. The state is opened lazily ([storage.Shard.PointView]), so the replica can be dropped
+// readError translates a read error. The state is opened lazily ([storage.Shard.PointView]), so the replica can be dropped
 // or replaced before the first read. That is reported as a retryable error.
-func (v *View) failed(err error) error {
+func (v *View) readError(err error) error {
 	if errors.Is(err, storage.ErrDropped) || errors.Is(err, storage.ErrCollected) {
 		v.late = true
 		return Retry(ErrUnavailable, time.Second)
@@ -62,7 +62,7 @@ func (v *View) Scan(subject record.Subject, table record.Table) iter.Seq2[record
 func (v *View) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for found, err := range v.Reading.ScanFrom(subject, table, from) {
-			if !yield(found, v.failed(err)) {
+			if !yield(found, v.readError(err)) {
 				return
 			}
 		}
@@ -78,7 +78,7 @@ func (v *View) ControlRecords(table record.Table) (all []record.Record, err erro
 	}
 	for found, err := range state.Records(table, record.ControlSlot, record.ControlSlot) {
 		if err != nil {
-			return nil, v.failed(err)
+			return nil, v.readError(err)
 		}
 		all = append(all, found)
 	}
@@ -94,7 +94,7 @@ func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 				continue // a duplicate left by reindexing, not yet collected
 			}
 			last = found.Version
-			if !yield(found, v.failed(err)) {
+			if !yield(found, v.readError(err)) {
 				return
 			}
 		}
@@ -123,7 +123,7 @@ func (v *View) Holds(subject record.Subject) bool {
 
 // hasMoved reports whether a replica cannot serve a slot, because a split removed it, the shard is frozen, or the merge
 // that adds it is not yet applied.
-func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.Into != 0 || !b.Owns(slot) }
+func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.MergeTarget != 0 || !b.Owns(slot) }
 
 // Close releases the view.
 func (v *View) Close() { v.Reading.Close() }
@@ -140,7 +140,7 @@ func (v *View) Age() time.Duration { return v.age }
 
 // View opens a view that satisfies f. If request is not nil, a remote view prefetches its stored outcome.
 func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
-	ctx, hop := s.Hop(ctx, HopView)
+	ctx, hop := s.StartSpan(ctx, SpanView)
 	v, err := s.open(ctx, subject, f, request)
 	hop.End(err)
 	return v, err
@@ -153,11 +153,11 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 			s.Host.Counts.here.Inc()
 			s.Host.Counts.Views.Add(1)
 		}
-		if err = r.Gone(err); !errors.Is(err, ErrNotHeld) && !errors.Is(err, storage.ErrDropped) && !errors.Is(err, errStuck) {
+		if err = r.NoReplicaIfClosed(err); !errors.Is(err, ErrNoReplica) && !errors.Is(err, storage.ErrDropped) && !errors.Is(err, errStuck) {
 			return v, err
 		}
 	}
-	v, err := s.viewAway(ctx, subject, f, request)
+	v, err := s.viewRemote(ctx, subject, f, request)
 	if errors.Is(err, errServedHere) {
 		return s.open(ctx, subject, f, request)
 	}
@@ -166,7 +166,7 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 
 // viewAs opens a local view once slot satisfies f.
 func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*View, error) {
-	if r.State.Bounds().Into != 0 {
+	if r.State.Bounds().MergeTarget != 0 {
 		return nil, ErrMoved
 	}
 	age, err := r.await(ctx, f, slot)
@@ -190,7 +190,7 @@ func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age
 	if at := f.Position.Of(r.ID); at.Index > 0 {
 		// A position beyond the leader's visible index was not issued by this shard, and waiting for it could hang.
 		if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
-			if err := r.Prove(ctx); err != nil {
+			if err := r.ReadBarrier(ctx); err != nil {
 				return 0, err
 			}
 			if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
@@ -210,12 +210,12 @@ func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age
 		r.Host.Counts.leased.Inc()
 		return 0, nil
 	}
-	return 0, r.Prove(ctx)
+	return 0, r.ReadBarrier(ctx)
 }
 
 // isFresh reports whether await can satisfy f without contacting another node.
 func (r *Replica) isFresh(f Freshness) bool {
-	if g := r.Group(); g != nil && g.IsAlone() && g.Established() {
+	if g := r.Group(); g != nil && g.IsSoleVoter() && g.Established() {
 		return true
 	}
 	if r.Visible.Load() < f.Position.Of(r.ID).Index {
@@ -238,47 +238,47 @@ func (r *Replica) Age() (age time.Duration, known bool) {
 }
 
 // StateView opens the state at the visible index.
-func (r *Replica) StateView(ctx context.Context) (*storage.View, Place, error) {
-	return r.visibly(ctx, r.State.View)
+func (r *Replica) StateView(ctx context.Context) (*storage.View, LogPosition, error) {
+	return r.openVisible(ctx, r.State.View)
 }
 
-// visibly opens the state at the visible index. If a collection, wipe, split or merge has been applied but is not yet
+// openVisible opens the state at the visible index. If a collection, wipe, split or merge has been applied but is not yet
 // visible, that index may be unreadable, so it waits for the index to advance.
-func (r *Replica) visibly(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, Place, error) {
+func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, LogPosition, error) {
 	for {
 		at := r.Visible.Load()
 		v, err := open(at)
 		if err == nil {
 			b := v.Bounds()
 			if at >= b.Since {
-				return v, Place{r.ID, b.Generation, at}, nil
+				return v, LogPosition{r.ID, b.Generation, at}, nil
 			}
 			v.Close()
-			patient, cancel := context.WithTimeout(ctx, ProofPatience)
+			patient, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 			err := r.Visible.Wait(patient, b.Since)
 			if cancel(); err != nil {
-				return nil, Place{}, Retry(ErrUnavailable, time.Second)
+				return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 			}
 			continue
 		}
-		if errors.Is(err, storage.ErrDropped) && r.State.Bounds().Into != 0 {
-			return nil, Place{}, ErrMoved
+		if errors.Is(err, storage.ErrDropped) && r.State.Bounds().MergeTarget != 0 {
+			return nil, LogPosition{}, ErrMoved
 		}
 		if errors.Is(err, storage.ErrClosed) {
-			return nil, Place{}, ErrClosed
+			return nil, LogPosition{}, ErrClosed
 		}
 		if !errors.Is(err, storage.ErrCollected) {
-			return nil, Place{}, err
+			return nil, LogPosition{}, err
 		}
 		if err := r.Visible.Wait(ctx, r.State.Floor()); err != nil {
-			return nil, Place{}, Retry(ErrUnavailable, time.Second)
+			return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 		}
 	}
 }
 
 // View is like StateView but optimised for reading a few records.
 func (r *Replica) View(ctx context.Context) (*View, error) {
-	v, place, err := r.visibly(ctx, r.State.PointView)
+	v, place, err := r.openVisible(ctx, r.State.PointView)
 	if err != nil {
 		return nil, err
 	}

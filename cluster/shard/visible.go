@@ -46,10 +46,10 @@ func (v *visibleIndex) raise(index uint64) bool {
 	return true
 }
 
-// errOver means that the replica was closed.
-var errOver = errors.New("cluster: replica closed")
+// errReplicaClosed means that the replica was closed.
+var errReplicaClosed = errors.New("cluster: replica closed")
 
-// Wait blocks until index is visible. It fails with the context's error or errOver.
+// Wait blocks until index is visible. It fails with the context's error or errReplicaClosed.
 func (v *visibleIndex) Wait(ctx context.Context, index uint64) error {
 	if v.value.Load() >= index {
 		return nil
@@ -70,7 +70,7 @@ func (v *visibleIndex) Wait(ctx context.Context, index uint64) error {
 		return ctx.Err()
 	case <-v.over:
 		v.forget(ready)
-		return errOver
+		return errReplicaClosed
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 )
 
-func TestVisibleIndexWakesExactlyWhoMaySee(t *testing.T) {
+func TestVisibleIndexWakesSatisfiedWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v visibleIndex
 		woken := map[uint64]bool{}
@@ -35,7 +35,7 @@ func TestVisibleIndexWakesExactlyWhoMaySee(t *testing.T) {
 	})
 }
 
-func TestVisibleIndexForgetsWhoLeft(t *testing.T) {
+func TestVisibleIndexDropsCancelledWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v visibleIndex
 		ctx, cancel := context.WithCancel(t.Context())

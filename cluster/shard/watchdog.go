@@ -5,33 +5,33 @@ import (
 	"time"
 )
 
-// Cause is the reason why a node is temporarily barred from leading. It is empty if the node may lead.
-type Cause string
+// QuarantineCause is the reason why a node is temporarily barred from leading. It is empty if the node may lead.
+type QuarantineCause string
 
 const (
 	// SlowAppend means that synced log appends are slow. All groups share the disk, so their samples are pooled.
-	SlowAppend Cause = "append"
+	SlowAppend QuarantineCause = "append"
 	// stalledAppend means that an append is hanging.
-	stalledAppend Cause = "append_stalled"
+	stalledAppend QuarantineCause = "append_stalled"
 	// slowApply means that applying entries is slow.
-	slowApply Cause = "apply"
+	slowApply QuarantineCause = "apply"
 	// stalledApply means that an apply is hanging.
-	stalledApply Cause = "apply_stalled"
+	stalledApply QuarantineCause = "apply_stalled"
 	// stalledLoop means that raft's main loop is blocked for another reason.
-	stalledLoop Cause = "loop_stalled"
+	stalledLoop QuarantineCause = "loop_stalled"
 	// FullDisk means that disk space is low.
-	FullDisk Cause = "disk_full"
+	FullDisk QuarantineCause = "disk_full"
 	// ClockBehind means that the clock is behind, so timers would fire late.
-	ClockBehind Cause = "clock"
+	ClockBehind QuarantineCause = "clock"
 )
 
 // Causes returns every cause.
-func Causes() []Cause {
-	return []Cause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind}
+func Causes() []QuarantineCause {
+	return []QuarantineCause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind}
 }
 
-// PaceRules holds the thresholds at which a node counts as slow.
-type PaceRules struct {
+// LatencyThresholds holds the thresholds at which a node counts as slow.
+type LatencyThresholds struct {
 	// Append and Apply limit the 75th percentile of recent latencies. An append is one sync, whereas an apply can cover
 	// 64 entries of 256 mutations each.
 	Append, Apply time.Duration
@@ -45,13 +45,13 @@ type PaceRules struct {
 	Quarantine, QuarantineMost, Forgotten time.Duration
 }
 
-// Silence returns how long raft's main loop may block. It exceeds Stalled because the loop waits for appends.
-func (r PaceRules) Silence() time.Duration { return 2 * r.Stalled }
+// LoopTimeout returns how long raft's main loop may block. It exceeds Stalled because the loop waits for appends.
+func (r LatencyThresholds) LoopTimeout() time.Duration { return 2 * r.Stalled }
 
 // WithDefaults returns the default thresholds if r.Append is zero, and r otherwise.
-func (r PaceRules) WithDefaults() PaceRules {
+func (r LatencyThresholds) WithDefaults() LatencyThresholds {
 	if r.Append == 0 {
-		r = PaceRules{
+		r = LatencyThresholds{
 			Append: 100 * time.Millisecond, Apply: time.Second, Stalled: time.Second,
 			Window: 10 * time.Second, Samples: 8,
 			Quarantine: 30 * time.Second, QuarantineMost: 10 * time.Minute, Forgotten: 20 * time.Minute,
@@ -69,8 +69,8 @@ type Latencies struct {
 	next int
 }
 
-// Note adds a sample.
-func (l *Latencies) Note(at time.Time, took time.Duration) {
+// Add adds a sample.
+func (l *Latencies) Add(at time.Time, took time.Duration) {
 	l.ring[l.next%len(l.ring)].at = at
 	l.ring[l.next%len(l.ring)].took = took
 	l.next++
@@ -92,11 +92,11 @@ func (l *Latencies) high(since time.Time) (took time.Duration, count int) {
 	return recent[len(recent)*3/4], len(recent)
 }
 
-// Pacer decides whether a node is too slow to lead. It is not safe for concurrent use.
-type Pacer struct {
-	Rules           PaceRules
+// SlowDetector decides whether a node is too slow to lead. It is not safe for concurrent use.
+type SlowDetector struct {
+	Rules           LatencyThresholds
 	Appends, Apply  Latencies
-	Quarantined     Cause
+	Quarantined     QuarantineCause
 	Until           time.Time     // earliest end of the quarantine
 	Length          time.Duration // of the last quarantine
 	ended           time.Time
@@ -106,12 +106,12 @@ type Pacer struct {
 }
 
 // Stall records the ages of the oldest unfinished append, apply and raft loop probe.
-func (p *Pacer) Stall(appending, applying, silent time.Duration) {
+func (p *SlowDetector) Stall(appending, applying, silent time.Duration) {
 	p.AppendStalledBy, p.ApplyStalledBy, p.LoopStalledBy = appending, applying, silent
 }
 
-// Look returns the reason why the node must not lead, if any, and whether the quarantine has just begun.
-func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
+// Check returns the reason why the node must not lead, if any, and whether the quarantine has just begun.
+func (p *SlowDetector) Check(now time.Time) (why QuarantineCause, began bool) {
 	if p.Quarantined == "" {
 		if why = p.exceeded(now, 1); why == "" {
 			return "", false
@@ -133,14 +133,14 @@ func (p *Pacer) Look(now time.Time) (why Cause, began bool) {
 }
 
 // exceeded returns the cause if an operation is stalled or a latency has reached its threshold divided by part.
-func (p *Pacer) exceeded(now time.Time, part time.Duration) Cause {
+func (p *SlowDetector) exceeded(now time.Time, part time.Duration) QuarantineCause {
 	since := now.Add(-p.Rules.Window)
 	switch {
 	case p.AppendStalledBy >= p.Rules.Stalled:
 		return stalledAppend
 	case p.ApplyStalledBy >= p.Rules.Stalled+p.Rules.Apply:
 		return stalledApply
-	case p.LoopStalledBy >= p.Rules.Silence():
+	case p.LoopStalledBy >= p.Rules.LoopTimeout():
 		return stalledLoop
 	}
 	if took, count := p.Appends.high(since); count >= p.Rules.Samples && took >= p.Rules.Append/part {
@@ -152,8 +152,8 @@ func (p *Pacer) exceeded(now time.Time, part time.Duration) Cause {
 	return ""
 }
 
-// RoomRules holds the thresholds for free disk space.
-type RoomRules struct {
+// DiskThresholds holds the thresholds for free disk space.
+type DiskThresholds struct {
 	// Floor is the free space required to accept writes. The default is 2% of the disk but at least 1 GiB, or 10% of a
 	// disk smaller than 10 GiB.
 	Floor uint64
@@ -168,7 +168,7 @@ const (
 // Levels returns the free space below which a node stops accepting writes, below which it also stops appending as a
 // follower, and at which it accepts writes again. The space between the first two is for followers and compactions. The
 // remainder is for terms, votes and replica metadata.
-func (r RoomRules) Levels(total uint64) (leading, following, again uint64) {
+func (r DiskThresholds) Levels(total uint64) (leading, following, again uint64) {
 	leading = r.Floor
 	if leading == 0 {
 		leading = max(total/50, leastFloor)
@@ -179,14 +179,14 @@ func (r RoomRules) Levels(total uint64) (leading, following, again uint64) {
 	return leading, leading / 4, leading + leading/4
 }
 
-// RoomState describes the restrictions caused by low disk space.
-type RoomState struct {
+// DiskState describes the restrictions caused by low disk space.
+type DiskState struct {
 	// A ReadOnly node accepts no writes and leads no shards. A Full node also stops appending to its logs.
 	ReadOnly, Full bool
 }
 
 // Next returns the state that follows was, given the available space.
-func (r RoomRules) Next(was RoomState, available, total uint64) RoomState {
+func (r DiskThresholds) Next(was DiskState, available, total uint64) DiskState {
 	leading, following, again := r.Levels(total)
 	now := was
 	switch {

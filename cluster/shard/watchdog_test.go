@@ -7,13 +7,13 @@ import (
 
 // watched is a pacer with a clock of its own.
 type watched struct {
-	Pacer
+	SlowDetector
 	now time.Time
 }
 
 func newWatched() *watched {
 	w := &watched{now: time.Unix(1000, 0)}
-	w.Rules = PaceRules{}.WithDefaults()
+	w.Rules = LatencyThresholds{}.WithDefaults()
 	return w
 }
 
@@ -21,18 +21,18 @@ func newWatched() *watched {
 func (w *watched) append(count int, took time.Duration) {
 	for range count {
 		w.now = w.now.Add(20 * time.Millisecond)
-		w.Appends.Note(w.now, took)
+		w.Appends.Add(w.now, took)
 	}
 }
 
-func (w *watched) expect(t *testing.T, when string, want Cause, wantBegan bool) {
+func (w *watched) expect(t *testing.T, when string, want QuarantineCause, wantBegan bool) {
 	t.Helper()
-	if why, began := w.Look(w.now); why != want || began != wantBegan {
+	if why, began := w.Check(w.now); why != want || began != wantBegan {
 		t.Fatalf("%s: %q, began %v; want %q, %v", when, why, began, want, wantBegan)
 	}
 }
 
-func TestPacer(t *testing.T) {
+func TestSlowDetector(t *testing.T) {
 	w := newWatched()
 	w.append(100, time.Millisecond)
 	w.expect(t, "a good disk", "", false)
@@ -46,7 +46,7 @@ func TestPacer(t *testing.T) {
 	w.expect(t, "quarantine is over", "", false)
 }
 
-func TestPacerWantsSamples(t *testing.T) {
+func TestSlowDetectorNeedsSamples(t *testing.T) {
 	w := newWatched()
 	w.append(w.Rules.Samples-1, time.Minute)
 	w.expect(t, "too few", "", false)
@@ -60,7 +60,7 @@ func TestPacerWantsSamples(t *testing.T) {
 }
 
 // Half the threshold latency prolongs a quarantine but does not start one.
-func TestPacerHysteresis(t *testing.T) {
+func TestSlowDetectorHysteresis(t *testing.T) {
 	w := newWatched()
 	w.append(40, w.Rules.Append/2)
 	w.expect(t, "half", "", false)
@@ -73,10 +73,10 @@ func TestPacerHysteresis(t *testing.T) {
 	w.expect(t, "less", "", false)
 }
 
-func TestPacerStalls(t *testing.T) {
+func TestSlowDetectorStalls(t *testing.T) {
 	for _, c := range []struct {
 		appending, applying, silent time.Duration
-		want                        Cause
+		want                        QuarantineCause
 	}{
 		{999 * time.Millisecond, 1999 * time.Millisecond, 1999 * time.Millisecond, ""},
 		{time.Second, 0, 0, stalledAppend},
@@ -90,7 +90,7 @@ func TestPacerStalls(t *testing.T) {
 	}
 	w := newWatched()
 	for range 8 {
-		w.Apply.Note(w.now, time.Second)
+		w.Apply.Add(w.now, time.Second)
 	}
 	w.expect(t, "apply", slowApply, true)
 }
@@ -115,34 +115,34 @@ func TestQuarantineGrows(t *testing.T) {
 	}
 }
 
-func TestRoom(t *testing.T) {
+func TestDiskThresholds(t *testing.T) {
 	const total = 100 << 30 // so 2 GiB to lead, 512 MiB to follow
 	free := func(mib uint64) uint64 { return mib << 20 }
-	state := RoomState{}
+	state := DiskState{}
 	for _, step := range []struct {
 		available uint64
-		want      RoomState
+		want      DiskState
 	}{
-		{free(50000), RoomState{}},
-		{free(2048), RoomState{}},
-		{free(2047), RoomState{ReadOnly: true}},
-		{free(2300), RoomState{ReadOnly: true}}, // not yet
-		{free(2560), RoomState{}},
-		{free(600), RoomState{ReadOnly: true}},
-		{free(511), RoomState{ReadOnly: true, Full: true}},
-		{free(600), RoomState{ReadOnly: true, Full: true}},
-		{free(768), RoomState{ReadOnly: true}},
-		{free(0), RoomState{ReadOnly: true, Full: true}},
-		{free(9000), RoomState{}},
+		{free(50000), DiskState{}},
+		{free(2048), DiskState{}},
+		{free(2047), DiskState{ReadOnly: true}},
+		{free(2300), DiskState{ReadOnly: true}}, // not yet
+		{free(2560), DiskState{}},
+		{free(600), DiskState{ReadOnly: true}},
+		{free(511), DiskState{ReadOnly: true, Full: true}},
+		{free(600), DiskState{ReadOnly: true, Full: true}},
+		{free(768), DiskState{ReadOnly: true}},
+		{free(0), DiskState{ReadOnly: true, Full: true}},
+		{free(9000), DiskState{}},
 	} {
-		if state = (RoomRules{}).Next(state, step.available, total); state != step.want {
+		if state = (DiskThresholds{}).Next(state, step.available, total); state != step.want {
 			t.Fatalf("%d MiB: %+v, want %+v", step.available>>20, state, step.want)
 		}
 	}
 	for _, c := range []struct{ floor, total, leading uint64 }{
 		{0, 1000 << 30, 20 << 30}, {0, 20 << 30, 1 << 30}, {0, 2 << 30, (2 << 30) / 10}, {7, 1000 << 30, 7},
 	} {
-		if leading, _, _ := (RoomRules{Floor: c.floor}).Levels(c.total); leading != c.leading {
+		if leading, _, _ := (DiskThresholds{Floor: c.floor}).Levels(c.total); leading != c.leading {
 			t.Errorf("%+v: %d", c, leading)
 		}
 	}

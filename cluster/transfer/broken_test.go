@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// fragile is a connection that injects a fault into one write, which is one frame.
-type fragile struct {
+// faultyConn is a connection that injects a fault into one write, which is one frame.
+type faultyConn struct {
 	net.Conn
 	at     int64 // index of the faulty write
 	how    damage
@@ -34,7 +34,7 @@ const (
 	damages
 )
 
-func (f *fragile) Write(p []byte) (int, error) {
+func (f *faultyConn) Write(p []byte) (int, error) {
 	if f.writes.Add(1)-1 != f.at {
 		return f.Conn.Write(p)
 	}
@@ -55,13 +55,13 @@ func (f *fragile) Write(p []byte) (int, error) {
 }
 
 // impatient has short timeouts, because only a timeout detects a corrupt length.
-var impatient = Timing{Wait: 20 * time.Millisecond, Silence: 150 * time.Millisecond}
+var impatient = Timing{KeepaliveInterval: 20 * time.Millisecond, IOTimeout: 150 * time.Millisecond}
 
 // Whichever frame breaks, in either direction, the second connection completes the pull with the right state, and no
 // patient data is logged.
 func TestBrokenAtEveryFrame(t *testing.T) {
 	from := newReplica(t, 40)
-	var log diary
+	var log logBuffer
 	for _, side := range []string{"source", "receiver"} {
 		for how := cutBefore; how <= cutAfter; how++ {
 			struckAll := false
@@ -79,18 +79,18 @@ func TestBrokenAtEveryFrame(t *testing.T) {
 }
 
 // brokenOnce returns how many connections broke.
-func brokenOnce(t *testing.T, from *replica, log *diary, side string, how damage, at int64) int64 {
+func brokenOnce(t *testing.T, from *replica, log *logBuffer, side string, how damage, at int64) int64 {
 	t.Helper()
 	to := newReplica(t, 3)
 	source := NewSource(SourceConfig{Open: from.snapshot, Logger: log.logger()})
 	var struck atomic.Int64
-	d := &lines{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
+	d := &pipeDialer{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 		switch {
 		case n > 0:
 		case side == "source":
-			a = &fragile{Conn: a, at: at, how: how, place: 3, struck: &struck}
+			a = &faultyConn{Conn: a, at: at, how: how, place: 3, struck: &struck}
 		default:
-			b = &fragile{Conn: b, at: at, how: how, place: 3, struck: &struck}
+			b = &faultyConn{Conn: b, at: at, how: how, place: 3, struck: &struck}
 		}
 		return a, b
 	}}
@@ -107,8 +107,8 @@ func brokenOnce(t *testing.T, from *replica, log *diary, side string, how damage
 	return struck.Load()
 }
 
-// accident describes the fault injected into one connection.
-type accident struct {
+// connFault describes the fault injected into one connection.
+type connFault struct {
 	source    bool
 	at, place int
 	how       damage
@@ -116,11 +116,11 @@ type accident struct {
 
 // After any series of connection faults, a pull either yields the right state or fails. Each pull runs on a fake clock,
 // so a hang is cheap and a busy machine causes no timeouts.
-func TestBrokenAgainAndAgain(t *testing.T) {
+func TestRepeatedConnectionFaults(t *testing.T) {
 	var equal, failed, struck atomic.Int64
 	rapid.Check(t, func(r *rapid.T) {
-		accidents := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) accident {
-			return accident{
+		accidents := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) connFault {
+			return connFault{
 				rapid.Bool().Draw(r, "source"), rapid.IntRange(0, 14).Draw(r, "at"), rapid.IntRange(0, 1<<19).Draw(r, "place"),
 				damage(rapid.IntRange(0, int(damages)-1).Draw(r, "how")),
 			}
@@ -144,18 +144,18 @@ func TestBrokenAgainAndAgain(t *testing.T) {
 }
 
 // brokenBy runs a pull whose first connections suffer the given faults, and returns its error.
-func brokenBy(t *testing.T, accidents []accident, struck *atomic.Int64) error {
+func brokenBy(t *testing.T, accidents []connFault, struck *atomic.Int64) error {
 	from, to := newReplica(t, 40), newReplica(t, 0)
 	source := NewSource(SourceConfig{Open: from.snapshot, Timing: impatient})
-	d := &lines{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
+	d := &pipeDialer{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 		if n >= len(accidents) {
 			return a, b
 		}
 		c := accidents[n]
 		if c.source {
-			a = &fragile{Conn: a, at: int64(c.at), how: c.how, place: c.place, struck: struck}
+			a = &faultyConn{Conn: a, at: int64(c.at), how: c.how, place: c.place, struck: struck}
 		} else {
-			b = &fragile{Conn: b, at: int64(c.at), how: c.how, place: c.place, struck: struck}
+			b = &faultyConn{Conn: b, at: int64(c.at), how: c.how, place: c.place, struck: struck}
 		}
 		return a, b
 	}}

@@ -16,25 +16,25 @@ func (systemClock) After(d time.Duration) <-chan time.Time { return time.After(d
 
 // Timing configures the detection of dead connections. Zero fields take their defaults.
 type Timing struct {
-	// Wait is the keepalive interval; the default is 2 s. It must be well below the transport's stream timeout.
-	Wait time.Duration
-	// Silence is the timeout for each read or write; the default is 10 s. A source whose disk takes this long to read
+	// KeepaliveInterval is the keepalive interval; the default is 2 s. It must be well below the transport's stream timeout.
+	KeepaliveInterval time.Duration
+	// IOTimeout is the timeout for each read or write; the default is 10 s. A source whose disk takes this long to read
 	// 256 KiB reports ErrStalled.
-	Silence time.Duration
-	// Patience is how long a source may send only keepalives; the default is 10 min. It guards against older releases
+	IOTimeout time.Duration
+	// StallTimeout is how long a source may send only keepalives; the default is 10 min. It guards against older releases
 	// that do not detect a hung disk, and is long because a throttled source can take minutes per part.
-	Patience time.Duration
+	StallTimeout time.Duration
 }
 
 func (t Timing) withDefaults() Timing {
-	if t.Wait == 0 {
-		t.Wait = 2 * time.Second
+	if t.KeepaliveInterval == 0 {
+		t.KeepaliveInterval = 2 * time.Second
 	}
-	if t.Silence == 0 {
-		t.Silence = 10 * time.Second
+	if t.IOTimeout == 0 {
+		t.IOTimeout = 10 * time.Second
 	}
-	if t.Patience == 0 {
-		t.Patience = 10 * time.Minute
+	if t.StallTimeout == 0 {
+		t.StallTimeout = 10 * time.Minute
 	}
 	return t
 }

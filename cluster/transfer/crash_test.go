@@ -13,7 +13,7 @@ import (
 )
 
 // pullSome cancels a pull after the given number of parts.
-func pullSome(t *testing.T, d *lines, to *replica, parts int) Progress {
+func pullSome(t *testing.T, d *pipeDialer, to *replica, parts int) Progress {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var last Progress
@@ -31,7 +31,7 @@ func pullSome(t *testing.T, d *lines, to *replica, parts int) Progress {
 // Parts reported as received survive a power failure, and only the others are sent again.
 func TestReceiverCrash(t *testing.T) {
 	from := newReplica(t, 40)
-	d := &lines{source: newSource(t, from, nil), peer: "n2"}
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	for seed := range uint64(10) {
 		fs := storage.NewCrashableMemFS()
 		to := openReplica(t, fs)
@@ -58,7 +58,7 @@ func TestSourceCrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			first, second := newReplica(t, 40), newReplica(t, later)
 			source := NewSource(SourceConfig{Open: first.snapshot})
-			d := &lines{source: source, peer: "n2"}
+			d := &pipeDialer{source: source, peer: "n2"}
 			to := newReplica(t, 0)
 			parts, crashed := 0, false
 			i, m, err := Pull(t.Context(), d.dial, to.store, quick(), func(p Progress) {
@@ -66,7 +66,7 @@ func TestSourceCrash(t *testing.T) {
 				case p.Parts == 2 && !crashed:
 					must(t, source.Close())
 					d.source, crashed = newSource(t, second, nil), true
-				case crashed && p.Problem == nil && parts == 0:
+				case crashed && p.LastErr == nil && parts == 0:
 					parts = p.Parts
 				}
 			})
@@ -83,9 +83,9 @@ func TestSourceCrash(t *testing.T) {
 }
 
 // Entries applied during a pull do not affect the transferred state.
-func TestApplyMeanwhile(t *testing.T) {
+func TestApplyDuringPull(t *testing.T) {
 	from := newReplica(t, 40)
-	d := &lines{source: newSource(t, from, nil), peer: "n2"}
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	for range 5 {
 		to := newReplica(t, 0)
 		i, m, err := Pull(t.Context(), d.dial, to.store, quick(), func(p Progress) {
@@ -105,13 +105,13 @@ func TestApplyMeanwhile(t *testing.T) {
 	}
 }
 
-// imperfect is a file system that fails when a part is moved into place.
-type imperfect struct {
+// failingFS is a file system that fails when a part is moved into place.
+type failingFS struct {
 	storage.FS
 	fail func() error
 }
 
-func (f *imperfect) Rename(from, to string) error {
+func (f *failingFS) Rename(from, to string) error {
 	if strings.Contains(to, "part-") {
 		if err := f.fail(); err != nil {
 			return err
@@ -125,14 +125,14 @@ func TestReceiverWithoutSpace(t *testing.T) {
 	from := newReplica(t, 40)
 	for _, failure := range []error{syscall.ENOSPC, syscall.EIO} {
 		parts := 0
-		fs := &imperfect{storage.NewMemFS(), func() error {
+		fs := &failingFS{storage.NewMemFS(), func() error {
 			if parts++; parts > 2 {
 				return failure
 			}
 			return nil
 		}}
 		to := openReplica(t, fs)
-		d := &lines{source: newSource(t, from, nil), peer: "n2"}
+		d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 		_, _, err := Pull(t.Context(), d.dial, to.store, quick(), nil)
 		full := failure == syscall.ENOSPC
 		if !errors.Is(err, failure) || errors.Is(err, storage.ErrNoSpace) != full || d.dialed != 1 {
@@ -148,31 +148,31 @@ func TestReceiverWithoutSpace(t *testing.T) {
 // A pull fails without retrying if the store is ahead of the snapshot.
 func TestReceiverIsAhead(t *testing.T) {
 	from, to := newReplica(t, 10), newReplica(t, 11)
-	d := &lines{source: newSource(t, from, nil), peer: "n2"}
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	if _, _, err := Pull(t.Context(), d.dial, to.store, quick(), nil); !errors.Is(err, storage.ErrOutOfOrder) || d.dialed != 1 {
 		t.Fatalf("%d connections, %v", d.dialed, err)
 	}
 }
 
 // Persistently corrupt parts fail the pull.
-func TestDamagedForGood(t *testing.T) {
+func TestPersistentCorruption(t *testing.T) {
 	from, to := newReplica(t, 40), newReplica(t, 0)
-	d := &lines{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
 		return &chunkChanger{Conn: a, of: kindPart, change: func(p []byte) { p[0] ^= 1 }}, b
 	}}
 	_, _, err := Pull(t.Context(), d.dial, to.store, quick(), nil)
-	if !errors.Is(err, storage.ErrPart) || d.dialed != maxDamaged {
+	if !errors.Is(err, storage.ErrPart) || d.dialed != maxCorruptParts {
 		t.Fatalf("%d connections, %v", d.dialed, err)
 	}
 }
 
 // A bit flip anywhere in the manifest is detected.
-func TestDamagedManifest(t *testing.T) {
+func TestCorruptManifest(t *testing.T) {
 	from := newReplica(t, 10)
 	source := newSource(t, from, nil)
 	for bit := 0; ; bit++ {
 		to, changed := newReplica(t, 0), false
-		d := &lines{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
+		d := &pipeDialer{source: source, peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 			if n > 0 {
 				return a, b
 			}
@@ -189,7 +189,7 @@ func TestDamagedManifest(t *testing.T) {
 		if !changed {
 			return
 		}
-		if seen[0].Index != 0 || !errors.Is(seen[0].Problem, ErrProtocol) || d.dialed != 2 {
+		if seen[0].Index != 0 || !errors.Is(seen[0].LastErr, ErrProtocol) || d.dialed != 2 {
 			t.Fatalf("bit %d: %d connections, %+v", bit, d.dialed, seen[0])
 		}
 		bit += 6 // cover every byte and every bit position
@@ -197,9 +197,9 @@ func TestDamagedManifest(t *testing.T) {
 }
 
 // Unrequested parts are not accepted in place of the requested ones.
-func TestOtherParts(t *testing.T) {
+func TestUnrequestedParts(t *testing.T) {
 	from, to := newReplica(t, 40), newReplica(t, 0)
-	d := &lines{source: newSource(t, from, nil), peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2", wrap: func(n int, a, b net.Conn) (net.Conn, net.Conn) {
 		if n == 0 {
 			b = &frameChanger{Conn: b, of: kindWant, change: func(p []byte) { p[0] = 0 }}
 		}
@@ -207,8 +207,8 @@ func TestOtherParts(t *testing.T) {
 	}}
 	var problem error
 	i, m, err := Pull(t.Context(), d.dial, to.store, quick(), func(p Progress) {
-		if p.Problem != nil {
-			problem = p.Problem
+		if p.LastErr != nil {
+			problem = p.LastErr
 		}
 	})
 	must(t, err)

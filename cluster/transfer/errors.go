@@ -10,11 +10,11 @@ import (
 
 // Errors of this package, for use with errors.Is. None contains shard data.
 var (
-	// ErrBusy means that the source has reached its limit of snapshots or pulls. See RefusedError.RetryAfter.
+	// ErrBusy means that the source has reached its limit of snapshots or pulls. See RemoteError.RetryAfter.
 	ErrBusy = errors.New("transfer: source is busy")
-	// ErrNoShard means that the source has no replica of the shard. SourceConfig.Open returns it.
+	// ErrNoShard means that the source has no replica of the shard. SourceConfig.Insecure returns it.
 	ErrNoShard = errors.New("transfer: no such shard")
-	// ErrBehind means that the source has not applied the requested index. See RefusedError.Index.
+	// ErrBehind means that the source has not applied the requested index. See RemoteError.Index.
 	ErrBehind = errors.New("transfer: source is behind")
 	// ErrReplaced means that the same receiver has started another pull of the same shard.
 	ErrReplaced = errors.New("transfer: replaced by another pull")
@@ -33,11 +33,11 @@ var (
 	ErrProtocol = errors.New("transfer: protocol violation")
 )
 
-// refusals lists the errors that a source can send. The index is the wire code, so only append to it.
-var refusals = [...]error{ErrFailed, ErrBusy, ErrNoShard, ErrBehind, ErrReplaced, ErrClosed, ErrVersion, ErrStalled}
+// wireErrors lists the errors that a source can send. The index is the wire code, so only append to it.
+var wireErrors = [...]error{ErrFailed, ErrBusy, ErrNoShard, ErrBehind, ErrReplaced, ErrClosed, ErrVersion, ErrStalled}
 
-// RefusedError is an error sent by the source.
-type RefusedError struct {
+// RemoteError is an error sent by the source.
+type RemoteError struct {
 	// Reason is one of this package's errors.
 	Reason error
 	// RetryAfter is the suggested delay before a retry, or 0 if unknown.
@@ -49,7 +49,7 @@ type RefusedError struct {
 }
 
 // Error implements error.
-func (e *RefusedError) Error() string {
+func (e *RemoteError) Error() string {
 	switch {
 	case e.Reason == ErrBusy:
 		return fmt.Sprintf("%v: retry after %v", e.Reason, e.RetryAfter)
@@ -62,30 +62,30 @@ func (e *RefusedError) Error() string {
 }
 
 // Unwrap returns the reason.
-func (e *RefusedError) Unwrap() error { return e.Reason }
+func (e *RemoteError) Unwrap() error { return e.Reason }
 
-// refusalOf converts err to the form that is sent to the receiver.
-func refusalOf(err error) *RefusedError {
-	if refused, ok := errors.AsType[*RefusedError](err); ok {
+// toRemoteError converts err to the form that is sent to the receiver.
+func toRemoteError(err error) *RemoteError {
+	if refused, ok := errors.AsType[*RemoteError](err); ok {
 		return refused
 	}
 	if errors.Is(err, context.Canceled) { // the node is shutting down
-		return &RefusedError{Reason: ErrClosed}
+		return &RemoteError{Reason: ErrClosed}
 	}
-	for _, reason := range refusals {
+	for _, reason := range wireErrors {
 		if errors.Is(err, reason) {
-			return &RefusedError{Reason: reason}
+			return &RemoteError{Reason: reason}
 		}
 	}
-	return &RefusedError{Reason: ErrFailed, Text: err.Error()}
+	return &RemoteError{Reason: ErrFailed, Text: err.Error()}
 }
 
-// maxText limits the encoded length of RefusedError.Text.
+// maxText limits the encoded length of RemoteError.Text.
 const maxText = 1 << 10
 
-func (e *RefusedError) encode() []byte {
+func (e *RemoteError) encode() []byte {
 	var code byte
-	for n, reason := range refusals {
+	for n, reason := range wireErrors {
 		if e.Reason == reason {
 			code = byte(n)
 		}
@@ -95,17 +95,17 @@ func (e *RefusedError) encode() []byte {
 	return append(b, e.Text[:min(len(e.Text), maxText)]...)
 }
 
-// decodeRefusal is the inverse of encode. An unknown code, which a newer source may send, becomes ErrFailed.
-func decodeRefusal(b []byte) error {
+// decodeRemoteError is the inverse of encode. An unknown code, which a newer source may send, becomes ErrFailed.
+func decodeRemoteError(b []byte) error {
 	if len(b) == 0 {
 		return fmt.Errorf("%w: empty refusal", ErrProtocol)
 	}
-	e := &RefusedError{Reason: ErrFailed}
-	if int(b[0]) < len(refusals) {
-		e.Reason = refusals[b[0]]
+	e := &RemoteError{Reason: ErrFailed}
+	if int(b[0]) < len(wireErrors) {
+		e.Reason = wireErrors[b[0]]
 	}
 	var numbers [2]uint64
-	rest, ok := cutUvarints(b[1:], numbers[:])
+	rest, ok := decodeUvarints(b[1:], numbers[:])
 	if !ok {
 		return fmt.Errorf("%w: refusal", ErrProtocol)
 	}

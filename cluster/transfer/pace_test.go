@@ -89,12 +89,12 @@ func (c *meteredConn) Write(p []byte) (int, error) {
 }
 
 // A disconnection cancels the building of a part, but not of the manifest, which the next connection reuses.
-func TestGone(t *testing.T) {
+func TestDisconnectDuringBuild(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := largeReplica(t, 200)
 		const rate = 100_000
 		source := newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond = rate })
-		d := &lines{source: source, peer: "n2"}
+		d := &pipeDialer{source: source, peer: "n2"}
 		start := time.Now()
 		conn, err := d.dial(t.Context(), request{testShard, 0}.encode())
 		must(t, err)
@@ -112,7 +112,7 @@ func TestGone(t *testing.T) {
 
 		conn, err = d.dial(t.Context(), request{testShard, 0}.encode())
 		must(t, err)
-		l := newLine(conn, Timing{}.withDefaults(), systemClock{})
+		l := newFrameConn(conn, Timing{}.withDefaults(), systemClock{})
 		must(t, l.write(kindWant, []byte{0}))
 		go func() {
 			for err := error(nil); err == nil; _, _, err = l.read() {
@@ -146,12 +146,12 @@ func TestThrottle(t *testing.T) {
 		const rate = 100_000
 		var sent meter
 		metered := func(_ int, a, b net.Conn) (net.Conn, net.Conn) { return &meteredConn{a, &sent}, b }
-		d := &lines{source: newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond = rate }), peer: "n2", wrap: metered}
-		other := &lines{source: d.source, peer: "n3", wrap: metered}
+		d := &pipeDialer{source: newSource(t, from, func(c *SourceConfig) { c.BytesPerSecond = rate }), peer: "n2", wrap: metered}
+		other := &pipeDialer{source: d.source, peer: "n3", wrap: metered}
 		ended := make(chan error, 2)
 		start := time.Now()
 		var bytes uint64
-		for _, d := range []*lines{d, other} {
+		for _, d := range []*pipeDialer{d, other} {
 			to := newReplica(t, 0)
 			go func() {
 				_, m, err := Pull(t.Context(), d.dial, to.store, PullRequest{Shard: testShard}, nil)
@@ -184,8 +184,8 @@ func TestThrottle(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
-		to := openReplica(t, &imperfect{storage.NewMemFS(), func() error { time.Sleep(45 * time.Second); return nil }})
-		d := &lines{source: newSource(t, from, nil), peer: "n2"}
+		to := openReplica(t, &failingFS{storage.NewMemFS(), func() error { time.Sleep(45 * time.Second); return nil }})
+		d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 		i, m, err := Pull(t.Context(), d.dial, to.store, quick(), nil)
 		must(t, err)
 		equalAt(t, from.shard, i, m)
@@ -198,13 +198,13 @@ func TestSlowDisk(t *testing.T) {
 }
 
 // A pull completes over high-latency and low-bandwidth links that stall, drop data and reset.
-func TestWide(t *testing.T) {
+func TestWideAreaLinks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from, to := largeReplica(t, 100), newReplica(t, 0)
 		half := func() float64 { return 0.5 }
 		out := wan.NewLink(wan.Conditions{Delay: 35 * time.Millisecond, BytesPerSecond: 20_000}, half)
 		back := wan.NewLink(wan.Conditions{Delay: 35 * time.Millisecond}, half)
-		d := &lines{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
+		d := &pipeDialer{source: newSource(t, from, nil), peer: "n2", wrap: func(_ int, a, b net.Conn) (net.Conn, net.Conn) {
 			return wan.Conn(a, out, back), b
 		}}
 		for n, cut := range []wan.Cut{wan.Stall, wan.Drop, wan.Reset, wan.Stall} {

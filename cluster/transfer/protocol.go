@@ -17,13 +17,13 @@ type kind byte
 
 // Frame types. The values are part of the wire format.
 const (
-	kindWait     kind = 1 + iota // either direction: keepalive
-	kindRefusal                  // from the source: a RefusedError; ends the connection
-	kindManifest                 // from the source: manifest size; chunks follow
-	kindPart                     // from the source: number and size of a part; chunks follow
-	kindChunk                    // from the source: a piece of the current message
-	kindWant                     // from the receiver: the number of a part
-	kindDone                     // from the receiver when finished; echoed by the source
+	kindKeepalive kind = 1 + iota // either direction: keepalive
+	kindError                     // from the source: a RemoteError; ends the connection
+	kindManifest                  // from the source: manifest size; chunks follow
+	kindPart                      // from the source: number and size of a part; chunks follow
+	kindChunk                     // from the source: a piece of the current message
+	kindWant                      // from the receiver: the number of a part
+	kindDone                      // from the receiver when finished; echoed by the source
 )
 
 const (
@@ -58,15 +58,15 @@ func decodeRequest(b []byte) (request, error) {
 		return request{}, ErrVersion
 	}
 	var numbers [2]uint64
-	rest, ok := cutUvarints(b[1:], numbers[:])
+	rest, ok := decodeUvarints(b[1:], numbers[:])
 	if !ok || len(rest) > 0 || numbers[0] > 1<<16-1 {
 		return request{}, fmt.Errorf("%w: head", ErrProtocol)
 	}
 	return request{shard: storage.ShardID(numbers[0]), atLeast: numbers[1]}, nil
 }
 
-// cutUvarints decodes len(numbers) uvarints from b.
-func cutUvarints(b []byte, numbers []uint64) (rest []byte, ok bool) {
+// decodeUvarints decodes len(numbers) uvarints from b.
+func decodeUvarints(b []byte, numbers []uint64) (rest []byte, ok bool) {
 	for i := range numbers {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {

@@ -16,12 +16,12 @@ import (
 // PullRequest configures a [Pull].
 type PullRequest struct {
 	Shard storage.ShardID
-	// AtLeast is the minimum log index of the snapshot.
-	AtLeast uint64
+	// MinIndex is the minimum log index of the snapshot.
+	MinIndex uint64
 
-	// Backoff is the initial reconnection delay. It doubles with each failure up to BackoffTo, and resets when a part
+	// Backoff is the initial reconnection delay. It doubles with each failure up to MaxBackoff, and resets when a part
 	// arrives. The defaults are 100 ms and 5 s.
-	Backoff, BackoffTo time.Duration
+	Backoff, MaxBackoff time.Duration
 	// Jitter returns a number from 0 to 1 that shortens a delay by up to half. The default is random.
 	Jitter func() float64
 	Timing Timing
@@ -37,8 +37,8 @@ type Progress struct {
 	Bytes, BytesTotal uint64
 	Received          uint64
 	Connections       int
-	// Problem is the error that ended the last connection. It is cleared when the next part arrives.
-	Problem error
+	// LastErr is the error that ended the last connection. It is cleared when the next part arrives.
+	LastErr error
 }
 
 // Pull fetches a snapshot of a shard into store and returns a complete importer for the caller to commit.
@@ -57,7 +57,7 @@ type Progress struct {
 func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.Conn, error), store *storage.Store, request PullRequest, progress func(Progress)) (*storage.Importer, storage.Manifest, error) {
 	request.Timing = request.Timing.withDefaults()
 	request.Backoff = cmp.Or(request.Backoff, 100*time.Millisecond)
-	request.BackoffTo = cmp.Or(request.BackoffTo, 5*time.Second)
+	request.MaxBackoff = cmp.Or(request.MaxBackoff, 5*time.Second)
 	if request.Jitter == nil {
 		request.Jitter = rand.Float64
 	}
@@ -70,15 +70,15 @@ func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.
 	if progress == nil {
 		progress = func(Progress) {}
 	}
-	p := &pulling{dial: dial, store: store, request: request, report: progress}
+	p := &pullState{dial: dial, store: store, request: request, report: progress}
 	if err := p.run(ctx); err != nil {
 		return nil, storage.Manifest{}, fmt.Errorf("transfer: pulling shard %d: %w", request.Shard, err)
 	}
 	return p.importer, p.manifest, nil
 }
 
-// pulling holds the state of one call to Pull.
-type pulling struct {
+// pullState holds the state of one call to Pull.
+type pullState struct {
 	dial    func(ctx context.Context, head []byte) (net.Conn, error)
 	store   *storage.Store
 	request PullRequest
@@ -91,11 +91,11 @@ type pulling struct {
 	damaged  int // consecutive parts that did not match the manifest
 }
 
-// maxDamaged is the number of consecutive corrupt parts that fails a pull, since the network is then an unlikely cause.
-const maxDamaged = 8
+// maxCorruptParts is the number of consecutive corrupt parts that fails a pull, since the network is then an unlikely cause.
+const maxCorruptParts = 8
 
 // run reconnects until all parts have arrived.
-func (p *pulling) run(ctx context.Context) error {
+func (p *pullState) run(ctx context.Context) error {
 	backoff := p.request.Backoff
 	for {
 		received := p.state.Received
@@ -103,20 +103,20 @@ func (p *pulling) run(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if _, local := errors.AsType[localError](err); local || errors.Is(err, ErrReplaced) || p.damaged >= maxDamaged {
+		if _, local := errors.AsType[localError](err); local || errors.Is(err, ErrReplaced) || p.damaged >= maxCorruptParts {
 			if p.importer != nil && errors.Is(err, storage.ErrNoSpace) {
 				err = errors.Join(err, p.importer.Abort()) // free the disk space
 			}
 			return err
 		}
 		p.request.Logger.Info("snapshot transfer interrupted; will retry", "shard", p.request.Shard, "error", err)
-		p.state.Problem = err
+		p.state.LastErr = err
 		p.report(p.state)
 		if p.state.Received > received {
 			backoff = p.request.Backoff
 		}
 		wait := backoff - time.Duration(p.request.Jitter()*float64(backoff)/2)
-		if refused, ok := errors.AsType[*RefusedError](err); ok {
+		if refused, ok := errors.AsType[*RemoteError](err); ok {
 			wait = max(wait, refused.RetryAfter)
 		}
 		select {
@@ -126,7 +126,7 @@ func (p *pulling) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
-		backoff = min(2*backoff, p.request.BackoffTo)
+		backoff = min(2*backoff, p.request.MaxBackoff)
 	}
 }
 

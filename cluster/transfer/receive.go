@@ -10,11 +10,11 @@ import (
 	"vertebra/storage"
 )
 
-// receiving is the receiver's side of one connection. A separate goroutine reads from it, so that the source does not
+// receiveSession is the receiver's side of one connection. A separate goroutine reads from it, so that the source does not
 // mistake a slow disk for a dead connection. The request window bounds the buffered data.
-type receiving struct {
-	*pulling
-	line  *line
+type receiveSession struct {
+	*pullState
+	line  *frameConn
 	parts chan receivedPart
 }
 
@@ -24,9 +24,9 @@ type receivedPart struct {
 }
 
 // connect pulls over one connection. It returns nil once all parts are stored.
-func (p *pulling) connect(ctx context.Context) error {
+func (p *pullState) connect(ctx context.Context) error {
 	p.state.Connections++
-	conn, err := p.dial(ctx, request{p.request.Shard, p.request.AtLeast}.encode())
+	conn, err := p.dial(ctx, request{p.request.Shard, p.request.MinIndex}.encode())
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrLost, err)
 	}
@@ -34,32 +34,32 @@ func (p *pulling) connect(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	l := newLine(conn, p.request.Timing, p.request.Clock)
+	l := newFrameConn(conn, p.request.Timing, p.request.Clock)
 	var all group
 	defer all.Wait()
 	defer func() { _ = conn.Close() }()
 	defer end(nil)
-	all.start(end, func() error { l.keep(ctx); return nil })
+	all.start(end, func() error { l.sendKeepalives(ctx); return nil })
 	if err := p.begin(l); err != nil {
 		return err
 	}
-	l.patience = p.request.Timing.Patience // not applied to the manifest, which needs a full scan
-	r := &receiving{pulling: p, line: l, parts: make(chan receivedPart, window)}
-	all.start(end, r.hear)
+	l.stallTimeout = p.request.Timing.StallTimeout // not applied to the manifest, which needs a full scan
+	r := &receiveSession{pullState: p, line: l, parts: make(chan receivedPart, window)}
+	all.start(end, r.readParts)
 	return r.fetch(ctx, caller)
 }
 
 // begin reads the manifest and starts or resumes the import.
-func (p *pulling) begin(l *line) error {
+func (p *pullState) begin(l *frameConn) error {
 	k, body, err := l.read()
 	if err != nil {
 		return err
 	}
 	var size [1]uint64
-	if rest, ok := cutUvarints(body, size[:]); k != kindManifest || !ok || len(rest) > 0 {
+	if rest, ok := decodeUvarints(body, size[:]); k != kindManifest || !ok || len(rest) > 0 {
 		return fmt.Errorf("%w: frame of kind %d for a manifest", ErrProtocol, k)
 	}
-	encoded, err := l.collect(size[0], maxManifestBytes)
+	encoded, err := l.readMessage(size[0], maxManifestBytes)
 	if err != nil {
 		return err
 	}
@@ -69,27 +69,27 @@ func (p *pulling) begin(l *line) error {
 		return err
 	case m.Shard != p.request.Shard:
 		return fmt.Errorf("%w: manifest of shard %d", ErrProtocol, m.Shard)
-	case m.Index < p.request.AtLeast:
-		return &RefusedError{Reason: ErrBehind, Index: m.Index}
+	case m.Index < p.request.MinIndex:
+		return &RemoteError{Reason: ErrBehind, Index: m.Index}
 	case p.importer != nil && bytes.Equal(encoded, p.encoded):
 		return nil
 	}
 	importer, err := p.store.Import(m)
 	if errors.Is(err, storage.ErrBeforeSplit) { // force the source to take a newer snapshot
-		p.request.AtLeast = m.Index + 1
-		return &RefusedError{Reason: ErrBehind, Index: m.Index}
+		p.request.MinIndex = m.Index + 1
+		return &RemoteError{Reason: ErrBehind, Index: m.Index}
 	}
 	if err != nil {
 		return localError{err}
 	}
 	p.importer, p.manifest, p.encoded = importer, m, encoded
-	p.account()
+	p.updateProgress()
 	p.report(p.state)
 	return nil
 }
 
-// account recomputes the progress from the importer's state.
-func (p *pulling) account() {
+// updateProgress recomputes the progress from the importer's state.
+func (p *pullState) updateProgress() {
 	parts := p.manifest.Parts
 	p.state.Index, p.state.Parts, p.state.PartsTotal = p.manifest.Index, len(parts), len(parts)
 	p.state.Bytes, p.state.BytesTotal = p.manifest.Bytes(), p.manifest.Bytes()
@@ -101,7 +101,7 @@ func (p *pulling) account() {
 
 // fetch requests the missing parts, up to a window ahead, and imports them. It checks the caller's context before each
 // part because select picks randomly among ready cases, which would let a cancelled pull occasionally succeed.
-func (r *receiving) fetch(ctx, caller context.Context) error {
+func (r *receiveSession) fetch(ctx, caller context.Context) error {
 	missing := r.importer.Missing()
 	asked := 0
 	for added := 0; added < len(missing); added++ {
@@ -134,14 +134,14 @@ func (r *receiving) fetch(ctx, caller context.Context) error {
 }
 
 // awaitEnd waits a while for the source to end the connection.
-func (r *receiving) awaitEnd(ctx context.Context) {
+func (r *receiveSession) awaitEnd(ctx context.Context) {
 	select {
 	case <-ctx.Done():
-	case <-r.request.Clock.After(r.request.Timing.Wait):
+	case <-r.request.Clock.After(r.request.Timing.KeepaliveInterval):
 	}
 }
 
-func (r *receiving) add(part receivedPart) error {
+func (r *receiveSession) add(part receivedPart) error {
 	err := r.importer.Add(part.number, part.content)
 	if errors.Is(err, storage.ErrPart) {
 		r.damaged++
@@ -151,15 +151,15 @@ func (r *receiving) add(part receivedPart) error {
 		return localError{err}
 	}
 	r.damaged = 0
-	r.state.Problem = nil
+	r.state.LastErr = nil
 	r.state.Received += uint64(len(part.content))
-	r.account()
+	r.updateProgress()
 	r.report(r.state)
 	return nil
 }
 
-// hear reads parts until the connection ends. The channel holds a full window, so an overflow is a protocol violation.
-func (r *receiving) hear() error {
+// readParts reads parts until the connection ends. The channel holds a full window, so an overflow is a protocol violation.
+func (r *receiveSession) readParts() error {
 	for {
 		k, body, err := r.line.read()
 		switch {
@@ -169,13 +169,13 @@ func (r *receiving) hear() error {
 			return errDone
 		}
 		var numbers [2]uint64
-		rest, ok := cutUvarints(body, numbers[:])
+		rest, ok := decodeUvarints(body, numbers[:])
 		if k != kindPart || !ok || len(rest) > 0 || numbers[0] >= uint64(len(r.manifest.Parts)) {
 			return fmt.Errorf("%w: frame of kind %d for a part", ErrProtocol, k)
 		}
 		// Apart from a table's fixed blocks, storage overhead is smaller than the keys and values.
 		limit := min(maxPartBytes, 2*r.manifest.Parts[numbers[0]].Bytes+1<<20)
-		content, err := r.line.collect(numbers[1], limit)
+		content, err := r.line.readMessage(numbers[1], limit)
 		if err != nil {
 			return err
 		}

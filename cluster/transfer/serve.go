@@ -7,13 +7,13 @@ import (
 	"fmt"
 )
 
-// serving is the source's side of one connection. Five goroutines read requests, build parts, send parts, send
+// serveSession is the source's side of one connection. Five goroutines read requests, build parts, send parts, send
 // keepalives and watch for a hung disk. Building therefore overlaps with sending, and requests are always read
 // promptly.
-type serving struct {
+type serveSession struct {
 	source *Source
-	line   *line
-	held   *held
+	line   *frameConn
+	held   *sharedSnapshot
 	wanted chan int
 	made   chan madePart
 }
@@ -27,22 +27,22 @@ type madePart struct {
 var errDone = errors.New("transfer: done")
 
 // run serves the pull and returns after all of its goroutines have exited.
-func (s *serving) run(ctx context.Context) error {
+func (s *serveSession) run(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var all group
-	all.start(end, func() error { return s.hear() })
-	all.start(end, func() error { return s.make(ctx) })
-	all.start(end, func() error { return s.tell(ctx) })
-	all.start(end, func() error { s.line.keep(ctx); return nil })
+	all.start(end, func() error { return s.readRequests() })
+	all.start(end, func() error { return s.buildParts(ctx) })
+	all.start(end, func() error { return s.sendParts(ctx) })
+	all.start(end, func() error { s.line.sendKeepalives(ctx); return nil })
 	all.start(end, func() error {
 		// Fail the pull if a disk read hangs, so that the receiver can try another source.
 		timing := s.source.config.Timing
 		for {
-			if since := s.held.reading.Load(); since != 0 && s.held.elapsed()-since > int64(timing.Silence) {
+			if since := s.held.reading.Load(); since != 0 && s.held.elapsed()-since > int64(timing.IOTimeout) {
 				return ErrStalled
 			}
 			select {
-			case <-s.source.config.Clock.After(timing.Wait):
+			case <-s.source.config.Clock.After(timing.KeepaliveInterval):
 			case <-ctx.Done():
 				return nil
 			}
@@ -54,15 +54,15 @@ func (s *serving) run(ctx context.Context) error {
 		_ = s.line.write(kindDone, nil)
 		_ = s.line.conn.Close()
 	} else {
-		s.line.farewell(err)
+		s.line.closeWithError(err)
 	}
 	all.Wait()
 	return err
 }
 
-// hear reads the receiver's requests. It never blocks on the other goroutines: too many outstanding requests are a
+// readRequests reads the receiver's requests. It never blocks on the other goroutines: too many outstanding requests are a
 // protocol violation.
-func (s *serving) hear() error {
+func (s *serveSession) readRequests() error {
 	defer close(s.wanted)
 	for {
 		k, body, err := s.line.read()
@@ -86,10 +86,10 @@ func (s *serving) hear() error {
 	}
 }
 
-// make builds the requested parts, staying one part ahead of the sender.
-func (s *serving) make(ctx context.Context) error {
+// buildParts builds the requested parts, staying one part ahead of the sender.
+func (s *serveSession) buildParts(ctx context.Context) error {
 	select {
-	case <-s.held.planned:
+	case <-s.held.manifestReady:
 	case <-ctx.Done():
 		return nil
 	}
@@ -110,11 +110,11 @@ func (s *serving) make(ctx context.Context) error {
 	return nil
 }
 
-// tell sends the manifest and then each part as it is built.
-func (s *serving) tell(ctx context.Context) error {
+// sendParts sends the manifest and then each part as it is built.
+func (s *serveSession) sendParts(ctx context.Context) error {
 	pace := func(bytes int) error { return s.source.sends.take(ctx, bytes) }
 	select {
-	case <-s.held.planned:
+	case <-s.held.manifestReady:
 	case <-ctx.Done():
 		return nil
 	}

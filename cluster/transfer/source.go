@@ -46,13 +46,13 @@ type Source struct {
 
 	mu     sync.Mutex
 	closed bool
-	held   []*held
-	pulls  map[puller]*pull
+	held   []*sharedSnapshot
+	pulls  map[pullKey]*pull
 	failed error // last error from closing a snapshot
 }
 
-// puller identifies a pull. A peer has at most one per shard.
-type puller struct {
+// pullKey identifies a pull. A peer has at most one per shard.
+type pullKey struct {
 	peer  string
 	shard storage.ShardID
 }
@@ -74,7 +74,7 @@ func NewSource(config SourceConfig) *Source {
 	if config.Pace == nil {
 		config.Pace = newBucket(config.BytesPerSecond, config.Clock).take
 	}
-	s := &Source{config: config, sends: newBucket(config.BytesPerSecond, config.Clock), pulls: make(map[puller]*pull)}
+	s := &Source{config: config, sends: newBucket(config.BytesPerSecond, config.Clock), pulls: make(map[pullKey]*pull)}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	return s
 }
@@ -97,17 +97,17 @@ func (s *Source) Close() error {
 // peer is the authenticated name of the receiver. A new pull by the same peer for the same shard cancels the previous
 // one.
 func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.Conn) error {
-	l := newLine(conn, s.config.Timing, s.config.Clock)
+	l := newFrameConn(conn, s.config.Timing, s.config.Clock)
 	r, err := decodeRequest(head)
 	if err != nil {
-		l.farewell(err)
+		l.closeWithError(err)
 		return err
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	leave, err := s.enter(puller{peer, r.shard}, &pull{end})
+	leave, err := s.enter(pullKey{peer, r.shard}, &pull{end})
 	if err != nil {
-		l.farewell(err)
+		l.closeWithError(err)
 		return err
 	}
 	defer leave()
@@ -116,12 +116,12 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	h, err := s.acquire(r)
 	if err != nil {
 		log.Info("rejected a snapshot request", "at-least", r.atLeast, "error", err)
-		l.farewell(err)
+		l.closeWithError(err)
 		return err
 	}
 	log = log.With("index", h.index)
 	log.Info("sending a snapshot")
-	err = (&serving{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}).run(ctx)
+	err = (&serveSession{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}).run(ctx)
 	how := broken
 	switch {
 	case errors.Is(err, errDone):
@@ -135,7 +135,7 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 }
 
 // enter registers a pull and cancels the one that it replaces.
-func (s *Source) enter(who puller, p *pull) (leave func(), err error) {
+func (s *Source) enter(who pullKey, p *pull) (leave func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.pulls[who]
@@ -145,7 +145,7 @@ func (s *Source) enter(who puller, p *pull) (leave func(), err error) {
 	case old != nil:
 		old.end(ErrReplaced)
 	case len(s.pulls) >= pullsPerSnapshot*s.config.Limit:
-		return nil, &RefusedError{Reason: ErrBusy, RetryAfter: s.retryAfter()}
+		return nil, &RemoteError{Reason: ErrBusy, RetryAfter: s.retryAfter()}
 	}
 	s.pulls[who] = p
 	s.working.Add(1)

@@ -15,7 +15,7 @@ import (
 )
 
 // once attempts a pull without reconnecting.
-func once(t *testing.T, d *lines, to *replica, change func(*PullRequest)) error {
+func once(t *testing.T, d *pipeDialer, to *replica, change func(*PullRequest)) error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -24,7 +24,7 @@ func once(t *testing.T, d *lines, to *replica, change func(*PullRequest)) error 
 		change(&request)
 	}
 	_, _, err := Pull(ctx, d.dial, to.store, request, func(p Progress) {
-		if p.Problem != nil {
+		if p.LastErr != nil {
 			cancel()
 		}
 	})
@@ -32,14 +32,14 @@ func once(t *testing.T, d *lines, to *replica, change func(*PullRequest)) error 
 }
 
 // A source reports the right error for each request that it cannot serve.
-func TestRefusals(t *testing.T) {
+func TestRemoteErrors(t *testing.T) {
 	from, to, empty := newReplica(t, 20), newReplica(t, 0), newReplica(t, 0)
-	d := &lines{source: newSource(t, from, nil), peer: "n2"}
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	if err := once(t, d, to, func(r *PullRequest) { r.Shard = 9 }); !errors.Is(err, ErrNoShard) {
 		t.Errorf("another shard: %v", err)
 	}
-	err := once(t, d, to, func(r *PullRequest) { r.AtLeast = 21 })
-	if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != ErrBehind || refused.Index != 20 {
+	err := once(t, d, to, func(r *PullRequest) { r.MinIndex = 21 })
+	if refused, ok := errors.AsType[*RemoteError](err); !ok || refused.Reason != ErrBehind || refused.Index != 20 {
 		t.Errorf("a later index: %v", err)
 	}
 	d.source = newSource(t, empty, nil)
@@ -50,7 +50,7 @@ func TestRefusals(t *testing.T) {
 		c.Open = func(storage.ShardID) (*storage.Snapshot, error) { return nil, errors.New("out of luck") }
 	})
 	err = once(t, d, to, nil)
-	if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != ErrFailed || refused.Text != "out of luck" {
+	if refused, ok := errors.AsType[*RemoteError](err); !ok || refused.Reason != ErrFailed || refused.Text != "out of luck" {
 		t.Errorf("a failure: %v", err)
 	}
 	must(t, d.source.Close())
@@ -58,24 +58,24 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("a closed source: %v", err)
 	}
 	near, far := net.Pipe()
-	go func() { _, _, _ = newLine(far, impatient, systemClock{}).read() }()
+	go func() { _, _, _ = newFrameConn(far, impatient, systemClock{}).read() }()
 	if err := d.source.Serve(t.Context(), "n2", []byte{version + 1, 1, 1}, near); !errors.Is(err, ErrVersion) {
 		t.Errorf("another version: %v", err)
 	}
 }
 
 // Errors survive a round trip, and the decoder does not panic on arbitrary input.
-func TestRefusalCodec(t *testing.T) {
-	for _, reason := range refusals {
-		want := RefusedError{Reason: reason, RetryAfter: 1500 * time.Millisecond, Index: 1 << 40, Text: "why"}
-		got, ok := errors.AsType[*RefusedError](decodeRefusal(want.encode()))
+func TestRemoteErrorCodec(t *testing.T) {
+	for _, reason := range wireErrors {
+		want := RemoteError{Reason: reason, RetryAfter: 1500 * time.Millisecond, Index: 1 << 40, Text: "why"}
+		got, ok := errors.AsType[*RemoteError](decodeRemoteError(want.encode()))
 		if !ok || *got != want || !errors.Is(got, reason) {
 			t.Errorf("%v became %v", want, got)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		b := rapid.SliceOf(rapid.Byte()).Draw(t, "bytes")
-		if err := decodeRefusal(b); err == nil {
+		if err := decodeRemoteError(b); err == nil {
 			t.Fatal("no error")
 		}
 		if r, err := decodeRequest(b); err == nil && string(r.encode()) == "" {
@@ -85,8 +85,8 @@ func TestRefusalCodec(t *testing.T) {
 }
 
 // Arbitrary bytes from a peer never make either side panic, hang or accept an incomplete snapshot.
-func TestStrangers(t *testing.T) {
-	hasty := Timing{Wait: 4 * time.Millisecond, Silence: 10 * time.Millisecond}
+func TestArbitraryPeerInput(t *testing.T) {
+	hasty := Timing{KeepaliveInterval: 4 * time.Millisecond, IOTimeout: 10 * time.Millisecond}
 	from, to := newReplica(t, 20), newReplica(t, 0)
 	source := newSource(t, from, func(c *SourceConfig) { c.Timing = hasty })
 	rapid.Check(t, func(r *rapid.T) {
@@ -96,7 +96,7 @@ func TestStrangers(t *testing.T) {
 		}
 		talk := func(c net.Conn) {
 			go func() { _, _ = c.Write(stream) }()
-			l := newLine(c, hasty, systemClock{})
+			l := newFrameConn(c, hasty, systemClock{})
 			for err := error(nil); err == nil; _, err = l.readAny() {
 			}
 			_ = c.Close()
@@ -105,7 +105,7 @@ func TestStrangers(t *testing.T) {
 		go talk(far)
 		if err := source.Serve(t.Context(), "n2", request{testShard, 0}.encode(), near); err == nil {
 			// A receiver may send kindDone at any time.
-			if len(stream) < frameHeader || kind(stream[0]) != kindDone && kind(stream[0]) != kindWait {
+			if len(stream) < frameHeader || kind(stream[0]) != kindDone && kind(stream[0]) != kindKeepalive {
 				r.Fatalf("a stranger was served: %x", stream)
 			}
 		}
@@ -157,7 +157,7 @@ func TestIdle(t *testing.T) {
 		source := newSource(t, from, func(c *SourceConfig) {
 			c.Open = func(id storage.ShardID) (*storage.Snapshot, error) { opened++; return from.snapshot(id) }
 		})
-		d := &lines{source: source, peer: "n2"}
+		d := &pipeDialer{source: source, peer: "n2"}
 		to := newReplica(t, 0)
 		pullSome(t, d, to, 2)
 		d.all.Wait()
@@ -181,7 +181,7 @@ func TestIdle(t *testing.T) {
 		d.all.Wait()
 		from.apply(t, 50)
 		q := quick()
-		q.AtLeast = 50 // the idle snapshot is too old and is closed
+		q.MinIndex = 50 // the idle snapshot is too old and is closed
 		i, m, err := Pull(t.Context(), d.dial, to.store, q, nil)
 		must(t, err)
 		equalAt(t, from.shard, i, m)
@@ -192,13 +192,13 @@ func TestIdle(t *testing.T) {
 }
 
 // stuck starts a receiver that reads the manifest and then sends only keepalives.
-func stuck(t *testing.T, d *lines, r request) (end func()) {
+func stuck(t *testing.T, d *pipeDialer, r request) (end func()) {
 	t.Helper()
 	conn, err := d.dial(t.Context(), r.encode())
 	must(t, err)
-	l := newLine(conn, Timing{}.withDefaults(), systemClock{})
+	l := newFrameConn(conn, Timing{}.withDefaults(), systemClock{})
 	ctx, cancel := context.WithCancel(t.Context())
-	go l.keep(ctx)
+	go l.sendKeepalives(ctx)
 	manifest := make(chan error, 1)
 	go func() {
 		k, _, err := l.read()
@@ -219,7 +219,7 @@ func TestBusy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from, to := newReplica(t, 20), newReplica(t, 0)
 		source := newSource(t, from, nil)
-		d := &lines{source: source, peer: "n2"}
+		d := &pipeDialer{source: source, peer: "n2"}
 		endFirst := stuck(t, d, request{testShard, 0})
 		from.apply(t, 21)
 		d.peer = "n3"
@@ -227,8 +227,8 @@ func TestBusy(t *testing.T) {
 		expectHeld(t, source, 2, 0)
 		from.apply(t, 22)
 		d.peer = "n4"
-		err := once(t, d, to, func(r *PullRequest) { r.AtLeast = 22 })
-		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Reason != ErrBusy || refused.RetryAfter != 5*time.Second {
+		err := once(t, d, to, func(r *PullRequest) { r.MinIndex = 22 })
+		if refused, ok := errors.AsType[*RemoteError](err); !ok || refused.Reason != ErrBusy || refused.RetryAfter != 5*time.Second {
 			t.Fatalf("a third snapshot: %v", err)
 		}
 		must(t, once(t, d, to, nil)) // reuses an open snapshot
@@ -238,7 +238,7 @@ func TestBusy(t *testing.T) {
 		start := time.Now()
 		late := newReplica(t, 0)
 		q := quick()
-		q.AtLeast = 22
+		q.MinIndex = 22
 		_, m, err := Pull(t.Context(), d.dial, late.store, q, nil)
 		must(t, err)
 		if waited := time.Since(start); m.Index != 22 || waited < 12*time.Second || waited > 18*time.Second {
@@ -253,7 +253,7 @@ func TestBusy(t *testing.T) {
 func TestTooManyPulls(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from, to := newReplica(t, 20), newReplica(t, 0)
-		d := &lines{source: newSource(t, from, func(c *SourceConfig) { c.Limit = 1 })}
+		d := &pipeDialer{source: newSource(t, from, func(c *SourceConfig) { c.Limit = 1 })}
 		var ends []func()
 		for n := range pullsPerSnapshot {
 			d.peer = string(rune('a' + n))
@@ -274,12 +274,12 @@ func TestTooManyPulls(t *testing.T) {
 func TestReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
-		d := &lines{source: newSource(t, from, nil), peer: "n3"}
+		d := &pipeDialer{source: newSource(t, from, nil), peer: "n3"}
 		endOther := stuck(t, d, request{testShard, 0})
 		d.peer = "n2"
 		old := make(chan error, 1)
 		gate, waits := make(chan struct{}), make(chan struct{})
-		slow := &imperfect{storage.NewMemFS(), func() error {
+		slow := &failingFS{storage.NewMemFS(), func() error {
 			select {
 			case <-waits:
 			default:
@@ -314,13 +314,13 @@ func TestClose(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		from := newReplica(t, 20)
 		source := NewSource(SourceConfig{Open: from.snapshot, BytesPerSecond: 100})
-		d := &lines{source: source, peer: "n2"}
+		d := &pipeDialer{source: source, peer: "n2"}
 		to := newReplica(t, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		var closed atomic.Bool
 		time.AfterFunc(time.Minute, func() { must(t, source.Close()); closed.Store(true) })
 		_, _, err := Pull(ctx, d.dial, to.store, quick(), func(p Progress) {
-			if p.Problem != nil {
+			if p.LastErr != nil {
 				cancel()
 			}
 		})

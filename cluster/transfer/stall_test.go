@@ -21,8 +21,10 @@ func TestSourceWhoseDiskHangs(t *testing.T) {
 	stuck = openReplica(t, disk.FS) // with a cold cache
 	t.Cleanup(func() { must(t, stuck.store.Close()) })
 	sound, to := newReplica(t, 200), newReplica(t, 0)
-	hasty := func(c *SourceConfig) { c.Timing = Timing{Wait: 10 * time.Millisecond, Silence: 200 * time.Millisecond} }
-	from := []*lines{{source: newSource(t, stuck, hasty), peer: "n2"}, {source: newSource(t, sound, nil), peer: "n2"}}
+	hasty := func(c *SourceConfig) {
+		c.Timing = Timing{KeepaliveInterval: 10 * time.Millisecond, IOTimeout: 200 * time.Millisecond}
+	}
+	from := []*pipeDialer{{source: newSource(t, stuck, hasty), peer: "n2"}, {source: newSource(t, sound, nil), peer: "n2"}}
 	t.Cleanup(func() { must(t, disk.Set(labdisk.Faults{})) }) // before the source and the store are closed
 
 	warm, err := stuck.shard.Snapshot() // cache the shard's metadata
@@ -32,11 +34,11 @@ func TestSourceWhoseDiskHangs(t *testing.T) {
 	at := 0
 	dial := func(ctx context.Context, head []byte) (net.Conn, error) { return from[at].dial(ctx, head) }
 	request := quick()
-	request.Timing.Wait = 10 * time.Millisecond
+	request.Timing.KeepaliveInterval = 10 * time.Millisecond
 	i, m, err := Pull(t.Context(), dial, to.store, request, func(p Progress) {
-		if p.Problem != nil {
-			if !errors.Is(p.Problem, ErrStalled) {
-				t.Errorf("the source says: %v", p.Problem)
+		if p.LastErr != nil {
+			if !errors.Is(p.LastErr, ErrStalled) {
+				t.Errorf("the source says: %v", p.LastErr)
 			}
 			at = 1
 		}
@@ -49,16 +51,16 @@ func TestSourceWhoseDiskHangs(t *testing.T) {
 }
 
 // The receiver abandons a source that sends only keepalives, as an older release with a hung disk does.
-func TestSourceThatOnlySaysItIsThere(t *testing.T) {
+func TestSourceSendsOnlyKeepalives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		timing := Timing{}.withDefaults()
 		ctx, end := context.WithCancel(t.Context())
-		go newLine(far, timing, systemClock{}).keep(ctx)
-		l := newLine(near, timing, systemClock{})
-		l.patience = timing.Patience
+		go newFrameConn(far, timing, systemClock{}).sendKeepalives(ctx)
+		l := newFrameConn(near, timing, systemClock{})
+		l.stallTimeout = timing.StallTimeout
 		began := time.Now()
-		if _, _, err := l.read(); !errors.Is(err, ErrStalled) || time.Since(began) > 2*timing.Patience {
+		if _, _, err := l.read(); !errors.Is(err, ErrStalled) || time.Since(began) > 2*timing.StallTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 		end()

@@ -117,25 +117,25 @@ func equalAt(t testing.TB, from *storage.Shard, i *storage.Importer, m storage.M
 	return to
 }
 
-// diary captures log output.
-type diary struct {
+// logBuffer captures log output.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (d *diary) Write(p []byte) (int, error) {
+func (d *logBuffer) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.text.Write(p)
 }
 
-func (d *diary) String() string {
+func (d *logBuffer) String() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.text.String()
 }
 
-func (d *diary) logger() *slog.Logger {
+func (d *logBuffer) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(d, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
@@ -151,8 +151,8 @@ func newSource(t testing.TB, r *replica, change func(*SourceConfig)) *Source {
 	return s
 }
 
-// lines dials a source over pipes. Both ends of each go through wrap.
-type lines struct {
+// pipeDialer dials a source over pipes. Both ends of each go through wrap.
+type pipeDialer struct {
 	source *Source
 	peer   string
 	wrap   func(n int, source, receiver net.Conn) (net.Conn, net.Conn)
@@ -163,7 +163,7 @@ type lines struct {
 	all    sync.WaitGroup
 }
 
-func (d *lines) dial(_ context.Context, head []byte) (net.Conn, error) {
+func (d *pipeDialer) dial(_ context.Context, head []byte) (net.Conn, error) {
 	near, far := net.Pipe()
 	d.mu.Lock()
 	n := d.dialed
@@ -183,15 +183,15 @@ func (d *lines) dial(_ context.Context, head []byte) (net.Conn, error) {
 
 // quick returns a request with negligible backoff.
 func quick() PullRequest {
-	return PullRequest{Shard: testShard, Backoff: time.Millisecond, BackoffTo: 2 * time.Millisecond}
+	return PullRequest{Shard: testShard, Backoff: time.Millisecond, MaxBackoff: 2 * time.Millisecond}
 }
 
 func TestPull(t *testing.T) {
 	from, to := newReplica(t, 60), newReplica(t, 7)
-	d := &lines{source: newSource(t, from, nil), peer: "n2"}
+	d := &pipeDialer{source: newSource(t, from, nil), peer: "n2"}
 	var seen []Progress
 	request := quick()
-	request.AtLeast = 60
+	request.MinIndex = 60
 	i, m, err := Pull(t.Context(), d.dial, to.store, request, func(p Progress) { seen = append(seen, p) })
 	must(t, err)
 	if got := equalAt(t, from.shard, i, m); got != to.shard {
@@ -203,7 +203,7 @@ func TestPull(t *testing.T) {
 		t.Fatal("they do not go on alike")
 	}
 	last := seen[len(seen)-1]
-	if last.Parts != last.PartsTotal || last.Bytes != m.Bytes() || last.BytesTotal != m.Bytes() || last.Index != 60 || last.Connections != 1 || last.Received == 0 || last.Problem != nil {
+	if last.Parts != last.PartsTotal || last.Bytes != m.Bytes() || last.BytesTotal != m.Bytes() || last.Index != 60 || last.Connections != 1 || last.Received == 0 || last.LastErr != nil {
 		t.Fatalf("progress: %+v", last)
 	}
 	if len(seen) != len(m.Parts)+1 || seen[0].Parts != 0 {
@@ -244,7 +244,7 @@ func TestPullPassesOverASnapshotFromBeforeASplit(t *testing.T) {
 	kept, err := source.acquire(request{shard: testShard})
 	must(t, err)
 	defer source.release(kept, done)
-	for _, kind := range []record.Kind{record.KindDivide, record.KindSort, record.KindSplit} {
+	for _, kind := range []record.Kind{record.KindPrepareSplit, record.KindMigrateKeys, record.KindSplit} {
 		_, err := from.shard.Apply(from.shard.AppliedIndex()+1, 1, []record.Command{{Kind: kind, Floor: 20, Split: record.Split{New: uint16(testShard) + 1}}})
 		must(t, err)
 	}
@@ -253,7 +253,7 @@ func TestPullPassesOverASnapshotFromBeforeASplit(t *testing.T) {
 	defer func() { must(t, to.Close()) }()
 	_, err = to.Replica(testShard, *from.shard.Bounds())
 	must(t, err)
-	d := &lines{source: source, peer: "n2"}
+	d := &pipeDialer{source: source, peer: "n2"}
 	if _, m, err := Pull(t.Context(), d.dial, to, quick(), nil); err != nil || m.Generation != 1 {
 		t.Errorf("a snapshot of generation %d: %v", m.Generation, err)
 	}

@@ -61,7 +61,7 @@ func (o *operator) accessAppCommand() *cobra.Command {
 		if flags.Changed("certificate-bound") {
 			change.CertificateBound = &bound
 		}
-		if err := o.checkNames(ctx, typedNames{application: args[0], registers: true, organisation: organisation, scopes: scopes}); err != nil {
+		if err := o.checkNames(ctx, nameArgs{application: args[0], registers: true, organisation: organisation, scopes: scopes}); err != nil {
 			return err
 		}
 		return o.show(ctx, http.MethodPost, "applications", change, &access.Client{})
@@ -79,7 +79,7 @@ func (o *operator) accessAppCommand() *cobra.Command {
 
 func (o *operator) accessKeyCommand() *cobra.Command {
 	change := func(ctx context.Context, to access.ClientChange) error {
-		if err := o.checkNames(ctx, typedNames{application: to.APIKey, keys: to.RemoveKeys}); err != nil {
+		if err := o.checkNames(ctx, nameArgs{application: to.APIKey, keys: to.RemoveKeys}); err != nil {
 			return err
 		}
 		return o.show(ctx, http.MethodPost, "applications", to, &access.Client{})
@@ -89,7 +89,7 @@ func (o *operator) accessKeyCommand() *cobra.Command {
 		command("add API-KEY FILE", "Add the public keys in a JSON Web Key or JSON Web Key Set file", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			keys, err := readKeys(args[1])
 			if err != nil {
-				return misuse(fmt.Errorf("access key add: %w", err))
+				return usageError(fmt.Errorf("access key add: %w", err))
 			}
 			return change(ctx, access.ClientChange{APIKey: args[0], AddKeys: keys})
 		}),
@@ -103,7 +103,7 @@ func (o *operator) accessPermissionCommand() *cobra.Command {
 	cmd := command("permission API-KEY ORGANISATION", "Set the pointer types that an organisation may access through an application (none by default)",
 		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			permission.Application, permission.Organisation = args[0], args[1]
-			if err := o.checkNames(ctx, typedNames{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
+			if err := o.checkNames(ctx, nameArgs{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
 				return err
 			}
 			return o.call(ctx, http.MethodPost, "permissions", permission, &struct{}{})
@@ -131,10 +131,10 @@ func (o *operator) accessIssuerCommand() *cobra.Command {
 			issuer.Issuer = args[0]
 			if file != "" {
 				if issuer.Keys, err = readKeys(file); err != nil {
-					return misuse(fmt.Errorf("access issuer add: %w", err))
+					return usageError(fmt.Errorf("access issuer add: %w", err))
 				}
 				if len(issuer.Keys) == 0 {
-					return misuse(errors.New("access issuer add: the file has no key"))
+					return usageError(errors.New("access issuer add: the file has no key"))
 				}
 			}
 			return o.show(ctx, http.MethodPost, "issuers", issuer, &access.Issuer{})
@@ -211,22 +211,22 @@ func (o *operator) accessSessionCommand() *cobra.Command {
 func (o *operator) accessLimitCommand() *cobra.Command {
 	var rate string
 	var change struct {
-		Of   string    `json:"of"`
-		Name string    `json:"name,omitempty"`
-		To   quota.Own `json:"to"`
+		Of   string                 `json:"of"`
+		Name string                 `json:"name,omitempty"`
+		To   quota.ApplicationLimit `json:"to"`
 	}
 	cmd := command("limit all|each|application|service|operation [NAME]",
 		"Set a rate limit for the cluster, an application, a service or an operation",
 		cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) (err error) {
 			if change.To.Quota, err = quota.ParseRate(rate); err != nil {
-				return misuse(err)
+				return usageError(err)
 			}
 			change.Of = args[0]
 			if len(args) > 1 {
 				change.Name = args[1]
 			}
 			if change.Of == "application" && !change.To.IsZero() {
-				if err := o.checkNames(ctx, typedNames{application: change.Name}); err != nil {
+				if err := o.checkNames(ctx, nameArgs{application: change.Name}); err != nil {
 					return err
 				}
 			}

@@ -50,7 +50,7 @@ type benchReader struct {
 	name, access string
 	audit, tls   bool
 
-	node      *running
+	node      *runningNode
 	base      string
 	transport http.Transport
 	headers   http.Header
@@ -67,7 +67,7 @@ func (r *benchReader) start(b *testing.B) {
 		scheme, into.Certs = "https://", filepath.Join(b.TempDir(), "certs")
 		s.certs = r.trust(b, into.Certs, s.NodeID, log)
 	}
-	node, err := startNode(b.Context(), s, parts{log: log, registry: newRegistry(), ready: func() error { return nil }, operate: func(clusterOperator) {}, waits: func(string) {}})
+	node, err := startNode(b.Context(), s, nodeDeps{log: log, registry: newRegistry(), ready: func() error { return nil }, attach: func(clusterOperator) {}, setWaitReason: func(string) {}})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -85,8 +85,8 @@ func (r *benchReader) start(b *testing.B) {
 	r.headers.Set("X-Request-ID", uuid.NewString())
 	r.base, into.GRPC = scheme+node.httpAddress+demographicsPath+"/Patient/", node.grpcAddress
 	const people = 2000
-	p := &program{people: madeUpPeople, stderr: io.Discard}
-	if err := p.fillWithMadeUp(b.Context(), settings{Seed: 1, Patients: people, temporaryData: true}, into); err != nil {
+	p := &program{people: syntheticPatients, stderr: io.Discard}
+	if err := p.loadSynthetic(b.Context(), settings{Seed: 1, Patients: people, temporaryData: true}, into); err != nil {
 		b.Fatal(err)
 	}
 	for i := range people {
@@ -95,7 +95,7 @@ func (r *benchReader) start(b *testing.B) {
 }
 
 // trust generates certificates for the node and the reader.
-func (r *benchReader) trust(b *testing.B, dir, node string, log *slog.Logger) *certs.Folder {
+func (r *benchReader) trust(b *testing.B, dir, node string, log *slog.Logger) *certs.Directory {
 	if err := certs.Make(dir, certs.Options{Nodes: []string{node}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
 		b.Fatal(err)
 	}

@@ -52,8 +52,8 @@ var (
 	}}
 )
 
-// typedNames holds the names given on a command line. Fields that do not apply are empty.
-type typedNames struct {
+// nameArgs holds the names given on a command line. Fields that do not apply are empty.
+type nameArgs struct {
 	application, organisation string
 	// registers is true if the command may create the application.
 	registers bool
@@ -62,7 +62,7 @@ type typedNames struct {
 }
 
 // checkNames rejects likely misspellings, which the node would otherwise store silently.
-func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
+func (o *operator) checkNames(ctx context.Context, typed nameArgs) error {
 	if force, _ := o.flagSet.GetBool("force"); force {
 		return nil
 	}
@@ -71,9 +71,9 @@ func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	if _, answered := errors.AsType[*callError](err); err != nil && !answered {
 		return err
 	}
-	mistakes, warnings := typed.judge(registered)
+	mistakes, warnings := typed.validate(registered)
 	if len(mistakes) > 0 {
-		return misuse(fmt.Errorf("%s\nNothing was changed. If the name is correct, use --force", strings.Join(mistakes, "\n")))
+		return usageError(fmt.Errorf("%s\nNothing was changed. If the name is correct, use --force", strings.Join(mistakes, "\n")))
 	}
 	if err == nil { // older versions cannot list registrations
 		for _, warning := range warnings {
@@ -83,10 +83,10 @@ func (o *operator) checkNames(ctx context.Context, typed typedNames) error {
 	return nil
 }
 
-// judge checks the names against the known ones. Scopes, pointer types and flags are fixed sets, so an unknown one is
+// validate checks the names against the known ones. Scopes, pointer types and flags are fixed sets, so an unknown one is
 // always a mistake. Applications, organisations and keys may be used without being registered, so an unknown one is a
 // mistake only if it closely resembles a known one.
-func (t typedNames) judge(registered registry.Registrations) (mistakes, warnings []string) {
+func (t nameArgs) validate(registered registry.Registrations) (mistakes, warnings []string) {
 	types, flags := api.PointerNames()
 	for _, closed := range []struct {
 		noun         string

@@ -110,7 +110,7 @@ func TestDocumentedScopesAreKnown(t *testing.T) {
 	}
 	for page, text := range pages {
 		for _, scope := range regexp.MustCompile(`--scope (\S+)`).FindAllStringSubmatch(text, -1) {
-			if mistakes, _ := (typedNames{scopes: strings.Split(strings.Trim(scope[1], "`'"), ",")}).judge(registry.Registrations{}); mistakes != nil {
+			if mistakes, _ := (nameArgs{scopes: strings.Split(strings.Trim(scope[1], "`'"), ",")}).validate(registry.Registrations{}); mistakes != nil {
 				t.Errorf("%s: %s", page, mistakes)
 			}
 		}

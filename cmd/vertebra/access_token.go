@@ -53,7 +53,7 @@ func (o *operator) accessNewKeyCommand() *cobra.Command {
 			}
 			file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return misuse(fmt.Errorf("cannot create the key file: %w", err))
+				return usageError(fmt.Errorf("cannot create the key file: %w", err))
 			}
 			jwk, kid := access.PublicJWK(&key.PublicKey)
 			err = errors.Join(pem.Encode(file, &pem.Block{Type: "PRIVATE KEY", Bytes: private}), file.Sync(), file.Close())
@@ -75,7 +75,7 @@ func accessTokenCommand(p *program) *cobra.Command {
 	cmd := command("token API-KEY", "Sign in as an application and print an access token, valid for ten minutes", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		signIn, err := newSignIn(args[0], keyFile, kid, base, certificates)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		token, err := signIn(ctx)
 		if err == nil {

@@ -28,11 +28,11 @@ type adminServer struct {
 	// mux receives the node's own handlers while the server is already running.
 	mux *http.ServeMux
 	// cluster serves the cluster API. It returns 503 until a node is attached.
-	cluster *clusterCalls
+	cluster *clusterAPI
 }
 
 // startAdmin starts the admin server. It uses TLS if folder is non-nil and has an operator CA.
-func startAdmin(address string, folder *certs.Folder, registry *prometheus.Registry, ready func() error, log *slog.Logger) (*adminServer, error) {
+func startAdmin(address string, folder *certs.Directory, registry *prometheus.Registry, ready func() error, log *slog.Logger) (*adminServer, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, &settingError{"admin", err.Error()}
@@ -40,7 +40,7 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 	listener = folder.Admin(listener)
 	mux := http.NewServeMux()
 	adminPages(mux, registry, ready)
-	calls := &clusterCalls{log: log, ready: ready}
+	calls := &clusterAPI{log: log, ready: ready}
 	mux.Handle("/cluster/v1/", calls.handler())
 	mux.HandleFunc("/admin/", func(w http.ResponseWriter, r *http.Request) { // fallback until the node registers /admin/v1/
 		if err := ready(); err != nil {
@@ -51,8 +51,8 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 	})
 	// Any client that can connect is authorised, so block requests made by web pages in an operator's browser.
 	handler := http.NewCrossOriginProtection().Handler(mux)
-	if !folder.AsksOperators() {
-		handler = askedByName(handler, nil)
+	if !folder.RequiresOperatorCert() {
+		handler = checkHostHeader(handler, nil)
 	}
 	a := &adminServer{listener, &http.Server{
 		Handler:           handler,
@@ -60,7 +60,7 @@ func startAdmin(address string, folder *certs.Folder, registry *prometheus.Regis
 		ReadTimeout:       30 * time.Second,
 		WriteTimeout:      5 * time.Minute, // a CPU profile or trace lasts as long as the client requests
 		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          slog.NewLogLogger(edge.ServerLines{Handler: log.Handler()}, slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(edge.ServerLogHandler{Handler: log.Handler()}, slog.LevelWarn),
 	}, mux, calls}
 	go func() {
 		if err := a.server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -96,11 +96,11 @@ func adminPages(mux routes, registry *prometheus.Registry, ready func() error) {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, nil) })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { answerHealth(w, ready()) })
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, nil) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, ready()) })
 }
 
-func answerHealth(w http.ResponseWriter, err error) {
+func writeHealth(w http.ResponseWriter, err error) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {
 		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
@@ -112,10 +112,10 @@ func answerHealth(w http.ResponseWriter, err error) {
 // maxAuditFindings limits the number of findings in an audit response.
 const maxAuditFindings = 100
 
-// auditing wraps others with an endpoint that checks the consistency of a running node's data:
+// withDataCheck wraps others with an endpoint that checks the consistency of a running node's data:
 //
 //	POST /admin/v1/audit   {"records": n, "findings": ["..."]}
-func auditing(node *cluster.Node, others http.Handler) http.Handler {
+func withDataCheck(node *cluster.Node, others http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", others)
 	mux.HandleFunc("POST /admin/v1/audit", func(w http.ResponseWriter, r *http.Request) {
@@ -124,7 +124,7 @@ func auditing(node *cluster.Node, others http.Handler) http.Handler {
 			Findings []string `json:"findings"`
 		}{Findings: []string{}}
 		var err error
-		answer.Records, err = node.Audit(r.Context(), api.Checks(), func(finding string) {
+		answer.Records, err = node.CheckRecords(r.Context(), api.Checks(), func(finding string) {
 			if len(answer.Findings) < maxAuditFindings {
 				answer.Findings = append(answer.Findings, finding)
 			}

@@ -32,12 +32,12 @@ func auditCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// auditQuestion holds the flags of an audit log query.
-type auditQuestion struct {
+// auditQuery holds the flags of an audit log query.
+type auditQuery struct {
 	from, to, token, application, reason string
 }
 
-func (q *auditQuestion) flags(cmd *cobra.Command) {
+func (q *auditQuery) flags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&q.from, "from", "", "start of the time range, such as 2026-11-20T12:00:00Z")
 	flags.StringVar(&q.to, "to", "", "end of the time range")
@@ -48,7 +48,7 @@ func (q *auditQuestion) flags(cmd *cobra.Command) {
 }
 
 func (o *operator) auditPersonCommand() *cobra.Command {
-	var q auditQuestion
+	var q auditQuery
 	cmd := command("person", "Print the accesses to a patient's data; reads the NHS number from standard input", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		number, err := o.readLine(100)
 		if err != nil {
@@ -64,7 +64,7 @@ The NHS number is read from standard input, to keep it out of process lists and 
 }
 
 func (o *operator) auditUserCommand() *cobra.Command {
-	var q auditQuestion
+	var q auditQuery
 	cmd := command("user ID", "Print the accesses by a user, or by an application acting without a user", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
 		return o.printAccesses(ctx, q, map[string]any{"user": args[0]})
 	})
@@ -73,7 +73,7 @@ func (o *operator) auditUserCommand() *cobra.Command {
 }
 
 func (o *operator) auditExportCommand() *cobra.Command {
-	var q auditQuestion
+	var q auditQuery
 	cmd := command("export", "Print all audit entries in a form that 'audit verify --from' can check", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		return o.printAccesses(ctx, q, map[string]any{})
 	})
@@ -82,14 +82,14 @@ func (o *operator) auditExportCommand() *cobra.Command {
 }
 
 // printAccesses runs an audit log query and streams the result to standard output.
-func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request map[string]any) error {
+func (o *operator) printAccesses(ctx context.Context, q auditQuery, request map[string]any) error {
 	for name, value := range map[string]string{"from": q.from, "to": q.to} {
 		if value == "" {
 			continue
 		}
 		at, err := time.Parse(time.RFC3339, value)
 		if err != nil {
-			return misuse(notATime(name))
+			return usageError(notATime(name))
 		}
 		request[name] = at
 	}
@@ -106,7 +106,7 @@ func (o *operator) printAccesses(ctx context.Context, q auditQuestion, request m
 		}
 		headers.Set("Authorization", "Bearer "+string(bytes.TrimSpace(token)))
 	} else {
-		return misuse(errors.New("audit: credentials are required: use --token-file with a token that has the scope " + access.AuditScope +
+		return usageError(errors.New("audit: credentials are required: use --token-file with a token that has the scope " + access.AuditScope +
 			", or --application if the node runs with --access gateway"))
 	}
 	if q.reason != "" {
@@ -168,27 +168,27 @@ are findings.`
 func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from, key string, ask bool) (audit.Report, error) {
 	public, err := hex.DecodeString(key)
 	if err != nil || key != "" && len(public) != ed25519.PublicKeySize || (data == "") == (from == "") {
-		return audit.Report{}, misuse(errors.New("audit verify: use exactly one of --data and --from; --key, if set, must be 64 hexadecimal digits"))
+		return audit.Report{}, usageError(errors.New("audit verify: use exactly one of --data and --from; --key, if set, must be 64 hexadecimal digits"))
 	}
 	if key == "" {
 		public = nil
 	}
 	keys, err := source.open(ctx)
 	if err != nil {
-		return audit.Report{}, misuse(err)
+		return audit.Report{}, usageError(err)
 	}
-	fs := storage.MachineFS()
+	fs := storage.OSFS()
 	if data != "" {
-		if err := isOpen(fs, keys, filepath.Join(data, accessFolder)); err != nil {
+		if err := checkDecryptable(fs, keys, filepath.Join(data, auditDir)); err != nil {
 			return audit.Report{}, err
 		}
 	}
 	if keys != nil {
-		fs = sealed.New(fs, keys, sealed.Options{Adopt: true}) // some files may not be encrypted yet
+		fs = sealed.New(fs, keys, sealed.Options{AllowUnencrypted: true}) // some files may not be encrypted yet
 	}
 	verify := func(key ed25519.PublicKey, anchor audit.Anchor) (audit.Report, error) {
 		if from == "" {
-			return audit.Verify(logFiles{fs}, filepath.Join(data, accessFolder), key, anchor)
+			return audit.Verify(auditFS{fs}, filepath.Join(data, auditDir), key, anchor)
 		}
 		file, err := os.Open(from)
 		if err != nil {
@@ -215,15 +215,15 @@ func (o *operator) verifyAudit(ctx context.Context, source keySource, data, from
 	return verify(public, anchor)
 }
 
-// isOpen returns a usage error if the directory is encrypted and keys cannot decrypt it, so that a wrong key is not
+// checkDecryptable returns a usage error if the directory is encrypted and keys cannot decrypt it, so that a wrong key is not
 // reported as tampering.
-func isOpen(fs storage.FS, keys *sealed.Keyring, folder string) error {
+func checkDecryptable(fs storage.FS, keys *sealed.Keyring, folder string) error {
 	_, err := sealed.Check(fs, keys, true, folder)
 	switch {
 	case errors.Is(err, sealed.ErrNoKey):
-		return misuse(errors.New("audit verify: the data directory is encrypted: give --" + keyFileFlag))
+		return usageError(errors.New("audit verify: the data directory is encrypted: give --" + keyFileFlag))
 	case errors.Is(err, sealed.ErrWrongKey), errors.Is(err, sealed.ErrVersionMissing):
-		return misuse(fmt.Errorf("audit verify: %w", err))
+		return usageError(fmt.Errorf("audit verify: %w", err))
 	}
 	return nil // verification reports any other problem
 }

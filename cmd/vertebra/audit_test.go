@@ -32,7 +32,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	right, wrong := keyFile("right"), keyFile("wrong")
 	writeLog := func(fs storage.FS) string {
 		data := t.TempDir()
-		l, err := audit.Open(audit.Options{FS: logFiles{fs}, Dir: filepath.Join(data, accessFolder), Name: "n1@ab",
+		l, err := audit.Open(audit.Options{FS: auditFS{fs}, Dir: filepath.Join(data, auditDir), Name: "n1@ab",
 			Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
 		if err != nil {
 			t.Fatal(err)
@@ -49,8 +49,8 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	encrypted, plain, emptied := writeLog(sealed.New(storage.MachineFS(), keys, sealed.Options{})), writeLog(storage.MachineFS()), writeLog(storage.MachineFS())
-	segments, _ := filepath.Glob(filepath.Join(emptied, accessFolder, "*.audit"))
+	encrypted, plain, emptied := writeLog(sealed.New(storage.OSFS(), keys, sealed.Options{})), writeLog(storage.OSFS()), writeLog(storage.OSFS())
+	segments, _ := filepath.Glob(filepath.Join(emptied, auditDir, "*.audit"))
 	for _, name := range segments {
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)
@@ -80,7 +80,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 }
 
 // A response that is not a list of audit entries is never printed as one.
-func TestAuditAnswersNotTheQuestion(t *testing.T) {
+func TestAuditRejectsUnexpectedResponse(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"too much": func(w http.ResponseWriter, _ *http.Request) { // as older releases respond
 			w.Header().Set("Content-Type", "application/fhir+json")

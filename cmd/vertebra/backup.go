@@ -45,9 +45,9 @@ the archive directly, and work without a cluster.`
 //	POST /admin/v1/backup/cancel     {}
 //	POST /admin/v1/backup/schedule   {"archive", "every", "keep", "rate", "verifyEvery", "appendOnly"}, or null
 //	POST /admin/v1/backup/expired    a schedule; returns {"expired"}, the number of backups that it would delete
-func backupCalls(backups *backup.Service) []service.OperatorCall {
-	call := func(pattern string, do func(context.Context, io.Reader) (any, error)) service.OperatorCall {
-		return service.OperatorCall{Pattern: pattern, Most: maxClusterBytes, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+func backupCalls(backups *backup.Service) []service.AdminCall {
+	call := func(pattern string, do func(context.Context, io.Reader) (any, error)) service.AdminCall {
+		return service.AdminCall{Pattern: pattern, MaxBodyBytes: maxClusterBytes, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			answer, err := do(ctx, body)
 			if refused, ok := errors.AsType[*cluster.RefusedError](err); ok {
 				return nil, &service.BadOperationError{Reason: refused.Reason}
@@ -61,15 +61,15 @@ func backupCalls(backups *backup.Service) []service.OperatorCall {
 		}
 		return backups.Report(ctx)
 	}
-	return []service.OperatorCall{
-		{Pattern: "GET /admin/v1/backup", Most: maxClusterBytes, Answer: report},
+	return []service.AdminCall{
+		{Pattern: "GET /admin/v1/backup", MaxBodyBytes: maxClusterBytes, Handle: report},
 		call("POST /admin/v1/backup/create", func(ctx context.Context, body io.Reader) (_ any, err error) {
 			var job backup.Job
 			if err := service.DecodeOperation(body, &job); err != nil {
 				return nil, err
 			}
 			if job, err = backups.Create(ctx, job); err == nil {
-				service.LineOf(ctx).Concerns(job.Archive)
+				service.AdminAudit(ctx).SetTarget(job.Archive)
 			}
 			return job, err
 		}),
@@ -83,7 +83,7 @@ func backupCalls(backups *backup.Service) []service.OperatorCall {
 				return nil, err
 			}
 			if err = backups.SetSchedule(ctx, schedule); err == nil && schedule != nil {
-				service.LineOf(ctx).Concerns(schedule.Archive)
+				service.AdminAudit(ctx).SetTarget(schedule.Archive)
 			}
 			return schedule, err
 		}),
@@ -114,14 +114,14 @@ const (
 func target(location, rate string) (string, int64, error) {
 	location, err := archive.Normalize(location)
 	if err != nil {
-		return "", 0, misuse(err)
+		return "", 0, usageError(err)
 	}
 	if rate == "" || rate == "off" {
 		return location, 0, nil
 	}
 	bytes, err := humanize.ParseBytes(strings.TrimSuffix(strings.TrimSpace(rate), "/s"))
 	if err != nil || bytes == 0 || bytes > 1<<50 {
-		return "", 0, misuse(&settingError{"rate", "must be bytes per second, such as 20MiB"})
+		return "", 0, usageError(&settingError{"rate", "must be bytes per second, such as 20MiB"})
 	}
 	return location, int64(bytes), nil
 }
@@ -154,7 +154,7 @@ func createBackupCommand(p *program) *cobra.Command {
 			case r.Failed != nil && r.Failed.ID == job.ID:
 				return fmt.Errorf("backup %s has failed: %s", job.ID, r.Failed.Error)
 			case r.Job != nil && r.Job.ID == job.ID:
-				if heard = time.Now(); describeJob(r) != said && time.Since(told) > answerPatience {
+				if heard = time.Now(); describeJob(r) != said && time.Since(told) > probeTimeout {
 					said, told = describeJob(r), heard
 					fmt.Fprintln(o.stderr, said)
 				}
@@ -351,7 +351,7 @@ func (f *scheduleFlags) apply(flags *pflag.FlagSet, location string, current *ba
 	if f.verifyEvery == "off" {
 		s.VerifyEvery = -1
 	} else if flags.Changed("verify-every") && (*longDuration)(&s.VerifyEvery).Set(f.verifyEvery) != nil {
-		return s, misuse(&settingError{"verify-every", "must be a time such as 6h or 7d, or off"})
+		return s, usageError(&settingError{"verify-every", "must be a time such as 6h or 7d, or off"})
 	}
 	return s, nil
 }
@@ -368,10 +368,10 @@ func (f *scheduleFlags) confirmDeletions(ctx context.Context, o *operator, old *
 	var expired expiredBackups
 	switch err := o.call(ctx, http.MethodPost, "backup/expired", s, &expired); {
 	case err != nil && same && !f.yes: // the node itself rejects a new archive that it cannot list
-		return misuse(fmt.Errorf("cannot count the backups that --keep %v deletes (%v): add --yes to continue",
+		return usageError(fmt.Errorf("cannot count the backups that --keep %v deletes (%v): add --yes to continue",
 			longDuration(s.Keep), err))
 	case expired.Count > maxUnconfirmedDeletions && !f.yes:
-		return misuse(fmt.Errorf("--keep %v would delete %d backups (m is minutes, d is days): add --yes to confirm",
+		return usageError(fmt.Errorf("--keep %v would delete %d backups (m is minutes, d is days): add --yes to confirm",
 			longDuration(s.Keep), expired.Count))
 	case expired.Count > 0:
 		fmt.Fprintf(o.stderr, "--keep %v deletes %d of the backups\n", longDuration(s.Keep), expired.Count)
@@ -386,7 +386,7 @@ func scheduleCommand(p *program) *cobra.Command {
 	const short = "Ship the log continuously, take and verify backups, and delete old ones"
 	cmd = command("schedule ARCHIVE", short, cobra.MaximumNArgs(1), func(ctx context.Context, args []string) error {
 		if f.off == (len(args) == 1) {
-			return misuse(errors.New("name an archive, or end the schedule with --off; vertebra backup status shows it"))
+			return usageError(errors.New("name an archive, or end the schedule with --off; vertebra backup status shows it"))
 		}
 		var schedule *backup.Schedule
 		text := "there is no schedule, and the log is not shipped; the archive stays as it is"

@@ -27,11 +27,11 @@ func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx c
 	cmd = command(use, short, args, func(ctx context.Context, args []string) error {
 		keys, err := source.open(ctx)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		a, err := archive.Open(args[0], keys)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		err = run(ctx, a.WithRetryLog(retryPrinter(cmd.ErrOrStderr())), keys, args)
 		if warning := a.VersioningWarning(); warning != "" {
@@ -40,7 +40,7 @@ func archiveCommand(use, short string, args cobra.PositionalArgs, run func(ctx c
 		switch {
 		case err == nil, errors.As(err, new(*statusError)):
 			return err
-		case archive.IsFinding(err):
+		case archive.IsDamage(err):
 			return &statusError{exitFindings, fmt.Errorf("%s: %w", name, err)}
 		case errors.Is(err, archive.ErrKey):
 			return fmt.Errorf("%s: %w; --%s or --%s names the keys of the cluster", name, err, keyFileFlag, keyCommandFlag)
@@ -59,7 +59,7 @@ func retryPrinter(out io.Writer) func(error) {
 	return func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if time.Since(last) > answerPatience {
+		if time.Since(last) > probeTimeout {
 			last = time.Now()
 			fmt.Fprintf(out, "%v; retrying\n", err)
 		}
@@ -162,7 +162,7 @@ func verifyBackupsCommand(p *program) *cobra.Command {
 			}
 		}
 		for _, bad := range unreadable {
-			if !archive.IsFinding(bad.Err) {
+			if !archive.IsDamage(bad.Err) {
 				return bad.Err
 			}
 			report(bad.ID, bad.Err)
@@ -186,7 +186,7 @@ func deleteBackupCommand(p *program) *cobra.Command {
 			unreadable = append(unreadable, archive.Unreadable{Cluster: b.Cluster, ID: b.ID})
 		}
 		doomed := unreadable[0]
-		if doomed.Err != nil && !archive.IsFinding(doomed.Err) && !force { // it may be intact
+		if doomed.Err != nil && !archive.IsDamage(doomed.Err) && !force { // it may be intact
 			return fmt.Errorf("%w (--force deletes it unread)", doomed.Err)
 		}
 		of := a.Cluster(doomed.Cluster)
@@ -231,7 +231,7 @@ func pruneBackupsCommand(p *program) *cobra.Command {
 		case len(clusters) == 0:
 			return fmt.Errorf("there is no backup of %s in %s", cmp.Or(only, "any cluster"), args[0])
 		case len(clusters) > 1:
-			return misuse(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", archive.ErrSeveral))
+			return usageError(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", archive.ErrSeveral))
 		}
 		since := time.Now().Add(-time.Duration(keep))
 		if dryRun {

@@ -42,7 +42,7 @@ func TestARestoreKeepsLaterProtections(t *testing.T) {
 	before := change(strings.Replace(restrictedPerson, `"code":"R"`, `"code":"U"`, 1), "password",
 		"app gone", "app narrowed --scope eps:dispensing --scope eps:prescribing", "permission narrowed A83008"+types+"736253002"+types+"736373009",
 		"org add RR8 --asid 200000000901 --asid 200000000902")
-	player.goOn(t, "> POST "+consent+"\n> Authorization: as user:ndop\n> Content-Type: application/fhir+json\n"+
+	player.runSteps(t, "> POST "+consent+"\n> Authorization: as user:ndop\n> Content-Type: application/fhir+json\n"+
 		`| {"resourceType":"Consent","extension":[{"url":"https://fhir.nhs.uk/STU3/StructureDefinition/Extension-NDOP-OptOutSource-1","valueCodeableConcept":`+
 		`{"coding":[{"system":"https://fhir.nhs.uk/STU3/CodeSystem/NDOP-OptOutSource-1","code":"OP"}]}}],"status":"active","patient":{"reference":"`+patient+`"},`+
 		`"dateTime":"2017-12-14T11:15:33+00:00","consentingParty":[{"reference":"`+patient+`"}],"organization":[{"reference":"https://directory.spineservices.nhs.uk/STU3/Organization/X26"}],`+
@@ -67,7 +67,7 @@ func TestARestoreKeepsLaterProtections(t *testing.T) {
 			t.Errorf("%s says\n%s", c.flag, said)
 		}
 		start(c.flag)
-		player.goOn(t, fmt.Sprintf("> GET /Patient/9990000042\n< 200\nmeta.security.0.code = %q\nname.0.family = \"Quincey\"\n"+
+		player.runSteps(t, fmt.Sprintf("> GET /Patient/9990000042\n< 200\nmeta.security.0.code = %q\nname.0.family = \"Quincey\"\n"+
 			"> GET %s?_id=%s\n> Authorization: as user:ndop\n< 200\ntotal = %d\n"+
 			"> GET //messageexchange/BOX1/inbox\n> Authorization: mailbox BOX1\n< %d\n", c.security, consent, id, c.optOuts, c.mailbox))
 		registered := w.must("access", "list") + w.must("access", "show", "narrowed") + w.must("access", "org", "show", "RR8")

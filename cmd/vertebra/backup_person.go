@@ -20,11 +20,11 @@ import (
 	"vertebra/storage/sealed"
 )
 
-// passingKey generates a key that exists only in this process.
-type passingKey struct{}
+// ephemeralKey generates a key that exists only in this process.
+type ephemeralKey struct{}
 
 // Read implements sealed.Source.
-func (passingKey) Read(context.Context) ([]byte, error) {
+func (ephemeralKey) Read(context.Context) ([]byte, error) {
 	key := make([]byte, sealed.KeyBytes)
 	_, err := rand.Read(key)
 	return base64.StdEncoding.AppendEncode([]byte("1 "), key), err
@@ -38,13 +38,13 @@ func personAsOfCommand(p *program) *cobra.Command {
 			line, err := (&operator{program: p}).readLine(100)
 			number, ok := fhir.ReadNumber(line)
 			if err != nil || !ok {
-				return misuse(errors.New("standard input has no NHS number: it has ten digits, and the last one checks the others"))
+				return usageError(errors.New("standard input has no NHS number: it has ten digits, and the last one checks the others"))
 			}
 			m, err := moment.find(ctx, a)
 			if err != nil {
 				return err
 			}
-			keys, err := sealed.OpenKeyring(ctx, passingKey{}) // so that files left by a crash are unreadable
+			keys, err := sealed.OpenKeyring(ctx, ephemeralKey{}) // so that files left by a crash are unreadable
 			if err != nil {
 				return err
 			}

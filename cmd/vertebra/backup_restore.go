@@ -33,14 +33,14 @@ func (f *momentFlags) flags(flags *pflag.FlagSet) {
 func (f momentFlags) choice() (archive.Choice, error) {
 	want := archive.Choice{Backup: strings.TrimSpace(f.backup), Cluster: strings.ToLower(strings.TrimSpace(f.cluster))}
 	if f.at != "" && f.backup != "" {
-		return want, misuse(&settingError{"at", "cannot be combined with --backup"})
+		return want, usageError(&settingError{"at", "cannot be combined with --backup"})
 	}
 	if f.at != "" {
 		// Also accept the format of logs and status output. Require a zone, because a guess could be an hour off.
 		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
 		var err error
 		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
-			return want, misuse(&settingError{"at", "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
+			return want, usageError(&settingError{"at", "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
 		}
 	}
 	return want, nil
@@ -53,15 +53,15 @@ func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Mome
 	}
 	m, err := a.Find(ctx, want)
 	if errors.Is(err, archive.ErrSeveral) {
-		return m, misuse(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", err))
+		return m, usageError(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", err))
 	}
 	return m, err
 }
 
-// restoring holds the options of `backup restore`.
-type restoring struct {
+// restoreOptions holds the options of `backup restore`.
+type restoreOptions struct {
 	*program
-	cluster.Restoration
+	cluster.RestoreOptions
 	moment          momentFlags
 	newKeys         string
 	shard           uint16
@@ -70,18 +70,18 @@ type restoring struct {
 }
 
 func restoreCommand(p *program) *cobra.Command {
-	r := &restoring{program: p}
+	r := &restoreOptions{program: p}
 	var cmd *cobra.Command
 	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Restore a point in time into an empty data directory, as a new cluster",
 		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, _ []string) (err error) {
 			r.Archive, r.Keys = a, keys
 			ofShard := cmd.Flags().Changed("shard")
 			if err := r.check(ofShard); err != nil {
-				return misuse(err)
+				return usageError(err)
 			}
 			if r.newKeys != "" {
 				if r.Keys, err = sealed.OpenKeyring(ctx, sealed.FileSource{Path: r.newKeys}); err != nil {
-					return misuse(&settingError{"new-encryption-key-file", err.Error()})
+					return usageError(&settingError{"new-encryption-key-file", err.Error()})
 				}
 			}
 			if ofShard {
@@ -103,7 +103,7 @@ func restoreCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-func (r *restoring) check(ofShard bool) error {
+func (r *restoreOptions) check(ofShard bool) error {
 	if r.Dir == "" {
 		return &settingError{"data", "is required"}
 	}
@@ -131,7 +131,7 @@ func (r *restoring) check(ofShard bool) error {
 
 // selectMoment sets Moment. If the directory has an unfinished restore with the same options, it selects the point in
 // time that the restore began with, and returns its source.
-func (r *restoring) selectMoment(ctx context.Context) (resumed *folder.RestoreSource, err error) {
+func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *folder.RestoreSource, err error) {
 	want, err := r.moment.choice()
 	if err != nil {
 		return nil, err
@@ -150,8 +150,8 @@ func (r *restoring) selectMoment(ctx context.Context) (resumed *folder.RestoreSo
 
 // suggestIntact extends an error about a missing or corrupt object with the newest point in time that can still be
 // restored. The choice is left to the operator, who may have another copy of the object.
-func (r *restoring) suggestIntact(ctx context.Context, damage error, include func(archive.ShardCut) bool) error {
-	if !archive.IsFinding(damage) {
+func (r *restoreOptions) suggestIntact(ctx context.Context, damage error, include func(archive.ShardCut) bool) error {
+	if !archive.IsDamage(damage) {
 		return damage
 	}
 	fmt.Fprintln(r.stderr, "the archive is damaged; searching for the newest intact point in time")
@@ -185,7 +185,7 @@ func withNewestIntact(ctx context.Context, a *archive.Archive, damage error, wan
 	return errors.Join(advice...)
 }
 
-func (r *restoring) whole(ctx context.Context) error {
+func (r *restoreOptions) whole(ctx context.Context) error {
 	resumed, err := r.selectMoment(ctx)
 	if err != nil {
 		return err
@@ -208,22 +208,22 @@ func (r *restoring) whole(ctx context.Context) error {
 	}
 	var mu sync.Mutex
 	done, told := 0, time.Now()
-	r.Restored = func(cluster.ShardID) {
+	r.OnShardLoaded = func(cluster.ShardID) {
 		mu.Lock()
 		defer mu.Unlock()
-		if done++; time.Since(told) > answerPatience {
+		if done++; time.Since(told) > probeTimeout {
 			told = time.Now()
 			fmt.Fprintf(r.stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
 		}
 	}
 	r.Drop, r.Set = api.AfterRestore()
-	if err := cluster.Restore(ctx, r.Restoration); err != nil {
+	if err := cluster.Restore(ctx, r.RestoreOptions); err != nil {
 		return err
 	}
 	known := m.Cut.Time
 	if len(later.Sources) > 0 {
 		known = later.Sources[len(later.Sources)-1].Moment.Cut.Time
-		tellUndone(r.stdout, later.Tables)
+		printUndone(r.stdout, later.Tables)
 	}
 	printOmissions(r.stdout, later)
 	_, err = fmt.Fprintf(r.stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
@@ -236,9 +236,9 @@ No backups are taken until: vertebra backup schedule
 
 // findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
 // reapplies protections only if its first attempt did.
-func (r *restoring) findLater(ctx context.Context, resumed *folder.RestoreSource) (*cluster.Later, error) {
+func (r *restoreOptions) findLater(ctx context.Context, resumed *folder.RestoreSource) (*cluster.LaterChanges, error) {
 	if r.exactly {
-		return &cluster.Later{}, nil
+		return &cluster.LaterChanges{}, nil
 	}
 	later, err := cluster.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
 	if err != nil {
@@ -254,7 +254,7 @@ func (r *restoring) findLater(ctx context.Context, resumed *folder.RestoreSource
 		m := source.Moment
 		bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
 		size := "up to " + bytesText(bytes) + " more to read"
-		if archive.IsFinding(err) {
+		if archive.IsDamage(err) {
 			size = "only in part, because of " + err.Error()
 		} else if err != nil {
 			return nil, err
@@ -265,35 +265,35 @@ func (r *restoring) findLater(ctx context.Context, resumed *folder.RestoreSource
 	return later, nil
 }
 
-func printOmissions(out io.Writer, later *cluster.Later) {
+func printOmissions(out io.Writer, later *cluster.LaterChanges) {
 	for _, omission := range later.Omissions {
 		fmt.Fprintln(out, "WARNING: restrictions, opt-outs and revocations are not reapplied from", omission)
 	}
 }
 
-// tellUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
-func tellUndone(out io.Writer, compared []cluster.Compared) {
+// printUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
+func printUndone(out io.Writer, compared []cluster.TableComparison) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tREAPPLIED")
-	for i, kind := range api.UndoneKinds() {
+	for i, kind := range api.RestoredKinds() {
 		again := "-"
-		if kind.Again != "" {
-			again = fmt.Sprintf("%s: %d", kind.Again, compared[i].MadeAgain)
+		if kind.Reapplied != "" {
+			again = fmt.Sprintf("%s: %d", kind.Reapplied, compared[i].Reapplied)
 		}
 		if compared[i].Changed > 0 {
-			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.What, compared[i].Changed, again)
+			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.Description, compared[i].Changed, again)
 		}
 	}
 	_ = table.Flush() // the caller's next write reports the error
 }
 
-func (r *restoring) oneShard(ctx context.Context) (err error) {
+func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 	if r.Moment, err = r.moment.find(ctx, r.Archive); err != nil {
 		return err
 	}
 	m := r.Moment
 	fmt.Fprintf(r.stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
-	err = cluster.RestoreShard(ctx, cluster.ShardRestoration{
+	err = cluster.RestoreShard(ctx, cluster.ShardRestoreOptions{
 		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})

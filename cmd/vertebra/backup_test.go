@@ -114,7 +114,7 @@ func TestBackupPages(t *testing.T) {
 	node := startServe(t, w.binary, filepath.Join(dir, "live"), "--replicas", "2")
 	w.admin = node.admin
 	person := strings.Replace(restrictedPerson, `"code":"R"`, `"code":"U"`, 1)
-	if err := os.WriteFile(people, []byte(w.madeUp(100)+person+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(people, []byte(w.syntheticPatients(100)+person+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	w.must("load", people, "--grpc", node.grpc, "--application", "test")
@@ -214,8 +214,8 @@ func TestBackupPages(t *testing.T) {
 	}
 }
 
-// madeUp returns synthetic patients in the format that `load` reads.
-func (w *pageWalk) madeUp(count int) string {
+// syntheticPatients returns synthetic patients in the format that `load` reads.
+func (w *pageWalk) syntheticPatients(count int) string {
 	out, err := exec.Command(w.binary, "generate", "--patients", fmt.Sprint(count)).Output()
 	if err != nil {
 		w.t.Fatal(err)

@@ -49,7 +49,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.StringSlice("workload", nil, "workloads to run, or none (default all)")
 	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
-	cmd.RunE = configured(p, (*benchSettings).validate, p.runBench)
+	cmd.RunE = withSettings(p, (*benchSettings).validate, p.runBench)
 	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
 		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand())
 	for _, one := range p.scenarios() {
@@ -76,7 +76,7 @@ const noWorkload = "none"
 
 // validate returns the selected workloads, or an error that lists every invalid setting.
 func (s *benchSettings) validate() ([]bench.Workload, error) {
-	var f faults
+	var f settingErrors
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"grpc", s.GRPC}, {"admin", s.Admin}} {
 		if a.name != "admin" || a.value != "" {
 			f.checkLoopback(a)
@@ -96,7 +96,7 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 }
 
 // checkLoopback requires a valid loopback address, because the benchmarks do not use TLS.
-func (f *faults) checkLoopback(a namedAddress) {
+func (f *settingErrors) checkLoopback(a namedAddress) {
 	err := checkAddress(a.value)
 	f.check(err == nil, a.name, "%v", err)
 	f.check(err != nil || isLoopback(a.value), a.name, "%q is not loopback: this command does not support TLS, so it runs only against local nodes", a.value)
@@ -104,7 +104,7 @@ func (f *faults) checkLoopback(a namedAddress) {
 
 // runBench checks that the node holds the expected patients and then measures it.
 func (p *program) runBench(ctx context.Context, s benchSettings, workloads []bench.Workload) error {
-	err := bench.Check(ctx, s.target(), s.measuring(time.Now()))
+	err := bench.Check(ctx, s.target(), s.runSettings(time.Now()))
 	if errors.Is(err, bench.ErrOtherPeople) {
 		return fmt.Errorf("%s: %w: --patients and --seed must match the loaded data", s.HTTP, err)
 	}
@@ -118,7 +118,7 @@ func (s benchSettings) target() bench.Target {
 	return bench.Target{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Token: s.Token}
 }
 
-func (s benchSettings) measuring(started time.Time) bench.Settings {
+func (s benchSettings) runSettings(started time.Time) bench.Settings {
 	return bench.Settings{
 		Patients: s.Patients, Seed: s.Seed, Clients: s.Clients, Nonce: uint64(started.UnixNano()),
 		WarmUp: time.Duration(s.WarmUp) * time.Second, Measure: time.Duration(s.Seconds) * time.Second,
@@ -129,7 +129,7 @@ func (s benchSettings) measuring(started time.Time) bench.Settings {
 // returns an error if any response was incorrect.
 func (p *program) measure(ctx context.Context, workloads []bench.Workload, s benchSettings) error {
 	started := time.Now()
-	report := bench.Report{Environment: runEnvironment(), Settings: s.measuring(started)}
+	report := bench.Report{Environment: runEnvironment(), Settings: s.runSettings(started)}
 	if err := p.measureAll(ctx, s.target(), workloads, s.Fresh, &report); err != nil {
 		return err
 	}

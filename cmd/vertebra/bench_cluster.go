@@ -31,7 +31,7 @@ type scenario struct {
 	// numbers declares integer flags with their bounds. flags adds any other flags, and check validates them.
 	numbers []numberFlag
 	flags   func(f *pflag.FlagSet)
-	check   func(s *scenarioSettings, f *faults)
+	check   func(s *scenarioSettings, f *settingErrors)
 	run     func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error)
 	// If set, file returns the base name of the report in --out. The default is the command's name.
 	file func(s scenarioSettings) string
@@ -108,7 +108,7 @@ func (p *program) scenarioCommand(one scenario) *cobra.Command {
 	}
 	replaceDefaults(cmd, one.defaults)
 	describe := func(s *scenarioSettings) (faultlab.Config, error) {
-		var f faults
+		var f settingErrors
 		f.check(s.Nodes >= one.nodes && s.Nodes <= maxNodes, "nodes", "%d is not between %d and %d", s.Nodes, one.nodes, maxNodes)
 		f.check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 		f.check(s.Voters >= one.voters && s.Voters <= maxNodes, "replicas", "%d is not between %d and %d", s.Voters, one.voters, maxNodes)
@@ -124,7 +124,7 @@ func (p *program) scenarioCommand(one scenario) *cobra.Command {
 		config.Nodes, config.Shards, config.Replicas, config.Seed, config.Out = s.Nodes, s.Shards, min(s.Voters, s.Nodes), s.Seed, s.Out
 		return config, errors.Join(f...)
 	}
-	cmd.RunE = configured(p, describe, func(ctx context.Context, s scenarioSettings, config faultlab.Config) error {
+	cmd.RunE = withSettings(p, describe, func(ctx context.Context, s scenarioSettings, config faultlab.Config) error {
 		config.Progress = func(line string) { fmt.Fprintf(p.stderr, "  %s\n", line) }
 		seen, err := one.run(ctx, s, config)
 		if errors.Is(err, faultlab.ErrMix) || errors.Is(err, faultlab.ErrUnable) {
@@ -138,7 +138,7 @@ func (p *program) scenarioCommand(one scenario) *cobra.Command {
 			file = one.file(s)
 		}
 		// Report partial results even if the run failed.
-		if err := errors.Join(err, seen.WriteText(p.stdout), p.keepMeasured(s.Out, file, seen)); err != nil {
+		if err := errors.Join(err, seen.WriteText(p.stdout), p.saveReport(s.Out, file, seen)); err != nil {
 			return err
 		}
 		if wrong := seen.Wrong(); wrong != "" {
@@ -165,8 +165,8 @@ func labConfig(binary string) (faultlab.Config, error) {
 	return faultlab.Default(path), err
 }
 
-// keepMeasured writes a report to name.json in the directory out. It does nothing if out is empty.
-func (p *program) keepMeasured(out, name string, seen any) error {
+// saveReport writes a report to name.json in the directory out. It does nothing if out is empty.
+func (p *program) saveReport(out, name string, seen any) error {
 	if out == "" {
 		return nil
 	}

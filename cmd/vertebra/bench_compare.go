@@ -27,12 +27,12 @@ func (p *program) benchReportCommand() *cobra.Command {
 	}
 	html := cmd.Flags().String("html", "", "write an HTML report to this file")
 	markdown := cmd.Flags().Bool("markdown", false, "print Markdown tables instead of plain text")
-	cmd.RunE = failing(func(_ *cobra.Command, files []string) error {
+	cmd.RunE = withExitStatus(func(_ *cobra.Command, files []string) error {
 		runs, err := readRuns(files)
 		if err != nil {
 			return err
 		}
-		return p.keepRuns(runSettings{HTML: *html, markdown: *markdown}, runs)
+		return p.saveRuns(runSettings{HTML: *html, markdown: *markdown}, runs)
 	})
 	return cmd
 }
@@ -96,7 +96,7 @@ Exit status: 0 faster or inconclusive, 1 error, 2 invalid usage, 3 slower.`,
 	flags.Float64("least", 0, "smallest significant difference, as a fraction (default 0.05 if paired, otherwise 0.08)")
 	flags.String("out", "", "directory for both results and an HTML report")
 	replaceDefaults(cmd, map[string]string{"nodes": "1", "shards": "2", "warm-up": "500ms", "measure": "400ms", "people": "500", "clients": "4"})
-	cmd.RunE = failing(func(cmd *cobra.Command, files []string) error {
+	cmd.RunE = withExitStatus(func(cmd *cobra.Command, files []string) error {
 		var s compareSettings
 		if _, err := mergeSettings(flags, p.environ, &s); err != nil {
 			return &statusError{exitUsage, err}
@@ -144,10 +144,10 @@ func (p *program) compareBinaries(ctx context.Context, s compareSettings) error 
 		return err
 	}
 	fmt.Fprintf(p.stderr, "  %d pairs of turns in %v\n", s.Stages*s.Pairs, time.Since(began).Round(time.Second))
-	return errors.Join(p.keepCompared(s.Out, a, b), p.writeVerdict(a, b, s.rule(true)))
+	return errors.Join(p.saveComparison(s.Out, a, b), p.writeVerdict(a, b, s.rule(true)))
 }
 
-func (p *program) keepCompared(out string, a, b outcome.Run) error {
+func (p *program) saveComparison(out string, a, b outcome.Run) error {
 	if out == "" {
 		return nil
 	}
@@ -185,7 +185,7 @@ Exit status: 0 within the limits, 2 invalid usage, 3 over a limit or inconclusiv
 		Args: cobra.MinimumNArgs(1),
 	}
 	limitsFile := cmd.Flags().String("limits", "", "JSON file with the limits (required)")
-	cmd.RunE = failing(func(_ *cobra.Command, files []string) error {
+	cmd.RunE = withExitStatus(func(_ *cobra.Command, files []string) error {
 		text, err := textfile.Read(*limitsFile)
 		if err != nil {
 			return &statusError{exitUsage, &settingError{"limits", err.Error()}}

@@ -6,7 +6,7 @@ import (
 )
 
 // Invalid flags are reported by name before any process starts.
-func TestFaultsRefusesWrongUse(t *testing.T) {
+func TestBenchFaultsUsageErrors(t *testing.T) {
 	for _, test := range []struct{ arguments, flag string }{
 		{"faults --nodes 0", "--nodes"},
 		{"faults --for 1ms", "--for"},

@@ -54,7 +54,7 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.Uint64("seed", 1, "random seed for patients and operations")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
 	flags.String("json", "", "write the results to this file")
-	cmd.RunE = configured(p, (*growthSettings).growth, p.runGrowth)
+	cmd.RunE = withSettings(p, (*growthSettings).growth, p.runGrowth)
 	return cmd
 }
 
@@ -72,7 +72,7 @@ func (p *program) runGrowth(ctx context.Context, s growthSettings, growth harnes
 
 // growth validates the settings and converts them to a benchmark plan.
 func (s *growthSettings) growth() (g harness.Growth, err error) {
-	var f faults
+	var f settingErrors
 	f.check(len(s.People) > 0 && slices.IsSorted(s.People) && s.People[0] >= 16 && s.People[len(s.People)-1] <= maxPatients, "people",
 		"%v must be ascending sizes from 16 to %d", s.People, maxPatients)
 	f.check(s.Asked == 0 || s.Asked >= 16, "asked", "%d must be 0 or at least 16", s.Asked)

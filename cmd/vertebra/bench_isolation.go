@@ -13,7 +13,7 @@ import (
 )
 
 // isolationScenario returns the command bench isolation. The checks validate the flags that it shares with others.
-func isolationScenario(checks ...func(*scenarioSettings, *faults)) scenario {
+func isolationScenario(checks ...func(*scenarioSettings, *settingErrors)) scenario {
 	kinds := faultlab.IsolationKinds()
 	return scenario{
 		name: "isolation", short: "Measure read latency beside background work and beside a write overload", nodes: 1, voters: 1,
@@ -41,7 +41,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			f.Duration("steady", 0, "how long to wait after the first load")
 			f.String("old-binary", "", "another vertebra to compare with")
 		},
-		check: func(s *scenarioSettings, f *faults) {
+		check: func(s *scenarioSettings, f *settingErrors) {
 			for _, check := range checks {
 				check(s, f)
 			}

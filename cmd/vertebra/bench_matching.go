@@ -55,12 +55,12 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked d
 	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
 	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
 	flags.Int("rows", 2000, "rows per batch trace file; 0 skips batch traces")
-	cmd.RunE = configured(p, (*matchingSettings).validate, p.runMatching)
+	cmd.RunE = withSettings(p, (*matchingSettings).validate, p.runMatching)
 	return cmd
 }
 
 func (s *matchingSettings) validate() (matches.Node, error) {
-	var f faults
+	var f settingErrors
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"admin", s.Admin}} {
 		f.checkLoopback(a)
 	}

@@ -18,7 +18,7 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 	run := func(args ...string) string {
 		t.Helper()
 		p := newTestProgram()
-		p.people = madeUpPeople
+		p.people = syntheticPatients
 		if status := p.run(t.Context(), args); status != 0 {
 			t.Fatalf("%v: status %d: %s%s", args, status, p.out.String(), p.err.String())
 		}

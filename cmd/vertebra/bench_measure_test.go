@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestMeasurementsRefuseWhatTheyCannotMeasure(t *testing.T) {
+func TestScenarioUsageErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		args []string
 		want string

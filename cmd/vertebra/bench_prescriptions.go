@@ -55,13 +55,13 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.Int("seconds", 10, "seconds to measure each operation; 0 skips measuring")
 	flags.Int("warm-up", 2, "seconds that each operation runs before it is measured")
 	flags.String("json", "", "write the results to this file")
-	cmd.RunE = configured(p, (*prescriptionSettings).measuring, p.runPrescriptions)
+	cmd.RunE = withSettings(p, (*prescriptionSettings).validate, p.runPrescriptions)
 	return cmd
 }
 
-// measuring validates the settings and converts them to a benchmark configuration.
-func (s *prescriptionSettings) measuring() (bench.Prescribing, error) {
-	var f faults
+// validate validates the settings and converts them to a benchmark configuration.
+func (s *prescriptionSettings) validate() (bench.Prescribing, error) {
+	var f settingErrors
 	f.check(s.Held >= 1 && s.Held <= 100_000_000, "held", "%d is not between 1 and 100000000", s.Held)
 	f.check(s.From >= 0 && s.From <= s.Held, "load-from", "%d is not between 0 and what is held", s.From)
 	f.check(s.Released >= 0 && s.Released < s.Held, "released", "%d is not between 0 and what is held", s.Released)

@@ -47,12 +47,12 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 an incorrect recall.`,
 	flags.Int("recalls", 100, "number of lots of each size to recall before writing starts")
 	flags.Int("writes", 1000, "vaccinations to record per second; 0 skips the write phase")
 	flags.Int("seconds", 20, "length of the write phase in seconds")
-	cmd.RunE = configured(p, (*recallSettings).validate, p.runRecall)
+	cmd.RunE = withSettings(p, (*recallSettings).validate, p.runRecall)
 	return cmd
 }
 
 func (s *recallSettings) validate() (recalls.Settings, error) {
-	var f faults
+	var f settingErrors
 	f.checkLoopback(namedAddress{"http", s.HTTP})
 	f.check(s.Patients >= 1 && s.Patients <= maxPatients, "patients", "%d is not between 1 and %d", s.Patients, maxPatients)
 	f.check(s.Vaccinations >= 1 && s.Vaccinations <= maxVaccinations, "vaccinations", "%d is not between 1 and %d", s.Vaccinations, maxVaccinations)

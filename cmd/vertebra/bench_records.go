@@ -37,8 +37,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags := cmd.Flags()
 	addTargetFlags(flags, 10, 2)
 	flags.Bool("load", false, "load pointers and summaries first")
-	flags.Lookup("load").Annotations = map[string][]string{typedOnly: nil} // VERTEBRA_LOAD is a file name for dev
-	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) error {
+	flags.Lookup("load").Annotations = map[string][]string{commandLineOnly: nil} // VERTEBRA_LOAD is a file name for dev
+	cmd.RunE = withExitStatus(func(cmd *cobra.Command, _ []string) error {
 		var s recordSettings
 		if _, err := mergeSettings(flags, p.environ, &s.benchSettings); err != nil {
 			return &statusError{exitUsage, err}

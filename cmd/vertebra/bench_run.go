@@ -105,7 +105,7 @@ be sustained.`,
 	flags.String("binary", "", "vertebra binary to run (default this one)")
 	flags.String("json", "", "write the results to this file")
 	flags.String("html", "", "write an HTML report to this file")
-	cmd.RunE = configured(p, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
+	cmd.RunE = withSettings(p, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
 	return cmd
 }
 
@@ -133,7 +133,7 @@ func addRunFlags(flags *pflag.FlagSet) {
 
 // plan validates the settings and converts them to a benchmark plan.
 func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
-	var f faults
+	var f settingErrors
 	f.check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.check(s.Rate >= 0 && s.Rate <= maxRate, "rate", "%v is not between 0 and %d", s.Rate, maxRate)
 	for _, text := range s.Steps {
@@ -218,19 +218,19 @@ func (p *program) runWorkload(ctx context.Context, s runSettings, plan harness.P
 	if err != nil {
 		return err
 	}
-	err = p.play(ctx, s, stage, plan)
+	err = p.runPhases(ctx, s, stage, plan)
 	seen := stage.Run()
 	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 {
 		return err
 	}
-	if err := errors.Join(err, p.keepRuns(s, []outcome.Run{seen})); err != nil {
+	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
 		return err
 	}
-	return failedIn(seen, s.Search || len(s.Steps) > 0)
+	return runError(seen, s.Search || len(s.Steps) > 0)
 }
 
-// play runs a rate search, a series of rates or a single rate, depending on the settings.
-func (p *program) play(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
+// runPhases runs a rate search, a series of rates or a single rate, depending on the settings.
+func (p *program) runPhases(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
 	switch {
 	case s.Search:
 		aim := harness.Aim{Reads: s.Reads, Writes: s.Writes}
@@ -285,8 +285,8 @@ func parseRate(text string) (rate float64, err error) {
 	return rate, nil
 }
 
-// keepRuns prints the runs and writes the requested report files.
-func (p *program) keepRuns(s runSettings, runs []outcome.Run) error {
+// saveRuns prints the runs and writes the requested report files.
+func (p *program) saveRuns(s runSettings, runs []outcome.Run) error {
 	var failed []error
 	if s.markdown {
 		failed = append(failed, page.WriteMarkdown(p.stdout, runs))
@@ -304,9 +304,9 @@ func (p *program) keepRuns(s runSettings, runs []outcome.Run) error {
 	return errors.Join(failed...)
 }
 
-// failedIn returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
+// runError returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
 // highest sustainable rate, so unsent operations are expected.
-func failedIn(r outcome.Run, rates bool) error {
+func runError(r outcome.Run, rates bool) error {
 	wrong, unsent := int64(0), int64(0)
 	for _, phase := range r.Phases {
 		wrong, unsent = wrong+phase.Wrong(), unsent+phase.Unsent

@@ -12,7 +12,7 @@ import (
 )
 
 // Invalid flags are reported by name before any process starts.
-func TestBenchRunRefusesWrongUse(t *testing.T) {
+func TestBenchRunUsageErrors(t *testing.T) {
 	for _, test := range []struct{ arguments, flag string }{
 		{"run --workload nothing", "--workload"},
 		{"run --client smoke-signals", "--client"},
@@ -117,7 +117,7 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 		{run(0, 7, ""), false, "7 operations could not be sent"},
 		{run(0, 7, ""), true, ""},
 	} {
-		err := failedIn(test.run, test.rates)
+		err := runError(test.run, test.rates)
 		var status *statusError
 		if test.says == "" && err != nil || test.says != "" && (!errors.As(err, &status) || status.status != exitFindings || !strings.Contains(err.Error(), test.says)) {
 			t.Errorf("%+v: %v, want %q", test.run.Phases, err, test.says)

@@ -15,7 +15,7 @@ import (
 
 // scenarios returns the bench subcommands that start their own cluster.
 func (p *program) scenarios() []scenario {
-	atLeastASecond := func(s *scenarioSettings, f *faults) {
+	atLeastASecond := func(s *scenarioSettings, f *settingErrors) {
 		f.check(s.For >= time.Second && s.For <= time.Hour, "for", "%v is not between 1s and 1h", s.For)
 	}
 	patience := func(f *pflag.FlagSet) {
@@ -26,14 +26,14 @@ func (p *program) scenarios() []scenario {
 		f.Duration("think", 20*time.Millisecond, "each client's pause between requests")
 		f.Duration("steady", 15*time.Second, "duration of each steady-state phase")
 	}
-	times := func(s *scenarioSettings, f *faults) {
+	times := func(s *scenarioSettings, f *settingErrors) {
 		f.check(s.Patience > 0, "patience", "%v is not positive", s.Patience)
 		f.check(s.Think >= 0, "think", "%v is negative", s.Think)
 		f.check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
 		f.check(s.For >= 0, "for", "%v is negative", s.For)
 		f.check(s.Each >= 0 && s.Cut >= 0, "each", "%v and %v: --each and --cut must not be negative", s.Each, s.Cut)
 	}
-	oldBinary := func(s *scenarioSettings, f *faults) {
+	oldBinary := func(s *scenarioSettings, f *settingErrors) {
 		if s.OldBinary != "" {
 			old, err := labConfig(s.OldBinary)
 			f.check(err == nil, "old-binary", "%v", err)
@@ -66,7 +66,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a run failed or is void.`,
 				f.String("old-binary", "", "older binary that bootstraps the cluster, which is upgraded before the run")
 				f.Float64("min-load", 50, "minimum completed operations per second for a valid run")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				atLeastASecond(s, f)
 				oldBinary(s, f)
 				f.check(s.MinLoad >= 0, "min-load", "%v is negative", s.MinLoad)
@@ -116,7 +116,7 @@ shards is then killed (--how kill), paused with SIGSTOP (--how stop), or given a
 result is the time from the failure until every shard has acknowledged a write.`,
 			numbers: []numberFlag{{"times", 20, 1, 10_000, "number of failovers"}},
 			flags:   func(f *pflag.FlagSet) { f.String("how", "kill", "kind of failure: kill, stop or hang") },
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				f.check(slices.Contains([]string{"kill", "stop", "hang"}, s.How), "how", "%q is not kill, stop or hang", s.How)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
@@ -141,7 +141,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				steadyClients(f)
 				f.String("old-binary", "", "older binary that every second node runs until it is restarted")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				times(s, f)
 				oldBinary(s, f)
 			},
@@ -163,7 +163,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				steadyClients(f)
 				f.String("file", "", "NDJSON file of patients (required)")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				times(s, f)
 				f.check(s.File != "", "file", "is required: create one with vertebra generate")
 			},
@@ -222,7 +222,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 the download differs.`,
 				f.Int64("chunk-mib", 100, "chunk size in MiB, up to 100")
 				f.Bool("kill", true, "kill the leader halfway through the upload")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				f.check(s.Chunk >= 1 && s.Chunk <= 100, "chunk-mib", "%d is not between 1 and 100", s.Chunk)
 				f.check(s.MiB >= 1 && s.MiB <= 100<<10, "mib", "%d is not between 1 and 102400", s.MiB)
 			},
@@ -251,7 +251,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 lost, duplicated or reordere
 				f.Float64("refusing", 0.2, "fraction of requests that each webhook rejects")
 				f.Bool("faults", true, "kill, pause and partition nodes during the run")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				f.check(s.Personal <= s.People, "personal", "%d is not between 0 and the people", s.Personal)
 				f.check(s.Rate >= 0, "rate", "%d is negative", s.Rate)
 				f.check(s.Refusing >= 0 && s.Refusing < 1, "refusing", "%v is not between 0 and 1", s.Refusing)
@@ -334,7 +334,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 				f.Bool("kill", false, "kill the node that processes the file halfway through")
 				f.Duration("steady", 0, "pause after loading, for data quality checks to finish (about 400 patients per second)")
 			},
-			check: func(s *scenarioSettings, f *faults) {
+			check: func(s *scenarioSettings, f *settingErrors) {
 				f.check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
 				f.check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
 			},
@@ -375,7 +375,7 @@ func (p *program) runFaults(ctx context.Context, s scenarioSettings, c faultlab.
 			return results, fmt.Errorf("run with seed %d: %w", c.Seed, err)
 		}
 		results = append(results, result)
-		if err := errors.Join(faultlab.WriteRow(p.stdout, result), p.keepMeasured(s.Out, "faults", results)); err != nil {
+		if err := errors.Join(faultlab.WriteRow(p.stdout, result), p.saveReport(s.Out, "faults", results)); err != nil {
 			return results, err
 		}
 		c.Seed++

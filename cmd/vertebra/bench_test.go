@@ -13,7 +13,7 @@ import (
 	"vertebra/bench/people"
 )
 
-func TestBenchRefusesWhatItCannotMeasure(t *testing.T) {
+func TestBenchUsageErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		args []string
 		want string
@@ -81,7 +81,7 @@ func TestBenchPrintsAndKeepsWhatItMeasured(t *testing.T) {
 	}
 }
 
-func TestBenchSaysWhatIsWrong(t *testing.T) {
+func TestBenchReportsErrors(t *testing.T) {
 	address := startReads(t, 40)
 	args := []string{"bench", "--http", address, "--admin", "", "--seconds", "1", "--warm-up", "0"}
 	p := newTestProgram()
@@ -97,7 +97,7 @@ func TestBenchSaysWhatIsWrong(t *testing.T) {
 }
 
 // bench records ignores VERTEBRA_LOAD, which is a file name for dev.
-func TestBenchRecordsBesideItsSandbox(t *testing.T) {
+func TestBenchRecordsIgnoresLoadVariable(t *testing.T) {
 	p := newTestProgram("VERTEBRA_LOAD=people.ndjson")
 	if status := p.run(t.Context(), []string{"bench", "records", "--http", "127.0.0.1:1"}); status != exitFailed {
 		t.Errorf("status %d: %s", status, p.err.String())

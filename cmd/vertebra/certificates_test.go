@@ -20,7 +20,7 @@ import (
 
 // Every certificate and CRL has an expiry metric. From 30 days before expiry, it also has a status entry and a daily
 // warning. A file that fails to reload is reported too.
-func TestEndsAreTold(t *testing.T) {
+func TestCertificateExpiryIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		make := func(life time.Duration) string {
 			dir := filepath.Join(t.TempDir(), "certs")
@@ -116,7 +116,7 @@ func TestEndsAreTold(t *testing.T) {
 }
 
 // A short-lived certificate causes a warning only when its automatic renewal is late.
-func TestShortLives(t *testing.T) {
+func TestShortLivedCertificates(t *testing.T) {
 	begins := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	for _, test := range []struct {
 		life, left time.Duration
@@ -125,8 +125,8 @@ func TestShortLives(t *testing.T) {
 		{365 * 24 * time.Hour, 31 * 24 * time.Hour, false}, {365 * 24 * time.Hour, 29 * 24 * time.Hour, true}, {20 * 24 * time.Hour, 20 * 24 * time.Hour, true},
 		{7 * 24 * time.Hour, 3 * 24 * time.Hour, false}, {7 * 24 * time.Hour, 24 * time.Hour, true}, {time.Hour, 20 * time.Minute, false}, {time.Hour, -time.Second, true},
 	} {
-		term := certs.Term{Begins: begins, Ends: begins.Add(test.life)}
-		if got := term.Near(term.Ends.Add(-test.left)); got != test.near {
+		term := certs.Validity{NotBefore: begins, NotAfter: begins.Add(test.life)}
+		if got := term.ExpiresSoon(term.NotAfter.Add(-test.left)); got != test.near {
 			t.Errorf("of %v are %v left: %v", test.life, test.left, got)
 		}
 	}

@@ -28,7 +28,7 @@ func certsDevCommand(p *program) *cobra.Command {
 	var o certs.Options
 	var days int
 	cmd := command("dev --out DIR --nodes n1,n2,n3", "Generate a --certs directory with self-signed CAs, for trials", cobra.NoArgs, func(context.Context, []string) error {
-		var f faults
+		var f settingErrors
 		f.check(dir != "", "out", "is required")
 		f.check(len(o.Nodes) > 0 && len(o.Nodes) <= maxCertified, "nodes", "%d nodes are not between 1 and %d", len(o.Nodes), maxCertified)
 		for i, node := range o.Nodes {
@@ -43,7 +43,7 @@ func certsDevCommand(p *program) *cobra.Command {
 		}
 		f.check(days >= 1 && days <= 3650, "days", "%d is not between 1 and 3650", days)
 		if err := errors.Join(f...); err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		o.Validity, o.Now, o.Random = time.Duration(days)*24*time.Hour, time.Now(), rand.Reader
 		if err := certs.Make(dir, o); err != nil {
@@ -84,7 +84,7 @@ func certsRevokeCommand(p *program) *cobra.Command {
 		}
 		for _, name := range args {
 			if !validName(name) {
-				return misuse(fmt.Errorf("certs revoke: %q is not a name", name))
+				return usageError(fmt.Errorf("certs revoke: %q is not a name", name))
 			}
 		}
 		if err := certs.Revoke(dir, authority, args, time.Now(), rand.Reader); err != nil {

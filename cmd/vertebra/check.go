@@ -34,7 +34,7 @@ func checkCommand(p *program) *cobra.Command {
 	cmd := command("check --data DIR", "Check a stopped node's records and indexes for consistency", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		keys, err := source.open(ctx)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		if restrictions {
 			if err := listEndedRestrictions(ctx, p.stdout, data, keys); err != nil {

@@ -41,11 +41,11 @@ admin addresses, the first healthy node is used.`
 	return cmd
 }
 
-// calling adapts run to cobra. It connects to the admin API first and prefixes errors with the command's name.
-func (c *clusterCommand) calling(run func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
-	return failing(func(cmd *cobra.Command, args []string) error {
+// withClient adapts run to cobra. It connects to the admin API first and prefixes errors with the command's name.
+func (c *clusterCommand) withClient(run func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
+	return withExitStatus(func(cmd *cobra.Command, args []string) error {
 		var err error
-		if c.client, err = c.dial(underCluster); err != nil {
+		if c.client, err = c.dial(clusterPrefix); err != nil {
 			return err
 		}
 		defer c.client.close()
@@ -90,7 +90,7 @@ Marks after a node's name:
 
 --watch refreshes the status until the cluster is healthy and no move is in progress.`,
 		Args: cobra.NoArgs,
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
 			if watch {
 				return c.watchStatus(ctx)
 			}
@@ -111,7 +111,7 @@ func (c *clusterCommand) nodesCommand() *cobra.Command {
 		Use:   "nodes",
 		Short: "List the nodes with their state, addresses, disk space and version",
 		Args:  cobra.NoArgs,
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
 			s, err := c.client.status(ctx)
 			if err != nil {
 				return err
@@ -127,7 +127,7 @@ func (c *clusterCommand) shardsCommand() *cobra.Command {
 		Use:   "shards",
 		Short: "List the shards with their slots, leader, voters and learners",
 		Args:  cobra.NoArgs,
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
 			s, err := c.client.status(ctx)
 			if err != nil {
 				return err
@@ -143,22 +143,22 @@ func (c *clusterCommand) shardsCommand() *cobra.Command {
 }
 
 func (c *clusterCommand) addCommand() *cobra.Command {
-	return c.waiting(&cobra.Command{
+	return c.withWait(&cobra.Command{
 		Use:   "add NODE",
 		Short: "Allow a joining node to receive replicas, or cancel a drain",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
-		return added(args[0]), c.postNode(ctx, args[0], "add", struct{}{})
+		return addGoal(args[0]), c.postNode(ctx, args[0], "add", struct{}{})
 	})
 }
 
 func (c *clusterCommand) drainCommand() *cobra.Command {
-	return c.waiting(&cobra.Command{
+	return c.withWait(&cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all replicas off a node while it keeps serving",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
-		return drained(args[0]), c.postNode(ctx, args[0], "drain", struct{}{})
+		return drainGoal(args[0]), c.postNode(ctx, args[0], "drain", struct{}{})
 	})
 }
 
@@ -167,7 +167,7 @@ func (c *clusterCommand) removeCommand() *cobra.Command {
 		Lost  bool `json:"lost"`
 		Force bool `json:"force"`
 	}{}
-	cmd := c.waiting(&cobra.Command{
+	cmd := c.withWait(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a drained node, or a permanently failed one with --lost",
 		Long: `Remove a drained node, or a permanently failed one with --lost.
@@ -186,11 +186,11 @@ only the lost nodes had is gone.`,
 			for _, loss := range s.Losses(args[0]) {
 				fmt.Fprintln(c.stderr, loss)
 			}
-			if stops(s, args[0]) != "" && !body.Force {
+			if quorumLosses(s, args[0]) != "" && !body.Force {
 				return nil, errors.New("a shard would lose its majority; nothing was changed. If the other voters are also lost, use --force")
 			}
 		}
-		return removed(args[0]), c.postNode(ctx, args[0], "remove", body)
+		return removeGoal(args[0]), c.postNode(ctx, args[0], "remove", body)
 	})
 	cmd.Flags().BoolVar(&body.Lost, "lost", false, "the node is unreachable and will never return")
 	cmd.Flags().BoolVar(&body.Force, "force", false, "proceed even if a shard loses its majority")
@@ -202,13 +202,13 @@ func (c *clusterCommand) moveCommand() *cobra.Command {
 		From string `json:"from,omitempty"`
 		To   string `json:"to,omitempty"`
 	}{}
-	cmd := c.waiting(&cobra.Command{
+	cmd := c.withWait(&cobra.Command{
 		Use:   "move SHARD",
 		Short: "Move a replica between nodes; --from alone removes one, and --to alone adds one",
 		Args:  cobra.ExactArgs(1),
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if body.From == "" && body.To == "" {
-			return nil, misuse(errors.New("--from, --to or both are needed"))
+			return nil, usageError(errors.New("--from, --to or both are needed"))
 		}
 		shard, err := shardArg(args[0])
 		if err != nil {
@@ -218,7 +218,7 @@ func (c *clusterCommand) moveCommand() *cobra.Command {
 		if err := c.client.call(ctx, http.MethodPost, fmt.Sprintf("shards/%d/move", shard), body, &m); err != nil {
 			return nil, err
 		}
-		return moved(m), c.print(m, fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, m.Reason))
+		return moveGoal(m), c.print(m, fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, m.Reason))
 	})
 	cmd.Flags().StringVar(&body.From, "from", "", "node to remove the replica from")
 	cmd.Flags().StringVar(&body.To, "to", "", "node to add the replica to")
@@ -233,7 +233,7 @@ func (c *clusterCommand) transferCommand() *cobra.Command {
 		Use:   "transfer SHARD --to NODE",
 		Short: "Transfer a shard's leadership to another voter",
 		Args:  cobra.ExactArgs(1),
-		RunE: c.calling(func(ctx context.Context, args []string) error {
+		RunE: c.withClient(func(ctx context.Context, args []string) error {
 			shard, err := shardArg(args[0])
 			if err != nil {
 				return err
@@ -251,14 +251,14 @@ func (c *clusterCommand) transferCommand() *cobra.Command {
 func shardArg(text string) (placement.ShardID, error) {
 	id, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return 0, misuse(errors.New("not the number of a shard"))
+		return 0, usageError(errors.New("not the number of a shard"))
 	}
 	return placement.ShardID(id), nil
 }
 
 func (c *clusterCommand) postNode(ctx context.Context, id, verb string, body any) error {
 	if !validName(id) {
-		return misuse(errors.New("not the name of a node"))
+		return usageError(errors.New("not the name of a node"))
 	}
 	return c.post(ctx, "nodes/"+id+"/"+verb, body)
 }
@@ -286,7 +286,7 @@ It does not appear in the output.`,
 			}
 			return nil
 		},
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
 			subject, err := c.readLine(record.MaxSubjectBytes + 2)
 			if err != nil {
 				return fmt.Errorf("standard input: %w", err)
@@ -309,7 +309,7 @@ func (c *clusterCommand) compareCommand() *cobra.Command {
 Each difference is printed to standard output, and makes the exit status 3. The status is 1 if a
 shard could not be compared, for example because a replica is unreachable.`,
 		Args: cobra.NoArgs,
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
 			report := &comparisonReport{command: c, shards: map[placement.ShardID]comparisonLine{}, seen: map[string]bool{}, printed: time.Now()}
 			return report.result(c.client.compare(ctx, report.add))
 		}),

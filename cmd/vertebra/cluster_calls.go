@@ -31,7 +31,7 @@ const (
 	maxDiffer = 100
 )
 
-// clusterCalls serves the cluster admin API as JSON over HTTP:
+// clusterAPI serves the cluster admin API as JSON over HTTP:
 //
 //	GET  /cluster/v1/status
 //	POST /cluster/v1/explain              {"subject": "..."}
@@ -50,7 +50,7 @@ const (
 // Errors have the form {"error", "code"} and status 400, 404, 409 or 503. The subject is sent in the body because
 // proxies log paths. The handlers do not authenticate: any client that can connect to the admin port, with a
 // certificate if one is required, is authorised.
-type clusterCalls struct {
+type clusterAPI struct {
 	log *slog.Logger
 	// ready returns the reason why the node is not ready.
 	ready func() error
@@ -63,15 +63,15 @@ type clusterCalls struct {
 }
 
 // attach starts routing requests to node.
-func (c *clusterCalls) attach(node clusterOperator) { c.operator.Store(&node) }
+func (c *clusterAPI) attach(node clusterOperator) { c.operator.Store(&node) }
 
-func (c *clusterCalls) handler() http.Handler {
+func (c *clusterAPI) handler() http.Handler {
 	mux := http.NewServeMux()
 	c.route(mux)
 	return mux
 }
 
-func (c *clusterCalls) route(mux routes) {
+func (c *clusterAPI) route(mux routes) {
 	mux.Handle("GET /cluster/v1/status", c.call(func(ctx context.Context, o clusterOperator, _ *http.Request) (any, error) { return o.Status(ctx) }))
 	mux.Handle("POST /cluster/v1/explain", c.call(explainCall))
 	mux.Handle("POST /cluster/v1/nodes/{id}/add", c.call(nodeCall(" is added", clusterOperator.AddNode)))
@@ -138,15 +138,15 @@ func removeCall(ctx context.Context, o clusterOperator, r *http.Request) (any, e
 		if err != nil {
 			return nil, err
 		}
-		if reason := stops(status, id); reason != "" {
+		if reason := quorumLosses(status, id); reason != "" {
 			return nil, &callError{http.StatusConflict, codeStopsShards, reason}
 		}
 	}
 	return callDone{id + " is removed"}, o.RemoveNode(ctx, id, body.Lost)
 }
 
-// stops describes the shards that would lose their quorum without node, or returns "" if there are none.
-func stops(status placement.Status, node string) string {
+// quorumLosses describes the shards that would lose their quorum without node, or returns "" if there are none.
+func quorumLosses(status placement.Status, node string) string {
 	var lines []string
 	for _, loss := range status.Losses(node) {
 		if loss.Stops {
@@ -217,12 +217,12 @@ func readCall(r *http.Request, into any) error {
 }
 
 // call adapts a function that returns one value to an HTTP handler.
-func (c *clusterCalls) call(do func(context.Context, clusterOperator, *http.Request) (any, error)) http.Handler {
+func (c *clusterAPI) call(do func(context.Context, clusterOperator, *http.Request) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), clusterCallTimeout)
 		defer cancel()
 		r.Body = http.MaxBytesReader(w, r.Body, maxClusterBytes)
-		operator, err := c.reached()
+		operator, err := c.attached()
 		var answer any
 		if err == nil {
 			answer, err = do(ctx, operator, r)
@@ -240,7 +240,7 @@ func (c *clusterCalls) call(do func(context.Context, clusterOperator, *http.Requ
 	})
 }
 
-func (c *clusterCalls) reached() (clusterOperator, error) {
+func (c *clusterAPI) attached() (clusterOperator, error) {
 	operator := c.operator.Load()
 	if operator == nil {
 		return nil, &callError{http.StatusServiceUnavailable, codeUnavailable, cmp.Or(c.ready(), errors.New("the node is starting")).Error()}
@@ -250,8 +250,8 @@ func (c *clusterCalls) reached() (clusterOperator, error) {
 
 // check streams a replica comparison. It renews the write deadline for each line, because a comparison can outlast the
 // server's write timeout.
-func (c *clusterCalls) check(w http.ResponseWriter, r *http.Request) {
-	operator, err := c.reached()
+func (c *clusterAPI) check(w http.ResponseWriter, r *http.Request) {
+	operator, err := c.attached()
 	if err == nil && !c.comparing.CompareAndSwap(false, true) {
 		err = &cluster.RefusedError{Reason: "another check is under way on this node"}
 	}
@@ -282,7 +282,7 @@ func (c *clusterCalls) check(w http.ResponseWriter, r *http.Request) {
 
 // compare runs the comparison. It clears c.comparing before the caller writes the final line, because the client may
 // start another comparison as soon as it reads that line.
-func (c *clusterCalls) compare(ctx context.Context, operator clusterOperator, write func(comparisonLine)) error {
+func (c *clusterAPI) compare(ctx context.Context, operator clusterOperator, write func(comparisonLine)) error {
 	defer c.comparing.Store(false)
 	return operator.CompareReplicas(ctx, func(now cluster.Comparison) {
 		line := comparisonLine{Shard: now.Shard, At: now.At, Slots: now.Slots, Replicas: now.Replicas, Differ: now.Differ[:min(len(now.Differ), maxDiffer)]}
@@ -316,8 +316,8 @@ func (e *callError) Error() string { return e.Text }
 
 func badCall(text string) error { return &callError{http.StatusBadRequest, codeBad, text} }
 
-// answered converts an error to its response. Unrecognised errors become 503, so that the operator retries.
-func answered(err error) *callError {
+// toCallError converts an error to its response. Unrecognised errors become 503, so that the operator retries.
+func toCallError(err error) *callError {
 	var known *callError
 	switch {
 	case errors.As(err, &known):
@@ -338,7 +338,7 @@ func answered(err error) *callError {
 }
 
 func writeCallError(w http.ResponseWriter, err error) {
-	answer := answered(err)
+	answer := toCallError(err)
 	var again *cluster.RetryError
 	if errors.As(err, &again) {
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(again.After.Seconds()))))
@@ -368,7 +368,7 @@ type clusterOperator interface {
 	// TransferLeader transfers the shard's leadership to another voter.
 	TransferLeader(ctx context.Context, shard placement.ShardID, to string) error
 	// Preview returns the expected result of a change, or the reason for rejecting it, without making the change.
-	Preview(intent placement.Intent) (placement.Outlook, error)
+	Preview(intent placement.Intent) (placement.Forecast, error)
 	// SplitShard starts splitting a shard.
 	SplitShard(ctx context.Context, shard placement.ShardID) (placement.Split, error)
 	// MergeShards starts merging two adjacent shards.

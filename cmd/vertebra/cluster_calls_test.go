@@ -100,7 +100,7 @@ func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
 }
 
 // The API itself, not only the command, rejects an unforced removal that would cost a shard its quorum.
-func TestClusterRemoveIsHeldBack(t *testing.T) {
+func TestClusterRemoveRequiresForce(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	stage.cluster.happen(t, "down n2")
 	stage.cluster.happen(t, "down n3")
@@ -135,7 +135,7 @@ func TestClusterCallsOfOtherOrigins(t *testing.T) {
 }
 
 // A web page must not be able to use the admin port through DNS rebinding.
-func TestAdminIsAskedByAddress(t *testing.T) {
+func TestAdminRejectsDNSRebinding(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	for host, want := range map[string]int{
 		"page.example:7070": http.StatusMisdirectedRequest, "page.example": http.StatusMisdirectedRequest, "localhost.page.example:7070": http.StatusMisdirectedRequest,
@@ -153,7 +153,7 @@ func TestAdminIsAskedByAddress(t *testing.T) {
 }
 
 // The subject never appears in the response or the log, whether or not the request succeeds.
-func TestClusterExplainNamesNobody(t *testing.T) {
+func TestClusterExplainOmitsSubject(t *testing.T) {
 	var logged bytes.Buffer
 	admin := openAdmin(t, slog.New(slog.NewTextHandler(&logged, nil)))
 	stage := &clusterStage{newFakeCluster(t, 1, "leeds"), admin}
@@ -180,7 +180,7 @@ func TestClusterExplainNamesNobody(t *testing.T) {
 }
 
 // Error responses indicate whether to retry and whether the request may have taken effect.
-func TestClusterErrorsHaveAnAnswer(t *testing.T) {
+func TestClusterErrorResponses(t *testing.T) {
 	for _, test := range []struct {
 		err    error
 		status int
@@ -195,7 +195,7 @@ func TestClusterErrorsHaveAnAnswer(t *testing.T) {
 		{cluster.ErrClosed, 503, codeUnavailable},
 		{errors.New("disk"), 503, codeUnavailable},
 	} {
-		if got := answered(test.err); got.Status != test.status || got.Code != test.code {
+		if got := toCallError(test.err); got.Status != test.status || got.Code != test.code {
 			t.Errorf("%v: %+v", test.err, got)
 		}
 	}
@@ -225,12 +225,12 @@ func (s slowComparison) CompareReplicas(ctx context.Context, report func(cluster
 }
 
 // Only one comparison runs at a time, and it stops when its client disconnects.
-func TestClusterCheckEndsWithItsListener(t *testing.T) {
+func TestClusterCheckStopsOnDisconnect(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds"))
 	slow := slowComparison{stage.cluster, make(chan struct{}), make(chan struct{}), make(chan error, 1)}
 	stage.admin.cluster.attach(slow)
 	ctx, cancel := context.WithCancel(t.Context())
-	client := newOperatorClient([]string{stage.admin.address()}, underCluster, nil)
+	client := newOperatorClient([]string{stage.admin.address()}, clusterPrefix, nil)
 	defer client.close()
 	listened := make(chan error)
 	go func() {
@@ -259,7 +259,7 @@ func TestClusterCheckWithoutAnEnd(t *testing.T) {
 		fmt.Fprintln(w, `{"shard":1,"slots":7}`)
 	}))
 	defer server.Close()
-	client := newOperatorClient([]string{server.Listener.Addr().String()}, underCluster, nil)
+	client := newOperatorClient([]string{server.Listener.Addr().String()}, clusterPrefix, nil)
 	defer client.close()
 	lines := 0
 	if err := client.compare(t.Context(), func(comparisonLine) { lines++ }); err == nil || lines != 1 {
@@ -278,24 +278,24 @@ func TestClusterWait(t *testing.T) {
 	wait := func(ctx context.Context, goal goal) (string, error) {
 		p := newTestProgram()
 		p.stderr = writerFunc(func(b []byte) (int, error) { onPrint(); return p.err.Write(b) })
-		c := &clusterCommand{operator: operator{program: &p.program}, every: time.Millisecond, timeout: time.Minute, client: newOperatorClient([]string{stage.admin.address()}, underCluster, nil)}
+		c := &clusterCommand{operator: operator{program: &p.program}, every: time.Millisecond, timeout: time.Minute, client: newOperatorClient([]string{stage.admin.address()}, clusterPrefix, nil)}
 		defer c.client.close()
 		err := c.waitFor(ctx, goal)
 		return p.err.String(), err
 	}
 	looks := 0
-	text, err := wait(t.Context(), func(placement.Status) outlook {
+	text, err := wait(t.Context(), func(placement.Status) waitProgress {
 		looks++
-		return outlook{text: "on its way", stuck: map[bool]string{true: "a stone"}[looks%stuckLooks != 0], done: looks == 5*stuckLooks}
+		return waitProgress{text: "on its way", stuck: map[bool]string{true: "a stone"}[looks%blockedPolls != 0], done: looks == 5*blockedPolls}
 	})
 	if err != nil || text != "on its way\n" {
 		t.Errorf("that it is stuck now and then ends it: %v, %q", err, text)
 	}
-	if _, err = wait(t.Context(), func(placement.Status) outlook { return outlook{text: "on its way", stuck: "a stone"} }); err == nil || err.Error() != "blocked: a stone" {
+	if _, err = wait(t.Context(), func(placement.Status) waitProgress { return waitProgress{text: "on its way", stuck: "a stone"} }); err == nil || err.Error() != "blocked: a stone" {
 		t.Errorf("stuck: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = wait(ctx, func(placement.Status) outlook { cancel(); return outlook{text: "half"} })
+	_, err = wait(ctx, func(placement.Status) waitProgress { cancel(); return waitProgress{text: "half"} })
 	if err == nil || !strings.Contains(err.Error(), "interrupted; the operation continues in the background. Last seen: half") {
 		t.Errorf("interrupted: %v", err)
 	}
@@ -303,14 +303,14 @@ func TestClusterWait(t *testing.T) {
 	ctx, cancel = context.WithCancel(t.Context())
 	defer cancel()
 	onPrint = cancel
-	text, err = wait(ctx, func(placement.Status) outlook { return outlook{done: true} })
+	text, err = wait(ctx, func(placement.Status) waitProgress { return waitProgress{done: true} })
 	if err == nil || text != "no response: restarting\n" {
 		t.Errorf("without an answer: %v, %q", err, text)
 	}
 }
 
 // --wait reports an obstacle that may clear by itself, and keeps waiting.
-func TestClusterWaitForWhatMayPass(t *testing.T) {
+func TestClusterWaitToleratesTemporaryBlocks(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*placement.Status)
 		stuck  bool
@@ -326,13 +326,13 @@ func TestClusterWaitForWhatMayPass(t *testing.T) {
 	} {
 		s := placement.Status{
 			Settled:  true,
-			Shards:   []placement.ShardStatus{{Shard: placement.Shard{ID: 1}, Replicas: []placement.Standing{{Node: "n1", Role: placement.Voter, Up: true}}}},
+			Shards:   []placement.ShardStatus{{Shard: placement.Shard{ID: 1}, Replicas: []placement.ReplicaStatus{{Node: "n1", Role: placement.Voter, Up: true}}}},
 			Problems: []placement.Problem{{Severity: placement.Risk, Node: "n1", Shards: []placement.ShardID{1}, Text: "a stone"}},
 		}
 		for _, id := range []string{"n1", "n2"} {
 			s.Nodes = append(s.Nodes, placement.NodeStatus{Node: placement.Node{ID: id, State: placement.Active}, Up: true})
 		}
-		for state, reached := range map[placement.State]goal{placement.Draining: drained("n1"), placement.Removed: removed("n1")} {
+		for state, reached := range map[placement.State]goal{placement.Draining: drainGoal("n1"), placement.Removed: removeGoal("n1")} {
 			s.Nodes[0].State = state
 			changed := s
 			changed.Nodes = slices.Clone(s.Nodes)
@@ -350,7 +350,7 @@ func TestClusterMoveThatFails(t *testing.T) {
 	shard := func(nodes ...string) placement.Status {
 		s := placement.ShardStatus{Shard: placement.Shard{ID: 1}}
 		for _, node := range nodes {
-			s.Replicas = append(s.Replicas, placement.Standing{Node: node, Role: placement.Voter, Up: true})
+			s.Replicas = append(s.Replicas, placement.ReplicaStatus{Node: node, Role: placement.Voter, Up: true})
 		}
 		return placement.Status{Shards: []placement.ShardStatus{s}}
 	}
@@ -363,14 +363,14 @@ func TestClusterMoveThatFails(t *testing.T) {
 		{shard("n1", "n2"), false, true},
 		{shard("n2"), false, true},
 	} {
-		if got := moved(m)(test.status); got.done != test.done || (got.stuck != "") != test.stuck {
+		if got := moveGoal(m)(test.status); got.done != test.done || (got.stuck != "") != test.stuck {
 			t.Errorf("%+v: %+v", test.status.Shards[0].Replicas, got)
 		}
 	}
 	underway := shard("n1", "n2")
 	m.Abandoned = true
 	underway.Moves = []placement.MoveStatus{{Move: m}}
-	if got := moved(m)(underway); got.done || got.stuck == "" {
+	if got := moveGoal(m)(underway); got.done || got.stuck == "" {
 		t.Errorf("given up: %+v", got)
 	}
 }

@@ -181,8 +181,8 @@ func (f *fakeCluster) DrainNode(ctx context.Context, id string) error {
 	return f.setState(id, []placement.State{placement.Active, placement.Draining}, placement.Draining)
 }
 
-func (f *fakeCluster) Preview(placement.Intent) (placement.Outlook, error) {
-	return placement.Outlook{}, nil
+func (f *fakeCluster) Preview(placement.Intent) (placement.Forecast, error) {
+	return placement.Forecast{}, nil
 }
 
 func (f *fakeCluster) RemoveNode(ctx context.Context, id string, lost bool) error {
@@ -194,7 +194,7 @@ func (f *fakeCluster) RemoveNode(ctx context.Context, id string, lost bool) erro
 	if err != nil {
 		return err
 	}
-	held := placement.Describe(f.placement, f.nodes, f.told(), f.settings(), f.now).Held(id)
+	held := placement.Describe(f.placement, f.nodes, f.told(), f.settings(), f.now).ShardsToDrain(id)
 	switch {
 	case lost && !n.Down:
 		return &cluster.RefusedError{Reason: id + " was heard from a moment ago"}
@@ -355,14 +355,14 @@ func (f *fakeCluster) happen(t *testing.T, event string) {
 	}
 	switch words[0] {
 	case "down":
-		*n, _ = n.Witness(true, f.now)
+		*n, _ = n.WithLiveness(true, f.now)
 		for _, g := range f.groups {
 			if g.Leader == n.Server() {
 				f.elect(g, n.Server())
 			}
 		}
 	case "up":
-		*n, _ = n.Witness(false, f.now)
+		*n, _ = n.WithLiveness(false, f.now)
 	case "wiped":
 		n.Incarnation += "b"
 	case "full":

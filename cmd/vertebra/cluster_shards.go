@@ -32,7 +32,7 @@ type mergeRequest struct {
 
 func (c *clusterCommand) replicasCommand() *cobra.Command {
 	var body replicasRequest
-	cmd := c.waiting(&cobra.Command{
+	cmd := c.withWait(&cobra.Command{
 		Use:   "replicas N",
 		Short: "Set the number of replicas per shard",
 		Long: `Set the number of replicas per shard, without downtime.
@@ -44,17 +44,17 @@ failures than the odd number below it.`,
 	}, func(ctx context.Context, args []string) (goal, error) {
 		count, err := strconv.ParseUint(args[0], 10, 8)
 		if err != nil {
-			return nil, misuse(errors.New("not a number of replicas"))
+			return nil, usageError(errors.New("not a number of replicas"))
 		}
 		body.Replicas = int(count)
-		return func(s placement.Status) outlook {
+		return func(s placement.Status) waitProgress {
 			left := 0
 			for _, shard := range s.Shards {
 				if shard.Voters() != body.Replicas {
 					left++
 				}
 			}
-			now := outlook{text: fmt.Sprintf("%d of %d shards have %d replicas%s", len(s.Shards)-left, len(s.Shards), body.Replicas, moving(s.Moves))}
+			now := waitProgress{text: fmt.Sprintf("%d of %d shards have %d replicas%s", len(s.Shards)-left, len(s.Shards), body.Replicas, formatMoves(s.Moves))}
 			if now.done = left == 0 && len(s.Moves) == 0; !now.done && s.Replicas == body.Replicas && s.Settled && !s.MayChange("") {
 				now.stuck = "no node can take a replica; the status says why"
 			}
@@ -79,12 +79,12 @@ With --auto-split instead of a shard, the cluster splits shards automatically, o
 whenever the status shows that a split is due. --auto-split=false turns this off.`,
 	}
 	cmd.Flags().BoolVar(&auto.On, "auto-split", false, "enable or disable automatic splits")
-	return c.waiting(cmd, func(ctx context.Context, args []string) (goal, error) {
+	return c.withWait(cmd, func(ctx context.Context, args []string) (goal, error) {
 		switch setsAuto := cmd.Flags().Changed("auto-split"); {
 		case setsAuto == (len(args) > 0):
-			return nil, misuse(errors.New("either shards or --auto-split are needed"))
+			return nil, usageError(errors.New("either shards or --auto-split are needed"))
 		case setsAuto:
-			return func(placement.Status) outlook { return outlook{done: true} }, c.post(ctx, "auto-split", auto)
+			return func(placement.Status) waitProgress { return waitProgress{done: true} }, c.post(ctx, "auto-split", auto)
 		}
 		shards, err := shardArgs(args)
 		if err != nil {
@@ -99,12 +99,12 @@ whenever the status shows that a split is due. --auto-split=false turns this off
 				return nil, err
 			}
 		}
-		return func(s placement.Status) outlook {
+		return func(s placement.Status) waitProgress {
 			for _, split := range splits {
 				if made, _ := s.Shard(split.New); made.Leader != "" {
 					continue
 				}
-				now := outlook{text: fmt.Sprintf("shard %d is being split", split.Shard)}
+				now := waitProgress{text: fmt.Sprintf("shard %d is being split", split.Shard)}
 				for _, under := range s.Splits {
 					if under.New == split.New && under.Waits != "" {
 						now.text += ": " + under.Waits
@@ -112,13 +112,13 @@ whenever the status shows that a split is due. --auto-split=false turns this off
 				}
 				return now
 			}
-			return outlook{text: shardsNow(s), done: true}
+			return waitProgress{text: shardsNow(s), done: true}
 		}, nil
 	})
 }
 
 func (c *clusterCommand) mergeCommand() *cobra.Command {
-	return c.waiting(&cobra.Command{
+	return c.withWait(&cobra.Command{
 		Use:   "merge SHARD SHARD [SHARD SHARD]...",
 		Short: "Merge two adjacent shards",
 		Long: `Merge two shards with adjacent slots, without downtime. Several pairs are merged in parallel.
@@ -128,7 +128,7 @@ ID is never reused. A merge continues across restarts and leader changes. It can
 cancelled, but a split reverses it.`,
 	}, func(ctx context.Context, args []string) (goal, error) {
 		if len(args) == 0 || len(args)%2 != 0 {
-			return nil, misuse(errors.New("shards are needed in pairs"))
+			return nil, usageError(errors.New("shards are needed in pairs"))
 		}
 		shards, err := shardArgs(args)
 		if err != nil {
@@ -143,13 +143,13 @@ cancelled, but a split reverses it.`,
 				return nil, err
 			}
 		}
-		return func(s placement.Status) outlook {
+		return func(s placement.Status) waitProgress {
 			for _, merge := range merges {
 				_, ends := s.Shard(merge.Shard)
 				if _, into := s.Shard(merge.Into); !ends || !into { // a recovery may have reversed the direction
 					continue
 				}
-				now := outlook{text: fmt.Sprintf("shard %d is being merged", merge.Shard)}
+				now := waitProgress{text: fmt.Sprintf("shard %d is being merged", merge.Shard)}
 				for _, under := range s.Merges {
 					if under.Shard == merge.Shard && under.Waits != "" {
 						now.text += ": " + under.Waits
@@ -157,7 +157,7 @@ cancelled, but a split reverses it.`,
 				}
 				return now
 			}
-			return outlook{text: shardsNow(s), done: true}
+			return waitProgress{text: shardsNow(s), done: true}
 		}, nil
 	})
 }

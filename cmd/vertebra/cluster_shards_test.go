@@ -13,7 +13,7 @@ func TestRunbookOnShards(t *testing.T) {
 	w, people := &pageWalk{t: t, binary: builtBinary(t)}, filepath.Join(t.TempDir(), "people")
 	node := startServe(t, w.binary, t.TempDir(), "--shards", "2")
 	w.admin = node.admin
-	if err := os.WriteFile(people, []byte(w.madeUp(100)), 0o600); err != nil {
+	if err := os.WriteFile(people, []byte(w.syntheticPatients(100)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	w.must("load", people, "--grpc", node.grpc, "--application", "test")

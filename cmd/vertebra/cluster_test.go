@@ -171,12 +171,12 @@ func (w *markedWriter) Write(p []byte) (int, error) {
 
 // A removed replica may be replaced on the same node between two polls. That must be distinguished from a stale status
 // that predates the move.
-func TestAReplicaIsTakenAwayFromWhereItComesBackTo(t *testing.T) {
-	reached := moved(placement.Move{ID: 1, Shard: 1, Remove: placement.Server{Node: "n2", Incarnation: "a"}})
-	look := func(configured uint64) outlook {
+func TestMoveGoalWithReplacedReplica(t *testing.T) {
+	reached := moveGoal(placement.Move{ID: 1, Shard: 1, Remove: placement.Server{Node: "n2", Incarnation: "a"}})
+	look := func(configured uint64) waitProgress {
 		return reached(placement.Status{Shards: []placement.ShardStatus{{
 			Shard:    placement.Shard{ID: 1, Configured: configured},
-			Replicas: []placement.Standing{{Node: "n1", Role: placement.Voter}, {Node: "n2", Role: placement.Voter}},
+			Replicas: []placement.ReplicaStatus{{Node: "n1", Role: placement.Voter}, {Node: "n2", Role: placement.Voter}},
 		}}})
 	}
 	if seen := look(0); seen.done {
@@ -240,7 +240,7 @@ func TestClusterAdminAddress(t *testing.T) {
 		if err := flags.Parse(test.flags); err != nil {
 			t.Fatal(err)
 		}
-		client, err := o.dial(underCluster)
+		client, err := o.dial(clusterPrefix)
 		if err != nil || strings.Join(client.addresses, " ") != test.want {
 			t.Errorf("%v %v: %v, %v", test.flags, test.environ, client, err)
 		}
@@ -256,14 +256,14 @@ func TestClusterIsAskedBeforeTheNodeIsReady(t *testing.T) {
 		return operator.out.String() + operator.err.String()
 	}
 	p := newTestProgram()
-	p.startNode = func(_ context.Context, _ settings, with parts) (*running, error) {
+	p.startNode = func(_ context.Context, _ settings, with nodeDeps) (*runningNode, error) {
 		if text := ask("cluster", "status"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("before there is a node: %s", text)
 		}
 		if text := ask("mailbox", "list"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("a call to its services, before there is a node: %s", text)
 		}
-		with.operate(newFakeCluster(t, 1, "leeds"))
+		with.attach(newFakeCluster(t, 1, "leeds"))
 		if text := ask("cluster", "status"); !strings.Contains(text, "as n1 sees it: healthy") {
 			t.Errorf("before it is ready: %s", text)
 		}

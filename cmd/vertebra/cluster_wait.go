@@ -16,12 +16,12 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// stuckLooks is the number of consecutive polls that must find an operation blocked before --wait fails. One is not
+// blockedPolls is the number of consecutive polls that must find an operation blocked before --wait fails. One is not
 // enough: the polled node may not know of the operation yet, and nothing may be in progress between two of its steps.
-const stuckLooks = 10
+const blockedPolls = 10
 
-// outlook is the progress of an operation, as derived from the cluster status.
-type outlook struct {
+// waitProgress is the progress of an operation, as derived from the cluster status.
+type waitProgress struct {
 	// text describes the progress in one line. It is empty if the polled node does not know of the operation yet.
 	text string
 	done bool
@@ -30,15 +30,15 @@ type outlook struct {
 }
 
 // goal derives the progress of an operation from the cluster status.
-type goal func(placement.Status) outlook
+type goal func(placement.Status) waitProgress
 
-// waiting adds --wait to a command. begin starts the operation and returns the goal to wait for.
-func (c *clusterCommand) waiting(cmd *cobra.Command, begin func(ctx context.Context, args []string) (goal, error)) *cobra.Command {
+// withWait adds --wait to a command. begin starts the operation and returns the goal to wait for.
+func (c *clusterCommand) withWait(cmd *cobra.Command, begin func(ctx context.Context, args []string) (goal, error)) *cobra.Command {
 	wait := false
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish, and fail if it is blocked")
 	cmd.Flags().DurationVar(&c.timeout, "timeout", time.Hour, "time limit for --wait")
 	cmd.Flags().DurationVar(&c.every, "every", time.Second, "polling interval for --wait")
-	cmd.RunE = c.calling(func(ctx context.Context, args []string) error {
+	cmd.RunE = c.withClient(func(ctx context.Context, args []string) error {
 		goal, err := begin(ctx, args)
 		if err != nil || !wait {
 			return err
@@ -53,16 +53,16 @@ func (c *clusterCommand) waiting(cmd *cobra.Command, begin func(ctx context.Cont
 func (c *clusterCommand) waitFor(ctx context.Context, reached goal) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	var now outlook
+	var now waitProgress
 	for last, stuck := "", 0; ; {
 		s, err := c.client.status(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return c.gaveUp(ctx, now)
+			return c.waitError(ctx, now)
 		case err != nil:
-			now = outlook{text: "no response: " + err.Error()} // the node may be restarting
+			now = waitProgress{text: "no response: " + err.Error()} // the node may be restarting
 		case len(s.Shards) == 0:
-			now = outlook{text: s.From + " has restarted and has no cluster state yet"} // an empty status must not count as success
+			now = waitProgress{text: s.From + " has restarted and has no cluster state yet"} // an empty status must not count as success
 		default:
 			now = reached(s)
 		}
@@ -79,16 +79,16 @@ func (c *clusterCommand) waitFor(ctx context.Context, reached goal) error {
 		if stuck++; now.stuck == "" {
 			stuck = 0
 		}
-		if stuck >= stuckLooks {
+		if stuck >= blockedPolls {
 			return fmt.Errorf("blocked: %s", now.stuck)
 		}
 		if !sleep(ctx, c.every) {
-			return c.gaveUp(ctx, now)
+			return c.waitError(ctx, now)
 		}
 	}
 }
 
-func (c *clusterCommand) gaveUp(ctx context.Context, last outlook) error {
+func (c *clusterCommand) waitError(ctx context.Context, last waitProgress) error {
 	reason := "interrupted"
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		reason = fmt.Sprintf("not done after %v", c.timeout)
@@ -108,59 +108,59 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// drained returns a goal that is reached when the node has no replicas, leaderships or moves left.
-func drained(id string) goal {
-	return func(s placement.Status) outlook {
+// drainGoal returns a goal that is reached when the node has no replicas, leaderships or moves left.
+func drainGoal(id string) goal {
+	return func(s placement.Status) waitProgress {
 		n, known := s.Node(id)
 		if !known || n.State != placement.Draining {
-			return outlook{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
+			return waitProgress{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
 		}
-		held, moves := s.Held(id), movesOf(s, id)
+		held, moves := s.ShardsToDrain(id), movesOf(s, id)
 		if len(held)+len(moves)+n.Leads == 0 {
-			return outlook{text: id + " is drained", done: true}
+			return waitProgress{text: id + " is drained", done: true}
 		}
-		return relieving(s, id, moves, fmt.Sprintf("%s holds %s, leads %d%s", id, listed(held), n.Leads, moving(moves)))
+		return evacuationProgress(s, id, moves, fmt.Sprintf("%s holds %s, leads %d%s", id, formatShardCount(held), n.Leads, formatMoves(moves)))
 	}
 }
 
-// removed returns a goal that is reached when the node is no longer a member of any shard.
-func removed(id string) goal {
-	return func(s placement.Status) outlook {
+// removeGoal returns a goal that is reached when the node is no longer a member of any shard.
+func removeGoal(id string) goal {
+	return func(s placement.Status) waitProgress {
 		n, known := s.Node(id)
 		if known && n.State != placement.Removed {
-			return outlook{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
+			return waitProgress{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
 		}
 		named, moves := s.ShardsOf(id), movesOf(s, id)
 		if len(named)+len(moves) == 0 {
-			return outlook{text: id + " is removed, and no shard names it", done: true}
+			return waitProgress{text: id + " is removed, and no shard names it", done: true}
 		}
 		var ids []placement.ShardID
 		for _, shard := range named {
 			ids = append(ids, shard.ID)
 		}
-		return relieving(s, id, moves, fmt.Sprintf("%s is removed, and named by %s%s", id, listed(ids), moving(moves)))
+		return evacuationProgress(s, id, moves, fmt.Sprintf("%s is removed, and named by %s%s", id, formatShardCount(ids), formatMoves(moves)))
 	}
 }
 
-// added returns a goal that is reached when the node is active and rebalancing has finished.
-func added(id string) goal {
-	return func(s placement.Status) outlook {
+// addGoal returns a goal that is reached when the node is active and rebalancing has finished.
+func addGoal(id string) goal {
+	return func(s placement.Status) waitProgress {
 		n, known := s.Node(id)
 		if !known || n.State != placement.Active || !n.Up {
-			return outlook{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
+			return waitProgress{stuck: fmt.Sprintf("%s is %s", id, stateOf(n, known))}
 		}
-		text := fmt.Sprintf("%s holds %s, leads %d", id, listed(s.Held(id)), n.Leads)
+		text := fmt.Sprintf("%s holds %s, leads %d", id, formatShardCount(s.ShardsToDrain(id)), n.Leads)
 		if s.Settled {
-			return outlook{text: text, done: true}
+			return waitProgress{text: text, done: true}
 		}
-		return outlook{text: text + moving(s.Moves)}
+		return waitProgress{text: text + formatMoves(s.Moves)}
 	}
 }
 
-// moved returns a goal that is reached when the move has ended and the raft configuration reflects it.
-func moved(m placement.Move) goal {
+// moveGoal returns a goal that is reached when the move has ended and the raft configuration reflects it.
+func moveGoal(m placement.Move) goal {
 	var first *placement.ShardStatus // the shard at the first poll
-	return func(s placement.Status) outlook {
+	return func(s placement.Status) waitProgress {
 		shard, _ := s.Shard(m.Shard)
 		if first == nil {
 			first = &shard
@@ -171,19 +171,19 @@ func moved(m placement.Move) goal {
 			}
 			text := fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, under.Step)
 			if under.Abandoned {
-				return outlook{text: text + ", abandoned", stuck: "the move was abandoned: " + under.Reason}
+				return waitProgress{text: text + ", abandoned", stuck: "the move was abandoned: " + under.Reason}
 			}
-			return outlook{text: text}
+			return waitProgress{text: text}
 		}
 		if roleOf(shard, m.Add.Node) == m.As && (roleOf(shard, m.Remove.Node) == "" || m.Demote && roleOf(shard, m.Remove.Node) == placement.Learner) {
-			return outlook{text: fmt.Sprintf("move %d of shard %d is done", m.ID, m.Shard), done: true}
+			return waitProgress{text: fmt.Sprintf("move %d of shard %d is done", m.ID, m.Shard), done: true}
 		}
 		// The planner replaces a removed replica, possibly on the same node. A newer configuration distinguishes that
 		// from a polled node that does not know of the move yet.
 		if m.Add == (placement.Server{}) && shard.Configured > first.Configured {
-			return outlook{text: fmt.Sprintf("move %d of shard %d is over, and %s has a replica again", m.ID, m.Shard, m.Remove.Node), done: true}
+			return waitProgress{text: fmt.Sprintf("move %d of shard %d is over, and %s has a replica again", m.ID, m.Shard, m.Remove.Node), done: true}
 		}
-		return outlook{text: fmt.Sprintf("move %d of shard %d is not under way", m.ID, m.Shard), stuck: "the move ended without the requested change to the shard's replicas"}
+		return waitProgress{text: fmt.Sprintf("move %d of shard %d is not under way", m.ID, m.Shard), stuck: "the move ended without the requested change to the shard's replicas"}
 	}
 }
 
@@ -216,11 +216,11 @@ func movesOf(s placement.Status, id string) (moves []placement.MoveStatus) {
 	return moves
 }
 
-// relieving returns the progress of moving replicas off a node. That is blocked if no move is in progress and the
+// evacuationProgress returns the progress of moving replicas off a node. That is blocked if no move is in progress and the
 // status reports a problem that will not clear without an operator.
-func relieving(s placement.Status, id string, moves []placement.MoveStatus, text string) outlook {
+func evacuationProgress(s placement.Status, id string, moves []placement.MoveStatus, text string) waitProgress {
 	if len(moves) > 0 {
-		return outlook{text: text}
+		return waitProgress{text: text}
 	}
 	var reasons []string
 	for _, p := range s.Problems {
@@ -230,12 +230,12 @@ func relieving(s placement.Status, id string, moves []placement.MoveStatus, text
 	}
 	why := strings.Join(reasons, "; ")
 	if why != "" && s.MayChange(id) {
-		return outlook{text: text + "; for now " + why}
+		return waitProgress{text: text + "; for now " + why}
 	}
-	return outlook{text: text, stuck: why}
+	return waitProgress{text: text, stuck: why}
 }
 
-func listed(shards []placement.ShardID) string {
+func formatShardCount(shards []placement.ShardID) string {
 	switch len(shards) {
 	case 0:
 		return "no shards"
@@ -245,7 +245,7 @@ func listed(shards []placement.ShardID) string {
 	return fmt.Sprintf("%d shards", len(shards))
 }
 
-func moving(moves []placement.MoveStatus) string {
+func formatMoves(moves []placement.MoveStatus) string {
 	var words []string
 	for _, m := range moves {
 		words = append(words, fmt.Sprintf("shard %d %s", m.Shard, m.Step))

@@ -40,7 +40,7 @@ func TestConcurrentPatches(t *testing.T) {
 // patchAtOnce sends four concurrent PATCHes of one version, each with a different name, and returns the winning name.
 func patchAtOnce(t *testing.T, client *killClient, number, nameID string, version uint64) (given string) {
 	t.Helper()
-	answers := make([]*killAnswer, 4)
+	answers := make([]*killResponse, 4)
 	name := func(i int) string { return "Racer" + strings.Repeat("abcd"[i:i+1], int(version)) }
 	var senders sync.WaitGroup
 	for i := range answers {
@@ -51,7 +51,7 @@ func patchAtOnce(t *testing.T, client *killClient, number, nameID string, versio
 			})
 			if err != nil {
 				t.Error(err)
-				answer = &killAnswer{}
+				answer = &killResponse{}
 			}
 			answers[i] = answer
 		})

@@ -63,8 +63,8 @@ func mergeSettings(flags *pflag.FlagSet, environ []string, into any) (unknown []
 	return unknown, nil
 }
 
-// given is an unparsed value, or list of values, from the configuration file or the environment.
-type given struct {
+// rawSetting is an unparsed value, or list of values, from the configuration file or the environment.
+type rawSetting struct {
 	texts []string
 	list  bool
 	from  string
@@ -72,7 +72,7 @@ type given struct {
 
 // set parses the value into flag. An empty number, duration or boolean keeps its default, because it usually comes from
 // an unset variable in a script.
-func (g given) set(flag *pflag.Flag) error {
+func (g rawSetting) set(flag *pflag.Flag) error {
 	slice, isList := flag.Value.(pflag.SliceValue)
 	refuse := func(format string, args ...any) error {
 		return &settingError{flag.Name, fmt.Sprintf(format, args...) + ", in " + g.from}
@@ -102,25 +102,25 @@ func (g given) set(flag *pflag.Flag) error {
 	return nil
 }
 
-// configured returns a cobra run function that loads the settings, validates and converts them with describe, and calls
+// withSettings returns a cobra run function that loads the settings, validates and converts them with describe, and calls
 // run. Invalid settings are usage errors.
-func configured[S, C any](p *program, describe func(*S) (C, error), run func(context.Context, S, C) error) func(*cobra.Command, []string) error {
-	return failing(func(cmd *cobra.Command, _ []string) error {
+func withSettings[S, C any](p *program, describe func(*S) (C, error), run func(context.Context, S, C) error) func(*cobra.Command, []string) error {
+	return withExitStatus(func(cmd *cobra.Command, _ []string) error {
 		var s S
 		if _, err := mergeSettings(cmd.Flags(), p.environ, &s); err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		described, err := describe(&s)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		return run(cmd.Context(), s, described)
 	})
 }
 
 // readSettings reads the --config file, if any. It keeps values as text, because YAML would parse 010 as octal.
-func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
-	all := map[string]given{}
+func readSettings(flags *pflag.FlagSet) (map[string]rawSetting, error) {
+	all := map[string]rawSetting{}
 	flag := flags.Lookup(configFlag)
 	if flag == nil || flag.Value.String() == "" {
 		return all, nil
@@ -142,7 +142,7 @@ func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
 		if !isSetting(flags, name) {
 			return nil, fmt.Errorf("--%s %s: unknown setting %q", configFlag, path, name)
 		}
-		value, ok := givenBy(&node, path)
+		value, ok := rawSettingFromYAML(&node, path)
 		if !ok {
 			return nil, fmt.Errorf("--%s %s: %s is neither a value nor a list of them", configFlag, path, name)
 		}
@@ -151,12 +151,12 @@ func readSettings(flags *pflag.FlagSet) (map[string]given, error) {
 	return all, nil
 }
 
-// givenBy converts a YAML node. It returns false unless the node is a scalar or a list of scalars.
-func givenBy(node *yaml.Node, path string) (given, bool) {
+// rawSettingFromYAML converts a YAML node. It returns false unless the node is a scalar or a list of scalars.
+func rawSettingFromYAML(node *yaml.Node, path string) (rawSetting, bool) {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
-	value := given{from: path}
+	value := rawSetting{from: path}
 	switch {
 	case node.Kind == yaml.ScalarNode && node.Tag == "!!null":
 		value.texts = []string{""}
@@ -165,7 +165,7 @@ func givenBy(node *yaml.Node, path string) (given, bool) {
 	case node.Kind == yaml.SequenceNode:
 		value.list = true
 		for _, item := range node.Content {
-			one, ok := givenBy(item, path)
+			one, ok := rawSettingFromYAML(item, path)
 			if !ok || one.list {
 				return value, false
 			}
@@ -179,7 +179,7 @@ func givenBy(node *yaml.Node, path string) (given, bool) {
 
 // readEnviron adds the VERTEBRA_* variables to over, replacing values from the file. For example, VERTEBRA_NODE_ID sets
 // node-id.
-func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]given) (unknown []string) {
+func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]rawSetting) (unknown []string) {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		rest, ours := strings.CutPrefix(name, environPrefix)
@@ -191,7 +191,7 @@ func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]given) 
 			unknown = append(unknown, name)
 			continue
 		}
-		says := given{texts: []string{value}, from: name}
+		says := rawSetting{texts: []string{value}, from: name}
 		if _, isList := flags.Lookup(setting).Value.(pflag.SliceValue); isList {
 			says.texts, says.list = nil, true
 			for item := range strings.SplitSeq(value, ",") {
@@ -206,15 +206,15 @@ func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]given) 
 	return unknown
 }
 
-// typedOnly annotates a flag that is read only from the command line, because another command owns its variable.
-const typedOnly = "typed-only"
+// commandLineOnly annotates a flag that is read only from the command line, because another command owns its variable.
+const commandLineOnly = "typed-only"
 
 func isSetting(flags *pflag.FlagSet, name string) bool {
 	flag := flags.Lookup(name)
 	if flag == nil || name == configFlag || name == "help" {
 		return false
 	}
-	_, typed := flag.Annotations[typedOnly]
+	_, typed := flag.Annotations[commandLineOnly]
 	return !typed
 }
 
@@ -235,8 +235,8 @@ type decimalValue struct{ pflag.Value }
 // Set implements pflag.Value.
 func (v decimalValue) Set(text string) error { return v.Value.Set(decimal(v.Type(), text)) }
 
-// inDecimal makes the integer flags of cmd and its subcommands ignore leading zeros.
-func inDecimal(cmd *cobra.Command) {
+// useDecimalFlags makes the integer flags of cmd and its subcommands ignore leading zeros.
+func useDecimalFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
 			switch kindOf(flag) {
@@ -246,6 +246,6 @@ func inDecimal(cmd *cobra.Command) {
 		})
 	}
 	for _, sub := range cmd.Commands() {
-		inDecimal(sub)
+		useDecimalFlags(sub)
 	}
 }

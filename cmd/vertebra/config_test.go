@@ -100,7 +100,7 @@ func TestBadFilesAreRefused(t *testing.T) {
 }
 
 // A setting is parsed the same way in the file and the environment, or rejected by name.
-func TestSettingsMeanWhatTheySay(t *testing.T) {
+func TestSettingsParsing(t *testing.T) {
 	for _, test := range []struct {
 		line, variable string
 		want           func(s settings) bool // nil if the value is invalid
@@ -243,7 +243,7 @@ func TestIsLoopback(t *testing.T) {
 }
 
 // Usage errors name the flag instead of exposing a library's error.
-func TestWrongUseNamesTheFlag(t *testing.T) {
+func TestUsageErrorNamesFlag(t *testing.T) {
 	for want, args := range map[string][]string{
 		`required flag(s) "ods" not set`:  {"mailbox", "add", "X26ABC1"},
 		"--since: is not a time such as ": {"events", "replay", "--mailbox", "X26ABC1", "--since", "2026-11-20"},
@@ -255,7 +255,7 @@ func TestWrongUseNamesTheFlag(t *testing.T) {
 	}
 }
 
-func TestWrongUse(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{"dev", "--nodes", "10"}, {"dev", "--wan", "uk"}, {"dev", "--access", "gateway"}, {"dev", "--patients", "-1"},
 		{"dev", "--nodes", "2", "--wan", "missing.json"}, {"dev", "--lab-disk", "x"}, {"certs", "dev", "--out", "x"},

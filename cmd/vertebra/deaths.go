@@ -58,7 +58,7 @@ type doubtedDeath struct {
 // run requests one page after another and prints each as it arrives. If it stops early, it prints how to continue.
 func (r *deathReview) run(ctx context.Context, _ []string) error {
 	if r.limit < 0 {
-		return misuse(&settingError{"limit", "must not be negative"})
+		return usageError(&settingError{"limit", "must not be negative"})
 	}
 	examined, listed := 0, 0
 	for more := true; more; more = r.after != "" && (r.limit == 0 || examined < r.limit) {

@@ -90,8 +90,8 @@ func TestDeployUnitFitsTheProgram(t *testing.T) {
 	if filepath.Base(command[0]) != "vertebra" || command[1] != "serve" || parses(command[1:]) != nil {
 		t.Errorf("%v: %v", command, parses(command[1:]))
 	}
-	if files, err := strconv.Atoi(one("LimitNOFILE")); err != nil || files < machine.OpenFilesWanted {
-		t.Errorf("%d files of %d wanted", files, machine.OpenFilesWanted)
+	if files, err := strconv.Atoi(one("LimitNOFILE")); err != nil || files < machine.RecommendedOpenFiles {
+		t.Errorf("%d files of %d wanted", files, machine.RecommendedOpenFiles)
 	}
 	if patience, err := strconv.Atoi(one("TimeoutStopSec")); err != nil || time.Duration(patience)*time.Second <= nodeStopTimeout+adminStopTimeout {
 		t.Errorf("killed after %d s", patience)
@@ -131,20 +131,20 @@ func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 	}
 }
 
-// composed holds the relevant parts of a service in compose.yaml.
-type composed struct {
+// composeService holds the relevant parts of a service in compose.yaml.
+type composeService struct {
 	environ, command, volumes []string
 }
 
-func composeServices(t *testing.T) (services map[string]composed, volumes map[string]any) {
+func composeServices(t *testing.T) (services map[string]composeService, volumes map[string]any) {
 	t.Helper()
 	var file map[string]any
 	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
-	services = map[string]composed{}
+	services = map[string]composeService{}
 	for name, raw := range file["services"].(map[string]any) {
-		service, one := raw.(map[string]any), composed{}
+		service, one := raw.(map[string]any), composeService{}
 		environment, _ := service["environment"].(map[string]any)
 		for key, value := range environment {
 			one.environ = append(one.environ, fmt.Sprintf("%s=%v", key, value))

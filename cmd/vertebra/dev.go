@@ -43,7 +43,7 @@ func devCommand(p *program) *cobra.Command {
 	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
 	flags.Int("shards", devShards, "number of data shards at the first start")
 	addNodeFlags(flags, accessSandbox)
-	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) (err error) {
+	cmd.RunE = withExitStatus(func(cmd *cobra.Command, _ []string) (err error) {
 		s, err := p.nodeSettings(flags, true)
 		if err != nil {
 			return err
@@ -87,7 +87,7 @@ func (s settings) nodeOf(k int) (settings, error) {
 }
 
 // fill loads the sandbox's patients through the node's gRPC port, as any other client would.
-func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
+func (f *fleet) fill(ctx context.Context, s settings, node *runningNode) error {
 	if s.Patients == 0 && s.Load == "" {
 		return nil
 	}
@@ -105,12 +105,12 @@ func (f *fleet) fill(ctx context.Context, s settings, node *running) error {
 		}
 	}
 	if s.Patients > 0 {
-		if _, err := os.Stat(filepath.Join(s.Data, madeUpFile)); err != nil && s.Access == accessSandbox {
+		if _, err := os.Stat(filepath.Join(s.Data, syntheticMarkerFile)); err != nil && s.Access == accessSandbox {
 			if err := seedFixtures(ctx, node.httpAddress); err != nil {
 				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
 		}
-		if err := f.program.fillWithMadeUp(ctx, s, into); err != nil {
+		if err := f.program.loadSynthetic(ctx, s, into); err != nil {
 			return fmt.Errorf("synthetic patients: %w", err)
 		}
 	}
@@ -144,15 +144,15 @@ func seedFixtures(ctx context.Context, address string) error {
 	return err
 }
 
-// madeUpFile records the count and seed of the synthetic patients in a persistent sandbox, so that a restart does not
+// syntheticMarkerFile records the count and seed of the synthetic patients in a persistent sandbox, so that a restart does not
 // overwrite later changes to them.
-const madeUpFile = "made-up"
+const syntheticMarkerFile = "made-up"
 
-// fillWithMadeUp generates and loads the synthetic patients that have not been loaded before.
-func (p *program) fillWithMadeUp(ctx context.Context, s settings, into loadSettings) error {
+// loadSynthetic generates and loads the synthetic patients that have not been loaded before.
+func (p *program) loadSynthetic(ctx context.Context, s settings, into loadSettings) error {
 	var had int
 	var of uint64
-	note := filepath.Join(s.Data, madeUpFile)
+	note := filepath.Join(s.Data, syntheticMarkerFile)
 	if text, err := os.ReadFile(note); err == nil {
 		if _, err := fmt.Sscan(string(text), &had, &of); err != nil || of != s.Seed {
 			had = 0

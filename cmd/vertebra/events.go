@@ -35,13 +35,13 @@ func eventsCommand(p *program) *cobra.Command {
 }
 
 // eventsCall returns a command that sends one request to the events admin API. print may be nil.
-func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path string, request func(args []string) (api.EventsRequest, error), print func(api.EventsAnswer) error) *cobra.Command {
+func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path string, request func(args []string) (api.EventsRequest, error), print func(api.EventsResponse) error) *cobra.Command {
 	return command(use, short, args, func(ctx context.Context, args []string) error {
 		r, err := request(args)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
-		var answer api.EventsAnswer
+		var answer api.EventsResponse
 		err = o.call(ctx, http.MethodPost, "events/"+path, r, &answer)
 		if err != nil || print == nil {
 			return err
@@ -52,7 +52,7 @@ func (o *operator) eventsCall(use, short string, args cobra.PositionalArgs, path
 
 func (o *operator) deadLettersCommand() *cobra.Command {
 	return command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var answer api.EventsAnswer
+		var answer api.EventsResponse
 		if err := o.call(ctx, http.MethodGet, "events/dead-letters", nil, &answer); err != nil {
 			return err
 		}
@@ -71,15 +71,15 @@ func (o *operator) replayCommand() *cobra.Command {
 	var since string
 	cmd := command("replay", "Redeliver all retained events since a given time to a mailbox or webhook", cobra.NoArgs, func(ctx context.Context, _ []string) (err error) {
 		if r.Since, err = time.Parse(time.RFC3339, since); err != nil {
-			return misuse(notATime("since"))
+			return usageError(notATime("since"))
 		}
 		replayed := 0
-		for r.Behind = (&cluster.EventID{}); r.Behind != nil; {
-			var part api.EventsAnswer
+		for r.Cursor = (&cluster.EventID{}); r.Cursor != nil; {
+			var part api.EventsResponse
 			if err := o.call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
 				return fmt.Errorf("the replay stopped after %d deliveries: %w", replayed, err)
 			}
-			replayed, r.Behind = replayed+part.Replayed, part.Behind
+			replayed, r.Cursor = replayed+part.Replayed, part.Cursor
 		}
 		_, err = fmt.Fprintf(o.stdout, "%d deliveries are made again\n", replayed)
 		return err
@@ -107,7 +107,7 @@ func (o *operator) webhookCommand() *cobra.Command {
 	var r api.EventsRequest
 	add := o.eventsCall("add", "Create a webhook and print its ID and secret; the secret is shown only once", cobra.NoArgs, "webhook",
 		func([]string) (api.EventsRequest, error) { return r, nil },
-		func(a api.EventsAnswer) error {
+		func(a api.EventsResponse) error {
 			_, err := fmt.Fprintf(o.stdout, "%s\t%s\n", a.ID, a.Secret)
 			if a.Note != "" {
 				fmt.Fprintln(o.stderr, a.Note)
@@ -120,7 +120,7 @@ func (o *operator) webhookCommand() *cobra.Command {
 		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
 	list := command("list", "List the webhooks, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		for behind := ""; ; {
-			var page api.EventsAnswer
+			var page api.EventsResponse
 			if err := o.call(ctx, http.MethodGet, "events/webhooks?behind="+behind, nil, &page); err != nil {
 				return err
 			}
@@ -144,7 +144,7 @@ func (o *operator) webhookCommand() *cobra.Command {
 	})
 	resume := o.eventsCall("resume", "Resume webhook deliveries after a restore, starting with queued events", cobra.NoArgs, "resume",
 		func([]string) (api.EventsRequest, error) { return api.EventsRequest{}, nil },
-		func(a api.EventsAnswer) error {
+		func(a api.EventsResponse) error {
 			text := "webhooks were not paused"
 			if a.Paused {
 				text = "webhooks are called again"

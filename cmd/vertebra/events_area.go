@@ -29,10 +29,10 @@ func (o *operator) areaCommand() *cobra.Command {
 	cmd := command("area [FILE]", "Load a postcode file, or set the area of one postcode or practice", cobra.MaximumNArgs(1),
 		func(ctx context.Context, args []string) error {
 			if len(args) == 0 {
-				return o.call(ctx, http.MethodPost, "events/area", r, &api.EventsAnswer{})
+				return o.call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{})
 			}
 			if r.Postcode != "" || r.Practice != "" || r.Area != (api.Area{}) {
-				return misuse(errors.New("events area: give either a file or flags for one postcode or practice"))
+				return usageError(errors.New("events area: give either a file or flags for one postcode or practice"))
 			}
 			return o.loadAreas(ctx, args[0])
 		})
@@ -53,7 +53,7 @@ func (o *operator) loadAreas(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	client, err := o.dial(underServices)
+	client, err := o.dial(servicesPrefix)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (o *operator) loadAreas(ctx context.Context, path string) error {
 	}
 	requests = append(requests, file.Entries...)
 	for i, r := range requests {
-		if err := client.call(ctx, http.MethodPost, "events/area", r, &api.EventsAnswer{}); err != nil {
+		if err := client.call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{}); err != nil {
 			return fmt.Errorf("%s: %d of %d parts were loaded; it is safe to load the file again: %w", path, i, len(requests), err)
 		}
 	}

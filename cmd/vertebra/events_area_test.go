@@ -49,7 +49,7 @@ issue.0.diagnostics ~ No postcode is known to lie in E08000033`)
 		t.Fatalf("status %d, output %q, want %q", status, out.String(), want)
 	}
 
-	player.goOn(t, subscribe+"issue !"+move("9995000008", "HX2 7JN")+move("9994197665", "HX2 7JP")+`
+	player.runSteps(t, subscribe+"issue !"+move("9995000008", "HX2 7JN")+move("9994197665", "HX2 7JP")+`
 > POST //sandbox/v1/clock
 | {"advance":"PT1S"}
 < 200

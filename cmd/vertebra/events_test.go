@@ -64,7 +64,7 @@ replayed = 7`+inbox+`14`)
 
 // A signal that a webhook rejects for days becomes a dead letter. It can be resent, unless the patient has since become
 // restricted.
-func TestSignalsThatNoURLTakesAreDeadLetters(t *testing.T) {
+func TestRejectedSignalsBecomeDeadLetters(t *testing.T) {
 	t.Parallel()
 	var taken atomic.Int64
 	var open atomic.Bool
@@ -106,7 +106,7 @@ letters.0.reason ~ the URL did not take it
 $ letter letters.0.id
 $ other letters.1.id`, hook.URL, threeDays))
 	open.Store(true)
-	player.goOn(t, `
+	player.runSteps(t, `
 > POST //sandbox/v1/seed
 | {"seed":{"patients":[{"resource":{"resourceType":"Patient","id":"9995000008","meta":{"security":[{"code":"R"}]},"gender":"female","birthDate":"1980-06-02"}}]}}
 < 200

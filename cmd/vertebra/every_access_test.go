@@ -114,7 +114,7 @@ func (a *accessPlayer) ask(t *testing.T, steps string) {
 	if strings.Contains(steps, "{message}") && a.names["message"] == "" {
 		a.awaitMessage(t)
 	}
-	a.goOn(t, steps)
+	a.runSteps(t, steps)
 	a.send(t)
 	if a.status >= 400 {
 		t.Errorf("%s %s: %d %.1000s", a.request.method, a.request.path, a.status, a.body)
@@ -140,7 +140,7 @@ func (a *accessPlayer) expect(what string) { a.expected[a.request.header.Get("X-
 // awaitMessage waits for the asynchronous delivery of the patient's change-of-address event.
 func (a *accessPlayer) awaitMessage(t *testing.T) {
 	awaitLong(t, "the event is delivered", func() bool {
-		a.goOn(t, "> GET //messageexchange/A83008OT001/inbox\n> Authorization: mailbox A83008OT001\n> Accept: application/vnd.mesh.v2+json\n< 200\n")
+		a.runSteps(t, "> GET //messageexchange/A83008OT001/inbox\n> Authorization: mailbox A83008OT001\n> Accept: application/vnd.mesh.v2+json\n< 200\n")
 		a.names["message"] = gjson.GetBytes(a.body, "messages.0").String()
 		return a.names["message"] != ""
 	})
@@ -154,7 +154,7 @@ func (a *accessPlayer) check(t *testing.T) {
 		}
 	}()
 	awaitLong(t, "the audit log has every request", func() bool {
-		a.goOn(t, "> POST //admin/v1/accesses\n> Authorization: as app:auditor\n| {\"nhsNumber\":\""+accessedPerson+"\"}\n< 200\n")
+		a.runSteps(t, "> POST //admin/v1/accesses\n> Authorization: as app:auditor\n| {\"nhsNumber\":\""+accessedPerson+"\"}\n< 200\n")
 		maps.DeleteFunc(a.expected, func(id, _ string) bool { return bytes.Contains(a.body, []byte(id)) })
 		return len(a.expected) == 0
 	})

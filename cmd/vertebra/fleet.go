@@ -24,9 +24,9 @@ type fleet struct {
 	// group runs the nodes. If one fails unexpectedly, all of them stop.
 	group *errgroup.Group
 	ctx   context.Context
-	// found is closed when the first node's gossip address is known.
-	found chan struct{}
-	nodes []*fleetNode
+	// firstGossiping is closed when the first node's gossip address is known.
+	firstGossiping chan struct{}
+	nodes          []*fleetNode
 
 	mu sync.Mutex
 	// file holds the network conditions that apply when no node is isolated.
@@ -56,7 +56,7 @@ func (f *fleet) run(ctx context.Context, s settings) error {
 	var others sync.WaitGroup
 	others.Add(len(f.nodes) - 1)
 	also := make([]string, len(f.nodes)-1) // URLs of the other nodes
-	f.start(f.nodes[0], func(ctx context.Context, running *running, admin *adminServer) error {
+	f.start(f.nodes[0], func(ctx context.Context, running *runningNode, admin *adminServer) error {
 		all := make(chan struct{})
 		go func() { others.Wait(); close(all) }()
 		if err := awaitEnd(ctx, all); err != nil {
@@ -65,11 +65,11 @@ func (f *fleet) run(ctx context.Context, s settings) error {
 		if err := f.fill(ctx, s, running); err != nil {
 			return err
 		}
-		return f.printTry(ctx, s, running, admin, also)
+		return f.printExamples(ctx, s, running, admin, also)
 	})
 	for k, n := range f.nodes[1:] {
 		ready := sync.OnceFunc(others.Done)
-		ended := f.start(n, func(_ context.Context, running *running, _ *adminServer) error {
+		ended := f.start(n, func(_ context.Context, running *runningNode, _ *adminServer) error {
 			also[k] = "http://" + running.httpAddress
 			ready()
 			return nil
@@ -85,10 +85,10 @@ func (f *fleet) run(ctx context.Context, s settings) error {
 
 // newFleet configures the nodes and their simulated network without starting them.
 func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
-	f = &fleet{program: p, log: log, found: make(chan struct{})}
+	f = &fleet{program: p, log: log, firstGossiping: make(chan struct{})}
 	if s.Nodes > 1 {
 		if f.file, err = fleetFile(s); err != nil {
-			return nil, misuse(&settingError{"wan", err.Error()})
+			return nil, usageError(&settingError{"wan", err.Error()})
 		}
 		f.network = newLabNetwork(f.file)
 	}
@@ -107,7 +107,7 @@ func newFleet(p *program, s settings, log *slog.Logger) (f *fleet, err error) {
 				defer f.mu.Unlock()
 				n.settings.Peer, n.settings.Gossip = peer, gossip
 				if n == f.nodes[0] && n.gossip == "" {
-					close(f.found)
+					close(f.firstGossiping)
 				}
 				n.gossip = gossip
 			}
@@ -164,7 +164,7 @@ func fleetFile(s settings) (f wan.File, err error) {
 
 // start runs a node in the background and calls prepare once it is up. The returned channel is closed when the node has
 // stopped.
-func (f *fleet) start(n *fleetNode, prepare func(context.Context, *running, *adminServer) error) <-chan struct{} {
+func (f *fleet) start(n *fleetNode, prepare func(context.Context, *runningNode, *adminServer) error) <-chan struct{} {
 	ctx, cancel := context.WithCancel(f.ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -175,13 +175,13 @@ func (f *fleet) start(n *fleetNode, prepare func(context.Context, *running, *adm
 		defer cancel()
 		s, err := f.settingsOf(ctx, n)
 		if err != nil {
-			return notInterrupted(ctx, err)
+			return ignoreIfCancelled(ctx, err)
 		}
 		log := f.log
 		if n != f.nodes[0] { // the first node logs the most, so its lines stay unlabelled
 			log = log.With("node", n.settings.NodeID)
 		}
-		err = f.program.runNode(ctx, s, log, func(ctx context.Context, up *running, admin *adminServer) error {
+		err = f.program.runNode(ctx, s, log, func(ctx context.Context, up *runningNode, admin *adminServer) error {
 			f.mu.Lock() // keep the assigned ports for a restart
 			n.settings.HTTP, n.settings.GRPC, n.settings.Admin = up.httpAddress, up.grpcAddress, admin.address()
 			f.mu.Unlock()
@@ -200,7 +200,7 @@ func (f *fleet) start(n *fleetNode, prepare func(context.Context, *running, *adm
 func (f *fleet) settingsOf(ctx context.Context, n *fleetNode) (settings, error) {
 	if n != f.nodes[0] {
 		select {
-		case <-f.found:
+		case <-f.firstGossiping:
 		case <-ctx.Done():
 			return settings{}, ctx.Err()
 		}
@@ -231,11 +231,11 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 	case "stop":
 		return f.stop(ctx, n, n == by)
 	case "start":
-		return f.startAgain(ctx, n)
+		return f.restart(ctx, n)
 	case "isolate":
 		f.isolate(n, true)
 		select {
-		case <-time.After(cluster.LeaseGiven): // until its leases expire, the node may still serve linearizable reads
+		case <-time.After(cluster.LeaderLeaseDuration): // until its leases expire, the node may still serve linearizable reads
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -281,8 +281,8 @@ func awaitEnd(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// startAgain restarts a stopped node and waits until it is ready.
-func (f *fleet) startAgain(ctx context.Context, n *fleetNode) error {
+// restart restarts a stopped node and waits until it is ready.
+func (f *fleet) restart(ctx context.Context, n *fleetNode) error {
 	f.mu.Lock()
 	runs, last := n.cancel != nil, n.done
 	f.mu.Unlock()
@@ -296,7 +296,7 @@ func (f *fleet) startAgain(ctx context.Context, n *fleetNode) error {
 	f.mu.Lock()
 	n.settings.onReady = func() { close(up) }
 	f.mu.Unlock()
-	f.start(n, func(context.Context, *running, *adminServer) error { return nil })
+	f.start(n, func(context.Context, *runningNode, *adminServer) error { return nil })
 	return awaitEnd(ctx, up)
 }
 

@@ -14,8 +14,8 @@ import (
 	"vertebra/bench/people"
 )
 
-// personMaker appends the JSON of synthetic patient i, counting from 0, to line. It adds no newline.
-type personMaker func(i int, line []byte) []byte
+// patientGenerator appends the JSON of synthetic patient i, counting from 0, to line. It adds no newline.
+type patientGenerator func(i int, line []byte) []byte
 
 // maxPatients is the number of distinct NHS numbers that the generator can assign.
 const maxPatients = people.MaxPeople
@@ -23,8 +23,8 @@ const maxPatients = people.MaxPeople
 // maxVaccinations limits the vaccinations per synthetic patient.
 const maxVaccinations = 100
 
-// madeUpPeople returns the generator of synthetic patients for a seed.
-func madeUpPeople(seed uint64) personMaker {
+// syntheticPatients returns the generator of synthetic patients for a seed.
+func syntheticPatients(seed uint64) patientGenerator {
 	generator := people.New(seed)
 	return func(i int, line []byte) []byte { return generator.Person(i).AppendLine(line) }
 }
@@ -35,10 +35,10 @@ func generateCommand(p *program) *cobra.Command {
 	var out string
 	cmd := command("generate", "Generate synthetic patients as NDJSON for 'vertebra load'", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if patients < 1 || patients > maxPatients {
-			return misuse(&settingError{"patients", fmt.Sprintf("%d is not between 1 and %d", patients, maxPatients)})
+			return usageError(&settingError{"patients", fmt.Sprintf("%d is not between 1 and %d", patients, maxPatients)})
 		}
 		if vaccinations < 0 || vaccinations > maxVaccinations {
-			return misuse(&settingError{"vaccinations", fmt.Sprintf("%d is not between 0 and %d", vaccinations, maxVaccinations)})
+			return usageError(&settingError{"vaccinations", fmt.Sprintf("%d is not between 0 and %d", vaccinations, maxVaccinations)})
 		}
 		return p.writeTo(out, func(w io.Writer) error {
 			if err := writePeople(ctx, w, p.people(seed), patients); err != nil || vaccinations == 0 {
@@ -70,7 +70,7 @@ func (p *program) writeTo(path string, write func(io.Writer) error) error {
 }
 
 // writePeople writes the first count patients as NDJSON.
-func writePeople(ctx context.Context, w io.Writer, person personMaker, count int) error {
+func writePeople(ctx context.Context, w io.Writer, person patientGenerator, count int) error {
 	buffered := bufio.NewWriterSize(w, 1<<18)
 	var line []byte
 	for i := range count {

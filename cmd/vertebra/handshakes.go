@@ -6,61 +6,61 @@ import (
 	"time"
 )
 
-// handshakes is a gRPC listener that can close connections whose handshake is incomplete. A stopping gRPC server waits
+// handshakeListener is a gRPC listener that can close connections whose handshake is incomplete. A stopping gRPC server waits
 // for all handshakes before it drains other clients, so one silent connection would delay the node's shutdown.
-type handshakes struct {
+type handshakeListener struct {
 	net.Listener
 
-	mu    sync.Mutex
-	over  bool
-	under map[*greeted]struct{}
+	mu      sync.Mutex
+	aborted bool
+	pending map[*handshakeConn]struct{}
 }
 
 // Accept implements net.Listener.
-func (h *handshakes) Accept() (net.Conn, error) {
+func (h *handshakeListener) Accept() (net.Conn, error) {
 	conn, err := h.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	g := &greeted{Conn: conn, by: h}
+	g := &handshakeConn{Conn: conn, by: h}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.over {
+	if h.aborted {
 		_ = conn.Close() // gRPC sees the failure on first use
 		return g, nil
 	}
-	h.under[g] = struct{}{}
+	h.pending[g] = struct{}{}
 	return g, nil
 }
 
-// cut aborts all current and future handshakes.
-func (h *handshakes) cut() {
+// abort aborts all current and future handshakes.
+func (h *handshakeListener) abort() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.over = true
-	for g := range h.under {
+	h.aborted = true
+	for g := range h.pending {
 		_ = g.Conn.Close()
 	}
-	clear(h.under)
+	clear(h.pending)
 }
 
-func (h *handshakes) through(g *greeted) {
+func (h *handshakeListener) finished(g *handshakeConn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.under, g)
+	delete(h.pending, g)
 }
 
-// greeted is a connection that notifies its listener when the gRPC handshake ends.
-type greeted struct {
+// handshakeConn is a connection that notifies its listener when the gRPC handshake ends.
+type handshakeConn struct {
 	net.Conn
-	by *handshakes
+	by *handshakeListener
 }
 
 // SetDeadline implements net.Conn. gRPC sets a deadline for the handshake and clears it afterwards, whether or not the
 // handshake succeeded (see grpc.Server.handleRawConn).
-func (g *greeted) SetDeadline(t time.Time) error {
+func (g *handshakeConn) SetDeadline(t time.Time) error {
 	if t.IsZero() {
-		g.by.through(g)
+		g.by.finished(g)
 	}
 	return g.Conn.SetDeadline(t)
 }

@@ -30,7 +30,7 @@ import (
 func TestAccessesOutliveKill9(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
-	answered := &answeredAccesses{http: map[string]bool{}, streams: map[string]int{}}
+	answered := &completedRequests{http: map[string]bool{}, streams: map[string]int{}}
 	ledger := &killLedger{made: people.New(7), names: rand.New(rand.NewPCG(7, 11))}
 	p := startServe(t, binary, data)
 	for range testenv.Size(1, 2) {
@@ -60,7 +60,7 @@ func TestAccessesOutliveKill9(t *testing.T) {
 		t.Errorf("SIGTERM: %v", err)
 	}
 	t.Log(verify(0, "--data", data))
-	segments, err := filepath.Glob(filepath.Join(data, accessFolder, "*.audit"))
+	segments, err := filepath.Glob(filepath.Join(data, auditDir, "*.audit"))
 	if err != nil || len(segments) == 0 {
 		t.Fatal(err, segments)
 	}
@@ -80,8 +80,8 @@ func TestAccessesOutliveKill9(t *testing.T) {
 	}
 }
 
-// answeredAccesses records the responses that clients received.
-type answeredAccesses struct {
+// completedRequests records the responses that clients received.
+type completedRequests struct {
 	mu sync.Mutex
 	// http is the set of request IDs, and streams holds the number of results of each stream.
 	http    map[string]bool
@@ -93,12 +93,12 @@ type accessLoad struct {
 	t        *testing.T
 	process  *process
 	client   *killClient
-	answered *answeredAccesses
+	answered *completedRequests
 	counts   [3]atomic.Int64 // reads, stream results and creates
 	workers  sync.WaitGroup
 }
 
-func startAccessLoad(t *testing.T, p *process, answered *answeredAccesses, ledger *killLedger) *accessLoad {
+func startAccessLoad(t *testing.T, p *process, answered *completedRequests, ledger *killLedger) *accessLoad {
 	l := &accessLoad{t: t, process: p, client: newKillClient(t, p), answered: answered}
 	number := string(ledger.made.Number(1))
 	for range 4 {
@@ -164,7 +164,7 @@ func (l *accessLoad) waitFor(some int64) {
 }
 
 // waitShipped exports the audit log until it has every completed request, and checks for duplicates.
-func (a *answeredAccesses) waitShipped(t *testing.T, p *process) []byte {
+func (a *completedRequests) waitShipped(t *testing.T, p *process) []byte {
 	t.Helper()
 	var export []byte
 	awaitLong(t, "every answered request is in the shards' audit log", func() bool {
@@ -203,7 +203,7 @@ func exportAccesses(t *testing.T, p *process) []byte {
 
 // compare returns the completed requests that are missing from an export or duplicated in it. An access that spans
 // shards has one line per shard, all with the same ID.
-func (a *answeredAccesses) compare(export []byte) (missing, twice []string) {
+func (a *completedRequests) compare(export []byte) (missing, twice []string) {
 	lines := map[string]bool{}
 	events := map[string][]string{} // ids of events by request id
 	for line := range bytes.Lines(export) {

@@ -83,12 +83,12 @@ func forEach[T any](list []T, look func(T)) {
 // lost one.
 func (a *killAuditor) audit(round int) (c killCounts) {
 	sent := a.ledger.people[round:]
-	acked, open := parted(sent, func(p *killPerson) bool { return p.acked })
-	answered, unanswered := parted(a.ledger.writes, func(w *killWrite) bool { return w.answer != nil })
-	settled, unsettled := parted(acked, func(p *killPerson) bool {
+	acked, open := partition(sent, func(p *killPerson) bool { return p.acked })
+	answered, unanswered := partition(a.ledger.writes, func(w *killWrite) bool { return w.answer != nil })
+	settled, unsettled := partition(acked, func(p *killPerson) bool {
 		return !slices.ContainsFunc(unanswered, func(w *killWrite) bool { return w.person == p })
 	})
-	a.contents(slices.DeleteFunc(slices.Clone(settled), a.astray))
+	a.contents(slices.DeleteFunc(slices.Clone(settled), a.isMerged))
 	forEach(settled, a.traced)
 	forEach(answered, a.born)
 	c.people, c.openPeople, c.writes, c.openWrites = len(acked), len(open), len(answered), len(unanswered)
@@ -101,8 +101,8 @@ func (a *killAuditor) audit(round int) (c killCounts) {
 	return c
 }
 
-// parted partitions a list by a predicate.
-func parted[T any](list []T, is func(T) bool) (are, others []T) {
+// partition partitions a list by a predicate.
+func partition[T any](list []T, is func(T) bool) (are, others []T) {
 	for _, one := range list {
 		if is(one) {
 			are = append(are, one)
@@ -113,8 +113,8 @@ func parted[T any](list []T, is func(T) bool) (are, others []T) {
 	return are, others
 }
 
-// astray reports whether a patient is merged into another, whose load may still have an unknown outcome.
-func (a *killAuditor) astray(p *killPerson) bool {
+// isMerged reports whether a patient is merged into another, whose load may still have an unknown outcome.
+func (a *killAuditor) isMerged(p *killPerson) bool {
 	return gjson.GetBytes(a.ledger.made.Person(p.index).PDS, "supersededBy").Exists()
 }
 

@@ -99,11 +99,11 @@ type killWrite struct {
 	person            *killPerson
 	family, birthDate string
 	// answer is nil while the outcome is unknown.
-	answer *killAnswer
+	answer *killResponse
 }
 
-// killAnswer is a response as the client sees it.
-type killAnswer struct {
+// killResponse is a response as the client sees it.
+type killResponse struct {
 	status     int
 	etag, body string
 }
@@ -125,8 +125,8 @@ func (l *killLedger) next(count int) []*killPerson {
 	return l.people[from:]
 }
 
-// coin returns a unique name.
-func (l *killLedger) coin() string {
+// uniqueName returns a unique name.
+func (l *killLedger) uniqueName() string {
 	name := make([]byte, 10)
 	for i := range name {
 		name[i] = "aeioubdfgklmnprstvz"[l.names.IntN(19)]
@@ -142,7 +142,7 @@ func (l *killLedger) rename(p *killPerson) *killWrite {
 	defer l.mu.Unlock()
 	w := &killWrite{
 		method: http.MethodPatch, path: "/Patient/" + string(made.Number), etag: fmt.Sprintf(`W/"%d"`, p.version), id: uuid.NewString(),
-		person: p, family: l.coin(),
+		person: p, family: l.uniqueName(),
 	}
 	w.body = fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/name/0/id","value":%q},{"op":"replace","path":"/name/0/family","value":%q}]}`,
 		gjson.GetBytes(made.Resource, "name.0.id").String(), w.family)
@@ -154,7 +154,7 @@ func (l *killLedger) rename(p *killPerson) *killWrite {
 func (l *killLedger) newborn() *killWrite {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := &killWrite{method: http.MethodPost, path: "/Patient", id: uuid.NewString(), family: l.coin(),
+	w := &killWrite{method: http.MethodPost, path: "/Patient", id: uuid.NewString(), family: l.uniqueName(),
 		birthDate: time.Date(1950, 1, 1+l.names.IntN(20000), 0, 0, 0, 0, time.UTC).Format(time.DateOnly)}
 	w.body = fmt.Appendf(nil, `{"resourceType":"Patient","name":[{"use":"usual","period":{"start":"2020-01-01"},"given":["Nova"],"family":%q}],`+
 		`"gender":"female","birthDate":%q,"address":[{"use":"home","period":{"start":"2020-01-01"},"line":["1 Test Street","","","Leeds",""],"postalCode":"LS1 4AP"}],`+
@@ -166,7 +166,7 @@ func (l *killLedger) newborn() *killWrite {
 }
 
 // acknowledge records the response to a write.
-func (l *killLedger) acknowledge(w *killWrite, a *killAnswer) {
+func (l *killLedger) acknowledge(w *killWrite, a *killResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w.answer = a
@@ -211,7 +211,7 @@ func newKillClient(t *testing.T, p *process) *killClient {
 }
 
 // send sends a request over HTTP. Like a real client, it repeats the request while an overloaded node rejects it with 429.
-func (c *killClient) send(w *killWrite) (*killAnswer, error) {
+func (c *killClient) send(w *killWrite) (*killResponse, error) {
 	pace := time.NewTicker(50 * time.Millisecond)
 	defer pace.Stop()
 	for deadline := time.Now().Add(testenv.HangTimeout); ; <-pace.C {
@@ -223,7 +223,7 @@ func (c *killClient) send(w *killWrite) (*killAnswer, error) {
 }
 
 // sendOnce sends a request once: net/http repeats neither PATCH nor POST.
-func (c *killClient) sendOnce(w *killWrite) (*killAnswer, error) {
+func (c *killClient) sendOnce(w *killWrite) (*killResponse, error) {
 	request, err := http.NewRequestWithContext(c.ctx, w.method, c.base+w.path, bytes.NewReader(w.body))
 	if err != nil {
 		return nil, err
@@ -245,7 +245,7 @@ func (c *killClient) sendOnce(w *killWrite) (*killAnswer, error) {
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	return &killAnswer{response.StatusCode, response.Header.Get("ETag"), string(body)}, err
+	return &killResponse{response.StatusCode, response.Header.Get("ETag"), string(body)}, err
 }
 
 // wanted returns the status of a successful write.

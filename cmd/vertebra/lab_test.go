@@ -77,7 +77,7 @@ func TestLabFollowsItsFiles(t *testing.T) {
 }
 
 // The --wan file may have a byte order mark and CRLF line endings.
-func TestWANBehindAMark(t *testing.T) {
+func TestWANFileWithByteOrderMark(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wan.json")
 	replaceFile(t, path, "\ufeff"+`{"nodes":{"n1":{"dc":"leeds"}}}`+"\r\n")
 	if f, err := readWAN(path); err != nil || f.Nodes["n1"].DataCentre != "leeds" {

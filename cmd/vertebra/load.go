@@ -87,14 +87,14 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 	flags.String("key", "", "private key file of --application, used to obtain and renew tokens")
 	flags.String("kid", "", kidUsage)
 	flags.String("url", defaultURL, urlUsage)
-	offer(cmd, "dates", dateOrders...)
-	offer(cmd, "encoding", "utf-8", "utf-16le", "windows-1252", "iso-8859-15", "macintosh")
-	cmd.RunE = failing(func(cmd *cobra.Command, args []string) error {
+	addCompletions(cmd, "dates", dateOrders...)
+	addCompletions(cmd, "encoding", "utf-8", "utf-16le", "windows-1252", "iso-8859-15", "macintosh")
+	cmd.RunE = withExitStatus(func(cmd *cobra.Command, args []string) error {
 		var s loadSettings
 		if _, err := mergeSettings(flags, p.environ, &s); err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
-		var f faults
+		var f settingErrors
 		err := checkAddress(s.GRPC)
 		f.check(err == nil, "grpc", "%v", err)
 		f.check(err != nil || isLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: use --certs to protect patient data with TLS", s.GRPC)
@@ -104,7 +104,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		f.check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 		f.check(s.InFlight >= 1 && s.InFlight <= 64, "in-flight", "%d is not between 1 and 64", s.InFlight)
 		if err := errors.Join(f...); err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		return p.runLoad(cmd.Context(), args[0], s)
 	})
@@ -114,8 +114,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 // dateOrders are the values of --dates.
 var dateOrders = []string{string(peoplefile.DayFirst), string(peoplefile.MonthFirst), string(peoplefile.YearFirst)}
 
-// offer registers shell completions for a flag.
-func offer(cmd *cobra.Command, flag string, values ...string) {
+// addCompletions registers shell completions for a flag.
+func addCompletions(cmd *cobra.Command, flag string, values ...string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic(err) // there is no such flag
 	}
@@ -142,7 +142,7 @@ func (p *program) runLoad(ctx context.Context, path string, s loadSettings) erro
 	}
 	switch {
 	case errors.As(err, new(*peoplefile.KindError)):
-		return file.refused(err)
+		return file.usageError(err)
 	case errors.Is(err, load.ErrOtherInput):
 		return fmt.Errorf("%s was made for another file: remove it to load %s from the beginning", s.Resume, file.name)
 	case err != nil && s.Resume != "":
@@ -161,7 +161,7 @@ func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (
 	if s.Key != "" {
 		signIn, err := newSignIn(s.Application, s.Key, s.KeyID, s.URL, s.Certs)
 		if err != nil {
-			return load.Summary{}, misuse(err)
+			return load.Summary{}, usageError(err)
 		}
 		options = append(options, signedStreams(signIn, access.TokenLife/2))
 	}
@@ -181,10 +181,10 @@ func (p *program) loadPeople(ctx context.Context, from source, s loadSettings) (
 		Checkpoint: s.Resume,
 		OnBad:      shown.bad,
 		OnProgress: shown.advance,
-		Hopeless:   met.hopeless,
+		Hopeless:   met.permanentError,
 		OnBroken: func(err error) {
 			if status.Code(err) != codes.DeadlineExceeded { // expected when signedStreams renews its token
-				shown.broken(err)
+				shown.connectionError(err)
 			}
 		},
 	})
@@ -243,10 +243,10 @@ func (p *program) openPeople(path string, o peoplefile.Options) (*openFile, erro
 	}
 	if err != nil {
 		_ = f.close() // nothing was written
-		return nil, f.refused(err)
+		return nil, f.usageError(err)
 	}
 	f.Reader, f.split, f.prepare = f.Text, f.Split, f.Prepare
-	if f.Packed {
+	if f.Transformed {
 		f.read = raw.count.Load
 	}
 	return f, nil
@@ -259,12 +259,12 @@ func (f *openFile) note(out io.Writer) {
 	}
 }
 
-// refused returns the usage error for a file that cannot be loaded.
-func (f *openFile) refused(err error) error {
+// usageError returns the usage error for a file that cannot be loaded.
+func (f *openFile) usageError(err error) error {
 	if kind, ok := errors.AsType[*peoplefile.KindError](err); ok {
 		err = kind // the position is irrelevant to an error about the whole file
 	}
-	return misuse(fmt.Errorf("%s: %w", f.name, err))
+	return usageError(fmt.Errorf("%s: %w", f.name, err))
 }
 
 // countingReader counts the bytes read.
@@ -282,7 +282,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 
 // dryRun prints how the file would be interpreted and which patients would be skipped, without contacting a node.
 func (p *program) dryRun(ctx context.Context, file *openFile, s loadSettings) error {
-	fmt.Fprintf(p.stdout, "%s: %s\n", file.name, file.Form)
+	fmt.Fprintf(p.stdout, "%s: %s\n", file.name, file.Format)
 	columns := tabwriter.NewWriter(p.stdout, 0, 0, 2, ' ', 0)
 	for _, column := range file.Columns {
 		as := column.As
@@ -299,7 +299,7 @@ func (p *program) dryRun(ctx context.Context, file *openFile, s loadSettings) er
 	shown.end()
 	file.note(p.stderr)
 	if errors.As(err, new(*peoplefile.KindError)) {
-		return file.refused(err)
+		return file.usageError(err)
 	}
 	if err != nil {
 		return fmt.Errorf("after line %d: %w", summary.Line, err)

@@ -19,24 +19,24 @@ import (
 	"vertebra/cmd/vertebra/certs"
 )
 
-// greeter wraps transport credentials to detect permanent connection failures, such as a wrong port or certificate.
+// diagnosingCredentials wraps transport credentials to detect permanent connection failures, such as a wrong port or certificate.
 // gRPC treats every connection error as transient and reduces it to a string, so the wrapper inspects the original
 // errors and the first bytes from the node.
-type greeter struct {
+type diagnosingCredentials struct {
 	credentials.TransportCredentials
 	secure bool
 
-	mu    sync.Mutex
-	lasts error
+	mu        sync.Mutex
+	permanent error
 }
 
 // dial returns a client that connects on first use, over TLS if s.Certs is set.
-func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *greeter, error) {
-	g := &greeter{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
+func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosingCredentials, error) {
+	g := &diagnosingCredentials{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
 	if g.secure {
 		config, err := certs.Client(s.Certs, certs.Gateway)
 		if err != nil {
-			return nil, nil, misuse(&settingError{"certs", err.Error()})
+			return nil, nil, usageError(&settingError{"certs", err.Error()})
 		}
 		g.TransportCredentials = credentials.NewTLS(config)
 	}
@@ -47,94 +47,94 @@ func (s *loadSettings) dial(options ...grpc.DialOption) (*grpc.ClientConn, *gree
 	return conn, g, nil
 }
 
-// hopeless returns the permanent connection error, or nil if retrying may succeed.
-func (g *greeter) hopeless() error {
+// permanentError returns the permanent connection error, or nil if retrying may succeed.
+func (g *diagnosingCredentials) permanentError() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.lasts
+	return g.permanent
 }
 
-func (g *greeter) give(err error) {
+func (g *diagnosingCredentials) setPermanent(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.lasts == nil {
-		g.lasts = err
+	if g.permanent == nil {
+		g.permanent = err
 	}
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (g *greeter) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := g.TransportCredentials.ClientHandshake(ctx, authority, &firstWords{Conn: raw, greeter: g})
+func (g *diagnosingCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := g.TransportCredentials.ClientHandshake(ctx, authority, &sniffingConn{Conn: raw, greeter: g})
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
-		g.give(fmt.Errorf("the node's certificate is not trusted: %w", err))
+		g.setPermanent(fmt.Errorf("the node's certificate is not trusted: %w", err))
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	return &refusals{conn, g}, info, nil
+	return &alertConn{conn, g}, info, nil
 }
 
 // Clone implements credentials.TransportCredentials. It returns g itself, which must observe every connection.
-func (g *greeter) Clone() credentials.TransportCredentials { return g }
+func (g *diagnosingCredentials) Clone() credentials.TransportCredentials { return g }
 
-// firstWords is a connection that detects a protocol mismatch from the first bytes that it receives.
-type firstWords struct {
+// sniffingConn is a connection that detects a protocol mismatch from the first bytes that it receives.
+type sniffingConn struct {
 	net.Conn
-	greeter *greeter
-	heard   []byte
-	asked   bool // set on tryTLS's own connection, to prevent recursion
+	greeter *diagnosingCredentials
+	prefix  []byte
+	isProbe bool // set on tryTLS's own connection, to prevent recursion
 }
 
 // firstBytes is the number of bytes needed to identify the protocol.
 const firstBytes = 5
 
 // Read implements net.Conn.
-func (f *firstWords) Read(p []byte) (int, error) {
+func (f *sniffingConn) Read(p []byte) (int, error) {
 	n, err := f.Conn.Read(p)
-	if len(f.heard) < firstBytes {
-		f.heard = append(f.heard, p[:min(n, firstBytes-len(f.heard))]...)
-		if len(f.heard) == firstBytes {
-			speaksTLS := f.heard[0] >= 20 && f.heard[0] <= 23 && f.heard[1] == 3 // a TLS record; see RFC 8446, section 5.1
+	if len(f.prefix) < firstBytes {
+		f.prefix = append(f.prefix, p[:min(n, firstBytes-len(f.prefix))]...)
+		if len(f.prefix) == firstBytes {
+			speaksTLS := f.prefix[0] >= 20 && f.prefix[0] <= 23 && f.prefix[1] == 3 // a TLS record; see RFC 8446, section 5.1
 			switch {
-			case bytes.HasPrefix(f.heard, []byte("HTTP/")):
-				f.greeter.give(errors.New("this is an HTTP port: set --grpc to the node's gRPC port"))
+			case bytes.HasPrefix(f.prefix, []byte("HTTP/")):
+				f.greeter.setPermanent(errors.New("this is an HTTP port: set --grpc to the node's gRPC port"))
 			case f.greeter.secure && !speaksTLS:
-				f.greeter.give(errors.New("the node does not use TLS on this port: omit --certs"))
+				f.greeter.setPermanent(errors.New("the node does not use TLS on this port: omit --certs"))
 			case !f.greeter.secure && speaksTLS:
-				f.greeter.give(errors.New("the node requires TLS on this port: use --certs"))
+				f.greeter.setPermanent(errors.New("the node requires TLS on this port: use --certs"))
 			}
 		}
 	}
-	if len(f.heard) == 0 && errors.Is(err, io.EOF) && !f.greeter.secure && !f.asked {
+	if len(f.prefix) == 0 && errors.Is(err, io.EOF) && !f.greeter.secure && !f.isProbe {
 		f.greeter.tryTLS(f.RemoteAddr())
 	}
 	return n, err
 }
 
 // tryTLS probes whether a node that closed the connection silently expects TLS; a node that is shutting down looks the
-// same. The probe trusts no certificate, so its handshake fails, but only after firstWords has seen the reply.
-func (g *greeter) tryTLS(at net.Addr) {
+// same. The probe trusts no certificate, so its handshake fails, but only after sniffingConn has seen the reply.
+func (g *diagnosingCredentials) tryTLS(at net.Addr) {
 	conn, err := net.DialTimeout(at.Network(), at.String(), dialTimeout)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(dialTimeout)) // if this fails, so does the handshake
-	greeting := tls.Client(&firstWords{Conn: conn, greeter: g, asked: true}, &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool(), ServerName: "node"})
+	greeting := tls.Client(&sniffingConn{Conn: conn, greeter: g, isProbe: true}, &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool(), ServerName: "node"})
 	_ = greeting.Handshake()
 }
 
-// refusals is a connection that detects a rejected client certificate, which TLS 1.3 reports only on a later read.
-type refusals struct {
+// alertConn is a connection that detects a rejected client certificate, which TLS 1.3 reports only on a later read.
+type alertConn struct {
 	net.Conn
-	greeter *greeter
+	greeter *diagnosingCredentials
 }
 
 // Read implements net.Conn.
-func (r *refusals) Read(p []byte) (int, error) {
+func (r *alertConn) Read(p []byte) (int, error) {
 	n, err := r.Conn.Read(p)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // an alert from the peer
-		r.greeter.give(fmt.Errorf("the node rejected the certificate in --certs: %w", op.Err))
+		r.greeter.setPermanent(fmt.Errorf("the node rejected the certificate in --certs: %w", op.Err))
 	}
 	return n, err
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // A permanent connection error ends a load immediately, with advice, instead of being retried for minutes.
-func TestLoadGivesUpWhatCannotGetBetter(t *testing.T) {
+func TestLoadStopsOnPermanentError(t *testing.T) {
 	folder := func() string {
 		dir := filepath.Join(t.TempDir(), "certs")
 		if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {

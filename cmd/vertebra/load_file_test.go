@@ -13,7 +13,7 @@ const twoPeople = "Practice list\n\nNHS no;Surname;Forename;DOB;Ward\n9990000018
 // A table is loaded as patients. A dry run reports the same problems and loads nothing.
 func TestLoadTable(t *testing.T) {
 	node := &fakeNode{people: map[string]string{}}
-	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, parts{})
+	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, nodeDeps{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestDryRunChecksAsANodeDoes(t *testing.T) {
 // Patients without NHS numbers require --test-numbers, and then get the same numbers from any file.
 func TestLoadSynthea(t *testing.T) {
 	node := &fakeNode{people: map[string]string{}}
-	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, parts{})
+	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, nodeDeps{})
 	if err != nil {
 		t.Fatal(err)
 	}

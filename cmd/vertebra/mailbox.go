@@ -34,7 +34,7 @@ func (o *operator) mailboxAddCommand() *cobra.Command {
 				err = m.Check()
 			}
 			if err != nil {
-				return misuse(fmt.Errorf("mailbox add: %w", err))
+				return usageError(fmt.Errorf("mailbox add: %w", err))
 			}
 			return o.call(ctx, http.MethodPost, "mailboxes", m, &struct{}{})
 		})

@@ -89,7 +89,7 @@ func TestBulkCheckRefusesAFileThatWasCutOff(t *testing.T) {
 > Mex-LocalID: L
 > Mex-Subject: S`)
 	p.request.body.Write(file.Bytes())
-	p.goOn(t, `
+	p.runSteps(t, `
 < 202
 > POST //sandbox/v1/clock
 | {"advance":"PT1S"}

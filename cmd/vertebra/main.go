@@ -19,7 +19,7 @@ func main() {
 	runsNodes := len(os.Args) > 1 && (os.Args[1] == "serve" || os.Args[1] == "dev")
 	if runsNodes {
 		machine.RestartTuned() // client commands measure latency and need precise timers
-		machine.HugeHeap()
+		machine.AdviseHugePages()
 	}
 	machine.NewBudget(0).LimitGarbage()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
@@ -31,7 +31,7 @@ func main() {
 		stdin:     os.Stdin,
 		environ:   os.Environ(),
 		startNode: startSoleNode,
-		people:    madeUpPeople,
+		people:    syntheticPatients,
 		check:     checkData,
 	}
 	if !runsNodes {
@@ -40,8 +40,8 @@ func main() {
 	// A node must survive a stalled or closed reader of its output. Catch SIGPIPE instead of ignoring it, because child
 	// processes would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	out := logs.NewQueue(machine.Unblocked(os.Stdout))
-	p.log = logs.NewQueue(machine.Unblocked(os.Stderr))
+	out := logs.NewQueue(machine.NonBlocking(os.Stdout))
+	p.log = logs.NewQueue(machine.NonBlocking(os.Stderr))
 	p.stdout, p.stderr = out, p.log
 	status := p.run(ctx, os.Args[1:])
 	out.Close()
@@ -57,11 +57,11 @@ type program struct {
 	// log is the queue behind stderr for serve and dev. It is nil for other commands and in tests.
 	log *logs.Queue
 	// If set, complain reports the command's error instead of printing it to stderr.
-	complain func(error)
+	reportError func(error)
 	// startNode assembles and starts a node; see node.go.
-	startNode func(ctx context.Context, s settings, parts parts) (*running, error)
+	startNode func(ctx context.Context, s settings, parts nodeDeps) (*runningNode, error)
 	// people returns the generator of synthetic patients for a seed; see generate.go.
-	people func(seed uint64) personMaker
+	people func(seed uint64) patientGenerator
 	// check verifies a stopped node's data directory; see node.go.
 	check checker
 }
@@ -82,8 +82,8 @@ func (p *program) run(ctx context.Context, args []string) int {
 		}
 		status = &statusError{exitUsage, fmt.Errorf("%w\nSee '%s --help'", err, command.CommandPath())}
 	}
-	if p.complain != nil {
-		p.complain(status)
+	if p.reportError != nil {
+		p.reportError(status)
 	} else {
 		fmt.Fprintf(p.stderr, "vertebra: %v\n", status)
 	}
@@ -97,7 +97,7 @@ func (p *program) rootCommand() *cobra.Command {
 	root.SilenceUsage, root.SilenceErrors = true, true
 	root.SetOut(p.stdout)
 	root.SetErr(p.stderr)
-	inDecimal(root)
+	useDecimalFlags(root)
 	return root
 }
 
@@ -110,11 +110,11 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 
 // command returns a command that calls run.
 func command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, args []string) error) *cobra.Command {
-	return &cobra.Command{Use: use, Short: short, Args: args, RunE: failing(func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args) })}
+	return &cobra.Command{Use: use, Short: short, Args: args, RunE: withExitStatus(func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args) })}
 }
 
-// failing wraps run so that an error without an exit status gets status 1.
-func failing(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+// withExitStatus wraps run so that an error without an exit status gets status 1.
+func withExitStatus(run func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		err := run(cmd, args)
 		if err == nil || errors.As(err, new(*statusError)) {
@@ -143,5 +143,5 @@ func (e *statusError) Error() string { return e.err.Error() }
 // Unwrap returns the underlying error.
 func (e *statusError) Unwrap() error { return e.err }
 
-// misuse marks err as a usage error, which only a different command line or setting can fix.
-func misuse(err error) error { return &statusError{exitUsage, err} }
+// usageError marks err as a usage error, which only a different command line or setting can fix.
+func usageError(err error) error { return &statusError{exitUsage, err} }

@@ -41,7 +41,7 @@ func networkOf(ctx context.Context, s settings) (*cluster.Network, error) {
 		n.Keys, err = s.certs.GossipKeys()
 	}
 	if err == nil && s.lab.network != nil {
-		err = s.addDistance(n)
+		err = s.simulateNetwork(n)
 	}
 	if err != nil {
 		_ = peer.Close() // no connection has been accepted
@@ -76,8 +76,8 @@ func (s settings) reloadKeys(node *cluster.Node) error {
 	return node.RotateGossipKeys(keys)
 }
 
-// addDistance routes peer connections and gossip through the simulated network.
-func (s settings) addDistance(n *cluster.Network) error {
+// simulateNetwork routes peer connections and gossip through the simulated network.
+func (s settings) simulateNetwork(n *cluster.Network) error {
 	var dialer net.Dialer
 	n.Dial = s.lab.network.Dial(s.NodeID, func(ctx context.Context, address string) (net.Conn, error) {
 		return dialer.DialContext(ctx, "tcp", address)

@@ -29,13 +29,13 @@ import (
 
 // startNode starts the cluster node, the services, and the HTTP and gRPC servers. It returns once the servers are
 // listening, which requires the control group but no data shard. serve, dev and the end-to-end tests all use it.
-func startNode(ctx context.Context, s settings, with parts) (_ *running, err error) {
+func startNode(ctx context.Context, s settings, with nodeDeps) (_ *runningNode, err error) {
 	network, err := networkOf(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	if network != nil {
-		network.OnWaiting = with.waits
+		network.OnWaiting = with.setWaitReason
 	}
 	tracer, endTracing, err := tracing(ctx, s, with.log)
 	if err != nil {
@@ -44,7 +44,7 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	ports := &ports{log: with.log, services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
 	defer func() {
 		if err != nil {
-			inTime(&err, nodeStopTimeout, ports.stop) // ctx may be cancelled already
+			stopWithTimeout(&err, nodeStopTimeout, ports.stop) // ctx may be cancelled already
 		}
 	}()
 	if !s.Sandbox { // the sandbox has no rate limits
@@ -54,15 +54,15 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	if err != nil {
 		return nil, err
 	}
-	node, err := cluster.Start(ctx, ports.services.Complete(cluster.Config{
+	node, err := cluster.Start(ctx, ports.services.Configure(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: revision(),
 		ElectionTimeout: s.ElectionTimeout, Logger: with.log, Network: network,
 		ReadLeases: s.ReadLeases == leasesAlways, AutoLeases: s.ReadLeases.chosen() == "",
-		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Telling: telling(ports.quotas),
+		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
-		Keys: keys, EncryptExisting: s.EncryptExisting, Beside: []string{accessFolder}, Notices: s.certificates().notices,
+		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{auditDir}, Notices: s.certificates().notices,
 	}))
 	if err != nil {
 		return nil, err
@@ -70,57 +70,59 @@ func startNode(ctx context.Context, s settings, with parts) (_ *running, err err
 	ports.node = node
 	ports.services.Started(node)
 	if !s.Sandbox {
-		s.warnFixed(node.Formed(), with.log)
+		s.warnBootstrapOnly(node.BootstrapInfo(), with.log)
 	}
-	with.operate(node)
+	with.attach(node)
 	if err := errors.Join(with.registry.Register(node.Collector()), with.registry.Register(s.certificates())); err != nil {
 		return nil, err
 	}
 	failed := ports.failed(ctx)
 	err = unlessFailed(ctx, failed, func(ctx context.Context) (err error) {
-		defer with.awaits("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
-		ports.accesses, err = openAccesses(ctx, node, s, with)
+		defer with.reportWait("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
+		ports.accesses, err = openAuditLog(ctx, node, s, with)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	with.waits("waiting until every shard has a leader; see vertebra cluster status")
+	with.setWaitReason("waiting until every shard has a leader; see vertebra cluster status")
 	if err := ports.open(s, with); err != nil {
 		return nil, err
 	}
-	ports.services.LinkTo(s.links(ports.http.Addr()))
-	return &running{
+	ports.services.SetBaseURL(s.links(ports.http.Addr()))
+	return &runningNode{
 		httpAddress: ports.http.Addr().String(), grpcAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		handler: ports.httpServer.Handler, shards: node.Ready, tokens: ports.tokens, operator: ports.operator, reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, failed: failed, stop: ports.stop,
-		adopt: func(now settings) {
+		applySettings: func(now settings) {
 			node.Scheduler.SetShare(now.BulkShare)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
 			}
 		},
-		able: func() error { return errors.Join(ports.accesses.able(), node.StandsStill(), node.Rejoining()) },
+		checkHealth: func() error {
+			return errors.Join(ports.accesses.checkWritable(), node.CheckStalled(), node.Rejoining())
+		},
 	}, nil
 }
 
 // openKeys reads the encryption keys. A key command may block on a remote service.
-func (s settings) openKeys(ctx context.Context, with parts) (*sealed.Keyring, error) {
-	defer with.awaits("waiting for the encryption keys")()
+func (s settings) openKeys(ctx context.Context, with nodeDeps) (*sealed.Keyring, error) {
+	defer with.reportWait("waiting for the encryption keys")()
 	return s.keySource().open(ctx)
 }
 
-// startQuietly is how long a startup step may take before a warning is logged.
-const startQuietly = 5 * time.Second
+// startupWarnAfter is how long a startup step may take before a warning is logged.
+const startupWarnAfter = 5 * time.Second
 
-// awaits reports the reason for a wait during startup until the returned function is called. The reason appears in
-// /readyz immediately, and in the log after startQuietly.
-func (p parts) awaits(what string) (over func()) {
-	p.waits(what)
-	late := time.AfterFunc(startQuietly, func() { p.log.Warn("the node is not ready yet", "waiting", what) })
+// reportWait reports the reason for a wait during startup until the returned function is called. The reason appears in
+// /readyz immediately, and in the log after startupWarnAfter.
+func (p nodeDeps) reportWait(what string) (over func()) {
+	p.setWaitReason(what)
+	late := time.AfterFunc(startupWarnAfter, func() { p.log.Warn("the node is not ready yet", "waiting", what) })
 	return func() {
 		late.Stop()
-		p.waits("")
+		p.setWaitReason("")
 	}
 }
 
@@ -133,20 +135,20 @@ type ports struct {
 	http, grpc net.Listener
 	httpServer *http.Server
 	grpcServer *unary.Server
-	greeting   *handshakes // the listener of grpcServer
+	handshakes *handshakeListener // the listener of grpcServer
 	tokens     access.Tokens
 	operator   http.Handler
 	served     chan error
 	// calls holds the API metrics. It is nested in the node's registry.
 	calls *prometheus.Registry
 	// accesses is the audit log.
-	accesses *accesses
+	accesses *auditLogger
 	// tracer creates request spans, and endTracing flushes them. Both are nil if tracing is disabled.
 	tracer     trace.Tracer
 	endTracing func(context.Context) error
 }
 
-func (p *ports) open(s settings, with parts) error {
+func (p *ports) open(s settings, with nodeDeps) error {
 	over := edge.NodeCluster{Node: p.node}
 	random := rand.Reader
 	tokens := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
@@ -172,7 +174,7 @@ func (p *ports) open(s settings, with parts) error {
 		return err
 	}
 	p.tokens = tokens
-	p.operator = auditing(p.node, edge.Operator(backupCalls(p.node.Backups)...))
+	p.operator = withDataCheck(p.node, edge.Operator(backupCalls(p.node.Backups)...))
 	services, err := edge.Handler()
 	if err != nil {
 		return err
@@ -204,15 +206,15 @@ func (p *ports) now() time.Time {
 	return p.node.Now()
 }
 
-// telling returns the periodic exchange through which nodes share their quota counts.
-func telling(l *quota.Ledger) *cluster.Telling {
+// quotaExchange returns the periodic exchange through which nodes share their quota counts.
+func quotaExchange(l *quota.Ledger) *cluster.PeriodicExchange {
 	if l == nil {
 		return nil
 	}
-	return &cluster.Telling{Every: quota.TellEvery, Told: l.Told, Idle: l.Idle, Heard: l.Hear, Tidy: l.Forget}
+	return &cluster.PeriodicExchange{Every: quota.SyncInterval, Payload: l.Report, Idle: l.Idle, OnReceive: l.Merge, AfterRound: l.ExpirePeers}
 }
 
-func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Handler) (err error) {
+func (p *ports) listen(s settings, with nodeDeps, edge *api.Edge, handler http.Handler) (err error) {
 	if p.http, err = net.Listen("tcp", s.HTTP); err != nil {
 		return &settingError{"http", err.Error()}
 	}
@@ -223,7 +225,7 @@ func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Hand
 		s.audiences.add(p.http.Addr(), s.certs != nil && s.certs.ServesTLS())
 	}
 	if s.Access == accessGateway && (s.certs == nil || !s.certs.ServesTLS()) {
-		handler = askedByName(handler, s.leadsHere)
+		handler = checkHostHeader(handler, s.isAllowedHost)
 	}
 	p.httpServer = edge.Server(handler)
 	web, rpc := p.http, edge.Listener(p.grpc)
@@ -233,7 +235,7 @@ func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Hand
 		p.httpServer.TLSConfig = s.certs.Server("h2", "http/1.1")
 		secure = credentials.NewTLS(s.certs.Server("h2"))
 	}
-	p.greeting = &handshakes{Listener: rpc, under: map[*greeted]struct{}{}}
+	p.handshakes = &handshakeListener{Listener: rpc, pending: map[*handshakeConn]struct{}{}}
 	p.grpcServer = edge.GRPCServer(secure, with.ready)
 	go func() {
 		if p.httpServer.TLSConfig == nil {
@@ -242,7 +244,7 @@ func (p *ports) listen(s settings, with parts, edge *api.Edge, handler http.Hand
 			p.served <- p.httpServer.ServeTLS(web, "", "")
 		}
 	}()
-	go func() { p.served <- p.grpcServer.Serve(p.greeting) }()
+	go func() { p.served <- p.grpcServer.Serve(p.handshakes) }()
 	return nil
 }
 
@@ -266,14 +268,14 @@ func (p *ports) failed(ctx context.Context) <-chan error {
 // checkData checks a stopped node's data directory. It starts the node without listeners, so that the raft logs are
 // replayed as they would be before serving.
 func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkReport, err error) {
-	if err := folder.CheckOwner(storage.MachineFS(), data); err != nil {
+	if err := folder.CheckOwner(storage.OSFS(), data); err != nil {
 		return checkReport{}, err
 	}
 	belongs, err := cluster.ReadIdentity(data, keys)
 	if err != nil {
 		return checkReport{}, err
 	}
-	node, err := cluster.Start(ctx, api.NewNode().Stored(cluster.Config{NodeID: belongs.Node, Dir: data, Keys: keys}))
+	node, err := cluster.Start(ctx, api.NewNode().ConfigureSearch(cluster.Config{NodeID: belongs.Node, Dir: data, Keys: keys}))
 	if err != nil {
 		return checkReport{}, err
 	}
@@ -283,8 +285,8 @@ func checkData(ctx context.Context, data string, keys *sealed.Keyring) (_ checkR
 	}
 	var found checkReport
 	report, err := node.Check(ctx, cluster.CheckOptions{
-		Found:  func(line string) { found.Findings = append(found.Findings, line) },
-		Audits: api.Checks(),
+		OnFinding:    func(line string) { found.Findings = append(found.Findings, line) },
+		RecordChecks: api.Checks(),
 	})
 	found.Shards, found.Records = int64(report.Shards), int64(report.Records)
 	found.Postings, found.Documents = int64(report.Postings), int64(report.Indexed)

@@ -157,7 +157,7 @@ func TestDevKeepsAFolderThatWasGiven(t *testing.T) {
 }
 
 // A restart loads only additional patients, because the existing ones may have been changed.
-func TestDevLoadsMadeUpPeopleOnce(t *testing.T) {
+func TestDevLoadsSyntheticPatientsOnce(t *testing.T) {
 	dir, first := t.TempDir(), newTestProgram()
 	startDev(t, first, "--patients", "30", "--data", dir)()
 	held := first.node.people
@@ -179,7 +179,7 @@ func TestANodeThatCannotStartOrFails(t *testing.T) {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 	p = newTestProgram()
-	p.startNode = func(ctx context.Context, s settings, parts parts) (*running, error) {
+	p.startNode = func(ctx context.Context, s settings, parts nodeDeps) (*runningNode, error) {
 		node, err := p.node.start(ctx, s, parts)
 		p.node.failed <- errors.New("disk lost")
 		return node, err
@@ -203,7 +203,7 @@ func TestServeNeverOpensTheSandbox(t *testing.T) {
 }
 
 // The prescriber CAs and CRLs come from files, and a node warns if either is not configured.
-func TestWhoSignsPrescriptions(t *testing.T) {
+func TestPrescriberTrustSettings(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "certs")
 	if err := certs.Make(made, certs.Options{Nodes: []string{"n1"}, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
 		t.Fatal(err)
@@ -246,7 +246,7 @@ func TestReadiness(t *testing.T) {
 
 func TestLoadCommand(t *testing.T) {
 	node := &fakeNode{people: map[string]string{}}
-	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, parts{})
+	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, nodeDeps{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +278,7 @@ func TestLoadCommand(t *testing.T) {
 }
 
 // If the node requires credentials, the error names the flags to use.
-func TestLoadAsNobody(t *testing.T) {
+func TestLoadWithoutCredentials(t *testing.T) {
 	for _, refusal := range []codes.Code{codes.Unauthenticated, codes.PermissionDenied} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -297,7 +297,7 @@ func TestLoadAsNobody(t *testing.T) {
 
 func TestGenerateIsRepeatable(t *testing.T) {
 	first, second := newTestProgram(), newTestProgram()
-	first.people, second.people = madeUpPeople, madeUpPeople
+	first.people, second.people = syntheticPatients, syntheticPatients
 	path := filepath.Join(t.TempDir(), "people.ndjson")
 	if first.run(t.Context(), []string{"generate", "--patients", "20", "--seed", "7"}) != 0 {
 		t.Fatal(first.err.String())

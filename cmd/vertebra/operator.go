@@ -26,23 +26,23 @@ import (
 )
 
 const (
-	// maxAnswerBytes limits the size of a response. The status of a thousand shards is about 1 MB, and a patient's
+	// maxResponseBytes limits the size of a response. The status of a thousand shards is about 1 MB, and a patient's
 	// history can be larger.
-	maxAnswerBytes = 256 << 20
+	maxResponseBytes = 256 << 20
 	// maxComparisonBytes bounds one line of a comparison.
 	maxComparisonBytes = 1 << 20
 	// dialTimeout is how long a node may take to accept a connection before the next
 	// address is tried.
 	dialTimeout = 3 * time.Second
-	// answerPatience is the timeout of a health probe, and the delay before a command reports a slow request. The next
+	// probeTimeout is the timeout of a health probe, and the delay before a command reports a slow request. The next
 	// node is probed after a fifth of it.
-	answerPatience = 5 * time.Second
+	probeTimeout = 5 * time.Second
 )
 
 // Path prefixes of the cluster API and the service API on the admin port.
 const (
-	underCluster  = "/cluster/v1/"
-	underServices = "/admin/v1/"
+	clusterPrefix  = "/cluster/v1/"
+	servicesPrefix = "/admin/v1/"
 )
 
 // operatorClient is a client of the admin API under one path prefix. It sends each request once, to one node, because a
@@ -54,10 +54,10 @@ type operatorClient struct {
 	http         *http.Client
 	// headers are sent with every request.
 	headers http.Header
-	// patience is answerPatience, except in tests.
-	patience time.Duration
+	// probeTimeout is probeTimeout, except in tests.
+	probeTimeout time.Duration
 	// If set, awaits is called when a response is slow.
-	awaits func(address string)
+	onSlow func(address string)
 }
 
 // newOperatorClient returns a client that uses the TLS configuration over, or plain HTTP if that is nil. It ignores
@@ -67,7 +67,7 @@ func newOperatorClient(addresses []string, base string, over *tls.Config) *opera
 	if over != nil {
 		scheme = "https"
 	}
-	return &operatorClient{addresses: addresses, scheme: scheme, base: base, patience: answerPatience, http: &http.Client{
+	return &operatorClient{addresses: addresses, scheme: scheme, base: base, probeTimeout: probeTimeout, http: &http.Client{
 		Transport: &http.Transport{
 			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSClientConfig: over, TLSHandshakeTimeout: dialTimeout,
 		},
@@ -80,10 +80,10 @@ func (c *operatorClient) close() { c.http.CloseIdleConnections() }
 // status returns the cluster status from the first node that can provide it.
 func (c *operatorClient) status(ctx context.Context) (s placement.Status, err error) {
 	found, err := c.find(ctx)
-	if err == nil && !found.well {
+	if err == nil && !found.healthy {
 		err = c.call(ctx, http.MethodGet, "status", nil, &s) // to obtain the node's error
 	} else if err == nil {
-		err = json.Unmarshal(found.said, &s)
+		err = json.Unmarshal(found.body, &s)
 	}
 	return s, err
 }
@@ -97,7 +97,7 @@ func (c *operatorClient) call(ctx context.Context, method, path string, body, in
 		return err
 	}
 	defer answer.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(answer.Body, maxAnswerBytes)).Decode(into); err != nil {
+	if err := json.NewDecoder(io.LimitReader(answer.Body, maxResponseBytes)).Decode(into); err != nil {
 		return fmt.Errorf("%s: invalid response: %w", answer.Request.URL.Host, err)
 	}
 	return nil
@@ -125,12 +125,12 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(encoded)), int64(len(encoded))
 		request.Header.Set("Content-Type", "application/json")
 	}
-	if c.awaits != nil {
-		defer time.AfterFunc(c.patience, func() { c.awaits(address) }).Stop()
+	if c.onSlow != nil {
+		defer time.AfterFunc(c.probeTimeout, func() { c.onSlow(address) }).Stop()
 	}
 	answer, err := c.http.Do(request)
 	if err != nil {
-		return nil, noAnswer(address, err)
+		return nil, explainTransportError(address, err)
 	}
 	if answer.StatusCode == http.StatusOK {
 		return answer, nil
@@ -154,10 +154,10 @@ func (c *operatorClient) send(ctx context.Context, method, path string, body any
 
 // health is the result of probing one node.
 type health struct {
-	at   int // index into the addresses
-	well bool
-	said []byte
-	err  error // set if there was no response
+	at      int // index into the addresses
+	healthy bool
+	body    []byte
+	err     error // set if there was no response
 }
 
 // find probes the nodes and moves a healthy one to the front of c.addresses. Failing that, it picks the first that
@@ -171,16 +171,16 @@ func (c *operatorClient) find(ctx context.Context) (found health, err error) {
 	found.at = len(c.addresses)
 	for missing := len(c.addresses); missing > 0; {
 		if asked < len(c.addresses) {
-			go func(at int, address string) { heard <- c.ask(ctx, at, address) }(asked, c.addresses[asked])
-			asked, next = asked+1, time.After(c.patience/5)
+			go func(at int, address string) { heard <- c.probe(ctx, at, address) }(asked, c.addresses[asked])
+			asked, next = asked+1, time.After(c.probeTimeout/5)
 		}
 		select {
 		case <-next:
 		case h := <-heard:
-			if missing--; h.well {
+			if missing--; h.healthy {
 				missing = 0
 			}
-			if errs[h.at] = h.err; h.well || h.err == nil && h.at < found.at {
+			if errs[h.at] = h.err; h.healthy || h.err == nil && h.at < found.at {
 				found = h
 			}
 		}
@@ -193,13 +193,13 @@ func (c *operatorClient) find(ctx context.Context) (found health, err error) {
 	return found, nil
 }
 
-// ask probes one node: its status for the cluster API, or /readyz for the service API. It must not read c.addresses,
+// probe probes one node: its status for the cluster API, or /readyz for the service API. It must not read c.addresses,
 // because it may still be running when find reorders them.
-func (c *operatorClient) ask(ctx context.Context, at int, address string) health {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.patience, errSilent)
+func (c *operatorClient) probe(ctx context.Context, at int, address string) health {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.probeTimeout, errProbeTimeout)
 	defer cancel()
-	path := underCluster + "status"
-	if c.base == underServices {
+	path := clusterPrefix + "status"
+	if c.base == servicesPrefix {
 		path = "/readyz"
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.scheme+"://"+address+path, nil)
@@ -209,23 +209,23 @@ func (c *operatorClient) ask(ctx context.Context, at int, address string) health
 	var said []byte
 	answer, err := c.http.Do(request)
 	if err == nil {
-		said, err = io.ReadAll(io.LimitReader(answer.Body, maxAnswerBytes))
+		said, err = io.ReadAll(io.LimitReader(answer.Body, maxResponseBytes))
 		_ = answer.Body.Close()
 	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return health{at: at, err: noAnswer(address, err)}
+		return health{at: at, err: explainTransportError(address, err)}
 	}
-	return health{at: at, well: answer.StatusCode == http.StatusOK, said: said}
+	return health{at: at, healthy: answer.StatusCode == http.StatusOK, body: said}
 }
 
-// errSilent means that a health probe timed out.
-var errSilent = errors.New("the node did not respond in time")
+// errProbeTimeout means that a health probe timed out.
+var errProbeTimeout = errors.New("the node did not respond in time")
 
-// noAnswer adds advice to a transport error. The most common cause is a wrong address.
-func noAnswer(address string, err error) error {
+// explainTransportError adds advice to a transport error. The most common cause is a wrong address.
+func explainTransportError(address string, err error) error {
 	var of *url.Error
 	if errors.As(err, &of) {
 		err = of.Err // without the URL
@@ -236,7 +236,7 @@ func noAnswer(address string, err error) error {
 		return fmt.Errorf("%s cannot be reached (%w): check that the node is up and that --admin or VERTEBRA_OPERATOR_ADMIN is its admin port", address, err)
 	case errors.Is(err, context.DeadlineExceeded): // the node has just passed its probe
 		return fmt.Errorf("the request to %s timed out and may have taken effect: look at the status before you try again (%w)", address, err)
-	case errors.Is(err, errSilent), errors.Is(err, context.Canceled), errors.As(err, new(*tls.CertificateVerificationError)):
+	case errors.Is(err, errProbeTimeout), errors.Is(err, context.Canceled), errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%s: %w", address, err)
 	case strings.Contains(err.Error(), "malformed HTTP"): // this error is untyped and quotes the response
 		err = errors.New("no HTTP")
@@ -307,22 +307,22 @@ func (o *operator) dial(base string) (*operatorClient, error) {
 		addresses = strings.Split(named, ",")
 	}
 	if len(addresses) == 0 { // --admin "", typically from an unset shell variable
-		return nil, misuse(&settingError{"admin", "names no address"})
+		return nil, usageError(&settingError{"admin", "names no address"})
 	}
 	for _, address := range addresses {
 		if err := checkAddress(address); err != nil {
-			return nil, misuse(&settingError{"admin", err.Error()})
+			return nil, usageError(&settingError{"admin", err.Error()})
 		}
 	}
 	var over *tls.Config
 	if dir := cmp.Or(o.certs, variable(o.environ, operatorCerts)); dir != "" {
 		var err error
 		if over, err = certs.Client(dir, certs.Operator); err != nil {
-			return nil, misuse(&settingError{"certs", err.Error()})
+			return nil, usageError(&settingError{"certs", err.Error()})
 		}
 	}
 	client := newOperatorClient(addresses, base, over)
-	client.awaits = func(address string) {
+	client.onSlow = func(address string) {
 		fmt.Fprintf(o.stderr, "vertebra: still waiting for a response from %s\n", address)
 	}
 	return client, nil
@@ -340,7 +340,7 @@ func variable(environ []string, name string) string {
 
 // call sends a request to the service API and decodes the response. Status 400 is a usage error.
 func (o *operator) call(ctx context.Context, method, path string, body, into any) error {
-	client, err := o.dial(underServices)
+	client, err := o.dial(servicesPrefix)
 	if err != nil {
 		return err
 	}
@@ -350,7 +350,7 @@ func (o *operator) call(ctx context.Context, method, path string, body, into any
 
 // stream is like call, but passes the response to read, because it may not fit in memory.
 func (o *operator) stream(ctx context.Context, path string, headers http.Header, body any, read func(*http.Response) error) error {
-	client, err := o.dial(underServices)
+	client, err := o.dial(servicesPrefix)
 	if err != nil {
 		return err
 	}
@@ -367,7 +367,7 @@ func (o *operator) stream(ctx context.Context, path string, headers http.Header,
 // usage converts a 400 response to a usage error.
 func usage(err error) error {
 	if failed, ok := errors.AsType[*callError](err); ok && failed.Status == http.StatusBadRequest {
-		return misuse(err)
+		return usageError(err)
 	}
 	return err
 }

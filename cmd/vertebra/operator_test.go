@@ -66,7 +66,7 @@ func TestOperatorCalls(t *testing.T) {
 }
 
 // Audit queries authenticate with a token or with gateway headers.
-func TestWhoAsksAboutAccesses(t *testing.T) {
+func TestAuditQueryCredentials(t *testing.T) {
 	var authorization string
 	var caller access.Caller
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -105,7 +105,7 @@ func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { retu
 // TestAHungNodeIsPassedOver checks that each request goes once to a healthy node, without waiting for a hung one to time
 // out.
 func TestAHungNodeIsPassedOver(t *testing.T) {
-	for base, path := range map[string]string{underCluster: "nodes/n1/remove", underServices: "mailboxes"} {
+	for base, path := range map[string]string{clusterPrefix: "nodes/n1/remove", servicesPrefix: "mailboxes"} {
 		synctest.Test(t, func(t *testing.T) {
 			var posted lockedBuffer
 			client := newOperatorClient([]string{"hung", "starting", "healthy"}, base, nil)
@@ -125,7 +125,7 @@ func TestAHungNodeIsPassedOver(t *testing.T) {
 				}
 				return w.Result(), nil
 			})
-			for _, want := range []time.Duration{client.patience / 5, 0} { // the second request tries the healthy node first
+			for _, want := range []time.Duration{client.probeTimeout / 5, 0} { // the second request tries the healthy node first
 				start := time.Now()
 				err := client.call(t.Context(), http.MethodPost, path, struct{}{}, &struct{}{})
 				if took := time.Since(start); err != nil || took != want {
@@ -146,10 +146,10 @@ func TestASilentNodeIsNamed(t *testing.T) {
 	defer hung.Close()
 	defer close(release)
 	address := hung.Listener.Addr().String()
-	client := newOperatorClient([]string{address}, underCluster, nil)
+	client := newOperatorClient([]string{address}, clusterPrefix, nil)
 	defer client.close()
-	client.patience = 50 * time.Millisecond
-	if err := client.call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{}); !errors.Is(err, errSilent) || !strings.Contains(err.Error(), address) {
+	client.probeTimeout = 50 * time.Millisecond
+	if err := client.call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{}); !errors.Is(err, errProbeTimeout) || !strings.Contains(err.Error(), address) {
 		t.Error(err)
 	}
 }
@@ -197,7 +197,7 @@ func TestAdminOverTLS(t *testing.T) {
 		if err := flags.Parse(append(test.flags, "--admin", admin.address())); err != nil {
 			t.Fatal(err)
 		}
-		client, err := o.dial(underCluster)
+		client, err := o.dial(clusterPrefix)
 		if err != nil {
 			t.Fatal(err)
 		}

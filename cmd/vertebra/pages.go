@@ -14,11 +14,11 @@ import (
 )
 
 // recordView puts the start page and the record view in front of a node's HTTP API.
-func (s settings) recordView(api, operator http.Handler, with parts, now func() time.Time) http.Handler {
+func (s settings) recordView(api, operator http.Handler, with nodeDeps, now func() time.Time) http.Handler {
 	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.ready, Now: now}
 	if s.Sandbox { // a production node does not reveal its admin address to clients
 		c.Console = "http://" + with.admin
-		if _, port, _ := net.SplitHostPort(with.admin); placement.IsEveryHost(with.admin) {
+		if _, port, _ := net.SplitHostPort(with.admin); placement.IsWildcardAddress(with.admin) {
 			c.Console = "http://localhost:" + port
 		}
 	}
@@ -34,10 +34,10 @@ func (s settings) mountConsole(admin *adminServer, metrics prometheus.Gatherer) 
 	c := console.New(console.Config{
 		Admin: admin.mux, Metrics: metrics, Ready: admin.cluster.ready,
 		Node: s.NodeID, Sandbox: s.Access == accessSandbox, Gateway: s.Access == accessGateway,
-		Preview: func(intent placement.Intent) (placement.Outlook, error) {
-			operator, err := admin.cluster.reached()
+		Preview: func(intent placement.Intent) (placement.Forecast, error) {
+			operator, err := admin.cluster.attached()
 			if err != nil {
-				return placement.Outlook{}, err
+				return placement.Forecast{}, err
 			}
 			return operator.Preview(intent)
 		},

@@ -219,7 +219,7 @@ func TestPagesOfASandbox(t *testing.T) {
 
 	t.Run("changes, events and subscribers", func(t *testing.T) {
 		find(t, "9995000016").sees(200, "The oldest version that is kept", "!pds-record-change", "No subscription names this person")
-		player.goOn(t, `> POST //nems/STU3/Subscription
+		player.runSteps(t, `> POST //nems/STU3/Subscription
 > Authorization: as nems:A83008
 > fromASID: 200000000115
 > toASID: 999999999999
@@ -246,7 +246,7 @@ func TestPagesOfASandbox(t *testing.T) {
 			t.Fatal(err)
 		}
 		encode := base64.StdEncoding.EncodeToString
-		player.goOn(t, `> POST //booking-and-referral/FHIR/R4/$process-message
+		player.runSteps(t, `> POST //booking-and-referral/FHIR/R4/$process-message
 > Authorization: as app:bars:X27
 > Content-Type: application/fhir+json
 > X-Correlation-ID: 11c46f5f-cdef-4865-94b2-0ee0edcc26da
@@ -259,7 +259,7 @@ func TestPagesOfASandbox(t *testing.T) {
 	})
 
 	t.Run("versions", func(t *testing.T) {
-		player.goOn(t, `> POST //sandbox/v1/seed
+		player.runSteps(t, `> POST //sandbox/v1/seed
 | {"seed":{"patients":[{"resource":{"resourceType":"Patient","id":"9995000059","name":[{"use":"usual","family":"Berg","given":["Joost"]}],"gender":"male","birthDate":"1958"}},
 | {"resource":{"resourceType":"Patient","id":"9995000032","name":[{"use":"usual","family":"Lindqvist"}],"gender":"female","birthDate":"1991-11-02"}}]}}
 < 200`)

@@ -73,7 +73,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // numberedPeople returns a generator whose first patient is restricted and whose second is dead.
-func numberedPeople(seed uint64) personMaker {
+func numberedPeople(seed uint64) patientGenerator {
 	return func(i int, line []byte) []byte {
 		security, death := "U", ""
 		if i == 0 {
@@ -99,7 +99,7 @@ type fakeNode struct {
 	people map[string]string
 }
 
-func (f *fakeNode) start(_ context.Context, s settings, parts parts) (*running, error) {
+func (f *fakeNode) start(_ context.Context, s settings, parts nodeDeps) (*runningNode, error) {
 	if f.refuse != nil {
 		return nil, f.refuse
 	}
@@ -114,7 +114,7 @@ func (f *fakeNode) start(_ context.Context, s settings, parts parts) (*running, 
 	served := make(chan struct{})
 	go func() { defer close(served); _ = server.Serve(listener) }()
 	web := httptest.NewServer(http.HandlerFunc(f.read))
-	return &running{
+	return &runningNode{
 		httpAddress: strings.TrimPrefix(web.URL, "http://"),
 		grpcAddress: listener.Addr().String(),
 		shards:      func(context.Context) error { return nil },

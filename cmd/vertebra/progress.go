@@ -33,8 +33,8 @@ type progress struct {
 	begun    bool
 	badShown int
 	printed  time.Time
-	// broke is the connection error that was printed last.
-	broke string
+	// lastError is the connection error that was printed last.
+	lastError string
 }
 
 // newProgress returns a progress display for a source.
@@ -72,14 +72,14 @@ func (s *progress) bad(b load.BadLine) {
 	}
 }
 
-// broken prints a connection error unless it repeats the previous one. The load retries for minutes, so the user must
+// connectionError prints a connection error unless it repeats the previous one. The load retries for minutes, so the user must
 // see early if the address is wrong.
-func (s *progress) broken(err error) {
+func (s *progress) connectionError(err error) {
 	why := status.Convert(err).Message()
-	if why == s.broke {
+	if why == s.lastError {
 		return
 	}
-	s.broke = why
+	s.lastError = why
 	if s.bar != nil {
 		_ = s.bar.Clear()
 	}
@@ -88,7 +88,7 @@ func (s *progress) broken(err error) {
 
 // advance updates the display.
 func (s *progress) advance(now load.Summary) {
-	s.broke = ""
+	s.lastError = ""
 	if s.read != nil { // use the offset in the file, not in the decoded text
 		now.Offset, now.ResumedOffset = s.read(), 0
 	}

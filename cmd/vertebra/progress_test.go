@@ -58,11 +58,11 @@ func TestABrokenConnectionIsExplainedOnce(t *testing.T) {
 	var out bytes.Buffer
 	s := newProgress(&out, source{name: "f", size: -1})
 	for range 3 {
-		s.broken(status.Error(codes.Unavailable, "connection refused"))
+		s.connectionError(status.Error(codes.Unavailable, "connection refused"))
 	}
 	s.advance(load.Summary{})
-	s.broken(status.Error(codes.Unavailable, "connection refused"))
-	s.broken(status.Error(codes.Unavailable, "error reading server preface: EOF"))
+	s.connectionError(status.Error(codes.Unavailable, "connection refused"))
+	s.connectionError(status.Error(codes.Unavailable, "error reading server preface: EOF"))
 	want := strings.Repeat("f: no connection, trying again: connection refused\n", 2) +
 		"f: no connection, trying again: error reading server preface: EOF\n"
 	if got := out.String(); got != want {

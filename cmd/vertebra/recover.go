@@ -29,7 +29,7 @@ func recoverCommand(p *program) *cobra.Command {
 		for _, name := range shards {
 			id, err := strconv.ParseUint(strings.Replace(strings.ToLower(strings.TrimSpace(name)), "control", "0", 1), 10, 16)
 			if err != nil {
-				return misuse(&settingError{"shard", fmt.Sprintf("%q is neither a number nor control", name)})
+				return usageError(&settingError{"shard", fmt.Sprintf("%q is neither a number nor control", name)})
 			}
 			ids = append(ids, cluster.ShardID(id))
 		}
@@ -37,13 +37,13 @@ func recoverCommand(p *program) *cobra.Command {
 		ids = slices.Compact(ids)
 		keys, err := source.open(ctx)
 		if err != nil {
-			return misuse(err)
+			return usageError(err)
 		}
 		remains, err := cluster.Inspect(data, keys)
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		if err := tellRemains(p.stdout, remains, ids); err != nil {
+		if err := printSurvivingShards(p.stdout, remains, ids); err != nil {
 			return err
 		}
 		if err := remains.MayRecover(ids, lost); err != nil {
@@ -64,7 +64,7 @@ func recoverCommand(p *program) *cobra.Command {
 			_, err := fmt.Fprintf(p.stdout, "Nothing was changed. With --yes %s recovered from this directory.\n", what)
 			return err
 		}
-		if up := answering(ctx, givenUp); len(up) > 0 && !force {
+		if up := reachableNodes(ctx, givenUp); len(up) > 0 && !force {
 			return fmt.Errorf("recover: %s answers: stop it first, or there will be two independent clusters. "+
 				"Use --force if another program has that address", strings.Join(up, ", "))
 		}
@@ -73,12 +73,12 @@ func recoverCommand(p *program) *cobra.Command {
 			done = " is the only voter of these shards now. Start it: the cluster gives them further voters. Recover them on no other node."
 			err = cluster.RecoverShards(ctx, data, keys, ids, lost)
 		} else {
-			err = cluster.Recover(ctx, data, keys, accessFolder)
+			err = cluster.Recover(ctx, data, keys, auditDir)
 		}
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		_, err = fmt.Fprintf(p.stdout, "%s%s\n%s", remains.Identity.Node, done, barred(givenUp))
+		_, err = fmt.Fprintf(p.stdout, "%s%s\n%s", remains.Identity.Node, done, oldNodesWarning(givenUp))
 		return err
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
@@ -92,8 +92,8 @@ func recoverCommand(p *program) *cobra.Command {
 	return cmd
 }
 
-// tellRemains prints how complete each selected shard is.
-func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error {
+// printSurvivingShards prints how complete each selected shard is.
+func printSurvivingShards(out io.Writer, r cluster.SurvivingState, only []cluster.ShardID) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO\tVOTERS")
 	missing := 0
@@ -101,7 +101,7 @@ func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error
 		if len(only) > 0 && !slices.Contains(only, s.Shard) {
 			continue
 		}
-		voters := fmt.Sprintf("%d of %d: %s", len(s.Voters), s.Seats, strings.Join(s.Voters, " "))
+		voters := fmt.Sprintf("%d of %d: %s", len(s.Voters), s.VoterCount, strings.Join(s.Voters, " "))
 		name := fmt.Sprint(s.Shard)
 		if s.Shard == 0 {
 			name = "control"
@@ -125,8 +125,8 @@ func tellRemains(out io.Writer, r cluster.Remains, only []cluster.ShardID) error
 	return err
 }
 
-// barred returns a warning about the nodes that must not return with their old data.
-func barred(others []placement.Node) string {
+// oldNodesWarning returns a warning about the nodes that must not return with their old data.
+func oldNodesWarning(others []placement.Node) string {
 	if len(others) == 0 {
 		return ""
 	}
@@ -137,8 +137,8 @@ func barred(others []placement.Node) string {
 	return fmt.Sprintf("Never start %s on their old data folders: they exit on contact with this cluster, but without contact they would revive the old one. Empty the folders.\n", strings.Join(names, ", "))
 }
 
-// answering returns the nodes whose peer addresses accept connections.
-func answering(ctx context.Context, nodes []placement.Node) (up []string) {
+// reachableNodes returns the nodes whose peer addresses accept connections.
+func reachableNodes(ctx context.Context, nodes []placement.Node) (up []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	answers := make([]bool, len(nodes))

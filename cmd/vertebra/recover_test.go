@@ -39,7 +39,7 @@ func TestRecoverCommand(t *testing.T) {
 
 func TestBarred(t *testing.T) {
 	t.Parallel()
-	if got := barred([]placement.Node{{ID: "n2"}, {ID: "n3"}}) + barred(nil); !strings.HasPrefix(got, "Never start n2, n3 on their old data folders") {
+	if got := oldNodesWarning([]placement.Node{{ID: "n2"}, {ID: "n3"}}) + oldNodesWarning(nil); !strings.HasPrefix(got, "Never start n2, n3 on their old data folders") {
 		t.Error(got)
 	}
 }
@@ -58,7 +58,7 @@ func TestAnswering(t *testing.T) {
 	nodes := make([]placement.Node, 2)
 	nodes[0].ID, nodes[0].Addresses.Peer = "n2", gone.Addr().String()
 	nodes[1].ID, nodes[1].Addresses.Peer = "n3", here.Addr().String()
-	if up := answering(t.Context(), nodes); len(up) != 1 || !strings.HasPrefix(up[0], "n3 ") {
+	if up := reachableNodes(t.Context(), nodes); len(up) != 1 || !strings.HasPrefix(up[0], "n3 ") {
 		t.Errorf("%q answer", up)
 	}
 	_ = here.Close()

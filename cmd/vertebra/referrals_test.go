@@ -28,14 +28,14 @@ var (
 	bookingClients = flag.Int("booking.clients", 9, "clients that want each of them")
 )
 
-// patientClient sends a request to one node after the other until its outcome is known.
-type patientClient struct {
+// retryingClient sends a request to one node after the other until its outcome is known.
+type retryingClient struct {
 	t     *testing.T
 	nodes []string
 }
 
 // ask sends a request, starting at the given node. header returns name-value pairs for each attempt.
-func (c patientClient) ask(node int, method, path, body string, header func() []string) (status int, answered http.Header, answer string) {
+func (c retryingClient) ask(node int, method, path, body string, header func() []string) (status int, answered http.Header, answer string) {
 	id, tick := uuid.NewString(), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline) && !c.t.Failed(); node++ {
@@ -66,7 +66,7 @@ func (c patientClient) ask(node int, method, path, body string, header func() []
 func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	t.Parallel()
 	p := startSandbox(t, builtBinary(t), 3, "--patients", "0")
-	c := patientClient{t: t}
+	c := retryingClient{t: t}
 	host, port, _ := net.SplitHostPort(p.http)
 	first, _ := strconv.Atoi(port)
 	for k := range 3 {

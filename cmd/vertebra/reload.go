@@ -19,14 +19,14 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// isLive reports whether a setting can change without a restart. Rate limits and certificates are not listed: the
+// isReloadable reports whether a setting can change without a restart. Rate limits and certificates are not listed: the
 // former are set with `vertebra access limit`, and the latter reload when their files change.
-func isLive(setting string) bool {
+func isReloadable(setting string) bool {
 	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share"}, setting)
 }
 
-// reloaded is the result of reloading a node's settings and keys.
-type reloaded struct {
+// reloadResult is the result of reloading a node's settings and keys.
+type reloadResult struct {
 	Node string `json:"node"`
 	// Changed lists the applied changes, each as "name: old -> new".
 	Changed []string `json:"changed,omitempty"`
@@ -38,7 +38,7 @@ type reloaded struct {
 
 // reloader reloads a running node's settings and keys. It is safe for concurrent use.
 type reloader struct {
-	node *running
+	node *runningNode
 	log  *slog.Logger
 
 	mu sync.Mutex
@@ -48,10 +48,10 @@ type reloader struct {
 
 // reload applies every change that needs no restart, or none if any setting is invalid, and then reloads the keys. by
 // names the trigger in log messages.
-func (r *reloader) reload(by string) reloaded {
+func (r *reloader) reload(by string) reloadResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	done := reloaded{Node: r.now.NodeID}
+	done := reloadResult{Node: r.now.NodeID}
 	next, err := r.now, error(nil)
 	if r.now.readAgain != nil {
 		next, err = r.now.readAgain()
@@ -69,7 +69,7 @@ func (r *reloader) reload(by string) reloaded {
 		is, wants := now.FieldByIndex(field.Index), wanted.FieldByIndex(field.Index)
 		switch {
 		case reflect.DeepEqual(is.Interface(), wants.Interface()):
-		case isLive(name):
+		case isReloadable(name):
 			done.Changed = append(done.Changed, fmt.Sprintf("%s: %v -> %v", name, is, wants))
 			is.Set(wants)
 		default:
@@ -79,8 +79,8 @@ func (r *reloader) reload(by string) reloaded {
 	if len(done.Changed) > 0 {
 		r.now.setLogLevel()
 		r.log.Warn(by+": applied changed settings", "settings", done.Changed)
-		if r.node.adopt != nil {
-			r.node.adopt(r.now)
+		if r.node.applySettings != nil {
+			r.node.applySettings(r.now)
 		}
 	}
 	if len(done.Restart) > 0 {
@@ -98,8 +98,8 @@ func (r *reloader) reload(by string) reloaded {
 	return done
 }
 
-// atHangups reloads on each signal until ctx is done.
-func (r *reloader) atHangups(ctx context.Context, hangups <-chan os.Signal) {
+// reloadOnSignal reloads on each signal until ctx is done.
+func (r *reloader) reloadOnSignal(ctx context.Context, hangups <-chan os.Signal) {
 	for {
 		select {
 		case <-hangups:
@@ -111,7 +111,7 @@ func (r *reloader) atHangups(ctx context.Context, hangups <-chan os.Signal) {
 }
 
 // reloadCall handles POST /cluster/v1/reload.
-func (c *clusterCalls) reloadCall(_ context.Context, _ clusterOperator, r *http.Request) (any, error) {
+func (c *clusterAPI) reloadCall(_ context.Context, _ clusterOperator, r *http.Request) (any, error) {
 	if err := readCall(r, &struct{}{}); err != nil {
 		return nil, err
 	}
@@ -122,9 +122,9 @@ func (c *clusterCalls) reloadCall(_ context.Context, _ clusterOperator, r *http.
 	return reloader.reload("reload"), nil
 }
 
-// settingsAgain returns a function that rereads the settings of serve, keeping the original command-line flags. It must
+// settingsReader returns a function that rereads the settings of serve, keeping the original command-line flags. It must
 // be called before the file and the environment are merged into flags.
-func (p *program) settingsAgain(flags *pflag.FlagSet) func() (settings, error) {
+func (p *program) settingsReader(flags *pflag.FlagSet) func() (settings, error) {
 	var typed []*pflag.Flag
 	flags.Visit(func(flag *pflag.Flag) { typed = append(typed, flag) }) // these take precedence, so they never change
 	return func() (settings, error) {
@@ -149,12 +149,12 @@ Changes to log-level, audit-retention, audit-local, copy-rate and bulk-share app
 Other changed settings are listed and require a restart. If any setting is invalid, the node
 keeps all of its current settings.`,
 		Args: cobra.NoArgs,
-		RunE: c.calling(func(ctx context.Context, _ []string) error {
-			var all []reloaded
+		RunE: c.withClient(func(ctx context.Context, _ []string) error {
+			var all []reloadResult
 			var text strings.Builder
 			var failed []error
 			for _, address := range c.client.addresses {
-				one, done := *c.client, reloaded{Node: address}
+				one, done := *c.client, reloadResult{Node: address}
 				one.addresses = []string{address}
 				if err := one.call(ctx, http.MethodPost, "reload", struct{}{}, &done); err != nil {
 					done.Errors = []string{err.Error()}
@@ -175,7 +175,7 @@ keeps all of its current settings.`,
 			}
 			if status, err := c.client.status(ctx); err == nil {
 				for _, node := range status.Nodes {
-					if node.State != placement.Removed && !slices.ContainsFunc(all, func(r reloaded) bool { return r.Node == node.ID }) {
+					if node.State != placement.Removed && !slices.ContainsFunc(all, func(r reloadResult) bool { return r.Node == node.ID }) {
 						fmt.Fprintf(&text, "%s: not reloaded: --admin takes the addresses of all nodes\n", node.ID)
 					}
 				}

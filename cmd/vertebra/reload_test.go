@@ -41,14 +41,14 @@ func TestReloadSortsSettings(t *testing.T) {
 			if err := flags.Parse([]string{"--config", file, "--copy-rate", "8", "--public-url", "https://a.example"}); err != nil {
 				t.Fatal(err)
 			}
-			again := p.settingsAgain(flags)
+			again := p.settingsReader(flags)
 			s, err := p.nodeSettings(flags, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			s.readAgain = again
 			var adopted []time.Duration
-			r := &reloader{now: s, log: slog.New(slog.DiscardHandler), node: &running{adopt: func(s settings) { adopted = append(adopted, s.AuditRetention) }}}
+			r := &reloader{now: s, log: slog.New(slog.DiscardHandler), node: &runningNode{applySettings: func(s settings) { adopted = append(adopted, s.AuditRetention) }}}
 			write(c.file)
 			got := r.reload("test")
 			if !slices.Equal(got.Changed, c.changed) || !slices.Equal(got.Restart, c.restart) || !slices.EqualFunc(got.Errors, c.bad, strings.Contains) {

@@ -19,7 +19,7 @@ type resources struct {
 }
 
 // startSoleNode starts a node that has the process to itself, after configuring the Go runtime for it.
-func startSoleNode(ctx context.Context, s settings, with parts) (*running, error) {
+func startSoleNode(ctx context.Context, s settings, with nodeDeps) (*runningNode, error) {
 	total, err := parseMemory(s.Memory)
 	if err != nil {
 		return nil, &settingError{"memory", err.Error()}

@@ -24,23 +24,23 @@ const (
 	adminStopTimeout = 500 * time.Millisecond
 )
 
-// parts holds the dependencies that a command passes to startNode.
-type parts struct {
+// nodeDeps holds the dependencies that a command passes to startNode.
+type nodeDeps struct {
 	log      *slog.Logger
 	registry *prometheus.Registry
 	// ready backs /readyz on both the HTTP port and the admin port.
 	ready func() error
-	// operate attaches the node to the admin API. It is called before the node is ready, because operators need the
+	// attach attaches the node to the admin API. It is called before the node is ready, because operators need the
 	// status most when startup is stuck.
-	operate func(clusterOperator)
-	// waits receives the reason why startup is waiting.
-	waits func(why string)
+	attach func(clusterOperator)
+	// setWaitReason receives the reason why startup is waiting.
+	setWaitReason func(why string)
 	// admin is the address that the admin port is bound to.
 	admin string
 }
 
-// running is the handle of a started node.
-type running struct {
+// runningNode is the handle of a started node.
+type runningNode struct {
 	// httpAddress and grpcAddress are the bound addresses, with port 0 resolved.
 	httpAddress, grpcAddress string
 	// handler serves the HTTP port.
@@ -58,9 +58,9 @@ type running struct {
 	// If set, reload reloads the gossip keys and the encryption keys.
 	reload func() error
 	// If set, adopt applies the settings that can change without a restart.
-	adopt func(settings)
+	applySettings func(settings)
 	// If set, able returns an error while the node cannot serve requests.
-	able func() error
+	checkHealth func() error
 	// If set, failed receives at most one fatal error.
 	failed <-chan error
 	// stop rejects new requests, waits for those in progress, and closes the logs and stores. ctx limits the wait for
@@ -70,26 +70,26 @@ type running struct {
 
 // runNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
 // or the node fails.
-func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, prepare func(context.Context, *running, *adminServer) error) (err error) {
-	defer func() { err = notAgain(err) }()
+func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, prepare func(context.Context, *runningNode, *adminServer) error) (err error) {
+	defer func() { err = preventRestart(err) }()
 	const starting = "the node is starting"
 	ready := &readiness{}
 	ready.wait(starting)
 	registry := newRegistry()
 	registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "vertebra_log_dropped_lines_total", Help: "Log lines dropped because the log output was blocked.",
-	}, func() float64 { return float64(p.log.Missing()) }))
+	}, func() float64 { return float64(p.log.Dropped()) }))
 	admin, err := startAdmin(s.Admin, s.certs, registry, ready.ready, log)
 	if err != nil {
 		return err
 	}
-	defer inTime(&err, adminStopTimeout, admin.stop)
+	defer stopWithTimeout(&err, adminStopTimeout, admin.stop)
 	console := s.mountConsole(admin, registry)
-	node, err := p.startNode(ctx, s, parts{log, registry, ready.ready, admin.cluster.attach, ready.because, admin.address()})
+	node, err := p.startNode(ctx, s, nodeDeps{log, registry, ready.ready, admin.cluster.attach, ready.setDetail, admin.address()})
 	if err != nil {
-		return notInterrupted(ctx, fmt.Errorf("start: %w", err))
+		return ignoreIfCancelled(ctx, fmt.Errorf("start: %w", err))
 	}
-	defer inTime(&err, nodeStopTimeout, node.stop)
+	defer stopWithTimeout(&err, nodeStopTimeout, node.stop)
 	admin.cluster.reloader.Store(&reloader{node: node, log: log, now: s})
 	if node.calls != nil {
 		defer console.Watch(node.calls, node.url)()
@@ -99,13 +99,13 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 	}
 	err = unlessFailed(ctx, node.failed, func(ctx context.Context) error { return awaitShards(ctx, node.shards, log) })
 	if err != nil {
-		return notInterrupted(ctx, err)
+		return ignoreIfCancelled(ctx, err)
 	}
 	if err := prepare(ctx, node, admin); err != nil {
-		return notInterrupted(ctx, err)
+		return ignoreIfCancelled(ctx, err)
 	}
-	ready.because("")
-	ready.ask(node.able)
+	ready.setDetail("")
+	ready.setHealthCheck(node.checkHealth)
 	ready.done(starting)
 	if s.onReady != nil {
 		s.onReady()
@@ -121,11 +121,11 @@ func (p *program) runNode(ctx context.Context, s settings, log *slog.Logger, pre
 	}
 }
 
-// notAgain gives exit status 2 to a node whose data directory has disappeared, so that supervisors do not restart it.
+// preventRestart gives exit status 2 to a node whose data directory has disappeared, so that supervisors do not restart it.
 // Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes.
-func notAgain(err error) error {
-	if errors.Is(err, storage.ErrTakenAway) {
-		return misuse(fmt.Errorf("%w; see 'Stopping' in docs/operations.md before you start the node again", storage.ErrTakenAway))
+func preventRestart(err error) error {
+	if errors.Is(err, storage.ErrDirReplaced) {
+		return usageError(fmt.Errorf("%w; see 'Stopping' in docs/operations.md before you start the node again", storage.ErrDirReplaced))
 	}
 	return err
 }
@@ -149,14 +149,14 @@ func unlessFailed(ctx context.Context, failed <-chan error, do func(context.Cont
 	}
 }
 
-// shardPatience is how long an unavailable shard may delay readiness at startup. It exceeds the time that elections
+// shardReadyTimeout is how long an unavailable shard may delay readiness at startup. It exceeds the time that elections
 // take when many nodes start on an overloaded machine.
-const shardPatience = 15 * time.Second
+const shardReadyTimeout = 15 * time.Second
 
-// awaitShards returns when the node serves all shards, or shardPatience has passed: a shard that
+// awaitShards returns when the node serves all shards, or shardReadyTimeout has passed: a shard that
 // has lost its majority must not keep a node from serving the others.
 func awaitShards(ctx context.Context, shards func(context.Context) error, log *slog.Logger) error {
-	patient, cancel := context.WithTimeout(ctx, shardPatience)
+	patient, cancel := context.WithTimeout(ctx, shardReadyTimeout)
 	defer cancel()
 	err := shards(patient)
 	if err == nil || ctx.Err() != nil || patient.Err() == nil {
@@ -166,16 +166,16 @@ func awaitShards(ctx context.Context, shards func(context.Context) error, log *s
 	return nil
 }
 
-// inTime calls stop with a timeout and joins its result to *err. It uses a new context, because the caller's is already
+// stopWithTimeout calls stop with a timeout and joins its result to *err. It uses a new context, because the caller's is already
 // cancelled.
-func inTime(err *error, timeout time.Duration, stop func(context.Context) error) {
+func stopWithTimeout(err *error, timeout time.Duration, stop func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	*err = errors.Join(*err, stop(ctx))
 }
 
-// notInterrupted returns err, or nil if ctx is done, because a requested shutdown is not a failure.
-func notInterrupted(ctx context.Context, err error) error {
+// ignoreIfCancelled returns err, or nil if ctx is done, because a requested shutdown is not a failure.
+func ignoreIfCancelled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -193,7 +193,7 @@ type readiness struct {
 	mu          sync.Mutex
 	outstanding []string
 	why         string
-	able        func() error // optional health check
+	checkHealth func() error // optional health check
 }
 
 // wait adds a condition, described for operators.
@@ -212,24 +212,24 @@ func (r *readiness) done(what string) {
 	}
 }
 
-// because sets a detail to show with the conditions. An empty string clears it.
-func (r *readiness) because(why string) {
+// setDetail sets a detail to show with the conditions. An empty string clears it.
+func (r *readiness) setDetail(why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.why = why
 }
 
-// ask sets the health check that runs once no condition is outstanding.
-func (r *readiness) ask(able func() error) {
+// setHealthCheck sets the health check that runs once no condition is outstanding.
+func (r *readiness) setHealthCheck(able func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.able = able
+	r.checkHealth = able
 }
 
 // ready returns nil if the node is ready, or an error that explains why it is not.
 func (r *readiness) ready() error {
 	r.mu.Lock()
-	outstanding, why, able := strings.Join(r.outstanding, ", "), r.why, r.able
+	outstanding, why, able := strings.Join(r.outstanding, ", "), r.why, r.checkHealth
 	r.mu.Unlock()
 	switch {
 	case outstanding != "" && why != "":

@@ -20,7 +20,7 @@ func TestAwaitShards(t *testing.T) {
 		took   time.Duration
 	}{
 		"served":  {func(context.Context) error { time.Sleep(time.Second); return nil }, nil, time.Second},
-		"not led": {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, nil, shardPatience},
+		"not led": {func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, nil, shardReadyTimeout},
 		"broken":  {func(context.Context) error { return broken }, broken, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestAwaitShards(t *testing.T) {
 func TestStoppedWhileStarting(t *testing.T) {
 	p := newTestProgram()
 	ctx, cancel := context.WithCancel(t.Context())
-	p.startNode = func(ctx context.Context, _ settings, _ parts) (*running, error) {
+	p.startNode = func(ctx context.Context, _ settings, _ nodeDeps) (*runningNode, error) {
 		cancel()
 		<-ctx.Done()
 		return nil, fmt.Errorf("1 of 3 founders: %w", ctx.Err())
@@ -50,13 +50,13 @@ func TestStoppedWhileStarting(t *testing.T) {
 }
 
 // A node is not ready while it rejects every request, so that load balancers avoid it.
-func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
+func TestNotReadyWhileUnhealthy(t *testing.T) {
 	p := newTestProgram()
 	ctx, cancel := context.WithCancel(t.Context())
 	var full atomic.Bool
-	p.startNode = func(ctx context.Context, s settings, with parts) (*running, error) {
+	p.startNode = func(ctx context.Context, s settings, with nodeDeps) (*runningNode, error) {
 		node, err := p.node.start(ctx, s, with)
-		node.able = func() error {
+		node.checkHealth = func() error {
 			if full.Load() {
 				return errors.New("cannot write the audit log")
 			}
@@ -66,7 +66,7 @@ func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
 	}
 	at, ready, ended := make(chan string, 1), make(chan struct{}), make(chan error, 1)
 	go func() {
-		ended <- p.runNode(ctx, settings{Admin: "127.0.0.1:0", GRPC: "127.0.0.1:0", onReady: func() { close(ready) }}, slog.New(slog.DiscardHandler), func(_ context.Context, _ *running, admin *adminServer) error {
+		ended <- p.runNode(ctx, settings{Admin: "127.0.0.1:0", GRPC: "127.0.0.1:0", onReady: func() { close(ready) }}, slog.New(slog.DiscardHandler), func(_ context.Context, _ *runningNode, admin *adminServer) error {
 			at <- "http://" + admin.address()
 			return nil
 		})
@@ -90,7 +90,7 @@ func TestReadyWhileNothingCanBeAnswered(t *testing.T) {
 }
 
 // A node's failure cancels any startup step that is waiting for peers.
-func TestAFailedNodeWaitsForNobody(t *testing.T) {
+func TestNodeFailureCancelsStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken, failed := errors.New("broken"), make(chan error, 1)
 		time.AfterFunc(time.Second, func() { failed <- broken })

@@ -39,7 +39,7 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.S
 		},
 	})
 	// The sandbox API is unauthenticated, so block requests made by other sites in a developer's browser.
-	calls = askedByName(http.NewCrossOriginProtection().Handler(calls), s.leadsHere)
+	calls = checkHostHeader(http.NewCrossOriginProtection().Handler(calls), s.isAllowedHost)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, sandbox.Prefix) {
 			calls.ServeHTTP(w, r)
@@ -63,10 +63,10 @@ func (s sandboxStore) Reset(ctx context.Context) error {
 	}
 }
 
-// Settled implements sandbox.Store. It runs the timers that seeding made due, such as duplicate detection, and waits
+// WaitVisible implements sandbox.Store. It runs the timers that seeding made due, such as duplicate detection, and waits
 // until acknowledged writes are visible, and therefore searchable, on every node. Timers that need more than a minute
 // continue in the background.
-func (s sandboxStore) Settled(ctx context.Context) error {
+func (s sandboxStore) WaitVisible(ctx context.Context) error {
 	if err := s.node.RunTimers(ctx); err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
 		return err
 	}
@@ -108,7 +108,7 @@ func (s sandboxRecords) remember(ctx context.Context, made []fhir.Number) error 
 		return err
 	}
 	key := seededPeople()
-	_, err = s.cluster.Decide(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err = s.cluster.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		old, _, err := v.Get(key)
 		return record.Mutation{
 			Reads:  []record.Read{{Key: key, Version: old.Version}},
@@ -142,7 +142,7 @@ func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, 
 		if !person.Live {
 			continue
 		}
-		here, err := isHere(ctx, over, record.Subject(person.Number))
+		here, err := patientExists(ctx, over, record.Subject(person.Number))
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +166,7 @@ func personOf(p people.Person) sandbox.Person {
 	return sandbox.Person{NHSNumber: string(p.Number), Family: p.Family, Given: p.Given, BirthDate: p.BirthDate}
 }
 
-func isHere(ctx context.Context, over edge.Cluster, subject record.Subject) (bool, error) {
+func patientExists(ctx context.Context, over edge.Cluster, subject record.Subject) (bool, error) {
 	view, err := over.View(ctx, subject, cluster.Freshness{})
 	if err != nil {
 		return false, err

@@ -110,7 +110,7 @@ func TestServeOverTLS(t *testing.T) {
 	startRefuses(t, binary, dir)
 	keysRotate(t, dir, nodes)
 	quotasHoldOverAll(t, binary, dir, nodes)
-	secretsAreNowhere(t, binary, dir, nodes)
+	checkNoSecrets(t, binary, dir, nodes)
 	revokedIsCutOff(t, binary, dir, nodes)
 	if !strings.Contains(nodes[0].log.String(), `level=WARN msg="rejected a peer connection"`) {
 		t.Error("no refusal was warned of")
@@ -273,7 +273,7 @@ func gossipNeedsTheKey(t *testing.T, n *secureNode) {
 	t.Helper()
 	for name, keys := range map[string][][]byte{"another key": {make([]byte, 32)}, "no key": nil} {
 		g, err := membership.Start(membership.Config{
-			Node: membership.Node{ID: "n9", Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Open: keys == nil, Cluster: clusterName,
+			Node: membership.Node{ID: "n9", Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Insecure: keys == nil, Cluster: clusterName,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -371,8 +371,8 @@ func quotasHoldOverAll(t *testing.T, binary, dir string, nodes []*secureNode) {
 	}
 }
 
-// secretsAreNowhere checks that no secret appears in a node's debug log, metrics, pages or command line.
-func secretsAreNowhere(t *testing.T, binary, dir string, nodes []*secureNode) {
+// checkNoSecrets checks that no secret appears in a node's debug log, metrics, pages or command line.
+func checkNoSecrets(t *testing.T, binary, dir string, nodes []*secureNode) {
 	t.Helper()
 	const password, sharedKey = "a-password-of-a-mailbox", "a-key-that-two-share"
 	add := exec.Command(binary, "mailbox", "add", "X26ABC1", "--ods", "A83008", "--admin", nodes[0].admin)

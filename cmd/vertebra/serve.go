@@ -54,8 +54,8 @@ file.`,
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
 	flags.String("lab-disk", "", "testing only: file of simulated disk faults")
 	addNodeFlags(flags, accessStrict)
-	cmd.RunE = failing(func(cmd *cobra.Command, _ []string) error {
-		again := p.settingsAgain(flags)
+	cmd.RunE = withExitStatus(func(cmd *cobra.Command, _ []string) error {
+		again := p.settingsReader(flags)
 		s, err := p.nodeSettings(flags, false)
 		if err != nil {
 			return err
@@ -87,20 +87,20 @@ func (p *program) runServe(ctx context.Context, s settings, log *slog.Logger) (e
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	go s.certificates().watch(ctx, log)
-	if err := machine.ForbidDumps(); err != nil {
+	if err := machine.DisableCoreDumps(); err != nil {
 		log.Warn("cannot disable core dumps; a crash may write keys and patient data to disk", "error", err)
 	}
 	if err := machine.Check(s.Data, log); err != nil {
 		return err
 	}
 	if s.lab, err = startLab(ctx, s, log); err != nil {
-		return misuse(err)
+		return usageError(err)
 	}
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP) // before startup, or an early SIGHUP would kill the process
 	defer signal.Stop(hangups)
-	return p.runNode(ctx, s, log, func(ctx context.Context, up *running, admin *adminServer) error {
-		go admin.cluster.reloader.Load().atHangups(ctx, hangups)
+	return p.runNode(ctx, s, log, func(ctx context.Context, up *runningNode, admin *adminServer) error {
+		go admin.cluster.reloader.Load().reloadOnSignal(ctx, hangups)
 		if s.certs != nil {
 			go watchCerts(ctx, s.certs, keys, up.reload, log)
 		}
@@ -163,10 +163,10 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 		return s, err // not a usage error: the disk that holds --config may not be mounted yet
 	}
 	if err != nil {
-		return s, misuse(err)
+		return s, usageError(err)
 	}
-	s.given = map[string]bool{}
-	flags.VisitAll(func(flag *pflag.Flag) { s.given[flag.Name] = flag.Changed })
+	s.explicit = map[string]bool{}
+	flags.VisitAll(func(flag *pflag.Flag) { s.explicit[flag.Name] = flag.Changed })
 	if s.BootstrapExpect == unsetExpect {
 		s.BootstrapExpect = 1
 		if len(s.Join) > 0 {
@@ -174,7 +174,7 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 		}
 	}
 	if err := s.validate(); err != nil {
-		return s, misuse(err)
+		return s, usageError(err)
 	}
 	for _, name := range unknown {
 		if name == environPrefix+operatorAdmin || name == environPrefix+operatorCerts {
@@ -190,9 +190,9 @@ func (p *program) nodeSettings(flags *pflag.FlagSet, sandbox bool) (settings, er
 func (p *program) nodeLogger(s *settings) *slog.Logger {
 	s.logLevel = new(slog.LevelVar)
 	s.setLogLevel()
-	log := logs.At(p.stderr, s.LogFormat, s.logLevel)
+	log := logs.NewWithLeveler(p.stderr, s.LogFormat, s.logLevel)
 	if s.LogFormat == "json" {
-		p.complain = func(err error) { log.Error("exiting after an error", "error", err) }
+		p.reportError = func(err error) { log.Error("exiting after an error", "error", err) }
 	}
 	if p.log == nil {
 		return log // tests share the standard logger, so leave it alone
@@ -200,6 +200,6 @@ func (p *program) nodeLogger(s *settings) *slog.Logger {
 	p.log.OnResumed(func(missing uint64) {
 		log.Warn("dropped log lines because the log output was blocked", "lines", missing)
 	})
-	logs.TakeAll(log)
+	logs.RedirectLibraries(log)
 	return log
 }

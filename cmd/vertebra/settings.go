@@ -90,8 +90,8 @@ type settings struct {
 
 	// Sandbox is true only in dev. It is not configurable, so no file or variable can enable the sandbox in production.
 	Sandbox bool `koanf:"-"`
-	// given records which settings were set explicitly.
-	given map[string]bool
+	// explicit records which settings were set explicitly.
+	explicit map[string]bool
 	// readAgain rereads the settings. It is nil in dev, which has no configuration file.
 	readAgain func() (settings, error)
 	// logLevel is the logger's current level. It is nil in tests that supply a logger.
@@ -99,7 +99,7 @@ type settings struct {
 	// temporaryData is true if Data is removed at exit.
 	temporaryData bool
 	// certs is loaded from Certs, if that is set.
-	certs *certs.Folder
+	certs *certs.Directory
 	// prescribers is loaded from PrescribersCA, if that is set.
 	prescribers *certs.Signers
 	// lab holds the fault injectors configured by WAN and LabDisk.
@@ -152,10 +152,10 @@ func notATime(name string) error {
 // maxNodes limits the number of bootstrap nodes and the number of voters per shard.
 const maxNodes = 9
 
-// faults collects validation errors, so that they are reported together.
-type faults []error
+// settingErrors collects validation errors, so that they are reported together.
+type settingErrors []error
 
-func (f *faults) check(ok bool, name, format string, args ...any) {
+func (f *settingErrors) check(ok bool, name, format string, args ...any) {
 	if !ok {
 		*f = append(*f, &settingError{name, fmt.Sprintf(format, args...)})
 	}
@@ -163,7 +163,7 @@ func (f *faults) check(ok bool, name, format string, args ...any) {
 
 // validate returns an error that lists every invalid setting.
 func (s *settings) validate() error {
-	var f faults
+	var f settingErrors
 	s.checkCommon(&f)
 	if s.Sandbox {
 		f.check(s.Nodes >= 1 && s.Nodes <= maxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, maxNodes)
@@ -176,7 +176,7 @@ func (s *settings) validate() error {
 	return errors.Join(f...)
 }
 
-func (s *settings) checkCommon(f *faults) {
+func (s *settings) checkCommon(f *settingErrors) {
 	for _, a := range s.addresses() {
 		err := checkAddress(a.value)
 		if a.name == "admin" && strings.Contains(a.value, ",") {
@@ -212,7 +212,7 @@ func (s *settings) checkCommon(f *faults) {
 	f.check(err == nil, "log-level", "%v", err)
 }
 
-func (s *settings) checkServe(f *faults) {
+func (s *settings) checkServe(f *settingErrors) {
 	f.check(validName(s.NodeID), "node-id", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.NodeID)
 	f.check(validName(s.DataCentre), "dc", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.DataCentre)
 	f.check(s.Data != "", "data", "is required")
@@ -239,16 +239,16 @@ func isWebURL(s string) bool {
 
 // checkReach validates the advertised addresses, and requires loopback addresses unless there are certificates. That
 // also protects gateway mode, which trusts identity headers.
-func (s *settings) checkReach(f *faults) {
+func (s *settings) checkReach(f *settingErrors) {
 	for _, a := range append(s.addresses(), s.advertised()...) {
 		f.check(s.Certs != "" || isLoopback(a.value), a.name, "%q is not loopback, so --certs is required", a.value)
 	}
 	for _, a := range s.advertised() {
 		err := checkAddress(a.value)
-		f.check(err == nil && !placement.IsEveryHost(a.value), a.name, "%q is not host:port of one host", a.value)
+		f.check(err == nil && !placement.IsWildcardAddress(a.value), a.name, "%q is not host:port of one host", a.value)
 	}
-	f.check(s.AdvertisePeer != "" || !placement.IsEveryHost(s.Peer), "advertise-peer", "is required: other nodes cannot connect to the wildcard address %q", s.Peer)
-	f.check(s.AdvertiseGossip != "" || !placement.IsEveryHost(s.Gossip), "advertise-gossip", "is required: other nodes cannot connect to the wildcard address %q", s.Gossip)
+	f.check(s.AdvertisePeer != "" || !placement.IsWildcardAddress(s.Peer), "advertise-peer", "is required: other nodes cannot connect to the wildcard address %q", s.Peer)
+	f.check(s.AdvertiseGossip != "" || !placement.IsWildcardAddress(s.Gossip), "advertise-gossip", "is required: other nodes cannot connect to the wildcard address %q", s.Gossip)
 }
 
 // checkClients checks that each non-loopback client or admin port has the certificates that protect it.
@@ -256,8 +256,8 @@ func (s *settings) checkClients() error {
 	if s.certs == nil {
 		return nil
 	}
-	var f faults
-	f.check(isLoopback(s.Admin) || s.certs.AsksOperators(), "admin",
+	var f settingErrors
+	f.check(isLoopback(s.Admin) || s.certs.RequiresOperatorCert(), "admin",
 		"%q is not loopback, so operators must present a certificate, but %s has no operators-ca.pem", s.Admin, s.Certs)
 	for _, a := range []namedAddress{{"http", s.HTTP}, {"grpc", s.GRPC}} {
 		if isLoopback(a.value) {
@@ -265,7 +265,7 @@ func (s *settings) checkClients() error {
 		}
 		f.check(s.certs.ServesTLS(), a.name, "%q is not loopback, but %s has no server certificate for this node", a.value, s.Certs)
 		// Gateway mode trusts identity headers, so the gateway must be authenticated.
-		f.check(s.Access != accessGateway || s.certs.AsksClients(), a.name,
+		f.check(s.Access != accessGateway || s.certs.RequiresClientCert(), a.name,
 			"%q is not loopback, so --access gateway requires client certificates, but %s has no clients-ca.pem", a.value, s.Certs)
 	}
 	return errors.Join(f...)
@@ -324,18 +324,18 @@ var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
 
 func validName(s string) bool { return namePattern.MatchString(s) }
 
-// warnFixed warns about bootstrap-only settings that differ from the cluster's values. On a bootstrap node, any
+// warnBootstrapOnly warns about bootstrap-only settings that differ from the cluster's values. On a bootstrap node, any
 // difference means that the setting has changed. On a node that joined later, only explicit settings are compared.
-func (s settings) warnFixed(formed cluster.Formed, log *slog.Logger) {
+func (s settings) warnBootstrapOnly(formed cluster.BootstrapInfo, log *slog.Logger) {
 	for _, setting := range []struct{ name, asks, has string }{
 		{"shards", fmt.Sprint(s.Shards), fmt.Sprint(formed.Shards)},
 		{"replicas", fmt.Sprint(s.Replicas), fmt.Sprint(formed.Voters)},
 		{"reading-dc", inOrder(s.ReadingCentres), inOrder(formed.ReadingCentres)},
-		{"bootstrap-expect", fmt.Sprint(s.BootstrapExpect), fmt.Sprint(formed.Founders)},
+		{"bootstrap-expect", fmt.Sprint(s.BootstrapExpect), fmt.Sprint(formed.BootstrapNodes)},
 	} {
-		counts := s.given[setting.name] || formed.Founders > 0
+		counts := s.explicit[setting.name] || formed.BootstrapNodes > 0
 		if setting.name == "bootstrap-expect" { // 0 is valid on any node after bootstrap
-			counts = s.given[setting.name] && s.BootstrapExpect > 0 && formed.Founders > 0
+			counts = s.explicit[setting.name] && s.BootstrapExpect > 0 && formed.BootstrapNodes > 0
 		}
 		if counts && setting.asks != setting.has {
 			log.Warn("a setting is ignored because it applies only at bootstrap", "setting", setting.name, "asked", setting.asks, "cluster", setting.has)

@@ -11,14 +11,14 @@ import (
 
 // A changed bootstrap-only setting causes a warning, whether it comes from a flag, a variable or the file.
 func TestFixedSettings(t *testing.T) {
-	founder := cluster.Formed{Shards: 6, Voters: 3, ReadingCentres: []string{"b", "a"}, Founders: 3}
+	founder := cluster.BootstrapInfo{Shards: 6, Voters: 3, ReadingCentres: []string{"b", "a"}, BootstrapNodes: 3}
 	joined := founder
-	joined.Founders = 0
+	joined.BootstrapNodes = 0
 	same := "reading-dc: [a, b]\n"
 	for _, test := range []struct {
 		file, variable string
 		flags          []string
-		formed         cluster.Formed
+		formed         cluster.BootstrapInfo
 		want           []string // expected warnings
 	}{
 		{file: same, formed: founder},
@@ -39,7 +39,7 @@ func TestFixedSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var said bytes.Buffer
-		s.warnFixed(test.formed, slog.New(slog.NewTextHandler(&said, nil)))
+		s.warnBootstrapOnly(test.formed, slog.New(slog.NewTextHandler(&said, nil)))
 		if got := strings.Count(said.String(), "level=WARN"); got != len(test.want) {
 			t.Errorf("%+v: %d warnings: %s", test, got, said.String())
 		}

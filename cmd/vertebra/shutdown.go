@@ -57,7 +57,7 @@ func (p *ports) servers() []stopper {
 	if p.grpcServer != nil {
 		servers = append(servers, stopper{
 			drain: func(context.Context) {
-				p.greeting.cut()
+				p.handshakes.abort()
 				p.grpcServer.GracefulStop()
 			},
 			abort: p.grpcServer.Stop,

@@ -36,13 +36,13 @@ func startGRPCCall(t *testing.T, h slowHealth, log *bytes.Buffer) (*ports, <-cha
 	listener := bufconn.Listen(1 << 16)
 	p := &ports{
 		log: slog.New(slog.NewTextHandler(log, nil)), httpServer: &http.Server{},
-		greeting: &handshakes{Listener: listener, under: map[*greeted]struct{}{}},
+		handshakes: &handshakeListener{Listener: listener, pending: map[*handshakeConn]struct{}{}},
 		grpcServer: unary.NewServer(unary.Config{
 			Codec: encoding.GetCodecV2("proto"), MessageBytes: 1 << 10, HeaderBytes: 1 << 14, Streams: 10, WindowBytes: 1 << 16,
 		}),
 	}
 	healthv1.RegisterHealthServer(p.grpcServer, h)
-	go func() { _ = p.grpcServer.Serve(p.greeting) }()
+	go func() { _ = p.grpcServer.Serve(p.handshakes) }()
 	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 	if err != nil {

@@ -116,7 +116,7 @@ func sandboxStatus(t *testing.T, base string) int {
 }
 
 // A node whose data directory is deleted exits with a status that prevents a restart, without flooding its log.
-func TestANodeEndsWithoutItsFolder(t *testing.T) {
+func TestNodeExitsWithoutDataDirectory(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	p := startServe(t, builtBinary(t), data)
@@ -145,7 +145,7 @@ func TestClosingIsAbandonedBeforeTheSupervisorKills(t *testing.T) {
 }
 
 // A node exits even if its disk is hung.
-func TestANodeEndsWhoseDiskHangs(t *testing.T) {
+func TestNodeExitsWithHungDisk(t *testing.T) {
 	t.Parallel()
 	faults := filepath.Join(t.TempDir(), "faults.json")
 	set := func(text string) {

@@ -61,14 +61,14 @@ func TestSharedCasesStrict(t *testing.T) {
 		t.Errorf("%d tokens of users and %d of applications were asked for", proxy.exchanged, proxy.asserted)
 	}
 	t.Logf("%s; %d tokens of users, %d of applications", lines[len(lines)-1], proxy.exchanged, proxy.asserted)
-	nobodyIsNamed(t, &proxy.people, node, data, spans)
+	checkNoPatientData(t, &proxy.people, node, data, spans)
 }
 
-// nobodyIsNamed checks that no NHS number, name or postcode appears in the node's log, metrics, traces or files.
-func nobodyIsNamed(t *testing.T, people *identifying, node *process, data string, spans *collected) {
+// checkNoPatientData checks that no NHS number, name or postcode appears in the node's log, metrics, traces or files.
+func checkNoPatientData(t *testing.T, people *leakDetector, node *process, data string, spans *spanCollector) {
 	t.Helper()
 	_, metrics := get(t, "http://"+node.admin+"/metrics")
-	_, status := get(t, "http://"+node.admin+underCluster+"status")
+	_, status := get(t, "http://"+node.admin+clusterPrefix+"status")
 	if _, err := node.stop(); err != nil { // flushes spans and memtables
 		t.Error(err)
 	}

@@ -35,7 +35,7 @@ type strictProxy struct {
 	key    *rsa.PrivateKey
 	proxy  *httputil.ReverseProxy
 	// people collects the identifying values in the traffic.
-	people identifying
+	people leakDetector
 
 	mu sync.Mutex
 	// ahead is the offset of the sandbox's clock.
@@ -91,7 +91,7 @@ func (p *strictProxy) serve(t *testing.T, to *process) {
 	if p.target, err = url.Parse(to.base()); err != nil {
 		t.Fatal(err)
 	}
-	p.admin = "http://" + to.admin + underServices
+	p.admin = "http://" + to.admin + servicesPrefix
 	for issuer, kind := range map[string]access.Provider{strictWorkers: access.CIS2, strictPatients: access.NHSLogin} {
 		if err := p.operate("issuers", access.Issuer{Issuer: issuer, Provider: kind, Keys: []json.RawMessage{p.jwk()}}); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 )
 
 // Every thread of a node has the configured timer slack, including Go's sysmon thread.
-func TestNodesEaseTimers(t *testing.T) {
+func TestTimerSlack(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", p.command.Process.Pid))

@@ -22,28 +22,28 @@ import (
 	"vertebra/cluster"
 )
 
-// collected is a trace collector that stores the spans it receives.
-type collected struct {
+// spanCollector is a trace collector that stores the spans it receives.
+type spanCollector struct {
 	collector.UnimplementedTraceServiceServer
 	mu       sync.Mutex
 	requests []*collector.ExportTraceServiceRequest
 }
 
 // startCollector returns a collector and its address.
-func startCollector(t *testing.T) (*collected, string) {
+func startCollector(t *testing.T) (*spanCollector, string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, c := grpc.NewServer(), &collected{}
+	server, c := grpc.NewServer(), &spanCollector{}
 	collector.RegisterTraceServiceServer(server, c)
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	return c, listener.Addr().String()
 }
 
-func (c *collected) Export(_ context.Context, r *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
+func (c *spanCollector) Export(_ context.Context, r *collector.ExportTraceServiceRequest) (*collector.ExportTraceServiceResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.requests = append(c.requests, r)
@@ -51,7 +51,7 @@ func (c *collected) Export(_ context.Context, r *collector.ExportTraceServiceReq
 }
 
 // names returns the span names, each prefixed with its node.
-func (c *collected) names() (names []string) {
+func (c *spanCollector) names() (names []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, request := range c.requests {
@@ -73,7 +73,7 @@ func (c *collected) names() (names []string) {
 }
 
 // String returns all received data as text.
-func (c *collected) String() string {
+func (c *spanCollector) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var text strings.Builder
@@ -129,7 +129,7 @@ func TestANodeThatDoesNotStartEndsItsTracing(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := settings{NodeID: "n1", DataCentre: "leeds", Data: data, OTLP: "127.0.0.1:1", Shards: 1, BootstrapExpect: 1}
-	if _, err := startNode(t.Context(), s, parts{log: slog.New(slog.DiscardHandler), waits: func(string) {}}); err == nil || !strings.Contains(err.Error(), data) {
+	if _, err := startNode(t.Context(), s, nodeDeps{log: slog.New(slog.DiscardHandler), setWaitReason: func(string) {}}); err == nil || !strings.Contains(err.Error(), data) {
 		t.Fatalf("started on a file: %v", err)
 	}
 	sends := func() bool {

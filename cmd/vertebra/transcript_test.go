@@ -116,7 +116,7 @@ func (p *transcriptPlayer) play(t *testing.T, steps string) {
 	if !p.seeded {
 		p.reseed(t)
 	}
-	p.goOn(t, steps)
+	p.runSteps(t, steps)
 }
 
 func (p *transcriptPlayer) reseed(t *testing.T) {
@@ -130,8 +130,8 @@ func (p *transcriptPlayer) reseed(t *testing.T) {
 	p.seeded = p.reuseSeed
 }
 
-// goOn runs further steps of the current case.
-func (p *transcriptPlayer) goOn(t *testing.T, steps string) {
+// runSteps runs further steps of the current case.
+func (p *transcriptPlayer) runSteps(t *testing.T, steps string) {
 	t.Helper()
 	for line := range strings.Lines(steps) {
 		for name, value := range p.names {

@@ -20,11 +20,11 @@ import (
 	"vertebra/lab/testenv"
 )
 
-var unread = flag.Duration("unread-log", 0, "the least time for which TestWritesGoOnWhileNobodyReadsTheLog leaves a leader's log unread")
+var unread = flag.Duration("unread-log", 0, "the least time for which TestWritesContinueWithBlockedLog leaves a leader's log unread")
 
 // While the reader of the leader's log is blocked, writes succeed through every node, even with another node stopped.
 // When reading resumes, every line arrives except those counted as dropped.
-func TestWritesGoOnWhileNobodyReadsTheLog(t *testing.T) {
+func TestWritesContinueWithBlockedLog(t *testing.T) {
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)
 	log := unreadLog(t, nodes[0])
@@ -112,7 +112,7 @@ func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 
 // A node with blocked log output must exit both on a signal and on a crash, or its service manager cannot restart it.
 // The runtime's crash output bypasses the log queue.
-func TestANodeEndsWhileNobodyReadsItsLog(t *testing.T) {
+func TestNodeExitsWithBlockedLog(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
 	for _, by := range []syscall.Signal{syscall.SIGTERM, syscall.SIGABRT} {

@@ -18,9 +18,9 @@ type window struct {
 
 func newWindow(l Limits) *window { return &window{limit: l.WindowBytes, freed: make(chan struct{}, 1)} }
 
-// take blocks until size bytes fit in the window. An oversized request is admitted when the window is empty. It returns
+// acquire blocks until size bytes fit in the window. An oversized request is admitted when the window is empty. It returns
 // false if either channel is closed first.
-func (w *window) take(size int, done, closed <-chan struct{}) bool {
+func (w *window) acquire(size int, done, closed <-chan struct{}) bool {
 	for {
 		used := w.used.Load()
 		if used == 0 || used+int64(size) <= int64(w.limit) {
@@ -37,7 +37,7 @@ func (w *window) take(size int, done, closed <-chan struct{}) bool {
 	}
 }
 
-func (w *window) give(size int) {
+func (w *window) release(size int) {
 	w.used.Add(-int64(size))
 	select {
 	case w.freed <- struct{}{}:
@@ -45,10 +45,10 @@ func (w *window) give(size int) {
 	}
 }
 
-// appending is an AppendEntries call in flight. It implements raft.AppendFuture. Raft limits an append only by entry
+// appendFuture is an AppendEntries call in flight. It implements raft.AppendFuture. Raft limits an append only by entry
 // count, so a large one is sent as several consecutive parts, each a valid append. The call succeeds if all parts do,
 // and otherwise has the response of the first that failed.
-type appending struct {
+type appendFuture struct {
 	group   *Group
 	session *session
 	request *raft.AppendEntriesRequest
@@ -62,28 +62,28 @@ type appending struct {
 	err      error
 }
 
-func newAppending(g *Group, s *session, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) *appending {
-	return &appending{group: g, session: s, request: args, response: resp, start: time.Now(),
+func newAppendFuture(g *Group, s *session, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) *appendFuture {
+	return &appendFuture{group: g, session: s, request: args, response: resp, start: time.Now(),
 		done: make(chan struct{}), left: 1, failedAt: -1}
 }
 
 // Error implements raft.Future.
-func (a *appending) Error() error {
+func (a *appendFuture) Error() error {
 	<-a.done
 	return a.err
 }
 
 // Start implements raft.AppendFuture.
-func (a *appending) Start() time.Time { return a.start }
+func (a *appendFuture) Start() time.Time { return a.start }
 
 // Request implements raft.AppendFuture.
-func (a *appending) Request() *raft.AppendEntriesRequest { return a.request }
+func (a *appendFuture) Request() *raft.AppendEntriesRequest { return a.request }
 
 // Response implements raft.AppendFuture.
-func (a *appending) Response() *raft.AppendEntriesResponse { return a.response }
+func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.response }
 
 // send sends the parts as the window allows, stopping at the first error.
-func (a *appending) send(w *window, closed <-chan struct{}) error {
+func (a *appendFuture) send(w *window, closed <-chan struct{}) error {
 	prevIndex, prevTerm, rest := a.request.PrevLogEntry, a.request.PrevLogTerm, a.request.Entries
 	var err error
 	for part := 0; err == nil && (part == 0 || len(rest) > 0); part++ {
@@ -112,9 +112,9 @@ func cutPart(entries []*raft.Log, limit int) (part []*raft.Log, size int) {
 	return entries, size
 }
 
-func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIndex, prevTerm uint64, entries []*raft.Log, size int) error {
+func (a *appendFuture) sendPart(part int, w *window, closed <-chan struct{}, prevIndex, prevTerm uint64, entries []*raft.Log, size int) error {
 	s := a.session
-	if !w.take(size, s.done, closed) {
+	if !w.acquire(size, s.done, closed) {
 		return ErrPeerLost
 	}
 	a.mu.Lock()
@@ -125,17 +125,17 @@ func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIn
 	// stay in order with earlier entries.
 	p := bulk
 	if len(entries) == 0 {
-		p = patient
+		p = lingering
 	}
 	_, err := s.request(p, kindAppend, a.group.id, a.group.node.config.Timing.Append,
 		func(b []byte) []byte {
 			return encodeAppend(slices.Grow(b, size), a.request, prevIndex, prevTerm, entries)
 		},
 		func(f frame, err error) {
-			w.give(size)
+			w.release(size)
 			var r raft.AppendEntriesResponse
-			if err = f.answered(kindAppendAnswer, err); err == nil {
-				err = decodeAppendAnswer(f.body, s.from, &r)
+			if err = f.checkResponse(kindAppendResponse, err); err == nil {
+				err = decodeAppendResponse(f.body, s.from, &r)
 			}
 			if err == nil && r.Success && r.Term == a.request.Term {
 				a.group.matched(s.peer.id, a.request.Term, through)
@@ -143,7 +143,7 @@ func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIn
 			a.arrived(part, r, err)
 		})
 	if err != nil {
-		w.give(size)
+		w.release(size)
 		a.mu.Lock()
 		a.left--
 		a.mu.Unlock()
@@ -152,7 +152,7 @@ func (a *appending) sendPart(part int, w *window, closed <-chan struct{}, prevIn
 }
 
 // arrived records the response to one part. Part -1 marks the end of sending.
-func (a *appending) arrived(part int, r raft.AppendEntriesResponse, err error) {
+func (a *appendFuture) arrived(part int, r raft.AppendEntriesResponse, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {

@@ -15,7 +15,7 @@ import (
 // result.
 func appendInParts(t *testing.T, answer func(part int, r *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error)) (resp raft.AppendEntriesResponse, matched uint64, err error) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		c.change = func(conf *Config) { conf.Limits.PartBytes = 400 }
 		a, b := c.open("a"), c.open("b")
@@ -84,7 +84,7 @@ func TestAnAppendInPartsFailsAtTheFirstThatDoes(t *testing.T) {
 func TestAPipelineEndsWithARefusal(t *testing.T) {
 	for _, answer := range []raft.AppendEntriesResponse{{Term: 3}, {Term: 4, Success: true}} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newConclave(t, "a", "b")
+			c := newTestCluster(t, "a", "b")
 			defer c.close()
 			a, b := c.open("a"), c.open("b")
 			to, _ := b.node.Group(1)
@@ -132,7 +132,7 @@ func TestAPipelineEndsWithARefusal(t *testing.T) {
 // timeouts.
 func TestALoneWriteOutlivesABrokenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.overWAN(wan.Conditions{Delay: 10 * time.Millisecond})
 		c.tune = func(conf *raft.Config) { conf.CommitTimeout = 10 * time.Second }
@@ -174,10 +174,10 @@ func TestALoneWriteOutlivesABrokenConnection(t *testing.T) {
 	})
 }
 
-// conclaveWithoutC returns three nodes with a leader, where node c has not opened the group.
-func conclaveWithoutC(t *testing.T) (c *conclave, leader *member) {
+// clusterWithoutC returns three nodes with a leader, where node c has not opened the group.
+func clusterWithoutC(t *testing.T) (c *testCluster, leader *member) {
 	t.Helper()
-	c = newConclave(t, "a", "b", "c")
+	c = newTestCluster(t, "a", "b", "c")
 	for _, name := range c.names {
 		c.open(name)
 	}
@@ -201,7 +201,7 @@ func hasAtOnce(t *testing.T, m *member, lines int) {
 // majority that needs the node.
 func TestAGroupThatOpensLateGetsTheLogAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, leader := conclaveWithoutC(t)
+		c, leader := clusterWithoutC(t)
 		defer c.close()
 		for range 300 {
 			c.write(leader, 1, "while c starts")
@@ -226,9 +226,9 @@ func (s hangingStable) SetUint64(key []byte, value uint64) error {
 
 // A stalled disk fills raft's inbox. Replication must resume as soon as the disk recovers, because a majority may need
 // the node.
-func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
+func TestReplicationResumesAfterDiskStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, leader := conclaveWithoutC(t)
+		c, leader := clusterWithoutC(t)
 		defer c.close()
 		stable := hangingStable{raft.NewInmemStore(), make(chan struct{}, 1)}
 		c.stable = stable
@@ -237,7 +237,7 @@ func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
 		r, sick := leader.rafts[1], c.members["c"]
 		for range 350 {
 			c.write(leader, 1, "while the disk hangs")
-			v := Visible{Group: 1, Term: r.CurrentTerm(), Index: r.LastIndex(), PrevIndex: r.LastIndex(), PrevTerm: r.CurrentTerm()}
+			v := VisibleIndex{Group: 1, Term: r.CurrentTerm(), Index: r.LastIndex(), PrevIndex: r.LastIndex(), PrevTerm: r.CurrentTerm()}
 			sick.node.group(1).Nudge(leader.node.self, v)
 			<-time.After(100 * time.Millisecond)
 		}
@@ -252,7 +252,7 @@ func TestWhoseDiskHungGetsTheLogAtOnce(t *testing.T) {
 // Out-of-order responses reach raft in request order, and a failure closes the pipeline.
 func TestPipelineKeepsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		to, _ := b.node.Group(1)

@@ -30,9 +30,9 @@ func (s *slowTerms) SetUint64(key []byte, value uint64) error {
 
 // Candidate c receives the old leader's heartbeat while it is voting in a later term. If that rolled its term back, c
 // would help the old leader commit entries that the new one lacks.
-func TestAHeartbeatTakesNoTermBack(t *testing.T) {
+func TestHeartbeatDoesNotRollBackTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cl := newConclave(t, "a", "b", "c")
+		cl := newTestCluster(t, "a", "b", "c")
 		defer cl.close()
 		old, _ := cl.open("a").node.Group(1)
 		next, _ := cl.open("b").node.Group(1)
@@ -78,7 +78,7 @@ func TestHeartbeatsShareATick(t *testing.T) {
 	const tick, linger, pause, groups, run = 125 * time.Millisecond, 20 * time.Millisecond, 60 * time.Millisecond, 8, 20 * time.Second
 	for _, roundTrip := range []time.Duration{time.Millisecond, 70 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			q := newQueue(Config{Timing: Timing{BeatLinger: linger, BeatTick: tick}}.withDefaults())
+			q := newQueue(Config{Timing: Timing{HeartbeatLinger: linger, HeartbeatTick: tick}}.withDefaults())
 			defer q.close(ErrClosed)
 			random := rand.New(rand.NewPCG(1, 1))
 			beat := func(group uint32, after time.Duration) {

@@ -13,7 +13,7 @@ import (
 
 // benchPair returns two connected nodes over loopback.
 func benchPair(b *testing.B, change func(*Config)) (near, far *Node) {
-	c := newConclave(b, "a", "b")
+	c := newTestCluster(b, "a", "b")
 	c.overTCP(func(conf *Config) {
 		conf.OnCall = func(_ context.Context, _ Peer, _ byte, body []byte) ([]byte, error) { return body, nil }
 		conf.Term = func(uint32) (uint64, bool) { return 1, true }
@@ -150,7 +150,7 @@ func BenchmarkIdle(b *testing.B) {
 
 // idleShards returns three nodes over loopback with groups that all have a leader.
 func idleShards(b *testing.B, groups int, commit time.Duration) *shards {
-	c := newConclave(b, "a", "b", "c")
+	c := newTestCluster(b, "a", "b", "c")
 	c.overTCP(nil)
 	s := newShards(c)
 	s.commit = commit
@@ -166,7 +166,7 @@ func idleShards(b *testing.B, groups int, commit time.Duration) *shards {
 }
 
 // traffic returns the frames that all members have received and their writes.
-func (c *conclave) traffic() (frames, writes int64) {
+func (c *testCluster) traffic() (frames, writes int64) {
 	for _, m := range c.members {
 		now := m.node.Metrics()
 		frames, writes = frames+now.FramesIn, writes+now.Writes

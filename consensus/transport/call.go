@@ -21,13 +21,13 @@ type callResult struct {
 // limited to Limits.CallBytes, and small ones overtake log entries. The context's deadline, or Timing.Append if it has
 // none, is propagated to the peer, as is a sampled trace span.
 func (n *Node) Call(ctx context.Context, to raft.ServerID, kind byte, body []byte) ([]byte, error) {
-	return n.CallUnless(ctx, to, kind, body, nil)
+	return n.CallWithFailover(ctx, to, kind, body, nil)
 }
 
-// CallUnless is like Call but abandons a hung peer if the caller has an alternative. Once the peer has been silent for
-// Timing.Hush, elsewhere is polled every Timing.Ping, and the call fails with [ErrPeerLost] when it returns true. The
+// CallWithFailover is like Call but abandons a hung peer if the caller has an alternative. Once the peer has been silent for
+// Timing.Failover, elsewhere is polled every Timing.Ping, and the call fails with [ErrPeerLost] when it returns true. The
 // function runs under a lock and must not block. It may be nil.
-func (n *Node) CallUnless(ctx context.Context, to raft.ServerID, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
+func (n *Node) CallWithFailover(ctx context.Context, to raft.ServerID, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
 	if len(body) > n.config.Limits.CallBytes {
 		return nil, fmt.Errorf("%w: call of %d bytes", ErrTooLarge, len(body))
 	}
@@ -62,7 +62,7 @@ func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, bod
 			return append(b, body...)
 		},
 		func(f frame, err error) {
-			err = f.answered(kindCallAnswer, err)
+			err = f.checkResponse(kindCallResponse, err)
 			result <- callResult{append([]byte(nil), f.body...), err}
 		})
 	if err != nil {
@@ -122,38 +122,38 @@ func (s *session) receiveCall(f frame) error {
 		return err
 	}
 	if s.node.config.OnCall == nil {
-		s.refuse(0, f.id, refusedUnsupported, "")
+		s.reject(0, f.id, rejectedUnsupported, "")
 		return nil
 	}
 	if s.serving[kind].Add(1) > int32(s.node.config.Limits.Calls) {
 		s.serving[kind].Add(-1)
-		s.refuse(0, f.id, refusedBusy, "")
+		s.reject(0, f.id, rejectedBusy, "")
 		return nil
 	}
 	id, payload := f.id, append([]byte(nil), payload...)
-	s.handOver(func() {
+	s.runOnWorker(func() {
 		defer s.serving[kind].Add(-1)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		answer, err := s.node.config.OnCall(ctx, s.link.peer, kind, payload)
 		switch {
 		case err != nil:
-			s.refuse(0, id, refusedFailed, err.Error())
+			s.reject(0, id, rejectedFailed, err.Error())
 		case len(answer) > s.node.config.Limits.CallBytes:
-			s.refuse(0, id, refusedFailed, ErrTooLarge.Error())
+			s.reject(0, id, rejectedFailed, ErrTooLarge.Error())
 		default:
-			s.answer(urgent, kindCallAnswer, 0, id, func(b []byte) []byte { return append(b, answer...) })
+			s.reply(urgent, kindCallResponse, 0, id, func(b []byte) []byte { return append(b, answer...) })
 		}
 	})
 	return nil
 }
 
-// serversIdle is the maximum number of idle worker goroutines per session.
-const serversIdle = 64
+// maxIdleWorkers is the maximum number of idle worker goroutines per session.
+const maxIdleWorkers = 64
 
-// handOver runs call on an idle worker, or starts a new one. Handlers have deep stacks, so reusing goroutines avoids
+// runOnWorker runs call on an idle worker, or starts a new one. Handlers have deep stacks, so reusing goroutines avoids
 // growing a stack for each call.
-func (s *session) handOver(call func()) {
+func (s *session) runOnWorker(call func()) {
 	select {
 	case s.handed <- call:
 		return

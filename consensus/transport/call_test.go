@@ -41,7 +41,7 @@ func sampledSpan() trace.SpanContext {
 // The peer handles a call within the caller's span only if that span is sampled.
 func TestACallCarriesItsSpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, served := newLattice(), make(chan trace.SpanContext, 1)
+		net, served := newMemoryNetwork(), make(chan trace.SpanContext, 1)
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", func(c *Config) {
 			c.OnCall = func(ctx context.Context, _ Peer, kind byte, body []byte) ([]byte, error) {
@@ -70,7 +70,7 @@ func TestACallCarriesItsSpan(t *testing.T) {
 // start.
 func TestAnOlderBuildIsCalledWithoutASpan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		lattice, traced, served := newLattice(), 0, 0
+		lattice, traced, served := newMemoryNetwork(), 0, 0
 		a := echo(t, lattice, "a", func(c *Config) {
 			dial := c.Dial
 			c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
@@ -112,7 +112,7 @@ func TestAShortSpanIsCorrupt(t *testing.T) {
 // Writes that are blocked on a slow disk must not starve other kinds of call.
 func TestCallsOfOneKindLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net, hold := newLattice(), make(chan struct{})
+		net, hold := newMemoryNetwork(), make(chan struct{})
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", func(c *Config) {
 			c.Limits.Calls = 2

@@ -92,13 +92,13 @@ func (b *body) time() time.Time {
 	return time.Unix(0, b.int())
 }
 
-func encodeAppendAnswer(buf []byte, r *raft.AppendEntriesResponse) []byte {
+func encodeAppendResponse(buf []byte, r *raft.AppendEntriesResponse) []byte {
 	buf = appendVersion(buf, r.RPCHeader)
 	buf = appendUints(buf, r.Term, r.LastLog)
 	return appendBool(appendBool(buf, r.Success), r.NoRetryBackoff)
 }
 
-func decodeAppendAnswer(data []byte, from sender, r *raft.AppendEntriesResponse) error {
+func decodeAppendResponse(data []byte, from sender, r *raft.AppendEntriesResponse) error {
 	b := body{rest: data}
 	b.appendAnswer(from, r)
 	return b.end()
@@ -122,12 +122,12 @@ func decodeVote(data []byte, from sender) (*raft.RequestVoteRequest, error) {
 	return r, b.end()
 }
 
-func encodeVoteAnswer(buf []byte, r *raft.RequestVoteResponse) []byte {
+func encodeVoteResponse(buf []byte, r *raft.RequestVoteResponse) []byte {
 	buf = appendUints(appendVersion(buf, r.RPCHeader), r.Term)
 	return appendBool(buf, r.Granted)
 }
 
-func decodeVoteAnswer(data []byte, from sender, r *raft.RequestVoteResponse) error {
+func decodeVoteResponse(data []byte, from sender, r *raft.RequestVoteResponse) error {
 	b := body{rest: data}
 	r.RPCHeader, r.Term, r.Granted = from.header(b.uint()), b.uint(), b.bool()
 	return b.end()
@@ -144,12 +144,12 @@ func decodePreVote(data []byte, from sender) (*raft.RequestPreVoteRequest, error
 	return r, b.end()
 }
 
-func encodePreVoteAnswer(buf []byte, r *raft.RequestPreVoteResponse) []byte {
+func encodePreVoteResponse(buf []byte, r *raft.RequestPreVoteResponse) []byte {
 	buf = appendUints(appendVersion(buf, r.RPCHeader), r.Term)
 	return appendBool(buf, r.Granted)
 }
 
-func decodePreVoteAnswer(data []byte, from sender, r *raft.RequestPreVoteResponse) error {
+func decodePreVoteResponse(data []byte, from sender, r *raft.RequestPreVoteResponse) error {
 	b := body{rest: data}
 	r.RPCHeader, r.Term, r.Granted = from.header(b.uint()), b.uint(), b.bool()
 	return b.end()
@@ -165,11 +165,11 @@ func decodeTimeoutNow(data []byte, from sender) (*raft.TimeoutNowRequest, error)
 	return r, b.end()
 }
 
-func encodeTimeoutNowAnswer(buf []byte, r *raft.TimeoutNowResponse) []byte {
+func encodeTimeoutNowResponse(buf []byte, r *raft.TimeoutNowResponse) []byte {
 	return appendVersion(buf, r.RPCHeader)
 }
 
-func decodeTimeoutNowAnswer(data []byte, from sender, r *raft.TimeoutNowResponse) error {
+func decodeTimeoutNowResponse(data []byte, from sender, r *raft.TimeoutNowResponse) error {
 	b := body{rest: data}
 	r.RPCHeader = from.header(b.uint())
 	return b.end()
@@ -196,12 +196,12 @@ func decodeSnapshot(data []byte, from sender) (*raft.InstallSnapshotRequest, err
 	return r, b.end()
 }
 
-func encodeSnapshotAnswer(buf []byte, r *raft.InstallSnapshotResponse) []byte {
+func encodeSnapshotResponse(buf []byte, r *raft.InstallSnapshotResponse) []byte {
 	buf = appendUints(appendVersion(buf, r.RPCHeader), r.Term)
 	return appendBool(buf, r.Success)
 }
 
-func decodeSnapshotAnswer(data []byte, from sender, r *raft.InstallSnapshotResponse) error {
+func decodeSnapshotResponse(data []byte, from sender, r *raft.InstallSnapshotResponse) error {
 	b := body{rest: data}
 	r.RPCHeader, r.Term, r.Success = from.header(b.uint()), b.uint(), b.bool()
 	return b.end()
@@ -210,22 +210,22 @@ func decodeSnapshotAnswer(data []byte, from sender, r *raft.InstallSnapshotRespo
 // A rejection's body is a one-byte reason followed by text.
 const maxRefusalText = 512
 
-func encodeRefusal(buf []byte, why refusal, text string) []byte {
+func encodeRejection(buf []byte, why rejectReason, text string) []byte {
 	return append(append(buf, byte(why)), text[:min(len(text), maxRefusalText)]...)
 }
 
-func decodeRefusal(data []byte) error {
+func decodeRejection(data []byte) error {
 	if len(data) == 0 {
 		return ErrCorrupt
 	}
-	switch refusal(data[0]) {
-	case refusedUnknownGroup:
+	switch rejectReason(data[0]) {
+	case rejectedUnknownGroup:
 		return ErrUnknownGroup
-	case refusedBusy:
+	case rejectedBusy:
 		return fmt.Errorf("%w: refused there", ErrPeerBusy)
-	case refusedClosed:
+	case rejectedClosed:
 		return fmt.Errorf("%w there", ErrClosed)
-	case refusedUnsupported:
+	case rejectedUnsupported:
 		return ErrUnsupported
 	default:
 		return &RemoteError{string(data[1:])}

@@ -58,15 +58,15 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	check(&raft.TimeoutNowRequest{RPCHeader: h}, gotNow, err)
 
 	appended, gotAppended := raft.AppendEntriesResponse{RPCHeader: h, Term: 4, LastLog: 9, Success: true, NoRetryBackoff: true}, raft.AppendEntriesResponse{}
-	check(&appended, &gotAppended, decodeAppendAnswer(encodeAppendAnswer(nil, &appended), from, &gotAppended))
+	check(&appended, &gotAppended, decodeAppendResponse(encodeAppendResponse(nil, &appended), from, &gotAppended))
 	voted, gotVoted := raft.RequestVoteResponse{RPCHeader: h, Term: 4, Granted: true}, raft.RequestVoteResponse{}
-	check(&voted, &gotVoted, decodeVoteAnswer(encodeVoteAnswer(nil, &voted), from, &gotVoted))
+	check(&voted, &gotVoted, decodeVoteResponse(encodeVoteResponse(nil, &voted), from, &gotVoted))
 	preVoted, gotPreVoted := raft.RequestPreVoteResponse{RPCHeader: h, Term: 4, Granted: true}, raft.RequestPreVoteResponse{}
-	check(&preVoted, &gotPreVoted, decodePreVoteAnswer(encodePreVoteAnswer(nil, &preVoted), from, &gotPreVoted))
+	check(&preVoted, &gotPreVoted, decodePreVoteResponse(encodePreVoteResponse(nil, &preVoted), from, &gotPreVoted))
 	installed, gotInstalled := raft.InstallSnapshotResponse{RPCHeader: h, Term: 4, Success: true}, raft.InstallSnapshotResponse{}
-	check(&installed, &gotInstalled, decodeSnapshotAnswer(encodeSnapshotAnswer(nil, &installed), from, &gotInstalled))
+	check(&installed, &gotInstalled, decodeSnapshotResponse(encodeSnapshotResponse(nil, &installed), from, &gotInstalled))
 	now, gotNowAnswer := raft.TimeoutNowResponse{RPCHeader: h}, raft.TimeoutNowResponse{}
-	check(&now, &gotNowAnswer, decodeTimeoutNowAnswer(encodeTimeoutNowAnswer(nil, &now), from, &gotNowAnswer))
+	check(&now, &gotNowAnswer, decodeTimeoutNowResponse(encodeTimeoutNowResponse(nil, &now), from, &gotNowAnswer))
 
 	greeted := greeting{1, 1, classStream, "c", Peer{"a", "1"}, Peer{"b", "2"}, "host:1"}
 	gotGreeting, err := decodeGreeting(greeted.encode())
@@ -74,12 +74,12 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	answer := response{crossed, 1, Peer{"b", "2"}, "host:2"}
 	gotResponse, err := decodeResponse(answer.encode())
 	check(answer, gotResponse, err)
-	seen := []Visible{{1, 2, 3, 4, 5}, {1 << 31, 1 << 62, 7, 0, 0}}
+	seen := []VisibleIndex{{1, 2, 3, 4, 5}, {1 << 31, 1 << 62, 7, 0, 0}}
 	gotSeen, err := decodeVisibles(encodeVisible(encodeVisible(nil, seen[0]), seen[1]))
 	check(seen, gotSeen, err)
 }
 
-func TestSenderIsWhoTheConnectionSays(t *testing.T) {
+func TestSenderComesFromConnection(t *testing.T) {
 	forged := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("z@9"), Addr: []byte("elsewhere")}, Term: 1}
 	got, err := decodeVote(encodeVote(nil, forged), testSender())
 	if err != nil || string(got.ID) != "a@1" || string(got.Addr) != "host:1" {
@@ -128,7 +128,7 @@ func TestLargeFramesComeInPieces(t *testing.T) {
 // readAll reads the frames of some bytes as a session does.
 func readAll(t *testing.T, data []byte) (frames []frame) {
 	r := frameReader{r: bufio.NewReader(bytes.NewReader(data)), limit: 8 << 20}
-	large := pieces{limit: 8 << 20}
+	large := reassembler{limit: 8 << 20}
 	for {
 		f, err := r.read()
 		if err != nil {
@@ -176,7 +176,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(encodeVote(nil, &raft.RequestVoteRequest{Term: 9, LastLogIndex: 1 << 50}))
 	f.Add(encodeSnapshot(nil, &raft.InstallSnapshotRequest{Configuration: []byte("c"), Size: 9}))
 	f.Add(greeting{1, 1, classFrames, "c", Peer{"a", "1"}, Peer{"b", "2"}, "x"}.encode())
-	f.Add(encodeVisible(nil, Visible{1, 2, 3, 4, 5}))
+	f.Add(encodeVisible(nil, VisibleIndex{1, 2, 3, 4, 5}))
 	f.Add(endFrame(append(beginFrame(nil, kindPiece, 0, 1), endFrame(beginFrame(nil, kindPing, 0, 0), 0)...), 0))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		from := testSender()
@@ -201,14 +201,14 @@ func FuzzDecode(f *testing.F) {
 			t.Error("greeting of nobody")
 		}
 		var appended raft.AppendEntriesResponse
-		_ = decodeAppendAnswer(data, from, &appended)
+		_ = decodeAppendResponse(data, from, &appended)
 		_, _ = decodePreVote(data, from)
 		_, _ = decodeTimeoutNow(data, from)
 		_, _ = decodeResponse(data)
 		_, _ = decodeVisibles(data)
-		_, _ = decodeTermAnswers(data, 3)
+		_, _ = decodeTermResults(data, 3)
 		_, _, _, _ = decodeCall(data)
-		if decodeRefusal(data) == nil {
+		if decodeRejection(data) == nil {
 			t.Error("a refusal without an error")
 		}
 		readAllOf(data)
@@ -218,7 +218,7 @@ func FuzzDecode(f *testing.F) {
 // readAllOf reads and reassembles frames from arbitrary input. It must terminate.
 func readAllOf(data []byte) {
 	r := frameReader{r: bufio.NewReader(bytes.NewReader(data)), limit: 1 << 20}
-	large := pieces{limit: 1 << 20}
+	large := reassembler{limit: 1 << 20}
 	for {
 		f, err := r.read()
 		if err == nil && f.kind == kindPiece {
@@ -243,11 +243,11 @@ func TestServerIDs(t *testing.T) {
 }
 
 func TestRefusalsAreTyped(t *testing.T) {
-	for why, want := range map[refusal]error{
-		refusedUnknownGroup: ErrUnknownGroup, refusedBusy: ErrPeerBusy, refusedClosed: ErrClosed,
-		refusedUnsupported: ErrUnsupported, refusedFailed: ErrRemote, 200: ErrRemote,
+	for why, want := range map[rejectReason]error{
+		rejectedUnknownGroup: ErrUnknownGroup, rejectedBusy: ErrPeerBusy, rejectedClosed: ErrClosed,
+		rejectedUnsupported: ErrUnsupported, rejectedFailed: ErrRemote, 200: ErrRemote,
 	} {
-		if err := decodeRefusal(encodeRefusal(nil, why, "text")); !errors.Is(err, want) {
+		if err := decodeRejection(encodeRejection(nil, why, "text")); !errors.Is(err, want) {
 			t.Errorf("%v: %v", why, err)
 		}
 	}

@@ -39,17 +39,17 @@ type Config struct {
 	// WhileFollowing calls do if the local replica is a follower in term, and prevents the term from advancing during
 	// the call. Otherwise it returns false. It must not block. If it is nil, heartbeats go through raft's main loop.
 	WhileFollowing func(group uint32, term uint64, do func()) bool
-	// Vouch, if set, is called with each vote request before raft receives it, and may block. See
-	// consensus.Group.Vouch.
-	Vouch func(group uint32, request any)
+	// ScreenVoteRequest, if set, is called with each vote request before raft receives it, and may block. See
+	// consensus.Group.ScreenVoteRequest.
+	ScreenVoteRequest func(group uint32, request any)
 	// OnMatched, if set, is called when a peer's log is known to match this leader's through index, before raft sees
 	// the response. Like OnVisible, it runs on the read loop and must not block.
 	OnMatched func(group uint32, peer raft.ServerID, term, index uint64)
-	// OnVisible, if set, receives the visible indexes that a peer sent with Node.Spread. It must not retain the slice.
-	OnVisible func(from raft.ServerID, seen []Visible)
-	// OnRenewed, if set, is called on an incarnation mismatch. If called is false, the dialled peer has a new
+	// OnVisible, if set, receives the visible indexes that a peer sent with Node.SendVisible. It must not retain the slice.
+	OnVisible func(from raft.ServerID, seen []VisibleIndex)
+	// OnIncarnationMismatch, if set, is called on an incarnation mismatch. If called is false, the dialled peer has a new
 	// incarnation. If it is true, the peer dialled an earlier incarnation of this node.
-	OnRenewed func(other Peer, called bool)
+	OnIncarnationMismatch func(other Peer, called bool)
 	// OnCall handles a call on a separate goroutine and may retain body. The context ends at the caller's deadline or
 	// when the connection closes. If it is nil, calls are rejected.
 	OnCall func(ctx context.Context, from Peer, kind byte, body []byte) ([]byte, error)
@@ -83,24 +83,24 @@ type Limits struct {
 
 // Timing holds timeouts and intervals. A zero field selects the default shown in its comment.
 type Timing struct {
-	Dial      time.Duration // timeout for connecting, including the handshake; 3 s
-	Backoff   time.Duration // initial redial delay, doubled on each failure; 50 ms
-	BackoffTo time.Duration // maximum redial delay; 500 ms
-	Reach     time.Duration // how long an append waits for an unreachable peer; 30 s
-	Ping      time.Duration // interval between pings and timeout checks; 250 ms
-	Silence   time.Duration // silence after which the connection is closed; 2 s
-	Hush      time.Duration // silence after which CallUnless may abandon a call; 750 ms
-	Answer    time.Duration // timeout for votes, heartbeats and term queries; 2 s
-	Append    time.Duration // timeout for appends, including the peer's sync; 10 s
-	Progress  time.Duration // timeout for each read or write on a stream; 10 s
-	// BeatLinger is how long heartbeats and other idle traffic wait to be batched. The default is 5 ms, and a negative
+	Dial          time.Duration // timeout for connecting, including the handshake; 3 s
+	Backoff       time.Duration // initial redial delay, doubled on each failure; 50 ms
+	MaxBackoff    time.Duration `json:"BackoffTo"` // maximum redial delay; 500 ms
+	ReconnectWait time.Duration `json:"Reach"`     // how long an append waits for an unreachable peer; 30 s
+	Ping          time.Duration // interval between pings and timeout checks; 250 ms
+	Silence       time.Duration // silence after which the connection is closed; 2 s
+	Failover      time.Duration `json:"Hush"`   // silence after which CallWithFailover may abandon a call; 750 ms
+	Response      time.Duration `json:"Answer"` // timeout for votes, heartbeats and term queries; 2 s
+	Append        time.Duration // timeout for appends, including the peer's sync; 10 s
+	Progress      time.Duration // timeout for each read or write on a stream; 10 s
+	// HeartbeatLinger is how long heartbeats and other idle traffic wait to be batched. The default is 5 ms, and a negative
 	// value disables waiting. Raft sends ten heartbeats per heartbeat timeout, so up to a thirtieth of that timeout is
 	// harmless.
-	BeatLinger time.Duration
-	// BeatTick, if nonzero, aligns heartbeats to its multiples on the wall clock, so that all groups share one frame
+	HeartbeatLinger time.Duration `json:"BeatLinger"`
+	// HeartbeatTick, if nonzero, aligns heartbeats to its multiples on the wall clock, so that all groups share one frame
 	// and one wake-up. A heartbeat waits only for the first tick after its group's previous one, so alignment never
 	// stretches a gap beyond one tick. It should slightly exceed raft's longest heartbeat interval.
-	BeatTick time.Duration
+	HeartbeatTick time.Duration `json:"BeatTick"`
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -127,15 +127,15 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.Handshakes, 64)
 	setDefault(&t.Dial, 3*time.Second)
 	setDefault(&t.Backoff, 50*time.Millisecond)
-	setDefault(&t.BackoffTo, 500*time.Millisecond)
-	setDefault(&t.Reach, 30*time.Second)
+	setDefault(&t.MaxBackoff, 500*time.Millisecond)
+	setDefault(&t.ReconnectWait, 30*time.Second)
 	setDefault(&t.Ping, 250*time.Millisecond)
 	setDefault(&t.Silence, 2*time.Second)
-	setDefault(&t.Hush, 750*time.Millisecond)
-	setDefault(&t.Answer, 2*time.Second)
+	setDefault(&t.Failover, 750*time.Millisecond)
+	setDefault(&t.Response, 2*time.Second)
 	setDefault(&t.Append, 10*time.Second)
 	setDefault(&t.Progress, 10*time.Second)
-	setDefault(&t.BeatLinger, 5*time.Millisecond)
+	setDefault(&t.HeartbeatLinger, 5*time.Millisecond)
 	if c.Jitter == nil {
 		c.Jitter = rand.Float64
 	}

@@ -79,7 +79,7 @@ func (l *memoryLog) SetStables(values map[string][]byte) error {
 	return nil
 }
 
-func (l *memoryLog) SetStableSoon(key string, value []byte) error { return l.SetStable(key, value) }
+func (l *memoryLog) SetStableNoSync(key string, value []byte) error { return l.SetStable(key, value) }
 
 func (l *memoryLog) Stable(key string) ([]byte, error) {
 	l.mu.Lock()
@@ -140,7 +140,7 @@ func (m *tally) Restore(meta []byte) error {
 
 // shards runs consensus groups on the members of a test cluster.
 type shards struct {
-	*conclave
+	*testCluster
 	limits consensus.Limits
 	commit time.Duration // CommitTimeout; 0: the default
 	fsync  time.Duration
@@ -157,8 +157,8 @@ type replicaName struct {
 }
 
 // newShards opens the members. Call open to start the groups.
-func newShards(c *conclave) *shards {
-	s := &shards{conclave: c, groups: map[replicaName]*consensus.Group{}, machines: map[replicaName]*tally{}}
+func newShards(c *testCluster) *shards {
+	s := &shards{testCluster: c, groups: map[replicaName]*consensus.Group{}, machines: map[replicaName]*tally{}}
 	change := c.change
 	c.change = func(conf *Config) {
 		if change != nil {
@@ -260,7 +260,7 @@ func (s *shards) end() {
 func TestShardsOverTheTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const count = 4
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		network := c.overWAN(wan.Conditions{Delay: 10 * time.Millisecond})
 		s := newShards(c)
 		defer s.end()
@@ -273,7 +273,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 			leader := s.leads(shard, c.names...)
 			s.propose(leader, shard)
 			start := time.Now()
-			if term, err := s.at(leader, shard).ProveLeader(t.Context()); err != nil || term != s.at(leader, shard).Term() {
+			if term, err := s.at(leader, shard).ConfirmLeadership(t.Context()); err != nil || term != s.at(leader, shard).Term() {
 				t.Errorf("proof of shard %d: %d, %v", shard, term, err)
 			}
 			if took := time.Since(start); took > 25*time.Millisecond {
@@ -286,7 +286,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 		network.Partition(wan.Drop, []string{old}, rest)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if _, err := s.at(old, 0).ProveLeader(ctx); !errors.Is(err, consensus.ErrNotProved) && !errors.Is(err, consensus.ErrNotLeader) {
+		if _, err := s.at(old, 0).ConfirmLeadership(ctx); !errors.Is(err, consensus.ErrNotConfirmed) && !errors.Is(err, consensus.ErrNotLeader) {
 			t.Errorf("a proof without a majority: %v", err)
 		}
 		leader := s.leads(0, rest...)
@@ -300,7 +300,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 // the others are removed.
 func TestAReplicaMovesOverTheTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c", "d")
+		c := newTestCluster(t, "a", "b", "c", "d")
 		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond})
 		s := newShards(c)
 		defer s.end()

@@ -61,20 +61,20 @@ func (e *RemoteError) Error() string { return ErrRemote.Error() + ": " + e.Text 
 // Unwrap returns ErrRemote.
 func (e *RemoteError) Unwrap() error { return ErrRemote }
 
-// refusal is the reason why a peer rejected a frame. The numbers are part of the protocol.
-type refusal byte
+// rejectReason is the reason why a peer rejected a frame. The numbers are part of the protocol.
+type rejectReason byte
 
 const (
-	refusedNothing refusal = iota
-	refusedUnknownGroup
-	refusedBusy
-	refusedClosed
-	refusedUnsupported
-	refusedFailed
+	rejectedNothing rejectReason = iota
+	rejectedUnknownGroup
+	rejectedBusy
+	rejectedClosed
+	rejectedUnsupported
+	rejectedFailed
 	refusals // number of reasons
 )
 
-func (r refusal) String() string {
+func (r rejectReason) String() string {
 	names := [...]string{"none", "unknown group", "busy", "closed", "unsupported", "failed"}
 	if int(r) >= len(names) {
 		return fmt.Sprintf("refusal %d", byte(r))

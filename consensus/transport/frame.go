@@ -19,25 +19,25 @@ type kind byte
 
 const (
 	kindAppend kind = 1 + iota
-	kindAppendAnswer
+	kindAppendResponse
 	kindVote
-	kindVoteAnswer
+	kindVoteResponse
 	kindPreVote
-	kindPreVoteAnswer
+	kindPreVoteResponse
 	kindTimeoutNow
-	kindTimeoutNowAnswer
+	kindTimeoutNowResponse
 	kindSnapshot
-	kindSnapshotAnswer
-	kindBeats       // heartbeats for many groups, each with its own ID
-	kindBeatAnswers // responses to some of those heartbeats
-	kindTerms       // query for the current terms of several groups
-	kindTermsAnswer
+	kindSnapshotResponse
+	kindBeats         // heartbeats for many groups, each with its own ID
+	kindBeatResponses // responses to some of those heartbeats
+	kindTerms         // query for the current terms of several groups
+	kindTermsResponse
 	kindVisible // has no response
 	kindCall
-	kindCallAnswer
+	kindCallResponse
 	kindPing
 	kindPong
-	kindRefusal    // rejects any request
+	kindRejection  // rejects any request
 	kindStream     // opens a stream
 	kindGoAhead    // accepts it
 	kindWait       // keep-alive while a stream's response is pending
@@ -205,14 +205,14 @@ func appendBool(buf []byte, v bool) []byte {
 	return append(buf, 0)
 }
 
-// pieces reassembles a fragmented frame. Fragments of different frames are never interleaved.
-type pieces struct {
+// reassembler reassembles a fragmented frame. Fragments of different frames are never interleaved.
+type reassembler struct {
 	limit int
 	data  []byte
 }
 
 // add appends a fragment. After the last one it returns the frame and true.
-func (p *pieces) add(f frame) (large frame, whole bool, err error) {
+func (p *reassembler) add(f frame) (large frame, whole bool, err error) {
 	if p.data == nil && len(f.body) >= lengthSize {
 		size := int64(binary.LittleEndian.Uint32(f.body)) + lengthSize
 		if size > int64(p.limit)+frameHeader {

@@ -151,13 +151,13 @@ func (g *Group) session(id raft.ServerID, address raft.ServerAddress) (*session,
 // may redial and the second connection may replace the first.
 const resends = 3
 
-// reach waits up to Timing.Reach for a connection to a server, or until stop is closed. Failing immediately would
+// awaitSession waits up to Timing.ReconnectWait for a connection to a server, or until stop is closed. Failing immediately would
 // trigger raft's backoff, which grows to ten seconds and would leave a restarted node without entries for that long.
-func (g *Group) reach(id raft.ServerID, target raft.ServerAddress, stop <-chan struct{}) (s *session, err error) {
+func (g *Group) awaitSession(id raft.ServerID, target raft.ServerAddress, stop <-chan struct{}) (s *session, err error) {
 	t := g.node.config.Timing
 	pause := time.NewTicker(t.Backoff / 2)
 	defer pause.Stop()
-	for end := time.Now().Add(t.Reach); time.Now().Before(end); {
+	for end := time.Now().Add(t.ReconnectWait); time.Now().Before(end); {
 		if s, err = g.session(id, target); err == nil {
 			return s, nil
 		}
@@ -182,8 +182,8 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 		return g.sendBeat(s, args, resp)
 	}
 	lost, opening := 0, g.node.config.Timing.Backoff
-	for end := time.Now().Add(g.node.config.Timing.Reach); ; {
-		s, err := g.reach(id, target, g.closed)
+	for end := time.Now().Add(g.node.config.Timing.ReconnectWait); ; {
+		s, err := g.awaitSession(id, target, g.closed)
 		if err != nil {
 			return err
 		}
@@ -195,10 +195,10 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 			lost++
 		case (errors.Is(err, ErrUnknownGroup) || errors.Is(err, ErrPeerBusy)) && time.Now().Before(end):
 			// A starting node is reachable before its groups are open, and a node with a stalled disk fills its inbox.
-			// Retry here to avoid raft's backoff, as in [reach].
+			// Retry here to avoid raft's backoff, as in [awaitSession].
 			select {
 			case <-time.After(opening):
-				opening = min(2*opening, g.node.config.Timing.BackoffTo)
+				opening = min(2*opening, g.node.config.Timing.MaxBackoff)
 			case <-g.closed:
 				return ErrClosed
 			}
@@ -211,7 +211,7 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 // append sends one append and waits for the response.
 func (g *Group) append(s *session, args *raft.AppendEntriesRequest) (raft.AppendEntriesResponse, error) {
 	response := new(raft.AppendEntriesResponse) // not raft's struct: a late response may still write to it
-	a := newAppending(g, s, args, response)
+	a := newAppendFuture(g, s, args, response)
 	if err := a.send(newWindow(g.node.config.Limits), g.closed); err != nil {
 		return raft.AppendEntriesResponse{}, err
 	}
@@ -227,8 +227,8 @@ func (g *Group) append(s *session, args *raft.AppendEntriesRequest) (raft.Append
 func (g *Group) sendBeat(s *session, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	result := make(chan error, 1)
 	id, err := s.calls.add(s.deadline(), func(f frame, err error) {
-		if err = f.answered(kindAppendAnswer, err); err == nil {
-			err = decodeAppendAnswer(f.body, s.from, resp)
+		if err = f.checkResponse(kindAppendResponse, err); err == nil {
+			err = decodeAppendResponse(f.body, s.from, resp)
 		}
 		result <- err
 	})
@@ -258,15 +258,15 @@ func (g *Group) await(s *session, id uint64, result <-chan error) error {
 	return <-result
 }
 
-// ask sends a raft request and waits for the response.
-func (g *Group) ask(id raft.ServerID, target raft.ServerAddress, k, want kind, encode func([]byte) []byte, decode func([]byte, sender) error) error {
+// roundTrip sends a raft request and waits for the response.
+func (g *Group) roundTrip(id raft.ServerID, target raft.ServerAddress, k, want kind, encode func([]byte) []byte, decode func([]byte, sender) error) error {
 	s, err := g.session(id, target)
 	if err != nil {
 		return err
 	}
 	result := make(chan error, 1)
-	request, err := s.request(urgent, k, g.id, g.node.config.Timing.Answer, encode, func(f frame, err error) {
-		if err = f.answered(want, err); err == nil {
+	request, err := s.request(urgent, k, g.id, g.node.config.Timing.Response, encode, func(f frame, err error) {
+		if err = f.checkResponse(want, err); err == nil {
 			err = decode(f.body, s.from)
 		}
 		result <- err
@@ -279,16 +279,16 @@ func (g *Group) ask(id raft.ServerID, target raft.ServerAddress, k, want kind, e
 
 // RequestVote implements raft.Transport.
 func (g *Group) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return g.ask(id, target, kindVote, kindVoteAnswer,
+	return g.roundTrip(id, target, kindVote, kindVoteResponse,
 		func(b []byte) []byte { return encodeVote(b, args) },
-		func(b []byte, from sender) error { return decodeVoteAnswer(b, from, resp) })
+		func(b []byte, from sender) error { return decodeVoteResponse(b, from, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote. Without it, raft would silently disable pre-vote.
 func (g *Group) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return g.ask(id, target, kindPreVote, kindPreVoteAnswer,
+	return g.roundTrip(id, target, kindPreVote, kindPreVoteResponse,
 		func(b []byte) []byte { return encodePreVote(b, args) },
-		func(b []byte, from sender) error { return decodePreVoteAnswer(b, from, resp) })
+		func(b []byte, from sender) error { return decodePreVoteResponse(b, from, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
@@ -299,9 +299,9 @@ func (g *Group) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *ra
 		}
 		return nil
 	}
-	return g.ask(id, target, kindTimeoutNow, kindTimeoutNowAnswer,
+	return g.roundTrip(id, target, kindTimeoutNow, kindTimeoutNowResponse,
 		func(b []byte) []byte { return encodeTimeoutNow(b, args) },
-		func(b []byte, from sender) error { return decodeTimeoutNowAnswer(b, from, resp) })
+		func(b []byte, from sender) error { return decodeTimeoutNowResponse(b, from, resp) })
 }
 
 // InstallSnapshot implements raft.Transport. It uses a separate connection.

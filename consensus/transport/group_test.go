@@ -15,7 +15,7 @@ import (
 )
 
 // overWAN applies simulated network conditions to all the cluster's connections.
-func (c *conclave) overWAN(conditions wan.Conditions) *wan.Network {
+func (c *testCluster) overWAN(conditions wan.Conditions) *wan.Network {
 	n := wan.NewNetwork(func(string, string) wan.Conditions { return conditions }, func() float64 { return 0.5 })
 	c.net.wrap = func(from, to string, conn net.Conn) (net.Conn, error) {
 		out, in := n.Link(from, to), n.Link(to, from)
@@ -27,7 +27,7 @@ func (c *conclave) overWAN(conditions wan.Conditions) *wan.Network {
 	return n
 }
 
-func (c *conclave) others(name string) (others []string) {
+func (c *testCluster) others(name string) (others []string) {
 	for _, n := range c.names {
 		if n != name {
 			others = append(others, n)
@@ -39,7 +39,7 @@ func (c *conclave) others(name string) (others []string) {
 func TestGroupsElectAndReplicate(t *testing.T) {
 	for _, delay := range []time.Duration{0, 20 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newConclave(t, "a", "b", "c")
+			c := newTestCluster(t, "a", "b", "c")
 			defer c.close()
 			c.overWAN(wan.Conditions{Delay: delay, Jitter: delay / 2})
 			c.start(3)
@@ -54,7 +54,7 @@ func TestGroupsElectAndReplicate(t *testing.T) {
 func TestManyGroupsShareOneConnectionForEachPair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const groups = 64
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.start(groups)
 		for g := range uint32(groups) {
@@ -88,7 +88,7 @@ func TestPartitionedLeaderIsReplacedAndHeals(t *testing.T) {
 	for _, cut := range []wan.Cut{wan.Stall, wan.Drop, wan.Reset} {
 		t.Run(fmt.Sprint("cut ", cut), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newConclave(t, "a", "b", "c")
+				c := newTestCluster(t, "a", "b", "c")
 				defer c.close()
 				net := c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond})
 				c.start(2)
@@ -111,7 +111,7 @@ func TestPartitionedLeaderIsReplacedAndHeals(t *testing.T) {
 // after it has come back.
 func rejoin(t *testing.T, plant func(*Group) raft.Transport) (before, after uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		c.handle = plant
 		defer c.close()
 		net := c.overWAN(wan.Conditions{Delay: 2 * time.Millisecond})
@@ -134,7 +134,7 @@ func rejoin(t *testing.T, plant func(*Group) raft.Transport) (before, after uint
 // withoutPreVote is a transport that lacks the method.
 type withoutPreVote struct{ raft.Transport }
 
-func TestWhoWasAwayDoesNotDeposeTheLeader(t *testing.T) {
+func TestRejoiningNodeDoesNotDeposeLeader(t *testing.T) {
 	if before, after := rejoin(t, nil); before != after {
 		t.Errorf("the term went from %d to %d", before, after)
 	}
@@ -145,7 +145,7 @@ func TestWhoWasAwayDoesNotDeposeTheLeader(t *testing.T) {
 
 func TestOneWayCutHeals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		net := c.overWAN(wan.Conditions{Delay: 2 * time.Millisecond})
 		c.start(1)
@@ -163,7 +163,7 @@ func TestOneWayCutHeals(t *testing.T) {
 
 func TestSnapshotIsInstalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond, BytesPerSecond: 1 << 20})
 		c.tune = func(conf *raft.Config) { conf.TrailingLogs = 1 }
@@ -200,7 +200,7 @@ func (m *member) matchedBy(name string, group uint32, term uint64) uint64 {
 
 func TestMatchedFollowsTheLogAndNotHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.start(1)
 		leader := c.leader(1)
@@ -221,7 +221,7 @@ func TestMatchedFollowsTheLogAndNotHeartbeats(t *testing.T) {
 // Heartbeats arrive in time on a slow link saturated with entries, so no election starts.
 func TestHeartbeatsGoAheadOfEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.change = func(conf *Config) { conf.Limits.PartBytes = 32 << 10 }
 		c.overWAN(wan.Conditions{Delay: time.Millisecond, BytesPerSecond: 1 << 20})

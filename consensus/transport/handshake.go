@@ -229,16 +229,16 @@ func (n *Node) secure(ctx context.Context, raw net.Conn, server bool) (conn net.
 		return nil, "", err
 	}
 	shown := secured.ConnectionState().PeerCertificates
-	if g, ok := raw.(*guarded); ok {
+	if g, ok := raw.(*trackedConn); ok {
 		n.guards.keep(g, shown, usage, time.Now())
 	}
 	certified, err = certifiedNode(shown[0])
 	return secured, certified, err
 }
 
-// underneath returns the connection beneath TLS. Closing it directly avoids sending close_notify, which can block for
+// rawConn returns the connection beneath TLS. Closing it directly avoids sending close_notify, which can block for
 // seconds if the peer is gone.
-func underneath(conn net.Conn) net.Conn {
+func rawConn(conn net.Conn) net.Conn {
 	if secured, ok := conn.(*tls.Conn); ok {
 		return secured.NetConn()
 	}
@@ -341,8 +341,8 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 }
 
 func (n *Node) renewed(other Peer, called bool) {
-	if n.config.OnRenewed != nil {
-		n.config.OnRenewed(other, called)
+	if n.config.OnIncarnationMismatch != nil {
+		n.config.OnIncarnationMismatch(other, called)
 	}
 }
 

@@ -79,9 +79,9 @@ type Trust struct {
 // errRevoked indicates that an otherwise valid certificate has been revoked.
 var errRevoked = errors.New("transport: certificate revoked")
 
-// believe verifies a peer's certificate chain as of the given time. Existing connections are rechecked as of their
+// verifyChain verifies a peer's certificate chain as of the given time. Existing connections are rechecked as of their
 // handshake, because otherwise the expiry of a certificate would close all its connections at once.
-func (t *TLS) believe(shown []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) error {
+func (t *TLS) verifyChain(shown []*x509.Certificate, usage x509.ExtKeyUsage, at time.Time) error {
 	if len(shown) == 0 {
 		return errors.New("transport: peer without a certificate")
 	}
@@ -125,5 +125,5 @@ func (t *TLS) client() *tls.Config {
 }
 
 func (t *TLS) verify(usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
-	return func(s tls.ConnectionState) error { return t.believe(s.PeerCertificates, usage, time.Now()) }
+	return func(s tls.ConnectionState) error { return t.verifyChain(s.PeerCertificates, usage, time.Now()) }
 }

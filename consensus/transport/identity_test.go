@@ -77,7 +77,7 @@ func (a *authority) certify(node string, roots *x509.CertPool) *TLS {
 func TestGroupsOverTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := newAuthority(t)
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.change = func(conf *Config) { conf.TLS, conf.Insecure = ca.certify(conf.Self.Node, ca.roots()), false }
 		c.start(2)
@@ -87,8 +87,8 @@ func TestGroupsOverTLS(t *testing.T) {
 }
 
 // echo opens a node that echoes each call along with the caller's identity.
-func echo(t *testing.T, net *lattice, name string, change func(*Config)) *Node {
-	c := &conclave{t: t, net: net}
+func echo(t *testing.T, net *memoryNetwork, name string, change func(*Config)) *Node {
+	c := &testCluster{t: t, net: net}
 	conf := c.config(name)
 	conf.OnCall = func(_ context.Context, from Peer, kind byte, body []byte) ([]byte, error) {
 		return append([]byte{kind}, string(from.ServerID())+" "+string(body)...), nil
@@ -127,7 +127,7 @@ func TestWrongPeersAreRefused(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newLattice()
+				net := newMemoryNetwork()
 				a, b := echo(t, net, "a", test.caller), echo(t, net, "b", test.host)
 				_, err := a.Call(t.Context(), test.target, 1, nil)
 				if !errors.Is(err, ErrPeerDown) || test.typed != errors.Is(err, ErrWrongPeer) {
@@ -159,10 +159,10 @@ func TestBothEndsHearOfANewIncarnation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net, told := newLattice(), make(chan string, 10)
+				net, told := newMemoryNetwork(), make(chan string, 10)
 				tells := func(id string, change func(*Config)) func(*Config) {
 					return func(c *Config) {
-						c.OnRenewed = func(other Peer, called bool) { told <- fmt.Sprint(id, ": ", other.ServerID(), " ", called) }
+						c.OnIncarnationMismatch = func(other Peer, called bool) { told <- fmt.Sprint(id, ": ", other.ServerID(), " ", called) }
 						if change != nil {
 							change(c)
 						}
@@ -236,10 +236,10 @@ func TestOneHostDoesNotKeepOthersOut(t *testing.T) {
 
 // Revoking a certificate or removing its CA closes its connection within about a second, and the node can reconnect
 // only with a new certificate. Trusting two CAs during a rotation closes nothing.
-func TestTrustEnds(t *testing.T) {
+func TestUntrustedConnectionsAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, new := newAuthority(t), newAuthority(t)
-		net := newLattice()
+		net := newMemoryNetwork()
 		var trust atomic.Pointer[Trust]
 		trust.Store(&Trust{Roots: old.roots()})
 		believing := func(by *authority, name string) func(*Config) {

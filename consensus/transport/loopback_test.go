@@ -10,7 +10,7 @@ import (
 )
 
 // overTCP connects the cluster's members over loopback TCP.
-func (c *conclave) overTCP(change func(*Config)) {
+func (c *testCluster) overTCP(change func(*Config)) {
 	listeners, addresses := map[string]net.Listener{}, map[string]string{}
 	for _, name := range c.names {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -36,10 +36,10 @@ func TestLoopback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 			ca := newAuthority(t)
-			c := newConclave(t, "a", "b", "c")
+			c := newTestCluster(t, "a", "b", "c")
 			defer c.close()
 			c.overTCP(func(conf *Config) {
-				conf.Timing.Reach = 500 * time.Millisecond // raft is shut down while it sends
+				conf.Timing.ReconnectWait = 500 * time.Millisecond // raft is shut down while it sends
 				if secured {
 					conf.TLS, conf.Insecure = ca.certify(conf.Self.Node, ca.roots()), false
 				}

@@ -34,9 +34,9 @@ type Metrics struct {
 	// Connections counts those established in either direction. Streams is the number currently open.
 	Connections, Streams, StreamBytesIn, StreamBytesOut int64
 	// Counts of sent heartbeats, term query rounds, groups in those rounds, visible indexes and completed snapshots.
-	Beats, TermRounds, TermQuestions, Visibles, Snapshots int64
-	// RefusalsIn and RefusalsOut count the rejections received and sent, by reason.
-	RefusalsIn, RefusalsOut map[string]int64
+	Heartbeats, TermRounds, TermQueries, Visibles, Snapshots int64
+	// RejectionsIn and RejectionsOut count the rejections received and sent, by reason.
+	RejectionsIn, RejectionsOut map[string]int64
 	// Peers is sorted by ID.
 	Peers []PeerMetrics
 }
@@ -60,12 +60,12 @@ func (n *Node) Metrics() Metrics {
 		Writes: c.writes.Load(), Dropped: c.dropped.Load(),
 		Dials: c.dials.Load(), DialFailures: c.dialFailures.Load(), HandshakeFailures: c.handshakeFailures.Load(), WrongPeers: c.wrongPeers.Load(), Distrusted: c.distrusted.Load(),
 		Connections: c.connections.Load(), Streams: c.streams.Load(), StreamBytesIn: c.streamBytesIn.Load(), StreamBytesOut: c.streamBytesOut.Load(),
-		Beats: c.beats.Load(), TermRounds: c.termRounds.Load(), TermQuestions: c.termQuestions.Load(),
+		Heartbeats: c.beats.Load(), TermRounds: c.termRounds.Load(), TermQueries: c.termQuestions.Load(),
 		Visibles: c.visibles.Load(), Snapshots: c.snapshots.Load(),
-		RefusalsIn: map[string]int64{}, RefusalsOut: map[string]int64{},
+		RejectionsIn: map[string]int64{}, RejectionsOut: map[string]int64{},
 	}
-	for r := refusedUnknownGroup; r < refusals; r++ {
-		m.RefusalsIn[r.String()], m.RefusalsOut[r.String()] = c.refusalsIn[r].Load(), c.refusalsOut[r].Load()
+	for r := rejectedUnknownGroup; r < refusals; r++ {
+		m.RejectionsIn[r.String()], m.RejectionsOut[r.String()] = c.refusalsIn[r].Load(), c.refusalsOut[r].Load()
 	}
 	for _, p := range n.allPeers() {
 		p.mu.Lock()
@@ -90,8 +90,8 @@ func (m Metrics) String() string {
 	fmt.Fprintf(&b, "frames %d in %d out, bytes %d in %d out in %d writes, %d dropped\n", m.FramesIn, m.FramesOut, m.BytesIn, m.BytesOut, m.Writes, m.Dropped)
 	fmt.Fprintf(&b, "dials %d, %d failed; handshakes failed %d, wrong peers %d, connections made %d\n", m.Dials, m.DialFailures, m.HandshakeFailures, m.WrongPeers, m.Connections)
 	fmt.Fprintf(&b, "heartbeats %d, terms %d in %d rounds, visible %d, snapshots %d, streams open %d (bytes %d in %d out)\n",
-		m.Beats, m.TermQuestions, m.TermRounds, m.Visibles, m.Snapshots, m.Streams, m.StreamBytesIn, m.StreamBytesOut)
-	fmt.Fprintf(&b, "refusals in %v, out %v\n", m.RefusalsIn, m.RefusalsOut)
+		m.Heartbeats, m.TermQueries, m.TermRounds, m.Visibles, m.Snapshots, m.Streams, m.StreamBytesIn, m.StreamBytesOut)
+	fmt.Fprintf(&b, "refusals in %v, out %v\n", m.RejectionsIn, m.RejectionsOut)
 	for _, p := range m.Peers {
 		fmt.Fprintf(&b, "peer %s connected %v, rtt %v, queue %d frames %d bytes, waiting %d, failures %d\n",
 			p.ID, p.Connected, p.RTT.Round(time.Microsecond), p.QueueFrames, p.QueueBytes, p.Waiting, p.Failures)

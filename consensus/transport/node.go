@@ -32,7 +32,7 @@ type Node struct {
 	closed  bool
 	peers   map[raft.ServerID]*peer
 
-	guards guards
+	guards connTracker
 
 	warned  atomic.Int64 // time of the last rejection warning, in Unix nanoseconds
 	buffers sync.Pool    // *[]byte for outgoing frames
@@ -149,7 +149,7 @@ func (n *Node) tick() {
 				all := slices.Collect(maps.Keys(n.guards.all))
 				n.guards.mu.Unlock()
 				for _, c := range all {
-					if err := n.config.TLS.believe(c.shown, c.usage, c.at); err != nil {
+					if err := n.config.TLS.verifyChain(c.chain, c.usage, c.at); err != nil {
 						n.count.distrusted.Add(1)
 						n.config.Logger.Warn("closed peer connection: certificate is no longer trusted", "from", c.RemoteAddr(), "error", err)
 						_ = c.Close()
@@ -202,7 +202,7 @@ func (n *Node) peer(id raft.ServerID) (*peer, error) {
 		return nil, fmt.Errorf("%w: %d peers", ErrPeerBusy, len(n.peers))
 	}
 	p = &peer{
-		node: n, id: id, visible: map[uint32]Visible{},
+		node: n, id: id, visible: map[uint32]VisibleIndex{},
 		streams: make(chan struct{}, n.config.Limits.Streams),
 		served:  make(chan struct{}, n.config.Limits.Streams),
 	}

@@ -30,10 +30,10 @@ func (h halting) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte
 
 // A partitioned leader holds an unreplicated entry. The next leader's first append to it is empty but may have a commit
 // index that covers that entry, which must not be applied.
-func TestWhatWasNeverCommittedIsNotApplied(t *testing.T) {
+func TestUncommittedEntryIsNotApplied(t *testing.T) {
 	for range 40 {
 		synctest.Test(t, func(t *testing.T) {
-			c := newConclave(t, "a", "b", "c")
+			c := newTestCluster(t, "a", "b", "c")
 			network := c.overWAN(wan.Conditions{Delay: time.Millisecond})
 			s := newShards(c)
 			defer s.end()

@@ -18,23 +18,23 @@ type peer struct {
 	streams chan struct{} // semaphore for outgoing streams
 	served  chan struct{} // semaphore for incoming streams
 
-	mu        sync.Mutex
-	closed    error
-	session   *session // nil if not connected
-	attempt   *attempt // nil: not dialling
-	address   string   // last known address, or ""
-	failures  int      // consecutive
-	silent    bool     // the last connection or dial timed out
-	notBefore time.Time
-	away      time.Time // when it became unreachable, or zero
-	missed    bool      // the outage has been logged
+	mu               sync.Mutex
+	closed           error
+	session          *session // nil if not connected
+	attempt          *attempt // nil: not dialling
+	address          string   // last known address, or ""
+	failures         int      // consecutive
+	silent           bool     // the last connection or dial timed out
+	notBefore        time.Time
+	unreachableSince time.Time // when it became unreachable, or zero
+	outageLogged     bool      // the outage has been logged
 
 	visibleMu sync.Mutex
-	visible   map[uint32]Visible // not yet sent
+	visible   map[uint32]VisibleIndex // not yet sent
 }
 
-// missedAfter is how long a peer must be unreachable before one warning is logged. A restart usually takes less.
-const missedAfter = 2 * time.Second
+// outageLogDelay is how long a peer must be unreachable before one warning is logged. A restart usually takes less.
+const outageLogDelay = 2 * time.Second
 
 // attempt is a dial in progress.
 type attempt struct {
@@ -60,8 +60,8 @@ func (p *peer) hint(address raft.ServerAddress) {
 	}
 }
 
-// errStill indicates that the peer timed out earlier and has not responded to the current dial.
-var errStill = fmt.Errorf("%w: it does not answer", ErrPeerDown)
+// errPeerHung indicates that the peer timed out earlier and has not responded to the current dial.
+var errPeerHung = fmt.Errorf("%w: it does not answer", ErrPeerDown)
 
 // connect returns the peer's session, dialling if necessary. It fails immediately during backoff. It also fails fast
 // for a hung peer, whose kernel accepts connections that are never served, so that callers can try another node. In
@@ -76,7 +76,7 @@ func (p *peer) connect(ctx context.Context) (*session, error) {
 	if p.silent {
 		if p.attempt != nil {
 			defer p.mu.Unlock()
-			return nil, errStill
+			return nil, errPeerHung
 		}
 		patience = time.After(p.node.config.Timing.Ping)
 	}
@@ -88,7 +88,7 @@ func (p *peer) connect(ctx context.Context) (*session, error) {
 	select {
 	case <-a.done:
 	case <-patience:
-		return nil, errStill
+		return nil, errPeerHung
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrPeerDown, ctx.Err())
 	}
@@ -152,8 +152,8 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	default:
 		p.silent = errors.Is(ctx.Err(), context.DeadlineExceeded)
 		p.failLocked()
-		if !p.missed && time.Since(p.away) >= missedAfter {
-			p.missed = true
+		if !p.outageLogged && time.Since(p.unreachableSince) >= outageLogDelay {
+			p.outageLogged = true
 			p.node.config.Logger.Warn("peer is unreachable", "peer", p.id, "error", err)
 		}
 	}
@@ -187,11 +187,11 @@ func (p *peer) reach(ctx context.Context, c class, greet func() error) (*link, e
 func (p *peer) takeLocked(s *session) (old *session) {
 	old, p.session = p.session, s
 	p.address = s.link.address
-	if p.missed {
-		p.node.config.Logger.Info("peer is reachable again", "peer", p.id, "seconds", time.Since(p.away).Seconds())
+	if p.outageLogged {
+		p.node.config.Logger.Info("peer is reachable again", "peer", p.id, "seconds", time.Since(p.unreachableSince).Seconds())
 	}
 	p.failures, p.notBefore, p.silent = 0, time.Time{}, false
-	p.away, p.missed = time.Time{}, false
+	p.unreachableSince, p.outageLogged = time.Time{}, false
 	s.start()
 	return old
 }
@@ -199,10 +199,10 @@ func (p *peer) takeLocked(s *session) (old *session) {
 // failLocked schedules the next dial, using exponential backoff with jitter.
 func (p *peer) failLocked() {
 	t := p.node.config.Timing
-	pause := min(t.Backoff<<min(p.failures, 16), t.BackoffTo)
+	pause := min(t.Backoff<<min(p.failures, 16), t.MaxBackoff)
 	p.failures++
-	if p.away.IsZero() {
-		p.away = time.Now()
+	if p.unreachableSince.IsZero() {
+		p.unreachableSince = time.Now()
 	}
 	pause = pause/2 + time.Duration(float64(pause)/2*p.node.config.Jitter())
 	p.notBefore = time.Now().Add(pause)
@@ -215,13 +215,13 @@ func (p *peer) failLocked() {
 func (n *Node) admit(l *link, g greeting) {
 	p, err := n.peer(g.from.ServerID())
 	if err != nil {
-		n.turnAway(l, full)
+		n.rejectConn(l, full)
 		return
 	}
 	p.mu.Lock()
 	if p.closed != nil || p.attempt != nil && p.attempt.greeted && n.self < p.id {
 		p.mu.Unlock()
-		n.turnAway(l, crossed)
+		n.rejectConn(l, crossed)
 		return
 	}
 	if p.attempt != nil {
@@ -232,7 +232,7 @@ func (n *Node) admit(l *link, g greeting) {
 	old.close(ErrPeerLost)
 }
 
-func (n *Node) turnAway(l *link, v verdict) {
+func (n *Node) rejectConn(l *link, v verdict) {
 	deadlineFor(l.conn.SetWriteDeadline, n.config.Timing.Dial)
 	_, _ = l.conn.Write(envelope(n.response(v).encode()))
 	_ = l.conn.Close()

@@ -10,27 +10,27 @@ import (
 
 // pipeline implements raft.AppendPipeline for one peer. Futures are delivered in order.
 type pipeline struct {
-	group   *Group
-	id      raft.ServerID
-	target  raft.ServerAddress
-	session atomic.Pointer[session]
-	window  *window
-	pending chan *appending
-	under   atomic.Int32 // appends in flight
-	ready   chan raft.AppendFuture
-	closed  chan struct{}
-	ending  sync.Once
+	group    *Group
+	id       raft.ServerID
+	target   raft.ServerAddress
+	session  atomic.Pointer[session]
+	window   *window
+	pending  chan *appendFuture
+	inFlight atomic.Int32 // appends in flight
+	ready    chan raft.AppendFuture
+	closed   chan struct{}
+	ending   sync.Once
 }
 
 // AppendEntriesPipeline implements raft.Transport.
 func (g *Group) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	s, err := g.reach(id, target, g.closed)
+	s, err := g.awaitSession(id, target, g.closed)
 	if err != nil {
 		return nil, err
 	}
 	p := &pipeline{
 		group: g, id: id, target: target, window: newWindow(g.node.config.Limits),
-		pending: make(chan *appending, g.node.config.Limits.WindowFrames),
+		pending: make(chan *appendFuture, g.node.config.Limits.WindowFrames),
 		ready:   make(chan raft.AppendFuture),
 		closed:  make(chan struct{}),
 	}
@@ -54,18 +54,18 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-s.done:
 		// Replace a connection that broke while idle. Reporting it to raft would delay an isolated write until raft's
 		// next retry.
-		if p.under.Load() > 0 {
+		if p.inFlight.Load() > 0 {
 			return nil, ErrPeerLost // see resend
 		}
 		var err error
-		if s, err = p.group.reach(p.id, p.target, p.closed); err != nil {
+		if s, err = p.group.awaitSession(p.id, p.target, p.closed); err != nil {
 			return nil, err
 		}
 		p.session.Store(s)
 	default:
 	}
-	a := newAppending(p.group, s, args, resp)
-	p.under.Add(1)
+	a := newAppendFuture(p.group, s, args, resp)
+	p.inFlight.Add(1)
 	select {
 	case p.pending <- a:
 	case <-p.closed:
@@ -110,12 +110,12 @@ func (p *pipeline) deliver() {
 
 // finish waits for an append and passes it to raft. If the connection broke, it first resends the unacknowledged
 // appends. Any other failure closes the pipeline, which raft notices on its next append.
-func (p *pipeline) finish(a *appending) bool {
-	if !p.over(a) {
+func (p *pipeline) finish(a *appendFuture) bool {
+	if !p.wait(a) {
 		return false
 	}
 	if a.err == nil {
-		return p.hand(a)
+		return p.emit(a)
 	}
 	select {
 	case <-a.session.done:
@@ -128,10 +128,10 @@ func (p *pipeline) finish(a *appending) bool {
 	return false
 }
 
-// hand passes a future to raft. The future must not have failed, because raft ignores the error and would count it as
+// emit passes a future to raft. The future must not have failed, because raft ignores the error and would count it as
 // contact with the peer. It returns false after a rejection or a higher term, when raft stops consuming futures.
-func (p *pipeline) hand(a *appending) bool {
-	p.under.Add(-1)
+func (p *pipeline) emit(a *appendFuture) bool {
+	p.inFlight.Add(-1)
 	goesOn := a.response.Success && a.response.Term <= a.request.Term
 	select {
 	case p.ready <- a:
@@ -146,10 +146,10 @@ func (p *pipeline) hand(a *appending) bool {
 // two commit timeouts, and an isolated write would wait that long.
 //
 // If raft sends another append during the resend, it gets an error and leaves pipeline mode.
-func (p *pipeline) resend(failed *appending) bool {
-	left := []*appending{failed}
+func (p *pipeline) resend(failed *appendFuture) bool {
+	left := []*appendFuture{failed}
 	for range resends {
-		s, err := p.group.reach(p.id, p.target, p.closed)
+		s, err := p.group.awaitSession(p.id, p.target, p.closed)
 		if err != nil {
 			return false
 		}
@@ -159,11 +159,11 @@ func (p *pipeline) resend(failed *appending) bool {
 		for i, a := range left {
 			<-a.done // after this, nothing writes to the response
 			*a.response = raft.AppendEntriesResponse{}
-			left[i] = newAppending(p.group, s, a.request, a.response)
+			left[i] = newAppendFuture(p.group, s, a.request, a.response)
 			_ = left[i].send(p.window, p.closed) // errors are checked below
 		}
-		for len(left) > 0 && p.over(left[0]) && left[0].err == nil {
-			if !p.hand(left[0]) {
+		for len(left) > 0 && p.wait(left[0]) && left[0].err == nil {
+			if !p.emit(left[0]) {
 				return false
 			}
 			left = left[1:]
@@ -176,8 +176,8 @@ func (p *pipeline) resend(failed *appending) bool {
 	return false
 }
 
-// over waits for an append to complete. It returns false if the pipeline closes first.
-func (p *pipeline) over(a *appending) bool {
+// wait waits for an append to complete. It returns false if the pipeline closes first.
+func (p *pipeline) wait(a *appendFuture) bool {
 	select {
 	case <-a.done:
 		return true
@@ -187,7 +187,7 @@ func (p *pipeline) over(a *appending) bool {
 }
 
 // waiting returns the next pending append without blocking, or nil.
-func (p *pipeline) waiting() *appending {
+func (p *pipeline) waiting() *appendFuture {
 	select {
 	case a := <-p.pending:
 		return a

@@ -14,9 +14,9 @@ import (
 	"vertebra/lab/wan"
 )
 
-func TestTermsOfAllWhoWaitTravelTogether(t *testing.T) {
+func TestTermQueriesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		wide(net, wan.Conditions{Delay: 20 * time.Millisecond})
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", func(c *Config) {
@@ -54,7 +54,7 @@ func TestTermsOfAllWhoWaitTravelTogether(t *testing.T) {
 // A reported term must have been read after the call began.
 func TestTermsAreLookedUpAfterTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		wide(net, wan.Conditions{Delay: 10 * time.Millisecond})
 		a := echo(t, net, "a", nil)
 		var clock atomic.Uint64
@@ -78,18 +78,18 @@ func TestTermsAreLookedUpAfterTheQuestion(t *testing.T) {
 
 func TestVisibleIsCoalescedAndTheNewestWins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // values queue up while connecting
 		a, b := c.open("a"), c.open("b")
 		for i := range uint64(10) {
 			for g := range uint32(3) {
-				if err := a.node.Spread("b@1", Visible{Group: g, Term: 2, Index: i}); err != nil {
+				if err := a.node.SendVisible("b@1", VisibleIndex{Group: g, Term: 2, Index: i}); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		_ = a.node.Spread("b@1", Visible{Group: 1, Term: 1, Index: 99})
+		_ = a.node.SendVisible("b@1", VisibleIndex{Group: 1, Term: 1, Index: 99})
 		await(t, "visible", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.seen) >= 3 })
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -106,13 +106,13 @@ func TestVisibleIsCoalescedAndTheNewestWins(t *testing.T) {
 
 func TestNudgeCommitsALoneWriteAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b", "c")
+		c := newTestCluster(t, "a", "b", "c")
 		defer c.close()
 		c.overWAN(wan.Conditions{Delay: 5 * time.Millisecond}) // otherwise a later append may already carry the commit index
 		c.tune = func(conf *raft.Config) { conf.CommitTimeout = 20 * time.Second }
 		c.change = func(conf *Config) {
 			self := conf.Self.Node
-			conf.OnVisible = func(from raft.ServerID, seen []Visible) {
+			conf.OnVisible = func(from raft.ServerID, seen []VisibleIndex) {
 				for _, v := range seen {
 					c.members[self].node.group(v.Group).Nudge(from, v)
 				}
@@ -125,12 +125,12 @@ func TestNudgeCommitsALoneWriteAtOnce(t *testing.T) {
 		others := c.others(leader.name)
 		<-time.After(2 * time.Second)
 		r := leader.rafts[1]
-		v := Visible{Group: 1, Term: r.CurrentTerm(), Index: r.LastIndex(), PrevIndex: r.LastIndex(), PrevTerm: r.CurrentTerm()}
+		v := VisibleIndex{Group: 1, Term: r.CurrentTerm(), Index: r.LastIndex(), PrevIndex: r.LastIndex(), PrevTerm: r.CurrentTerm()}
 		for _, name := range others {
 			if n := c.members[name].books[1].size(); n != 0 {
 				t.Fatalf("%s has %d lines without a nudge", name, n)
 			}
-			_ = leader.node.Spread(peerOf(name).ServerID(), v)
+			_ = leader.node.SendVisible(peerOf(name).ServerID(), v)
 		}
 		start := time.Now()
 		c.has(1, 1)
@@ -146,7 +146,7 @@ func TestNudgeCommitsALoneWriteAtOnce(t *testing.T) {
 // A nudge commits nothing on a follower that lacks the named entry or has a different one at that index.
 func TestANudgeCommitsOnlyWhatItNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		r := c.join(b, 1, nil)
@@ -162,14 +162,14 @@ func TestANudgeCommitsOnlyWhatItNames(t *testing.T) {
 		})
 		for _, step := range []struct {
 			what      string
-			v         Visible
+			v         VisibleIndex
 			committed uint64
 		}{
-			{"of another term", Visible{Group: 1, Term: 2, Index: 5, PrevIndex: 5, PrevTerm: 2}, 2},
-			{"that is not here", Visible{Group: 1, Term: 2, Index: 9, PrevIndex: 9, PrevTerm: 1}, 2},
-			{"before the commit index", Visible{Group: 1, Term: 2, Index: 5, PrevIndex: 3, PrevTerm: 1}, 3},
-			{"that is here", Visible{Group: 1, Term: 2, Index: 5, PrevIndex: 5, PrevTerm: 1}, 5},
-			{"of a leader deposed", Visible{Group: 1, Term: 1, Index: 4, PrevIndex: 4, PrevTerm: 1}, 5},
+			{"of another term", VisibleIndex{Group: 1, Term: 2, Index: 5, PrevIndex: 5, PrevTerm: 2}, 2},
+			{"that is not here", VisibleIndex{Group: 1, Term: 2, Index: 9, PrevIndex: 9, PrevTerm: 1}, 2},
+			{"before the commit index", VisibleIndex{Group: 1, Term: 2, Index: 5, PrevIndex: 3, PrevTerm: 1}, 3},
+			{"that is here", VisibleIndex{Group: 1, Term: 2, Index: 5, PrevIndex: 5, PrevTerm: 1}, 5},
+			{"of a leader deposed", VisibleIndex{Group: 1, Term: 1, Index: 4, PrevIndex: 4, PrevTerm: 1}, 5},
 		} {
 			if !g.Nudge("a@1", step.v) {
 				t.Errorf("an entry %s: not taken", step.what)
@@ -184,9 +184,9 @@ func TestANudgeCommitsOnlyWhatItNames(t *testing.T) {
 
 // Lingering frames are sent when the linger expires or with other traffic, and an empty append does not overtake
 // entries.
-func TestIdleTalkWaitsForCompany(t *testing.T) {
+func TestIdleTrafficLingers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueue(Config{Timing: Timing{BeatLinger: 20 * time.Millisecond}}.withDefaults())
+		q := newQueue(Config{Timing: Timing{HeartbeatLinger: 20 * time.Millisecond}}.withDefaults())
 		defer q.close(ErrClosed)
 		push := func(id uint64, p priority) {
 			if err := q.push(endFrame(beginFrame(nil, kindAppend, 1, id), 0), p); err != nil {
@@ -213,7 +213,7 @@ func TestIdleTalkWaitsForCompany(t *testing.T) {
 			}
 		}
 		for round := range 2 {
-			push(1, patient)
+			push(1, lingering)
 			<-time.After(19 * time.Millisecond)
 			if woken() {
 				t.Errorf("round %d: written at once", round)
@@ -224,10 +224,10 @@ func TestIdleTalkWaitsForCompany(t *testing.T) {
 			}
 			expect(1)
 		}
-		push(2, patient)
+		push(2, lingering)
 		push(3, bulk)
-		push(4, patient)
-		push(5, urgent|patient)
+		push(4, lingering)
+		push(5, urgent|lingering)
 		if !woken() {
 			t.Error("entries waited")
 		}
@@ -242,7 +242,7 @@ func TestIdleTalkWaitsForCompany(t *testing.T) {
 // Heartbeats in the current term get a response while raft's main loop is blocked, as on a stalled disk.
 func TestHeartbeatsDoNotWaitForRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		g, err := b.node.Group(1)
@@ -288,7 +288,7 @@ func inTerm5(_ uint32, term uint64, do func()) bool {
 
 func TestHeartbeatsOfManyGroupsTravelTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		b.node.config.WhileFollowing = inTerm5

@@ -22,10 +22,10 @@ type priority byte
 const (
 	bulk   priority = 0
 	urgent priority = 1 // before bulk
-	// patient is a flag combined with either priority. The frame keeps its place but does not wake the writer until the
+	// lingering is a flag combined with either priority. The frame keeps its place but does not wake the writer until the
 	// linger expires. Idle groups use it, since each separate frame costs both nodes a system call and two goroutine
 	// switches.
-	patient priority = 2
+	lingering priority = 2
 )
 
 // of returns the effective priority for a frame. Large frames are never urgent.
@@ -44,28 +44,28 @@ type queue struct {
 	tick   time.Duration
 	wake   chan struct{} // capacity 1; wakes the writer
 
-	mu     sync.Mutex
-	over   bool
-	urgent [][]byte
-	bulk   [][]byte
-	sent   int // bytes of bulk[0] already sent as fragments
-	bytes  int
-	beats  []byte      // concatenated heartbeat bodies
-	ripe   bool        // beats is due to be sent
-	timer  *time.Timer // fires when lingering frames are due
-	due    time.Time   // the timer's deadline, or zero if it is stopped
+	mu       sync.Mutex
+	closed   bool
+	urgent   [][]byte
+	bulk     [][]byte
+	sent     int // bytes of bulk[0] already sent as fragments
+	bytes    int
+	beats    []byte      // concatenated heartbeat bodies
+	beatsDue bool        // beats is due to be sent
+	timer    *time.Timer // fires when lingering frames are due
+	due      time.Time   // the timer's deadline, or zero if it is stopped
 
-	beating []uint32             // the groups in beats
-	beaten  map[uint32]time.Time // when each group's last heartbeat was written
+	beating  []uint32             // the groups in beats
+	lastBeat map[uint32]time.Time // when each group's last heartbeat was written
 
-	asking map[uint32][]chan<- termAnswer
+	asking map[uint32][]chan<- termResult
 	askers int
 	rounds int // term query rounds in flight
 }
 
 func newQueue(c Config) *queue {
-	return &queue{limits: c.Limits, linger: c.Timing.BeatLinger, tick: c.Timing.BeatTick, wake: make(chan struct{}, 1),
-		beaten: map[uint32]time.Time{}, asking: map[uint32][]chan<- termAnswer{}}
+	return &queue{limits: c.Limits, linger: c.Timing.HeartbeatLinger, tick: c.Timing.HeartbeatTick, wake: make(chan struct{}, 1),
+		lastBeat: map[uint32]time.Time{}, asking: map[uint32][]chan<- termResult{}}
 }
 
 func (q *queue) signal() {
@@ -80,7 +80,7 @@ func (q *queue) push(frame []byte, p priority) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.over:
+	case q.closed:
 		return ErrPeerLost
 	case len(q.urgent)+len(q.bulk) >= q.limits.QueueFrames || q.bytes+len(frame) > q.limits.QueueBytes:
 		return fmt.Errorf("%w: %d frames, %d bytes unsent", ErrPeerBusy, len(q.urgent)+len(q.bulk), q.bytes)
@@ -91,7 +91,7 @@ func (q *queue) push(frame []byte, p priority) error {
 	} else {
 		q.bulk = append(q.bulk, frame)
 	}
-	if p&patient != 0 {
+	if p&lingering != 0 {
 		q.await(q.linger)
 	} else {
 		q.signal()
@@ -104,13 +104,13 @@ func (q *queue) await(wait time.Duration) {
 	due := time.Now().Add(wait)
 	switch {
 	case wait <= 0:
-		q.ripe = true
+		q.beatsDue = true
 		q.signal()
 		return
 	case !q.due.IsZero() && !due.Before(q.due):
 		return
 	case q.timer == nil:
-		q.timer = time.AfterFunc(wait, q.ripen)
+		q.timer = time.AfterFunc(wait, q.onTimer)
 	default:
 		q.timer.Reset(wait)
 	}
@@ -128,7 +128,7 @@ func (q *queue) beat(group uint32, id, term, version uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.over:
+	case q.closed:
 		return ErrPeerLost
 	case len(q.beats) > q.limits.FrameBytes/2:
 		return ErrPeerBusy
@@ -136,7 +136,7 @@ func (q *queue) beat(group uint32, id, term, version uint64) error {
 	q.beats = appendUints(q.beats, uint64(group), id, term, version)
 	q.beating = append(q.beating, group)
 	wait := q.linger
-	if last, ok := q.beaten[group]; ok && q.tick > 0 {
+	if last, ok := q.lastBeat[group]; ok && q.tick > 0 {
 		if left := untilTick(last, q.tick) - time.Since(last); left > 0 {
 			wait = left
 		}
@@ -145,22 +145,22 @@ func (q *queue) beat(group uint32, id, term, version uint64) error {
 	return nil
 }
 
-func (q *queue) ripen() {
+func (q *queue) onTimer() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.due = time.Time{}
-	q.ripe = len(q.beats) > 0
-	if q.ripe || len(q.urgent)+len(q.bulk) > 0 {
+	q.beatsDue = len(q.beats) > 0
+	if q.beatsDue || len(q.urgent)+len(q.bulk) > 0 {
 		q.signal()
 	}
 }
 
 // ask adds a group to the next round of term queries.
-func (q *queue) ask(group uint32, answer chan<- termAnswer) error {
+func (q *queue) ask(group uint32, answer chan<- termResult) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.over:
+	case q.closed:
 		return ErrPeerLost
 	case q.askers >= q.limits.QueueFrames:
 		return fmt.Errorf("%w: %d wait for terms", ErrPeerBusy, q.askers)
@@ -172,14 +172,14 @@ func (q *queue) ask(group uint32, answer chan<- termAnswer) error {
 }
 
 // nextRound starts a round of term queries. It returns nil if none is waiting or too many rounds are in flight.
-func (q *queue) nextRound() map[uint32][]chan<- termAnswer {
+func (q *queue) nextRound() map[uint32][]chan<- termResult {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.over || len(q.asking) == 0 || q.rounds >= q.limits.TermRounds {
+	if q.closed || len(q.asking) == 0 || q.rounds >= q.limits.TermRounds {
 		return nil
 	}
 	round := q.asking
-	q.asking, q.askers = map[uint32][]chan<- termAnswer{}, 0
+	q.asking, q.askers = map[uint32][]chan<- termResult{}, 0
 	q.rounds++
 	return round
 }
@@ -209,14 +209,14 @@ func (q *queue) take(buf []byte, release func([]byte)) []byte {
 		n++
 	}
 	q.urgent = dropFirst(q.urgent, n)
-	if len(q.beats) > 0 && (q.ripe || n > 0) {
+	if len(q.beats) > 0 && (q.beatsDue || n > 0) {
 		from := len(buf)
 		buf = endFrame(append(beginFrame(buf, kindBeats, 0, 0), q.beats...), from)
 		now := time.Now()
 		for _, group := range q.beating {
-			q.beaten[group] = now
+			q.lastBeat[group] = now
 		}
-		q.beats, q.beating, q.ripe = q.beats[:0], q.beating[:0], false
+		q.beats, q.beating, q.beatsDue = q.beats[:0], q.beating[:0], false
 	}
 	return q.takeBulk(buf, release)
 }
@@ -265,10 +265,10 @@ func dropFirst(frames [][]byte, n int) [][]byte {
 func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.over {
+	if q.closed {
 		return
 	}
-	q.over = true
+	q.closed = true
 	if q.timer != nil {
 		q.timer.Stop()
 	}

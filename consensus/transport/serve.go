@@ -15,7 +15,7 @@ func (s *session) receive(f frame) error {
 		return s.receiveRaft(f)
 	case kindBeats:
 		return s.receiveBeats(f)
-	case kindBeatAnswers:
+	case kindBeatResponses:
 		return s.receiveBeatAnswers(f)
 	case kindTerms:
 		return s.receiveTerms(f)
@@ -32,7 +32,7 @@ func (s *session) receive(f frame) error {
 		return s.receiveCall(f)
 	case kindPing:
 		echo := f.body
-		s.answer(urgent, kindPong, 0, f.id, func(b []byte) []byte { return append(b, echo...) })
+		s.reply(urgent, kindPong, 0, f.id, func(b []byte) []byte { return append(b, echo...) })
 		return nil
 	case kindPong:
 		// The body echoes the time at which this node sent the ping.
@@ -45,16 +45,16 @@ func (s *session) receive(f frame) error {
 		}
 		s.rtt.Store(max(took, 1))
 		return nil
-	case kindRefusal:
+	case kindRejection:
 		s.countRefusal(f)
 		s.calls.finish(f)
 		return nil
-	case kindAppendAnswer, kindVoteAnswer, kindPreVoteAnswer, kindTimeoutNowAnswer, kindTermsAnswer, kindCallAnswer:
+	case kindAppendResponse, kindVoteResponse, kindPreVoteResponse, kindTimeoutNowResponse, kindTermsResponse, kindCallResponse:
 		s.calls.finish(f)
 		return nil
 	default:
 		// Probably from a newer release, which falls back when the frame is rejected.
-		s.refuse(f.group, f.id, refusedUnsupported, "")
+		s.reject(f.group, f.id, rejectedUnsupported, "")
 		return nil
 	}
 }
@@ -84,39 +84,39 @@ func (s *session) receiveRaft(f frame) error {
 	}
 	g := s.node.group(f.group)
 	if g == nil {
-		s.refuse(f.group, f.id, refusedUnknownGroup, "")
+		s.reject(f.group, f.id, rejectedUnknownGroup, "")
 		return nil
 	}
-	vouch := s.node.config.Vouch
+	vouch := s.node.config.ScreenVoteRequest
 	if vouch == nil || f.kind != kindVote && f.kind != kindPreVote {
-		s.hand(g, f.id, request)
+		s.dispatch(g, f.id, request)
 		return nil
 	}
 	s.node.run(func() {
 		vouch(g.id, request)
-		s.hand(g, f.id, request)
+		s.dispatch(g, f.id, request)
 	})
 	return nil
 }
 
-// hand puts a request in the group's inbox and starts a goroutine to send the response. Raft's responses carry no
+// dispatch puts a request in the group's inbox and starts a goroutine to send the response. Raft's responses carry no
 // request ID, so one goroutine cannot serve them all. The cost is about a microsecond.
-func (s *session) hand(g *Group, id uint64, request any) {
+func (s *session) dispatch(g *Group, id uint64, request any) {
 	answer := make(chan raft.RPCResponse, 1)
 	if !g.deliver(raft.RPC{Command: request, RespChan: answer}) {
-		s.refuse(g.id, id, refusedBusy, "")
+		s.reject(g.id, id, rejectedBusy, "")
 		return
 	}
 	p := urgent
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && len(a.Entries) == 0 {
-		p |= patient
+		p |= lingering
 	}
 	s.node.run(func() {
 		select {
 		case r := <-answer:
 			s.respond(p, g, id, r)
 		case <-g.closed:
-			s.refuse(g.id, id, refusedClosed, "")
+			s.reject(g.id, id, rejectedClosed, "")
 		case <-s.done:
 		}
 	})
@@ -124,20 +124,20 @@ func (s *session) hand(g *Group, id uint64, request any) {
 
 func (s *session) respond(p priority, g *Group, id uint64, r raft.RPCResponse) {
 	if r.Error != nil {
-		s.refuse(g.id, id, refusedFailed, r.Error.Error())
+		s.reject(g.id, id, rejectedFailed, r.Error.Error())
 		return
 	}
 	switch a := r.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		s.answer(p, kindAppendAnswer, g.id, id, func(b []byte) []byte { return encodeAppendAnswer(b, a) })
+		s.reply(p, kindAppendResponse, g.id, id, func(b []byte) []byte { return encodeAppendResponse(b, a) })
 	case *raft.RequestVoteResponse:
-		s.answer(urgent, kindVoteAnswer, g.id, id, func(b []byte) []byte { return encodeVoteAnswer(b, a) })
+		s.reply(urgent, kindVoteResponse, g.id, id, func(b []byte) []byte { return encodeVoteResponse(b, a) })
 	case *raft.RequestPreVoteResponse:
-		s.answer(urgent, kindPreVoteAnswer, g.id, id, func(b []byte) []byte { return encodePreVoteAnswer(b, a) })
+		s.reply(urgent, kindPreVoteResponse, g.id, id, func(b []byte) []byte { return encodePreVoteResponse(b, a) })
 	case *raft.TimeoutNowResponse:
-		s.answer(urgent, kindTimeoutNowAnswer, g.id, id, func(b []byte) []byte { return encodeTimeoutNowAnswer(b, a) })
+		s.reply(urgent, kindTimeoutNowResponse, g.id, id, func(b []byte) []byte { return encodeTimeoutNowResponse(b, a) })
 	default:
-		s.refuse(g.id, id, refusedFailed, fmt.Sprintf("unexpected answer %T", r.Response))
+		s.reject(g.id, id, rejectedFailed, fmt.Sprintf("unexpected answer %T", r.Response))
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *session) respond(p priority, g *Group, id uint64, r raft.RPCResponse) {
 // through the inbox instead, so that it does not delay the others.
 func (s *session) receiveBeats(f frame) error {
 	b := body{rest: f.body}
-	buf := beginFrame(s.node.buffer(), kindBeatAnswers, 0, 0)
+	buf := beginFrame(s.node.buffer(), kindBeatResponses, 0, 0)
 	empty := len(buf)
 	answer := make(chan raft.RPCResponse, 1)
 	for len(b.rest) > 0 {
@@ -155,18 +155,18 @@ func (s *session) receiveBeats(f frame) error {
 		}
 		g := s.node.group(group)
 		if g == nil {
-			buf = s.appendBeatRefusal(buf, id, refusedUnknownGroup)
+			buf = s.appendBeatRefusal(buf, id, rejectedUnknownGroup)
 			continue
 		}
 		beat := &raft.AppendEntriesRequest{RPCHeader: s.from.header(version), Term: term}
 		r, inline := g.beat(beat, answer)
 		switch {
 		case !inline:
-			s.hand(g, id, beat)
+			s.dispatch(g, id, beat)
 		case r == nil:
-			buf = s.appendBeatRefusal(buf, id, refusedClosed)
+			buf = s.appendBeatRefusal(buf, id, rejectedClosed)
 		default:
-			buf = encodeAppendAnswer(append(appendUints(buf, id), byte(refusedNothing)), r)
+			buf = encodeAppendResponse(append(appendUints(buf, id), byte(rejectedNothing)), r)
 		}
 	}
 	if len(buf) > empty {
@@ -175,7 +175,7 @@ func (s *session) receiveBeats(f frame) error {
 	return b.err
 }
 
-func (s *session) appendBeatRefusal(buf []byte, id uint64, why refusal) []byte {
+func (s *session) appendBeatRefusal(buf []byte, id uint64, why rejectReason) []byte {
 	s.node.count.refusalsOut[why].Add(1)
 	return append(appendUints(buf, id), byte(why))
 }
@@ -185,17 +185,17 @@ func (s *session) receiveBeatAnswers(f frame) error {
 	b := body{rest: f.body}
 	var r raft.AppendEntriesResponse
 	for len(b.rest) > 0 && b.err == nil {
-		id, why := b.uint(), refusal(b.byte())
+		id, why := b.uint(), rejectReason(b.byte())
 		from := b.rest
-		if why != refusedNothing {
+		if why != rejectedNothing {
 			from = []byte{byte(why)}
 			s.countRefusal(frame{body: from})
-			s.calls.finish(frame{kind: kindRefusal, id: id, body: from})
+			s.calls.finish(frame{kind: kindRejection, id: id, body: from})
 			continue
 		}
 		b.appendAnswer(s.from, &r)
 		if b.err == nil {
-			s.calls.finish(frame{kind: kindAppendAnswer, id: id, body: from[:len(from)-len(b.rest)]})
+			s.calls.finish(frame{kind: kindAppendResponse, id: id, body: from[:len(from)-len(b.rest)]})
 		}
 	}
 	return b.err

@@ -31,9 +31,9 @@ type session struct {
 	// starve reads.
 	serving [math.MaxUint8 + 1]atomic.Int32
 
-	ending sync.Once
-	heard  atomic.Int64 // node uptime when the last frame arrived
-	rtt    atomic.Int64 // smoothed, in nanoseconds; 0: unknown
+	ending       sync.Once
+	lastReceived atomic.Int64 // node uptime when the last frame arrived
+	rtt          atomic.Int64 // smoothed, in nanoseconds; 0: unknown
 	// silent is set if the session was closed because the peer stopped responding.
 	silent atomic.Bool
 	// untraced is set if the peer's release does not support kindTracedCall.
@@ -45,12 +45,12 @@ func newSession(p *peer, l *link, preamble []byte) *session {
 	s := &session{
 		node: n, peer: p, link: l, preamble: preamble, queue: newQueue(n.config),
 		from:   sender{[]byte(p.id), []byte(l.address)},
-		handed: make(chan func()), idle: make(chan struct{}, serversIdle),
+		handed: make(chan func()), idle: make(chan struct{}, maxIdleWorkers),
 	}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	s.done = s.ctx.Done()
 	s.calls.waiting = map[uint64]*call{}
-	s.heard.Store(n.uptime(time.Now()))
+	s.lastReceived.Store(n.uptime(time.Now()))
 	return s
 }
 
@@ -73,7 +73,7 @@ func (s *session) close(err error) {
 	}
 	s.ending.Do(func() {
 		s.cancel()
-		_ = underneath(s.link.conn).Close()
+		_ = rawConn(s.link.conn).Close()
 		s.queue.close(err)
 		s.calls.close(err)
 		s.peer.lost(s)
@@ -84,11 +84,11 @@ func (s *session) close(err error) {
 // read reads frames until the connection ends.
 func (s *session) read() {
 	limit := s.node.config.Limits.FrameBytes
-	r, large := frameReader{r: s.link.reader, limit: limit}, pieces{limit: limit}
+	r, large := frameReader{r: s.link.reader, limit: limit}, reassembler{limit: limit}
 	for {
 		f, err := r.read()
 		if err == nil {
-			s.heard.Store(s.node.uptime(time.Now()))
+			s.lastReceived.Store(s.node.uptime(time.Now()))
 			s.node.count.framesIn.Add(1)
 			s.node.count.bytesIn.Add(int64(len(f.body) + frameHeader))
 			whole := f.kind != kindPiece
@@ -151,33 +151,33 @@ func (s *session) push(frame []byte, p priority) error {
 	return err
 }
 
-// answer queues a response. If the queue is full, the response is dropped and the peer times out.
-func (s *session) answer(p priority, k kind, group uint32, id uint64, body func([]byte) []byte) {
+// reply queues a response. If the queue is full, the response is dropped and the peer times out.
+func (s *session) reply(p priority, k kind, group uint32, id uint64, body func([]byte) []byte) {
 	buf := beginFrame(s.node.buffer(), k, group, id)
 	buf = endFrame(body(buf), 0)
 	_ = s.push(buf, p.of(buf))
 }
 
-func (s *session) refuse(group uint32, id uint64, why refusal, text string) {
+func (s *session) reject(group uint32, id uint64, why rejectReason, text string) {
 	s.node.count.refusalsOut[why].Add(1)
-	s.answer(urgent, kindRefusal, group, id, func(b []byte) []byte { return encodeRefusal(b, why, text) })
+	s.reply(urgent, kindRejection, group, id, func(b []byte) []byte { return encodeRejection(b, why, text) })
 }
 
 // check expires overdue requests and pings the peer. It closes the session if pings get no response, as on a half-open
 // connection.
 func (s *session) check(now time.Time) {
-	silence := s.node.uptime(now) - s.heard.Load()
+	silence := s.node.uptime(now) - s.lastReceived.Load()
 	if silence > int64(s.node.config.Timing.Silence) {
 		s.silent.Store(true)
 		s.close(fmt.Errorf("%w: silent for %v", ErrPeerLost, time.Duration(silence).Round(time.Millisecond)))
 		return
 	}
-	s.calls.expire(now, silence > int64(s.node.config.Timing.Hush))
+	s.calls.expire(now, silence > int64(s.node.config.Timing.Failover))
 	s.ping(now)
 }
 
 func (s *session) ping(now time.Time) {
-	s.answer(urgent, kindPing, 0, 0, func(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, uint64(s.node.uptime(now))) })
+	s.reply(urgent, kindPing, 0, 0, func(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, uint64(s.node.uptime(now))) })
 }
 
 // call is a pending request. Its finish function is called once, either with the response, on the read loop, or with an
@@ -191,18 +191,18 @@ type call struct {
 
 // calls is a session's table of pending requests.
 type calls struct {
-	mu      sync.Mutex
-	over    error
-	last    uint64
-	waiting map[uint64]*call
+	mu        sync.Mutex
+	closedErr error
+	last      uint64
+	waiting   map[uint64]*call
 }
 
 // add registers a request and returns its ID.
 func (c *calls) add(deadline time.Time, finish func(frame, error)) (uint64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over != nil {
-		return 0, c.over
+	if c.closedErr != nil {
+		return 0, c.closedErr
 	}
 	c.last++
 	c.waiting[c.last] = &call{deadline: deadline, finish: finish}
@@ -258,7 +258,7 @@ func (c *calls) expire(now time.Time, silent bool) {
 func (c *calls) close(err error) {
 	c.mu.Lock()
 	waiting := c.waiting
-	c.over, c.waiting = err, map[uint64]*call{}
+	c.closedErr, c.waiting = err, map[uint64]*call{}
 	c.mu.Unlock()
 	for _, w := range waiting {
 		w.finish(frame{}, err)
@@ -285,13 +285,13 @@ func (s *session) request(p priority, k kind, group uint32, timeout time.Duratio
 	return id, err
 }
 
-// answered returns an error unless err is nil and f is a response of the expected kind.
-func (f frame) answered(want kind, err error) error {
+// checkResponse returns an error unless err is nil and f is a response of the expected kind.
+func (f frame) checkResponse(want kind, err error) error {
 	switch {
 	case err != nil:
 		return err
-	case f.kind == kindRefusal:
-		return decodeRefusal(f.body)
+	case f.kind == kindRejection:
+		return decodeRejection(f.body)
 	case f.kind != want:
 		return fmt.Errorf("%w: answer of kind %d", ErrCorrupt, f.kind)
 	default:

@@ -20,14 +20,14 @@ import (
 )
 
 // wide applies simulated network conditions to l's connections.
-func wide(l *lattice, conditions wan.Conditions) *wan.Network {
-	c := &conclave{net: l}
+func wide(l *memoryNetwork, conditions wan.Conditions) *wan.Network {
+	c := &testCluster{net: l}
 	return c.overWAN(conditions)
 }
 
 func TestCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		wide(net, wan.Conditions{Delay: 10 * time.Millisecond})
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", func(c *Config) {
@@ -88,7 +88,7 @@ func TestCalls(t *testing.T) {
 
 func TestUnservedCallsAreUnsupported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		a, b := echo(t, net, "a", nil), echo(t, net, "b", func(c *Config) { c.OnCall = nil })
 		if _, err := a.Call(t.Context(), "b@1", 1, nil); !errors.Is(err, ErrUnsupported) {
 			t.Errorf("call: %v", err)
@@ -99,7 +99,7 @@ func TestUnservedCallsAreUnsupported(t *testing.T) {
 		if _, err := a.CurrentTerm(t.Context(), 1, "b@1", "b"); !errors.Is(err, ErrUnknownGroup) {
 			t.Errorf("term: %v", err)
 		}
-		if out := b.Metrics().RefusalsOut["unsupported"]; out != 2 {
+		if out := b.Metrics().RejectionsOut["unsupported"]; out != 2 {
 			t.Errorf("%d refusals", out)
 		}
 	})
@@ -107,7 +107,7 @@ func TestUnservedCallsAreUnsupported(t *testing.T) {
 
 func TestUnknownGroupsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		g, err := a.node.Group(7)
@@ -126,7 +126,7 @@ func TestUnknownGroupsAreRefused(t *testing.T) {
 			}
 		}
 		// The append is retried and rejected several times. The snapshot is rejected on its own stream.
-		if m := b.node.Metrics(); m.RefusalsOut["unknown group"] < 5 || a.node.Metrics().RefusalsIn["unknown group"] != m.RefusalsOut["unknown group"]-1 {
+		if m := b.node.Metrics(); m.RejectionsOut["unknown group"] < 5 || a.node.Metrics().RejectionsIn["unknown group"] != m.RejectionsOut["unknown group"]-1 {
 			t.Errorf("counted: %v", m)
 		}
 	})
@@ -135,7 +135,7 @@ func TestUnknownGroupsAreRefused(t *testing.T) {
 // A snapshot that the peer's log already covers is acknowledged, so that the leader learns the peer's position.
 func TestASnapshotThatIsNotNeededIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		from, _ := a.node.Group(1)
@@ -154,7 +154,7 @@ func TestASnapshotThatIsNotNeededIsAnswered(t *testing.T) {
 
 func TestGroupsComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		a, b := c.open("a"), c.open("b")
 		stays, _ := b.node.Group(1)
@@ -200,7 +200,7 @@ func TestGroupsComeAndGo(t *testing.T) {
 
 func TestAFullInboxRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConclave(t, "a", "b")
+		c := newTestCluster(t, "a", "b")
 		defer c.close()
 		c.change = func(conf *Config) { conf.Limits.WindowFrames, conf.Limits.Inbox = 4, 4 }
 		a, b := c.open("a"), c.open("b")
@@ -231,7 +231,7 @@ func TestAFullInboxRefuses(t *testing.T) {
 
 func TestADeadPeerFailsFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		a := echo(t, net, "a", nil)
 		for range 1000 {
 			start := time.Now()
@@ -256,7 +256,7 @@ func TestADeadPeerFailsFast(t *testing.T) {
 
 func TestAnAddressMayChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		var address atomic.Value
 		address.Store("b")
 		a := echo(t, net, "a", func(c *Config) {
@@ -267,7 +267,7 @@ func TestAnAddressMayChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = b.Close()
-		c := &conclave{t: t, net: net}
+		c := &testCluster{t: t, net: net}
 		conf := c.config("elsewhere")
 		conf.Self, conf.OnCall = Peer{"b", "1"}, func(context.Context, Peer, byte, []byte) ([]byte, error) { return nil, nil }
 		moved, err := Open(conf)
@@ -282,7 +282,7 @@ func TestAnAddressMayChange(t *testing.T) {
 
 func TestAHalfOpenPeerIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		network := wide(net, wan.Conditions{Delay: time.Millisecond})
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", nil)
@@ -314,7 +314,7 @@ func TestAHalfOpenPeerIsNoticed(t *testing.T) {
 	})
 }
 
-// A call to a hung peer fails once the caller has an alternative, but not before Timing.Hush.
+// A call to a hung peer fails once the caller has an alternative, but not before Timing.Failover.
 func TestASilentPeerIsLeftForAnother(t *testing.T) {
 	const hush, silence, ping = 750 * time.Millisecond, 2 * time.Second, 250 * time.Millisecond
 	for name, test := range map[string]struct {
@@ -328,16 +328,16 @@ func TestASilentPeerIsLeftForAnother(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := newLattice()
+				net := newMemoryNetwork()
 				network := wide(net, wan.Conditions{Delay: time.Millisecond})
 				a := echo(t, net, "a", nil)
 				echo(t, net, "b", nil)
-				if _, err := a.CallUnless(t.Context(), "b@1", 1, nil, func() bool { return true }); err != nil {
+				if _, err := a.CallWithFailover(t.Context(), "b@1", 1, nil, func() bool { return true }); err != nil {
 					t.Fatal("a peer that answers is not left:", err)
 				}
 				network.Partition(wan.Drop, []string{"a"}, []string{"b"})
 				start := time.Now()
-				_, err := a.CallUnless(t.Context(), "b@1", 1, nil, func() bool { return test.after > 0 && time.Since(start) >= test.after })
+				_, err := a.CallWithFailover(t.Context(), "b@1", 1, nil, func() bool { return test.after > 0 && time.Since(start) >= test.after })
 				if took := time.Since(start); !errors.Is(err, ErrPeerLost) || took < test.want-ping || took > test.want+2*ping {
 					t.Errorf("it took %v: %v", took, err)
 				}
@@ -350,7 +350,7 @@ func TestASilentPeerIsLeftForAnother(t *testing.T) {
 func TestBothDialAtOnce(t *testing.T) {
 	for _, apart := range []time.Duration{0, time.Millisecond, 9 * time.Millisecond, 11 * time.Millisecond, 25 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			net := newLattice()
+			net := newMemoryNetwork()
 			wide(net, wan.Conditions{Delay: 10 * time.Millisecond})
 			// With random backoff, the redials could collide any number of times.
 			jitter := func(share float64) func(*Config) {
@@ -381,7 +381,7 @@ func TestBothDialAtOnce(t *testing.T) {
 }
 
 // mute accepts one connection, completes the handshake and then stops reading.
-func mute(t *testing.T, l *lattice, name string) {
+func mute(t *testing.T, l *memoryNetwork, name string) {
 	listener := l.listen(name)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
@@ -399,7 +399,7 @@ func mute(t *testing.T, l *lattice, name string) {
 
 func TestASlowReaderIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		a := echo(t, net, "a", func(c *Config) {
 			c.Timing.Silence, c.Timing.Append = time.Hour, time.Hour
 			c.Limits.QueueBytes, c.Limits.WindowBytes = 8<<20, 1<<20
@@ -445,7 +445,7 @@ func TestASlowReaderIsBounded(t *testing.T) {
 
 func TestStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		memory := newLattice()
+		memory := newMemoryNetwork()
 		wide(memory, wan.Conditions{Delay: 5 * time.Millisecond})
 		a := echo(t, memory, "a", func(c *Config) { c.Limits.Streams = 2 })
 		b := echo(t, memory, "b", func(c *Config) {
@@ -486,7 +486,7 @@ func TestStreams(t *testing.T) {
 
 func TestRTTIsMeasured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := newLattice()
+		net := newMemoryNetwork()
 		wide(net, wan.Conditions{Delay: 15 * time.Millisecond})
 		a := echo(t, net, "a", nil)
 		echo(t, net, "b", nil)
@@ -515,8 +515,8 @@ func putForward(now time.Time, by time.Duration) time.Time {
 
 // A wall clock jump must not close connections. The test uses real time, because synctest times have no monotonic
 // reading.
-func TestAClockThatIsPutForwardCutsNobodyOff(t *testing.T) {
-	net := newLattice()
+func TestClockJumpKeepsConnections(t *testing.T) {
+	net := newMemoryNetwork()
 	a := echo(t, net, "a", func(c *Config) { c.Timing.Silence = time.Minute }) // tolerate a stalled test machine
 	echo(t, net, "b", nil)
 	if _, err := a.Call(t.Context(), "b@1", 1, nil); err != nil {

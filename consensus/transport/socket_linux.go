@@ -14,8 +14,8 @@ const (
 
 // limitUnsent applies unsentBytes to a TCP connection, on a best-effort basis.
 func limitUnsent(conn net.Conn) {
-	conn = underneath(conn)
-	if g, ok := conn.(*guarded); ok {
+	conn = rawConn(conn)
+	if g, ok := conn.(*trackedConn); ok {
 		conn = g.Conn
 	}
 	tcp, ok := conn.(*net.TCPConn)

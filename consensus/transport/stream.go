@@ -17,7 +17,7 @@ import (
 const maxHead = 1 << 20
 
 // Each stream has its own connection. After the handshake, the opener sends a kindStream or kindSnapshot frame, the
-// peer replies with kindGoAhead or kindRefusal, and raw bytes follow. The opener waits for the reply, because closing a
+// peer replies with kindGoAhead or kindRejection, and raw bytes follow. The opener waits for the reply, because closing a
 // connection with unread data resets it and could lose a rejection.
 
 // streamConn is a connection whose every read and write must make progress in time.
@@ -122,7 +122,7 @@ func (p *peer) openStream(ctx context.Context, k kind, group uint32, head []byte
 	} else {
 		var f frame
 		f, err = h.readFrame(kindGoAhead)
-		err = f.answered(kindGoAhead, err)
+		err = f.checkResponse(kindGoAhead, err)
 	}
 	if !stop() {
 		err = ctx.Err()
@@ -155,9 +155,9 @@ func (c *streamConn) readFrame(want kind) (frame, error) {
 	}
 }
 
-func (c *streamConn) refuse(why refusal, text string) {
+func (c *streamConn) reject(why rejectReason, text string) {
 	c.node.count.refusalsOut[why].Add(1)
-	_ = c.writeFrame(kindRefusal, 0, encodeRefusal(nil, why, text))
+	_ = c.writeFrame(kindRejection, 0, encodeRejection(nil, why, text))
 }
 
 // serveStream accepts and serves an incoming stream, unless the peer has too many.
@@ -197,7 +197,7 @@ func (n *Node) stream(c *streamConn, l *link) {
 			n.config.OnStream(n.ctx, l.peer, byte(f.group), head, c)
 		}
 	default:
-		c.refuse(refusedUnsupported, "")
+		c.reject(rejectedUnsupported, "")
 	}
 }
 
@@ -214,12 +214,12 @@ func (p *peer) sendSnapshot(ctx context.Context, group uint32, args *raft.Instal
 	if _, err := io.CopyN(h, data, args.Size); err != nil {
 		return fmt.Errorf("%w: sending a snapshot: %w", ErrPeerLost, err)
 	}
-	f, err := h.readFrame(kindSnapshotAnswer)
-	if err = f.answered(kindSnapshotAnswer, err); err != nil {
+	f, err := h.readFrame(kindSnapshotResponse)
+	if err = f.checkResponse(kindSnapshotResponse, err); err != nil {
 		return err
 	}
 	p.node.count.snapshots.Add(1)
-	return decodeSnapshotAnswer(f.body, sender{[]byte(p.id), nil}, resp)
+	return decodeSnapshotResponse(f.body, sender{[]byte(p.id), nil}, resp)
 }
 
 func (n *Node) receiveSnapshot(c *streamConn, l *link, f frame) {
@@ -228,12 +228,12 @@ func (n *Node) receiveSnapshot(c *streamConn, l *link, f frame) {
 		err = checkConfiguration(request.Configuration)
 	}
 	if err != nil {
-		c.refuse(refusedFailed, err.Error())
+		c.reject(rejectedFailed, err.Error())
 		return
 	}
 	g := n.group(f.group)
 	if g == nil {
-		c.refuse(refusedUnknownGroup, "")
+		c.reject(rejectedUnknownGroup, "")
 		return
 	}
 	if c.writeFrame(kindGoAhead, 0, nil) != nil {
@@ -241,7 +241,7 @@ func (n *Node) receiveSnapshot(c *streamConn, l *link, f frame) {
 	}
 	answer := make(chan raft.RPCResponse, 1)
 	if !g.deliver(raft.RPC{Command: request, Reader: io.LimitReader(c, request.Size), RespChan: answer}) {
-		c.refuse(refusedBusy, "")
+		c.reject(rejectedBusy, "")
 		return
 	}
 	n.awaitRestore(c, g, answer)
@@ -272,17 +272,17 @@ func (n *Node) awaitRestore(c *streamConn, g *Group, answer <-chan raft.RPCRespo
 				a.Success, r.Error = true, nil
 			}
 			if r.Error != nil || !ok {
-				c.refuse(refusedFailed, fmt.Sprint(r.Error))
+				c.reject(rejectedFailed, fmt.Sprint(r.Error))
 				return
 			}
-			_ = c.writeFrame(kindSnapshotAnswer, g.id, encodeSnapshotAnswer(nil, a))
+			_ = c.writeFrame(kindSnapshotResponse, g.id, encodeSnapshotResponse(nil, a))
 			return
 		case <-ticker.C:
 			if c.writeFrame(kindWait, g.id, nil) != nil {
 				return
 			}
 		case <-g.closed:
-			c.refuse(refusedClosed, "")
+			c.reject(rejectedClosed, "")
 			return
 		case <-n.ctx.Done():
 			return

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// termAnswer is the result of a term query for one group.
-type termAnswer struct {
+// termResult is the result of a term query for one group.
+type termResult struct {
 	term uint64
 	err  error
 }
@@ -27,7 +27,7 @@ func (n *Node) CurrentTerm(ctx context.Context, group uint32, id, address string
 	if err != nil {
 		return 0, err
 	}
-	answer := make(chan termAnswer, 1)
+	answer := make(chan termResult, 1)
 	if err := s.queue.ask(group, answer); err != nil {
 		return 0, err
 	}
@@ -39,25 +39,25 @@ func (n *Node) CurrentTerm(ctx context.Context, group uint32, id, address string
 	}
 }
 
-func failTerms(round map[uint32][]chan<- termAnswer, err error) {
+func failTerms(round map[uint32][]chan<- termResult, err error) {
 	for _, waiting := range round {
 		for _, w := range waiting {
-			w <- termAnswer{err: err}
+			w <- termResult{err: err}
 		}
 	}
 }
 
 // appendTermRound appends the frame that asks for the groups of a round.
-func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termAnswer) []byte {
+func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termResult) []byte {
 	groups := make([]uint32, 0, len(round))
 	for g := range round {
 		groups = append(groups, g)
 	}
 	id, err := s.calls.add(s.deadline(), func(f frame, err error) {
 		s.queue.roundOver()
-		var answers []termAnswer
-		if err = f.answered(kindTermsAnswer, err); err == nil {
-			answers, err = decodeTermAnswers(f.body, len(groups))
+		var answers []termResult
+		if err = f.checkResponse(kindTermsResponse, err); err == nil {
+			answers, err = decodeTermResults(f.body, len(groups))
 		}
 		if err != nil {
 			failTerms(round, err)
@@ -84,14 +84,14 @@ func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termAnsw
 	return endFrame(buf, from)
 }
 
-func (s *session) deadline() time.Time { return time.Now().Add(s.node.config.Timing.Answer) }
+func (s *session) deadline() time.Time { return time.Now().Add(s.node.config.Timing.Response) }
 
 // receiveTerms responds to a term query inline. The response holds a (known, term) pair for each group, in request
 // order.
 func (s *session) receiveTerms(f frame) error {
 	b := body{rest: f.body}
 	count := b.count(1)
-	buf := beginFrame(s.node.buffer(), kindTermsAnswer, 0, f.id)
+	buf := beginFrame(s.node.buffer(), kindTermsResponse, 0, f.id)
 	for range count {
 		group, term, ok := b.group(), uint64(0), false
 		if s.node.config.Term != nil {
@@ -106,15 +106,15 @@ func (s *session) receiveTerms(f frame) error {
 	return nil
 }
 
-// decodeTermAnswers decodes the results for count groups.
-func decodeTermAnswers(data []byte, count int) ([]termAnswer, error) {
+// decodeTermResults decodes the results for count groups.
+func decodeTermResults(data []byte, count int) ([]termResult, error) {
 	b := body{rest: data}
-	answers := make([]termAnswer, count)
+	answers := make([]termResult, count)
 	for i := range answers {
 		known, term := b.bool(), b.uint()
 		answers[i].term = term
 		if !known {
-			answers[i] = termAnswer{err: ErrUnknownGroup}
+			answers[i] = termResult{err: ErrUnknownGroup}
 		}
 	}
 	return answers, b.end()

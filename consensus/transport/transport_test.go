@@ -14,16 +14,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lattice is an in-memory network. If wrap is set, it is applied to each connection.
-type lattice struct {
+// memoryNetwork is an in-memory network. If wrap is set, it is applied to each connection.
+type memoryNetwork struct {
 	mu        sync.Mutex
 	listeners map[string]*memoryListener
 	dialled   map[string]int // by "from>to"
 	wrap      func(from, to string, conn net.Conn) (net.Conn, error)
 }
 
-func newLattice() *lattice {
-	return &lattice{listeners: map[string]*memoryListener{}, dialled: map[string]int{}}
+func newMemoryNetwork() *memoryNetwork {
+	return &memoryNetwork{listeners: map[string]*memoryListener{}, dialled: map[string]int{}}
 }
 
 type memoryListener struct {
@@ -33,7 +33,7 @@ type memoryListener struct {
 	once    sync.Once
 }
 
-func (l *lattice) listen(address string) *memoryListener {
+func (l *memoryNetwork) listen(address string) *memoryListener {
 	m := &memoryListener{address: address, conns: make(chan net.Conn), closed: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,7 @@ func (m *memoryListener) Close() error {
 
 func (m *memoryListener) Addr() net.Addr { return &net.UnixAddr{Name: m.address, Net: "memory"} }
 
-func (l *lattice) dialer(from string) func(context.Context, string) (net.Conn, error) {
+func (l *memoryNetwork) dialer(from string) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, to string) (net.Conn, error) {
 		l.mu.Lock()
 		m, wrap := l.listeners[to], l.wrap
@@ -87,26 +87,26 @@ func (l *lattice) dialer(from string) func(context.Context, string) (net.Conn, e
 	}
 }
 
-// book is a raft state machine that records its commands in order.
-type book struct {
+// recordingFSM is a raft state machine that records its commands in order.
+type recordingFSM struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (b *book) Apply(l *raft.Log) any {
+func (b *recordingFSM) Apply(l *raft.Log) any {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = append(b.lines, string(l.Data))
 	return len(b.lines)
 }
 
-func (b *book) Snapshot() (raft.FSMSnapshot, error) {
+func (b *recordingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return bookSnapshot(fmt.Sprintf("%q", b.lines)), nil
 }
 
-func (b *book) Restore(r io.ReadCloser) error {
+func (b *recordingFSM) Restore(r io.ReadCloser) error {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (b *book) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-func (b *book) size() int {
+func (b *recordingFSM) size() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.lines)
@@ -139,12 +139,12 @@ type member struct {
 	name   string
 	node   *Node
 	rafts  map[uint32]*raft.Raft
-	books  map[uint32]*book
+	books  map[uint32]*recordingFSM
 	stores map[uint32]*raft.InmemStore
 
 	mu      sync.Mutex
 	matched map[string]uint64 // "group peer term": index
-	seen    []Visible
+	seen    []VisibleIndex
 }
 
 func (m *member) term(group uint32) (uint64, bool) {
@@ -171,10 +171,10 @@ func (m *member) whileFollowing(group uint32, term uint64, do func()) bool {
 
 func peerOf(name string) Peer { return Peer{name, "1"} }
 
-// conclave is a test cluster on an in-memory network.
-type conclave struct {
+// testCluster is a test cluster on an in-memory network.
+type testCluster struct {
 	t        testing.TB
-	net      *lattice
+	net      *memoryNetwork
 	names    []string
 	members  map[string]*member
 	change   func(*Config)      // adjusts each node's config
@@ -184,12 +184,12 @@ type conclave struct {
 	stopping sync.Once
 }
 
-func newConclave(t testing.TB, names ...string) *conclave {
-	c := &conclave{t: t, net: newLattice(), names: names, members: map[string]*member{}}
+func newTestCluster(t testing.TB, names ...string) *testCluster {
+	c := &testCluster{t: t, net: newMemoryNetwork(), names: names, members: map[string]*member{}}
 	return c
 }
 
-func (c *conclave) config(name string) Config {
+func (c *testCluster) config(name string) Config {
 	return Config{
 		Cluster: "test", Self: peerOf(name), Address: name, Insecure: true,
 		Listener: c.net.listen(name), Dial: c.net.dialer(name),
@@ -200,8 +200,8 @@ func (c *conclave) config(name string) Config {
 	}
 }
 
-func (c *conclave) open(name string) *member {
-	m := &member{name: name, rafts: map[uint32]*raft.Raft{}, books: map[uint32]*book{},
+func (c *testCluster) open(name string) *member {
+	m := &member{name: name, rafts: map[uint32]*raft.Raft{}, books: map[uint32]*recordingFSM{},
 		stores: map[uint32]*raft.InmemStore{}, matched: map[string]uint64{}}
 	conf := c.config(name)
 	conf.Term, conf.WhileFollowing = m.term, m.whileFollowing
@@ -211,7 +211,7 @@ func (c *conclave) open(name string) *member {
 		key := fmt.Sprintf("%d %s %d", group, peer, term)
 		m.matched[key] = max(m.matched[key], index)
 	}
-	conf.OnVisible = func(_ raft.ServerID, seen []Visible) {
+	conf.OnVisible = func(_ raft.ServerID, seen []VisibleIndex) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.seen = append(m.seen, seen...)
@@ -228,7 +228,7 @@ func (c *conclave) open(name string) *member {
 	return m
 }
 
-func (c *conclave) servers() (servers []raft.Server) {
+func (c *testCluster) servers() (servers []raft.Server) {
 	for _, name := range c.names {
 		servers = append(servers, raft.Server{ID: peerOf(name).ServerID(), Address: raft.ServerAddress(name)})
 	}
@@ -236,7 +236,7 @@ func (c *conclave) servers() (servers []raft.Server) {
 }
 
 // join starts a group on a member. If servers is nil, it waits to be added.
-func (c *conclave) join(m *member, group uint32, servers []raft.Server) *raft.Raft {
+func (c *testCluster) join(m *member, group uint32, servers []raft.Server) *raft.Raft {
 	g, err := m.node.Group(group)
 	if err != nil {
 		c.t.Fatal(err)
@@ -264,7 +264,7 @@ func (c *conclave) join(m *member, group uint32, servers []raft.Server) *raft.Ra
 			c.t.Fatal(err)
 		}
 	}
-	b := &book{}
+	b := &recordingFSM{}
 	r, err := raft.NewRaft(conf, b, store, stable, snapshots, transport)
 	if err != nil {
 		c.t.Fatal(err)
@@ -276,7 +276,7 @@ func (c *conclave) join(m *member, group uint32, servers []raft.Server) *raft.Ra
 }
 
 // start opens all members with groups 1 to groups.
-func (c *conclave) start(groups int) {
+func (c *testCluster) start(groups int) {
 	for _, name := range c.names {
 		c.open(name)
 	}
@@ -287,7 +287,7 @@ func (c *conclave) start(groups int) {
 	}
 }
 
-func (c *conclave) close() {
+func (c *testCluster) close() {
 	c.stopping.Do(func() {
 		var wait sync.WaitGroup
 		for _, m := range c.members {
@@ -317,7 +317,7 @@ func await(t testing.TB, what string, holds func() bool) {
 }
 
 // leader waits for a leader of a group among some members, all when none are named.
-func (c *conclave) leader(group uint32, among ...string) *member {
+func (c *testCluster) leader(group uint32, among ...string) *member {
 	c.t.Helper()
 	if among == nil {
 		among = c.names
@@ -335,7 +335,7 @@ func (c *conclave) leader(group uint32, among ...string) *member {
 	return leader
 }
 
-func (c *conclave) write(m *member, group uint32, lines ...string) {
+func (c *testCluster) write(m *member, group uint32, lines ...string) {
 	c.t.Helper()
 	for _, line := range lines {
 		if err := m.rafts[group].Apply([]byte(line), 10*time.Second).Error(); err != nil {
@@ -346,7 +346,7 @@ func (c *conclave) write(m *member, group uint32, lines ...string) {
 
 // connected waits until all members have the leader's log and no messages are in flight. It must run in a synctest
 // bubble.
-func (c *conclave) connected(leader *member, group uint32) {
+func (c *testCluster) connected(leader *member, group uint32) {
 	c.t.Helper()
 	for _, name := range c.names {
 		await(c.t, "the log at "+name, func() bool {
@@ -358,7 +358,7 @@ func (c *conclave) connected(leader *member, group uint32) {
 }
 
 // has waits until the named members have applied the given number of lines.
-func (c *conclave) has(group uint32, lines int, names ...string) {
+func (c *testCluster) has(group uint32, lines int, names ...string) {
 	c.t.Helper()
 	if names == nil {
 		names = c.names

@@ -6,10 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Visible announces a group's visible index on behalf of the leader of Term. PrevIndex and PrevTerm identify an entry
+// VisibleIndex announces a group's visible index on behalf of the leader of Term. PrevIndex and PrevTerm identify an entry
 // of the leader's log, up to which a follower that has the entry can advance its commit index. PrevIndex is 0 if there
 // is none.
-type Visible struct {
+type VisibleIndex struct {
 	Group               uint32
 	Term, Index         uint64
 	PrevIndex, PrevTerm uint64
@@ -18,10 +18,10 @@ type Visible struct {
 // smallestVisible is the minimum encoded size of a Visible.
 const smallestVisible = 5
 
-// Spread sends a visible index to a peer with high priority, without blocking. Only the newest pending value for each
+// SendVisible sends a visible index to a peer with high priority, without blocking. Only the newest pending value for each
 // group is sent, and all groups share a frame. Values are held while there is no connection, but one in flight when a
 // connection breaks is lost, so receivers must also poll.
-func (n *Node) Spread(to raft.ServerID, v Visible) error {
+func (n *Node) SendVisible(to raft.ServerID, v VisibleIndex) error {
 	p, err := n.peer(to)
 	if err != nil {
 		return err
@@ -59,15 +59,15 @@ func (p *peer) appendVisible(buf []byte) []byte {
 	return endFrame(buf, from)
 }
 
-func encodeVisible(buf []byte, v Visible) []byte {
+func encodeVisible(buf []byte, v VisibleIndex) []byte {
 	return appendUints(buf, uint64(v.Group), v.Term, v.Index, v.PrevIndex, v.PrevTerm)
 }
 
-func decodeVisibles(data []byte) ([]Visible, error) {
+func decodeVisibles(data []byte) ([]VisibleIndex, error) {
 	b := body{rest: data}
-	seen := make([]Visible, 0, len(data)/smallestVisible)
+	seen := make([]VisibleIndex, 0, len(data)/smallestVisible)
 	for len(b.rest) > 0 && b.err == nil {
-		seen = append(seen, Visible{b.group(), b.uint(), b.uint(), b.uint(), b.uint()})
+		seen = append(seen, VisibleIndex{b.group(), b.uint(), b.uint(), b.uint(), b.uint()})
 	}
 	return seen, b.err
 }
@@ -81,7 +81,7 @@ func decodeVisibles(data []byte) ([]Visible, error) {
 //
 // The leader should name the entry at v.Index, which it sent before v. Naming the last acknowledged entry would not
 // help a follower that is slower than the majority.
-func (g *Group) Nudge(from raft.ServerID, v Visible) bool {
+func (g *Group) Nudge(from raft.ServerID, v VisibleIndex) bool {
 	if v.PrevIndex == 0 || v.Group != g.id {
 		return false
 	}

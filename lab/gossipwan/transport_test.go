@@ -21,7 +21,7 @@ func start(t *testing.T, network *wan.Network, id string) *membership.Gossip {
 	}
 	network.Locate(transport.Address("127.0.0.1"), id)
 	g, err := membership.Start(membership.Config{
-		Node: membership.Node{ID: id, Incarnation: "a"}, Open: true, Cluster: "test", Profile: membership.Loopback, Transport: transport,
+		Node: membership.Node{ID: id, Incarnation: "a"}, Insecure: true, Cluster: "test", Profile: membership.Loopback, Transport: transport,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -124,7 +124,7 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", scheduler)
 	}},
 	{"jobs are a shard's: they know nothing of the node", func(i imports) bool {
-		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", scheduler)
+		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
 	}},
 	{"control is a node's part in the control group: it knows shards, their jobs and the other nodes, and not its own", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/folder")
@@ -259,7 +259,7 @@ func TestServicesAreKnownToTheListAlone(t *testing.T) {
 // linkFiles are those that read how the numbers of one person are linked, as it is stored. All others ask package people, so
 // that none forgets a number.
 var linkFiles = []string{
-	"api/framework/people/standing.go", "api/framework/people/numbers.go",
+	"api/framework/people/status.go", "api/framework/people/numbers.go",
 	"api/services/demographics/merged.go", "api/services/demographics/facts.go", "api/services/demographics/document_person.go",
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // mkdirRule reports directories that the storage layers create without syncing the parent directory. After a power
-// failure such a directory can vanish with all the synced files in it. Only MakeFolder and wrappers of a file system
+// failure such a directory can vanish with all the synced files in it. Only MakeDir and wrappers of a file system
 // may call MkdirAll.
 func mkdirRule(t *tree) (violations []string) {
 	for _, s := range t.sources {

@@ -14,13 +14,13 @@ import (
 // accesses is a workload that reads two patients. Every successful read must end up in the audit log, unless its node
 // lost power or its disk just afterwards.
 type accesses struct {
-	Answered []answered
+	Answered []auditedRead
 	Losses   []loss
 	// Logged holds the request ids in the final audit log.
 	Logged map[string]bool
 }
 
-type answered struct {
+type auditedRead struct {
 	Request, Node string
 	At            time.Duration
 }
@@ -55,8 +55,8 @@ func (a *accesses) work(w *world, ready func()) {
 	}
 	ready()
 	for c.rest(4 * time.Second) {
-		if r := oneOf(c.dice, people...).read(); c.expect(http.StatusOK, "a read", c.send(httpPort, r)) {
-			a.Answered = append(a.Answered, answered{r.ID, c.last.name, w.bus.Now()})
+		if r := oneOf(c.rng, people...).read(); c.expect(http.StatusOK, "a read", c.send(httpPort, r)) {
+			a.Answered = append(a.Answered, auditedRead{r.ID, c.last.name, w.bus.Now()})
 		}
 	}
 	w.mu.Lock()
@@ -83,15 +83,15 @@ func (a *accesses) work(w *world, ready func()) {
 }
 
 // missing returns the reads that must be in the audit log but are not.
-func (a *accesses) missing() []answered {
-	return slices.DeleteFunc(slices.Clone(a.Answered), func(one answered) bool {
+func (a *accesses) missing() []auditedRead {
+	return slices.DeleteFunc(slices.Clone(a.Answered), func(one auditedRead) bool {
 		return a.Logged[one.Request] || slices.ContainsFunc(a.Losses, func(l loss) bool { return l.Node == one.Node && l.From <= one.At && one.At <= l.To })
 	})
 }
 
-func (a *accesses) judge(v *verdict) {
+func (a *accesses) check(v *verdict) {
 	v.checked = len(a.Answered)
 	for _, one := range a.missing() {
-		v.find("access not logged", "%s answered at %v", one.Node, one.At)
+		v.report("access not logged", "%s answered at %v", one.Node, one.At)
 	}
 }

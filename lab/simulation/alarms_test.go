@@ -87,7 +87,7 @@ func (all *alarms) work(w *world, ready func()) {
 	set := func(i int, nth byte, change func(*alarm)) bool {
 		return c.until("an alarm is set", func(m *machine) error {
 			return m.ask(func(ctx context.Context, node *cluster.Node) error {
-				_, err := node.Decide(ctx, keyOf(i).Subject, record.RequestID{1, nth}, func(v record.Reader) (record.Mutation, error) {
+				_, err := node.Update(ctx, keyOf(i).Subject, record.RequestID{1, nth}, func(v record.Reader) (record.Mutation, error) {
 					m, err := changeAlarm(v, keyOf(i), change)
 					m.Request, m.Outcome = record.RequestID{1, nth}, record.Outcome{Status: http.StatusOK, Subject: keyOf(i).Subject}
 					return m, err
@@ -103,13 +103,13 @@ func (all *alarms) work(w *world, ready func()) {
 	for ok := true; ok && c.rest(15*time.Second); {
 		i := len(all.Alarms)
 		all.Alarms = append(all.Alarms, alarmHistory{})
-		wait := oneOf(c.dice, -upTo(c.dice, time.Minute), upTo(c.dice, time.Second), upTo(c.dice, 30*time.Second))
-		wanted := alarm{First: time.Now().Add(wait), Every: time.Millisecond + upTo(c.dice, 10*time.Second), Times: 1 + c.dice.IntN(3)}
-		if c.dice.IntN(6) == 0 {
-			wanted.Fails = wanted.First.Add(upTo(c.dice, 5*time.Second))
+		wait := oneOf(c.rng, -upTo(c.rng, time.Minute), upTo(c.rng, time.Second), upTo(c.rng, 30*time.Second))
+		wanted := alarm{First: time.Now().Add(wait), Every: time.Millisecond + upTo(c.rng, 10*time.Second), Times: 1 + c.rng.IntN(3)}
+		if c.rng.IntN(6) == 0 {
+			wanted.Fails = wanted.First.Add(upTo(c.rng, 5*time.Second))
 		}
-		if ok = set(i, 0, func(a *alarm) { *a = wanted }); ok && c.dice.IntN(3) == 0 {
-			w.pass(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.dice, 6*time.Millisecond)) // just as it fires
+		if ok = set(i, 0, func(a *alarm) { *a = wanted }); ok && c.rng.IntN(3) == 0 {
+			w.sleep(time.Until(wanted.First) - 5*time.Millisecond + upTo(c.rng, 6*time.Millisecond)) // just as it fires
 			ok = set(i, 1, func(a *alarm) { a.Stopped = true })
 		}
 	}
@@ -129,7 +129,7 @@ func (all *alarms) work(w *world, ready func()) {
 	}
 }
 
-func (all *alarms) judge(v *verdict) {
+func (all *alarms) check(v *verdict) {
 	for i, h := range all.Alarms {
 		v.checked += 1 + len(h.End.Rang)
 		want := h.Set.Times
@@ -137,11 +137,11 @@ func (all *alarms) judge(v *verdict) {
 			want = len(h.Set.Rang)
 		}
 		if len(h.End.Rang) != want || h.End.Stopped != h.Set.Stopped {
-			v.find("timer not once", "alarm %d was %+v, and ended as %+v", i, h.Set, h.End)
+			v.report("timer not once", "alarm %d was %+v, and ended as %+v", i, h.Set, h.End)
 		}
 		for nth, at := range h.End.Rang {
 			if early := h.Set.First.Add(time.Duration(nth) * h.Set.Every).Sub(at); early >= time.Microsecond { // the resolution of due times
-				v.find("timer early", "alarm %d rang %v early", i, early)
+				v.report("timer early", "alarm %d rang %v early", i, early)
 			}
 		}
 	}

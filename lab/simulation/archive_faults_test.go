@@ -17,8 +17,8 @@ import (
 // archiveFaults returns the faults of the archive's requests and contents.
 func archiveFaults() []faultKind {
 	requests := func(name string, draw func(*rand.Rand) archiveConditions) faultKind {
-		return faultKind{name: name, longest: 30 * time.Second, strike: func(b blow) bool {
-			conditions := new(draw(b.dice))
+		return faultKind{name: name, longest: 30 * time.Second, run: func(b injection) bool {
+			conditions := new(draw(b.rng))
 			b.w.store.conditions.Store(conditions)
 			return b.hold(func() { b.w.store.conditions.CompareAndSwap(conditions, nil) })
 		}}
@@ -33,20 +33,20 @@ func archiveFaults() []faultKind {
 		requests("archive responses wrong", func(d *rand.Rand) archiveConditions {
 			return archiveConditions{wrong: oneOf(d, 0.05, 0.3)}
 		}),
-		{name: "archive object lost", strike: func(b blow) bool {
-			return b.w.atOnce("an object is lost", b.loseObject) == nil
+		{name: "archive object lost", run: func(b injection) bool {
+			return b.w.exclusively("an object is lost", b.loseObject) == nil
 		}},
 	}
 }
 
 // loseObject deletes a random object that a restore could need.
-func (b blow) loseObject() error {
-	objects, _ := filepath.Glob(filepath.Join(b.w.archive, "*", oneOf(b.dice, "shards/*/*", "shards/*/*", "cuts/*/*", "backups/*")))
+func (b injection) loseObject() error {
+	objects, _ := filepath.Glob(filepath.Join(b.w.archive, "*", oneOf(b.rng, "shards/*/*", "shards/*/*", "cuts/*/*", "backups/*")))
 	if len(objects) == 0 {
 		return os.ErrNotExist
 	}
-	lost := oneOf(b.dice, objects...)
-	b.w.say("the archive loses %s", lost)
+	lost := oneOf(b.rng, objects...)
+	b.w.logf("the archive loses %s", lost)
 	b.w.store.objectsLost.Store(true)
 	return os.Remove(lost)
 }
@@ -75,8 +75,8 @@ func (s faultyStore) request(ctx context.Context, name string, operation func() 
 	if now := w.store.conditions.Load(); now != nil {
 		c = *now
 	}
-	d := dice(w.plan.Seed+w.store.requests.Add(1), name)
-	if locksAreWaits && !w.passUnless(upTo(d, max(c.latency, w.plan.Shape.ArchiveLatency)), ctx.Done()) {
+	d := newRand(w.plan.Seed+w.store.requests.Add(1), name)
+	if locksAreWaits && !w.sleepUnless(upTo(d, max(c.latency, w.plan.Shape.ArchiveLatency)), ctx.Done()) {
 		return nil, ctx.Err()
 	}
 	fails := d.Float64() < c.failures
@@ -114,7 +114,7 @@ func (s faultyStore) Get(ctx context.Context, name string) (content []byte, _ er
 	if wrong == nil {
 		return content, err
 	}
-	s.m.world.say("%s gets a wrong response for %s", s.m.name, name)
+	s.m.world.logf("%s gets a wrong response for %s", s.m.name, name)
 	if wrong.IntN(2) == 0 {
 		return nil, archive.ErrMissing
 	}
@@ -135,7 +135,7 @@ func (s faultyStore) List(ctx context.Context, folder, after string) (items []ar
 		return items, nil
 	}
 	i := wrong.IntN(len(items))
-	s.m.world.say("%s gets a listing of %s without %s", s.m.name, folder, items[i].Name)
+	s.m.world.logf("%s gets a listing of %s without %s", s.m.name, folder, items[i].Name)
 	return slices.Delete(items, i, i+1), nil
 }
 

@@ -26,8 +26,8 @@ const (
 // backupFaults returns the faults that concern backups and recovery.
 func backupFaults() []faultKind {
 	return []faultKind{
-		{name: backupAsked, strike: func(b blow) bool {
-			job := backup.Job{Archive: b.w.archive, Full: b.dice.IntN(2) == 0, Rate: oneOf[int64](b.dice, 0, 64<<10)}
+		{name: backupAsked, run: func(b injection) bool {
+			job := backup.Job{Archive: b.w.archive, Full: b.rng.IntN(2) == 0, Rate: oneOf[int64](b.rng, 0, 64<<10)}
 			return b.operate(2*time.Second, func(ctx context.Context, node *cluster.Node) error {
 				at := trueTime()
 				created, err := node.Backups.Create(ctx, job)
@@ -38,35 +38,35 @@ func backupFaults() []faultKind {
 			})
 		}},
 		// A file replaces the archive's directory, so that every request fails.
-		{name: archiveAway, longest: 30 * time.Second, strike: func(b blow) bool {
+		{name: archiveAway, longest: 30 * time.Second, run: func(b injection) bool {
 			folder, away := b.w.archive, b.w.archive+".away"
-			gone := b.w.atOnce("the archive goes", func() error {
+			gone := b.w.exclusively("the archive goes", func() error {
 				if info, err := os.Stat(folder); err != nil || !info.IsDir() {
 					return errors.New("it is away already, or empty")
 				}
 				return errors.Join(os.Rename(folder, away), os.WriteFile(folder, nil, 0o600))
 			})
 			return gone == nil && b.hold(func() {
-				b.w.check(b.w.atOnce("the archive is back", func() error { return errors.Join(os.Remove(folder), os.Rename(away, folder)) }))
+				b.w.check(b.w.exclusively("the archive is back", func() error { return errors.Join(os.Remove(folder), os.Rename(away, folder)) }))
 			})
 		}},
 		// One node learns of each cut late, but before the timeout. Clients make several changes in between.
-		{name: cutDelayed, longest: rushLasts, strike: func(b blow) bool {
-			far := []*machine{oneOf(b.dice, b.w.others(b.m)...)}
-			b.w.hurry()
-			return b.hold(b.worsen(far, false, true, simnet.Conditions{Delay: 100*time.Millisecond + upTo(b.dice, 250*time.Millisecond)}))
+		{name: cutDelayed, longest: rushLasts, run: func(b injection) bool {
+			far := []*machine{oneOf(b.rng, b.w.others(b.m)...)}
+			b.w.speedUp()
+			return b.hold(b.degradeLinks(far, false, true, simnet.Conditions{Delay: 100*time.Millisecond + upTo(b.rng, 250*time.Millisecond)}))
 		}},
 		// The run continues. A copy of the disk is recovered after the run, as if everything else had been lost now.
-		{name: majorityLost, longest: 10 * time.Second, strike: func(b blow) bool {
-			if b.dice.IntN(2) == 0 { // it falls behind first
-				defer b.worsen(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})()
+		{name: majorityLost, longest: 10 * time.Second, run: func(b injection) bool {
+			if b.rng.IntN(2) == 0 { // it falls behind first
+				defer b.degradeLinks(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})()
 				b.hold()
 			}
-			b.w.check(b.w.atOnce("a disk is copied", func() (err error) {
+			b.w.check(b.w.exclusively("a disk is copied", func() (err error) {
 				b.w.mu.Lock()
 				defer b.w.mu.Unlock()
 				s := survivor{machine: b.m, at: trueTime(), index: fmt.Sprint(b.m.dir, ".survivor-", len(b.w.survivors))}
-				s.disk, err = b.m.disk.AfterCrash(oneOf(b.dice, 0, b.dice.IntN(100)), b.dice.Uint64())
+				s.disk, err = b.m.disk.AfterCrash(oneOf(b.rng, 0, b.rng.IntN(100)), b.rng.Uint64())
 				b.w.survivors = append(b.w.survivors, s)
 				return errors.Join(err, b.m.copyIndex(s.index))
 			}))
@@ -85,7 +85,7 @@ type survivor struct {
 
 // withBackups inserts backup faults into a schedule. Each directly precedes another fault, so that the two overlap.
 func withBackups(seed uint64, s shape, faults []fault) []fault {
-	d, kinds := dice(seed, "backups"), faultKinds()
+	d, kinds := newRand(seed, "backups"), faultKinds()
 	for i := len(faults) - 1; i >= 0; i-- {
 		if d.IntN(4) == 0 {
 			continue
@@ -109,8 +109,8 @@ func withBackups(seed uint64, s shape, faults []fault) []fault {
 	return faults
 }
 
-// atOnce calls do while all other goroutines are blocked.
-func (w *world) atOnce(what string, do func() error) error {
+// exclusively calls do while all other goroutines are blocked.
+func (w *world) exclusively(what string, do func() error) error {
 	done := make(chan error, 1)
 	w.bus.After(0, 0, "world", what, func() { done <- do() })
 	return <-done
@@ -119,7 +119,7 @@ func (w *world) atOnce(what string, do func() error) error {
 func (w *world) openArchive() *archive.Archive {
 	a, err := archive.Open(w.archive, nil)
 	if err != nil {
-		w.giveUp("the archive: %v", err)
+		w.fatalf("the archive: %v", err)
 	}
 	return a
 }

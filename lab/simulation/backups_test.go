@@ -53,11 +53,11 @@ type successor struct {
 	// claims each shard to be complete.
 	Lost       time.Duration
 	CompleteTo map[shard.ShardID]time.Duration
-	People     map[int]*found
+	People     map[int]*patientState
 }
 
-// found is a patient's data in a successor.
-type found struct {
+// patientState is a patient's data in a successor.
+type patientState struct {
 	// Version is the record's initial version, and Next the first change made in the successor.
 	Version int
 	Next    write
@@ -93,7 +93,7 @@ func (b *backups) work(w *world, ready func()) {
 	for _, p := range backedUpPeople() {
 		c.load(p.resource(backedUpPractice))
 	}
-	w.pass(time.Second) // until every disk has the patients
+	w.sleep(time.Second) // until every disk has the patients
 	var writing sync.WaitGroup
 	for people := range slices.Chunk(backedUpPeople(), peopleEach) {
 		writing.Go(func() { b.write(w, people) })
@@ -101,7 +101,7 @@ func (b *backups) work(w *world, ready func()) {
 	if w.plan.Shape.Knows != 0 {
 		ready() // an older release may reject the schedule until the upgrade is over
 	}
-	schedule := backup.Schedule{Archive: w.archive, Every: oneOf(c.dice, time.Minute, 2*time.Minute), Keep: oneOf(c.dice, time.Minute, time.Hour, time.Hour)}
+	schedule := backup.Schedule{Archive: w.archive, Every: oneOf(c.rng, time.Minute, 2*time.Minute), Keep: oneOf(c.rng, time.Minute, time.Hour, time.Hour)}
 	c.until("a schedule", func(m *machine) error {
 		return m.ask(func(ctx context.Context, node *cluster.Node) error {
 			return node.Backups.SetSchedule(ctx, new(schedule))
@@ -128,7 +128,7 @@ func (b *backups) work(w *world, ready func()) {
 func (b *backups) write(w *world, people []patient) {
 	c := w.client(fmt.Sprint("writes of ", people[0].Place), clinician())
 	defer c.Close()
-	for i := 0; i > 0 && c.dice.IntN(2) == 0 || c.rest(3*time.Second); i++ {
+	for i := 0; i > 0 && c.rng.IntN(2) == 0 || c.rest(3*time.Second); i++ {
 		made, err := c.changeGender(people[i%len(people)], 1+i/len(people))
 		if err != nil {
 			return
@@ -139,8 +139,8 @@ func (b *backups) write(w *world, people []patient) {
 	}
 }
 
-// errFound means that a request failed and a finding has been recorded.
-var errFound = errors.New("it is a finding")
+// errReported means that a request failed and a finding has been recorded.
+var errReported = errors.New("it is a finding")
 
 // changeGender updates the given version of a patient.
 func (c *client) changeGender(p patient, version int) (write, error) {
@@ -148,7 +148,7 @@ func (c *client) changeGender(p patient, version int) (write, error) {
 	patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
 	a := c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))
 	if !c.expect(http.StatusOK, "a change", a) {
-		return made, errFound
+		return made, errReported
 	}
 	made.Version, made.Acknowledged = int(a.Version()), trueTime()
 	position, err := shard.ParsePosition(a.Header.Get("Vertebra-Position"))
@@ -158,8 +158,8 @@ func (c *client) changeGender(p patient, version int) (write, error) {
 		}
 	}
 	if err != nil || made.Shard == 0 {
-		c.w.find("wrong answer", "%s: a change has the position %q", c.name, a.Header.Get("Vertebra-Position"))
-		return made, errFound
+		c.w.report("wrong answer", "%s: a change has the position %q", c.name, a.Header.Get("Vertebra-Position"))
+		return made, errReported
 	}
 	return made, nil
 }
@@ -215,27 +215,27 @@ func (b *backups) bounds(s successor, of shard.ShardID) (complete, end time.Dura
 	return complete, s.Lost
 }
 
-func (b *backups) judge(v *verdict) {
+func (b *backups) check(v *verdict) {
 	for _, s := range b.Successors {
 		has := func(one write) bool { return s.People[one.Person].Version >= one.Version }
 		for _, one := range b.Writes {
 			v.checked++
 			if complete, end := b.bounds(s, one.Shard); !has(one) && one.Acknowledged < complete {
-				v.find("acknowledged write lost", "%s is complete to %v, and lacks %+v", s.Name, complete, one)
+				v.report("acknowledged write lost", "%s is complete to %v, and lacks %+v", s.Name, complete, one)
 			} else if has(one) && one.Begun > end {
-				v.find("write from later", "%s ends at %v, and has %+v", s.Name, end, one)
+				v.report("write from later", "%s ends at %v, and has %+v", s.Name, end, one)
 			}
 			if next := s.People[one.Person].Next; next.Index <= one.Index {
-				v.find("index used again", "%s makes %+v after %+v", s.Name, next, one)
+				v.report("index used again", "%s makes %+v after %+v", s.Name, next, one)
 			}
 		}
 		// The shards on one disk end at different times. Only a cut is a consistent snapshot.
 		if lacking, there, found := b.torn(has, func(one write) bool { return !has(one) }); found && s.Lost == 0 {
-			v.find("not one moment", "%s lacks %+v, and has %+v", s.Name, lacking, there)
+			v.report("not one moment", "%s lacks %+v, and has %+v", s.Name, lacking, there)
 		}
 		for place, p := range s.People {
 			if !p.hasItsEvents(s.Lost == 0) {
-				v.find("events not once", "%s: person %d has version %d and then %d, and the events %v and then %v", s.Name, place, p.Version, p.Next.Version, p.Events, p.Later)
+				v.report("events not once", "%s: person %d has version %d and then %d, and the events %v and then %v", s.Name, place, p.Version, p.Next.Version, p.Events, p.Later)
 			}
 		}
 	}
@@ -244,7 +244,7 @@ func (b *backups) judge(v *verdict) {
 // hasItsEvents reports whether the events arrived once and in order, ending with that of the successor's own change. In
 // a consistent snapshot every change has its event. After a recovery the mailbox may lack events that its shard lost,
 // and may have events for changes that the patient's shard lost.
-func (p found) hasItsEvents(oneMoment bool) bool {
+func (p patientState) hasItsEvents(oneMoment bool) bool {
 	if len(p.Later) == 0 || p.Later[len(p.Later)-1] != p.Next.Version {
 		return false
 	}

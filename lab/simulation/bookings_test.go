@@ -29,8 +29,8 @@ type wantedSlot struct {
 
 const (
 	bookingRivals = 3
-	// mostBookings keeps every patient below the limit on open bookings.
-	mostBookings = 90
+	// maxBookings keeps every patient below the limit on open bookings.
+	maxBookings = 90
 )
 
 func (b *bookings) work(w *world, ready func()) {
@@ -60,7 +60,7 @@ func (b *bookings) work(w *world, ready func()) {
 	}
 	var slots []care.Slot
 	var booked []care.Change
-	for len(slots) < mostBookings && c.rest(time.Minute) {
+	for len(slots) < maxBookings && c.rest(time.Minute) {
 		slot := care.Slot{Service: to, Start: today.AddDate(0, 1, 0).Add(time.Duration(len(slots)) * time.Minute)}
 		offered := c.send(httpPort, slot.Offer(1))
 		if slot.ID = gjson.GetBytes(offered.Body, "entry.0.resource.id").Str; !c.expect(http.StatusOK, "an offer", offered) {
@@ -105,7 +105,7 @@ func (b *bookings) work(w *world, ready func()) {
 	}
 }
 
-func (b *bookings) judge(v *verdict) {
+func (b *bookings) check(v *verdict) {
 	v.checked = len(b.Mailed)
 	for n, slot := range b.Slots {
 		told := map[int]int{}
@@ -113,13 +113,13 @@ func (b *bookings) judge(v *verdict) {
 			told[status]++
 		}
 		if v.checked += len(slot.Told); told[http.StatusOK] != 1 || told[http.StatusConflict] != len(slot.Told)-1 {
-			v.find("slot not booked once", "slot %d was answered %v", n, slot.Told)
+			v.report("slot not booked once", "slot %d was answered %v", n, slot.Told)
 		}
 		if slot.Busy != slot.Stands {
-			v.find("slot shown wrongly", "slot %d has %d bookings, and %d of its time are busy", n, slot.Stands, slot.Busy)
+			v.report("slot shown wrongly", "slot %d has %d bookings, and %d of its time are busy", n, slot.Stands, slot.Busy)
 		}
 	}
 	for _, wrong := range care.Undelivered(b.Acknowledged, b.Mailed) {
-		v.find("not once and in order", "%s", wrong)
+		v.report("not once and in order", "%s", wrong)
 	}
 }

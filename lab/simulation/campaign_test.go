@@ -33,9 +33,9 @@ var (
 	patience   = flag.Duration("patience", 15*time.Minute, "how much real time a run of a campaign may take")
 )
 
-// runApart runs a plan in a separate process, so that a panic or deadlock becomes an ordinary finding. It leaves the
+// runInSubprocess runs a plan in a separate process, so that a panic or deadlock becomes an ordinary finding. It leaves the
 // run's files in folder, and also returns the CPU time used.
-func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration) {
+func runInSubprocess(t *testing.T, p plan, folder string) (r result, cpu time.Duration) {
 	_ = os.Remove(filepath.Join(folder, resultName)) // left by an earlier run
 	writeJSON(t, filepath.Join(folder, planName), p)
 	run := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFaults$", "-test.timeout="+patience.String(),
@@ -59,8 +59,8 @@ func runApart(t *testing.T, p plan, folder string) (r result, cpu time.Duration)
 	return r, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
 }
 
-// isAskedFor reports whether a shape passes the campaign's filter flags.
-func isAskedFor(s shape) bool {
+// matchesFilters reports whether a shape passes the campaign's filter flags.
+func matchesFilters(s shape) bool {
 	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly) &&
 		(s.AutoLeases && s.Centres > 1 || !*autoOnly)
@@ -125,7 +125,7 @@ func TestCampaign(t *testing.T) {
 		}
 		defer os.Remove(folder) // succeeds only if no failed run is in it
 	}
-	for seed := uint64(1); !isAskedFor(drawPlan(seed, 0, *storms).Shape); seed++ {
+	for seed := uint64(1); !matchesFilters(drawPlan(seed, 0, *storms).Shape); seed++ {
 		if seed == 100_000 {
 			t.Fatal("no seed gives a cluster of that shape")
 		}
@@ -147,7 +147,7 @@ func TestCampaign(t *testing.T) {
 		if *fixedOnly || time.Since(began) > *campaign || *days > 0 && all.simulated.Hours() >= *days*24 || *failFast && all.failed > 0 {
 			return p, ""
 		}
-		for ; p.Seed == 0 || !isAskedFor(p.Shape); seed++ {
+		for ; p.Seed == 0 || !matchesFilters(p.Shape); seed++ {
 			p = options.draw(seed)
 		}
 		return p, fmt.Sprint(newSeedPrefix, p.Seed)
@@ -156,7 +156,7 @@ func TestCampaign(t *testing.T) {
 	for range *processes {
 		running.Go(func() {
 			for p, name := next(); name != ""; p, name = next() {
-				r, cpu := runApart(t, p, filepath.Join(folder, name))
+				r, cpu := runInSubprocess(t, p, filepath.Join(folder, name))
 				mu.Lock()
 				if all.add(r, cpu); len(r.Findings) > 0 {
 					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])

@@ -76,10 +76,10 @@ func cancelFirstItem(order []byte) string {
 		uuid.NewString(), strings.Join(entries, ","))
 }
 
-func (all *cancellations) judge(v *verdict) {
+func (all *cancellations) check(v *verdict) {
 	for _, one := range all.Answers {
 		if v.checked += 5; one.Before != markedForCancellation || one.After != alreadyCancelled {
-			v.find("not cancelled", "%s: %q before the return, %q after it", one.Prescription, one.Before, one.After)
+			v.report("not cancelled", "%s: %q before the return, %q after it", one.Prescription, one.Before, one.After)
 		}
 	}
 }

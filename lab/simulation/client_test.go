@@ -24,13 +24,13 @@ import (
 )
 
 // workload is the clients of one service, with a check of their responses. Its exported fields are its history. They
-// are saved as JSON, and [judge] uses nothing else.
+// are saved as JSON, and [check] uses nothing else.
 type workload interface {
 	// work sets up its data and calls ready, which lets the faults begin. It then uses the service while client.rest
 	// returns true, and finally reads the healed cluster's state.
 	work(w *world, ready func())
-	// judge checks the history against the service's guarantees.
-	judge(v *verdict)
+	// check checks the history against the service's guarantees.
+	check(v *verdict)
 }
 
 // workloads returns the workloads of every run, by name.
@@ -61,8 +61,8 @@ type verdict struct {
 	findings []finding
 }
 
-func (v *verdict) find(kind, format string, arguments ...any) {
-	if len(v.findings) < 2*mostFindings {
+func (v *verdict) report(kind, format string, arguments ...any) {
+	if len(v.findings) < 2*maxFindings {
 		v.findings = append(v.findings, finding{kind, fmt.Sprintf(format, arguments...)})
 	}
 }
@@ -72,14 +72,14 @@ type client struct {
 	*call.Client
 	w    *world
 	name string
-	dice *rand.Rand
+	rng  *rand.Rand
 	// last is the target of the latest request.
 	last *machine
 }
 
 // client returns a client with the given identity headers. The name seeds its random numbers. The caller must close it.
 func (w *world) client(name string, who http.Header) *client {
-	c := &client{Client: call.NewClient(who, askPatience), w: w, name: name, dice: dice(w.plan.Seed, name)}
+	c := &client{Client: call.NewClient(who, requestTimeout), w: w, name: name, rng: newRand(w.plan.Seed, name)}
 	c.DialBy(w.dial)
 	return c
 }
@@ -104,8 +104,8 @@ const (
 	rushFaster = 40
 )
 
-// hurry speeds up all clients.
-func (w *world) hurry() {
+// speedUp speeds up all clients.
+func (w *world) speedUp() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	close(w.rush)
@@ -120,15 +120,15 @@ func (w *world) rest(dice *rand.Rand, usual time.Duration) bool {
 	if !hurries {
 		select {
 		case <-time.After(upTo(dice, 2*usual*time.Duration(w.plan.Shape.Rest))):
-			return !isOver(w.healed)
+			return !isClosed(w.healed)
 		case <-rush:
 		case <-w.healed:
 		}
 	}
-	return w.passUnless(upTo(dice, 2*max(usual/rushFaster, 90*time.Millisecond)), w.healed) && !isOver(w.healed)
+	return w.sleepUnless(upTo(dice, 2*max(usual/rushFaster, 90*time.Millisecond)), w.healed) && !isClosed(w.healed)
 }
 
-func (c *client) rest(usual time.Duration) bool { return c.w.rest(c.dice, usual) }
+func (c *client) rest(usual time.Duration) bool { return c.w.rest(c.rng, usual) }
 
 // servedWithin is how long a healed cluster may take to serve a request or finish its pending work.
 const servedWithin = 3 * time.Minute
@@ -138,19 +138,19 @@ const servedWithin = 3 * time.Minute
 func (c *client) until(what string, try func(*machine) error) bool {
 	var healed time.Duration
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 3*time.Second) {
-		c.last = oneOf(c.dice, c.w.machines...)
+		c.last = oneOf(c.rng, c.w.machines...)
 		err := try(c.last)
 		if err == nil {
 			return true
 		}
-		if healed == 0 && isOver(c.w.healed) {
+		if healed == 0 && isClosed(c.w.healed) {
 			healed = c.w.bus.Now()
 		}
 		if healed > 0 && c.w.bus.Now() > healed+servedWithin {
-			c.w.find("not served", "%s: %s at %s: %v", c.name, what, c.last.name, err)
+			c.w.report("not served", "%s: %s at %s: %v", c.name, what, c.last.name, err)
 			return false
 		}
-		c.w.pass(pause)
+		c.w.sleep(pause)
 	}
 }
 
@@ -158,8 +158,8 @@ func (c *client) until(what string, try func(*machine) error) bool {
 // discards one in eight responses to writes, to force retries.
 func (c *client) send(port int, r call.Request) (a call.Answer) {
 	c.until(r.Method, func(m *machine) (err error) {
-		if a, err = c.try(m, port, r); err == nil && r.Method != http.MethodGet && c.dice.IntN(8) == 0 {
-			a, err = c.try(oneOf(c.dice, c.w.machines...), port, r)
+		if a, err = c.try(m, port, r); err == nil && r.Method != http.MethodGet && c.rng.IntN(8) == 0 {
+			a, err = c.try(oneOf(c.rng, c.w.machines...), port, r)
 		}
 		return err
 	})
@@ -175,7 +175,7 @@ func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) 
 		return call.Answer{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
 	}
 	if a.Status == http.StatusInternalServerError {
-		c.w.find("status 500", "%s: %s at %s: %s", c.name, r.Method, m.name, a.Body)
+		c.w.report("status 500", "%s: %s at %s: %s", c.name, r.Method, m.name, a.Body)
 	}
 	if err == nil && !a.Settled() {
 		return call.Answer{}, fmt.Errorf("status %d %s", a.Status, a.Body)
@@ -186,7 +186,7 @@ func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) 
 // expect reports whether a response has the given status, and records a finding otherwise.
 func (c *client) expect(status int, what string, a call.Answer) bool {
 	if a.Status != status && a.Status != 0 {
-		c.w.find("wrong answer", "%s: %s at %s: status %d %.400s", c.name, what, c.last.name, a.Status, a.Body)
+		c.w.report("wrong answer", "%s: %s at %s: status %d %.400s", c.name, what, c.last.name, a.Status, a.Body)
 	}
 	return a.Status == status
 }
@@ -210,18 +210,18 @@ func (c *client) load(line string) bool {
 			return err
 		}
 		defer conn.Close()
-		ctx, cancel := context.WithTimeout(c.w.ctx, askPatience)
+		ctx, cancel := context.WithTimeout(c.w.ctx, requestTimeout)
 		defer cancel()
 		ctx = metadata.AppendToOutgoingContext(ctx, "nhsd-access-mode", "application-restricted", "nhsd-application-id", "loader", "nhsd-scopes", access.LoadScope)
 		put := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(line)}}
 		_, err = vertebrav1.NewLocatorClient(conn).Write(ctx, &vertebrav1.WriteRequest{Write: put})
 		if status.Code(err) == codes.Internal {
-			c.w.find("status 500", "%s: a load at %s: %v", c.name, m.name, err)
+			c.w.report("status 500", "%s: a load at %s: %v", c.name, m.name, err)
 		}
 		return err
 	})
 	if tries > 1 {
-		c.w.pass(2 * askPatience)
+		c.w.sleep(2 * requestTimeout)
 	}
 	return loaded
 }
@@ -280,8 +280,8 @@ func (p patient) read() call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient/"+p.number())
 }
 
-// isOver reports whether a channel is closed.
-func isOver(c <-chan struct{}) bool {
+// isClosed reports whether a channel is closed.
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

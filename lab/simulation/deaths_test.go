@@ -12,10 +12,10 @@ import (
 
 // deaths is a workload that registers and cancels deaths. Once the registrar has a response, the patient's record must
 // agree with it. No patient has a phone number, so exactly the living ones must have data-quality issues.
-type deaths struct{ Looks []deathLook }
+type deaths struct{ Looks []deathObservation }
 
-// deathLook holds a registration's status, and the patient's state after it.
-type deathLook struct {
+// deathObservation holds a registration's status, and the patient's state after it.
+type deathObservation struct {
 	At              time.Duration
 	Status          string
 	Dead, HasIssues bool
@@ -43,7 +43,7 @@ func (d *deaths) work(w *world, ready func()) {
 			if told.Status == 0 || !c.expect(http.StatusOK, "a read", record) || !c.expect(http.StatusOK, "a read of issues", issues) {
 				return
 			}
-			d.Looks = append(d.Looks, deathLook{
+			d.Looks = append(d.Looks, deathObservation{
 				w.bus.Now(), gjson.GetBytes(told.Body, "status").Str,
 				gjson.GetBytes(record.Body, "deceasedDateTime").Exists(), gjson.GetBytes(issues.Body, "issues.0").Exists(),
 			})
@@ -51,14 +51,14 @@ func (d *deaths) work(w *world, ready func()) {
 	}
 }
 
-func (d *deaths) judge(v *verdict) {
+func (d *deaths) check(v *verdict) {
 	for i, look := range d.Looks {
-		want := deathLook{look.At, "matched", true, false}
+		want := deathObservation{look.At, "matched", true, false}
 		if i%2 == 1 {
-			want = deathLook{look.At, "cancelled", false, true}
+			want = deathObservation{look.At, "cancelled", false, true}
 		}
 		if v.checked += 3; look != want {
-			v.find("death shown wrongly", "%+v, not %+v", look, want)
+			v.report("death shown wrongly", "%+v, not %+v", look, want)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func (d *deliveries) change(w *world, p patient) {
 	c := w.client(fmt.Sprint("changes of ", p.Place), clinician())
 	defer c.Close()
 	// A change often follows at once, while the previous one's delivery may still be queued.
-	for version := 1; version > 1 && c.dice.IntN(2) == 0 && w.passUnless(upTo(c.dice, time.Second), w.healed) || c.rest(80*time.Second); version++ {
+	for version := 1; version > 1 && c.rng.IntN(2) == 0 && w.sleepUnless(upTo(c.rng, time.Second), w.healed) || c.rest(80*time.Second); version++ {
 		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
 		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
 			return
@@ -137,7 +137,7 @@ func (d *deliveries) write(w *world) {
 	c := w.client("letters", http.Header{})
 	defer c.Close()
 	for sent := map[string]int{}; c.rest(30 * time.Second); {
-		to := oneOf(c.dice, eager, late)
+		to := oneOf(c.rng, eager, late)
 		sent[to]++
 		r := post("/messageexchange/"+sender+"/outbox", `{"letter":%d}`, sent[to])
 		r.Header = http.Header{"Mex-To": {to}, "Mex-Workflowid": {"SIM"}}
@@ -185,19 +185,19 @@ func (c *client) asOwner(id string, r call.Request) (a call.Answer) {
 	return a
 }
 
-func (d *deliveries) judge(v *verdict) {
+func (d *deliveries) check(v *verdict) {
 	for _, id := range []string{eager, late} {
 		last := map[string]int{}
 		for _, got := range d.Got[id] {
 			v.checked++
 			if got.Nth != last[got.Of]+1 {
-				v.find("not once and in order", "%s got %d of %s after %d", id, got.Nth, got.Of, last[got.Of])
+				v.report("not once and in order", "%s got %d of %s after %d", id, got.Nth, got.Of, last[got.Of])
 			}
 			last[got.Of] = got.Nth
 		}
 		for _, of := range slices.Sorted(maps.Keys(d.Sent)) {
 			if isFor(id, of) && last[of] != d.Sent[of] {
-				v.find("not once and in order", "%s got %d of %s last, and %d were acknowledged", id, last[of], of, d.Sent[of])
+				v.report("not once and in order", "%s got %d of %s last, and %d were acknowledged", id, last[of], of, d.Sent[of])
 			}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// dice returns the random number generator of a named source of events.
-func dice(seed uint64, source string) *rand.Rand { return simnet.Rand(seed, source) }
+// newRand returns the random number generator of a named source of events.
+func newRand(seed uint64, source string) *rand.Rand { return simnet.Rand(seed, source) }
 
 // upTo returns a random duration between 0 and limit, inclusive.
 func upTo(dice *rand.Rand, limit time.Duration) time.Duration { return simnet.UpTo(dice, limit) }

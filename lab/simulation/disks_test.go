@@ -12,30 +12,30 @@ import (
 
 // diskFaults returns the faults of disks that are slow, full, or lose data.
 func diskFaults() []faultKind {
-	timed := func(faults func(blow) labdisk.Faults) func(blow) bool {
-		return func(b blow) bool { return locksAreWaits && b.hold(b.breakDisk(faults(b))) }
+	timed := func(faults func(injection) labdisk.Faults) func(injection) bool {
+		return func(b injection) bool { return locksAreWaits && b.hold(b.breakDisk(faults(b))) }
 	}
 	return []faultKind{
-		{name: "slow disk", weight: 3, longest: 20 * time.Second, strike: timed(func(b blow) labdisk.Faults {
-			return labdisk.Faults{FsyncDelay: labdisk.Duration(upTo(b.dice, oneOf(b.dice, 50*time.Millisecond, slowestSync)))}
+		{name: "slow disk", weight: 3, longest: 20 * time.Second, run: timed(func(b injection) labdisk.Faults {
+			return labdisk.Faults{FsyncDelay: labdisk.Duration(upTo(b.rng, oneOf(b.rng, 50*time.Millisecond, slowestSync)))}
 		})},
-		{name: "hanging disk", weight: 2, longest: 25 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{Hangs: true} })},
-		{name: "hanging reads", weight: 1, longest: 25 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{ReadsHang: true} })},
-		{name: "full disk", weight: 2, longest: 20 * time.Second, strike: timed(func(blow) labdisk.Faults { return labdisk.Faults{WriteError: "ENOSPC"} })},
-		{name: "little room", weight: 1, longest: 20 * time.Second, strike: timed(func(blow) labdisk.Faults {
+		{name: "hanging disk", weight: 2, longest: 25 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{Hangs: true} })},
+		{name: "hanging reads", weight: 1, longest: 25 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{ReadsHang: true} })},
+		{name: "full disk", weight: 2, longest: 20 * time.Second, run: timed(func(injection) labdisk.Faults { return labdisk.Faults{WriteError: "ENOSPC"} })},
+		{name: "little room", weight: 1, longest: 20 * time.Second, run: timed(func(injection) labdisk.Faults {
 			return labdisk.Faults{AvailableBytes: new(uint64(1 << 20))}
 		})},
-		{name: "no search index", weight: 1, longest: 2 * time.Second, strike: func(b blow) bool {
-			b.m.losePower(b.dice.IntN(100), b.dice.Uint64(), false)
+		{name: "no search index", weight: 1, longest: 2 * time.Second, run: func(b injection) bool {
+			b.m.losePower(b.rng.IntN(100), b.rng.Uint64(), false)
 			b.w.check(os.RemoveAll(b.m.indexPath()))
 			return b.hold(b.m.on)
 		}},
-		{name: "empty disk", weight: 1, longest: 5 * time.Second, reach: alone, strike: func(b blow) bool {
+		{name: "empty disk", weight: 1, longest: 5 * time.Second, reach: alone, run: func(b injection) bool {
 			b.w.noteLoss(b.m, unshippedFor)
 			b.m.losePower(0, 0, false)
 			return b.hold(b.m.emptyDisk, b.m.on)
 		}},
-		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, strike: func(b blow) bool {
+		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, run: func(b injection) bool {
 			old, err := b.m.disk.AfterCrash(100, 0)
 			b.w.check(err)
 			b.hold()
@@ -43,19 +43,19 @@ func diskFaults() []faultKind {
 			b.m.losePower(0, 0, false)
 			b.m.emptyDisk()
 			b.m.insert(old)
-			b.m.forgetful.Store(true)
+			b.m.rolledBack.Store(true)
 			b.m.on()
 			return true
 		}},
-		{name: "wrong byte", weight: 1, reach: alone, strike: func(b blow) bool {
+		{name: "wrong byte", weight: 1, reach: alone, run: func(b injection) bool {
 			b.w.noteLoss(b.m, unshippedFor)
 			b.m.losePower(100, 0, true)
 			defer b.m.on()
 			b.m.damaged.Store(true)
-			folder := filepath.Join(b.m.dir, oneOf(b.dice, storage.StateFolder, storage.LogFolder))
+			folder := filepath.Join(b.m.dir, oneOf(b.rng, storage.StateDir, storage.LogDir))
 			names, _ := b.m.disk.List(folder) // empty on a new disk
 			slices.Sort(names)
-			for _, i := range b.dice.Perm(len(names)) {
+			for _, i := range b.rng.Perm(len(names)) {
 				path := filepath.Join(folder, names[i])
 				info, err := b.m.disk.Stat(path)
 				if err != nil || info.IsDir() || info.Size() == 0 {
@@ -65,15 +65,15 @@ func diskFaults() []faultKind {
 				if b.w.check(err); err != nil {
 					continue
 				}
-				at, content := b.dice.Int64N(info.Size()), make([]byte, 1)
+				at, content := b.rng.Int64N(info.Size()), make([]byte, 1)
 				_, err = file.ReadAt(content, at)
 				b.w.check(err)
-				content[0] ^= byte(1 + b.dice.IntN(255))
+				content[0] ^= byte(1 + b.rng.IntN(255))
 				_, err = file.WriteAt(content, at)
 				b.w.check(err)
 				b.w.check(file.Sync())
 				b.w.check(file.Close())
-				b.w.say("%s has a wrong byte at %d of the %d of %s", b.m.name, at, info.Size(), filepath.Join(filepath.Base(folder), names[i]))
+				b.w.logf("%s has a wrong byte at %d of the %d of %s", b.m.name, at, info.Size(), filepath.Join(filepath.Base(folder), names[i]))
 				return true
 			}
 			return false
@@ -85,7 +85,7 @@ func diskFaults() []faultKind {
 const slowestSync = time.Second
 
 // breakDisk injects disk faults, and returns a function that repairs them.
-func (b blow) breakDisk(f labdisk.Faults) (mend func()) {
+func (b injection) breakDisk(f labdisk.Faults) (mend func()) {
 	b.m.breakDisk(f)
 	return func() { b.m.breakDisk(labdisk.Faults{}) }
 }

@@ -57,7 +57,7 @@ func (e *extracts) work(w *world, ready func()) {
 		if !c.expect(http.StatusAccepted, "a kick-off", begun) {
 			return
 		}
-		number := patient{Place: firstExtracted + c.dice.IntN(extractedPeople)}.number()
+		number := patient{Place: firstExtracted + c.rng.IntN(extractedPeople)}.number()
 		patch := call.Patch(number, fmt.Sprint(versions[number]), fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+versions[number]%9))
 		if !clerk.expect(http.StatusOK, "a change", clerk.send(httpPort, patch)) {
 			return
@@ -105,10 +105,10 @@ func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at strin
 	return got, gjson.GetBytes(a.Body, "transactionTime").Str
 }
 
-func (e *extracts) judge(v *verdict) {
+func (e *extracts) check(v *verdict) {
 	for _, job := range e.Jobs {
 		if v.checked++; !maps.Equal(job.Want, job.Got) {
-			v.find("extract not of its moment", "%+v", job)
+			v.report("extract not of its moment", "%+v", job)
 		}
 	}
 }

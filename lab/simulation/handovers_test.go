@@ -28,13 +28,13 @@ func (h *handovers) work(w *world, ready func()) {
 	c.load(p.resource("P99999"))
 	ready()
 	for version := 1; c.rest(2 * time.Minute); version++ {
-		gender, m := [...]string{"male", "female"}[version%2], oneOf(c.dice, w.machines...)
+		gender, m := [...]string{"male", "female"}[version%2], oneOf(c.rng, w.machines...)
 		query := url.Values{"family": {p.family()}, "gender": {gender}, "birthdate": {"1980-01-01"}}
 		search := func() (call.Answer, error) {
 			return c.try(m, httpPort, call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode()))
 		}
 		for range 2 {
-			w.pass(20 * time.Millisecond)
+			w.sleep(20 * time.Millisecond)
 			_, _ = search()
 		}
 		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender)
@@ -48,10 +48,10 @@ func (h *handovers) work(w *world, ready func()) {
 	}
 }
 
-func (h *handovers) judge(v *verdict) {
+func (h *handovers) check(v *verdict) {
 	for _, search := range h.Searches {
 		if v.checked += 2; !search.Found {
-			v.find("stale search", "at %v, %s does not find what was acknowledged", search.At, search.Node)
+			v.report("stale search", "at %v, %s does not find what was acknowledged", search.At, search.Node)
 		}
 	}
 }

@@ -27,12 +27,12 @@ func (w *world) inspect() {
 	in := inspector{w, map[*shard.Replica]uint64{}, map[[2]uint64]string{}, map[shard.ShardID]uint64{}}
 	var replicas []*shard.Replica
 	numbers := w.plan.shardNumbers()
-	for w.passUnless(inspectEvery, w.healed) {
+	for w.sleepUnless(inspectEvery, w.healed) {
 		for id := range shard.ShardID(numbers) {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
-				if node := m.running(); node != nil && node.Numbered(id) != nil {
-					if r := node.Numbered(id).Held.Load(); r != nil && r.Group() != nil {
+				if node := m.running(); node != nil && node.ShardByID(id) != nil {
+					if r := node.ShardByID(id).Local.Load(); r != nil && r.Group() != nil {
 						replicas = append(replicas, r)
 					}
 				}
@@ -53,16 +53,16 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	for _, r := range replicas {
 		visible := r.Visible.Load()
 		if before := in.visible[r]; visible < before {
-			in.find("V fell", "shard %d at %s: from %d to %d", r.ID, r.Server, before, visible)
+			in.report("V fell", "shard %d at %s: from %d to %d", r.ID, r.Server, before, visible)
 		}
 		in.visible[r], shown = visible, max(shown, visible)
 	}
 	for _, r := range replicas {
 		// A lease holder has every entry that is visible on any replica.
 		held := r.Lease.Held.Load()
-		if held != nil && held.Lasts(r.Clock.Base.(*simnet.Clock).Peek()) {
+		if held != nil && held.ValidAt(r.Clock.Base.(*simnet.Clock).Peek()) {
 			if has := max(r.Group().LastIndex(), r.Fed.Load()); has < shown {
-				in.find("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
+				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 			continue
 		}
 		if other, known := in.leaders[key]; known {
-			in.find("two leaders", "shard %d, term %d: %s and %s", r.ID, term, other, r.Server)
+			in.report("two leaders", "shard %d, term %d: %s and %s", r.ID, term, other, r.Server)
 		}
 		in.leaders[key] = r.Server
 		// A majority of voters has a durable vote for this term or a later one. A stopped voter is assumed to have one.
@@ -93,7 +93,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 			m.mu.RUnlock()
 		}
 		if without > (len(voters)-1)/2 {
-			in.find("votes not stored", "shard %d: %s leads term %d, and %d of %d voters have stored no vote in it", r.ID, r.Server, term, without, len(voters))
+			in.report("votes not stored", "shard %d: %s leads term %d, and %d of %d voters have stored no vote in it", r.ID, r.Server, term, without, len(voters))
 		}
 	}
 }
@@ -105,8 +105,8 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		go func() {
 			ctx, cancel := context.WithTimeout(in.ctx, time.Second)
 			defer cancel()
-			if proved, err := r.Group().ProveLeader(ctx); err == nil && proved < later {
-				in.find("deposed leader proved", "shard %d: %s proves term %d after term %d had a leader", r.ID, r.Server, proved, later)
+			if proved, err := r.Group().ConfirmLeadership(ctx); err == nil && proved < later {
+				in.report("deposed leader proved", "shard %d: %s proves term %d after term %d had a leader", r.ID, r.Server, proved, later)
 			}
 		}()
 		return
@@ -121,8 +121,8 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
 			continue
 		}
-		if over := r.Clock.Base.(*simnet.Clock).Peek().Sub(given.Until); over > 0 && holder.Lease.Held.Load().Lasts(holder.Clock.Base.(*simnet.Clock).Peek()) {
-			in.find("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s", r.ID, holder.Server, over, r.Server)
+		if over := r.Clock.Base.(*simnet.Clock).Peek().Sub(given.Until); over > 0 && holder.Lease.Held.Load().ValidAt(holder.Clock.Base.(*simnet.Clock).Peek()) {
+			in.report("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s", r.ID, holder.Server, over, r.Server)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 				t.Fatal(err)
 			}
 			writeJSON(t, path, readHistory(t, path)) // round trip, as in a run
-			_, found := judge(readHistory(t, path))
+			_, found := checkHistories(readHistory(t, path))
 			return found
 		}
 		if found := judgeText(c.history); len(found) > 0 {

@@ -23,12 +23,12 @@ type lifeStep struct {
 	Loaded *patient `json:",omitempty"`
 	Into   int      `json:",omitempty"`
 	// Asked is the index of the observed patient.
-	Asked int    `json:",omitempty"`
-	Saw   *sight `json:",omitempty"`
+	Asked int          `json:",omitempty"`
+	Saw   *patientView `json:",omitempty"`
 }
 
-// sight is the data that a clinician receives for an NHS number.
-type sight struct {
+// patientView is the data that a clinician receives for an NHS number.
+type patientView struct {
 	patient
 	HasAddress bool
 	// ByPostcode is true if a search by name, birth date and postcode finds the patient that the number resolves to.
@@ -51,8 +51,8 @@ func (l *lives) work(w *world, ready func()) {
 	var pair [2]patient
 	next, merged := firstLife, true
 	for c.rest(20 * time.Second) {
-		loaded, one := false, &pair[c.dice.IntN(2)]
-		switch roll := c.dice.IntN(3); {
+		loaded, one := false, &pair[c.rng.IntN(2)]
+		switch roll := c.rng.IntN(3); {
 		case merged:
 			pair, next, merged = [2]patient{{Place: next, Restricted: roll == 0}, {Place: next + 1}}, next+2, false
 			loaded = load(pair[0], 0) && load(pair[1], 0)
@@ -80,7 +80,7 @@ func (l *lives) look(c *client, asked patient) bool {
 		return false
 	}
 	step, got := lifeStep{At: c.w.bus.Now(), Node: c.last.name, Asked: asked.Place}, gjson.ParseBytes(a.Body)
-	saw := sight{patient{0, got.Get("meta.security.0.code").Str == "R", got.Get("deceasedDateTime").Exists()}, got.Get("address.0").Exists(), false}
+	saw := patientView{patient{0, got.Get("meta.security.0.code").Str == "R", got.Get("deceasedDateTime").Exists()}, got.Get("address.0").Exists(), false}
 	for place := asked.Place; place <= asked.Place+1; place++ {
 		if (patient{Place: place}).number() == got.Get("id").Str {
 			saw.Place = place
@@ -96,7 +96,7 @@ func (l *lives) look(c *client, asked patient) bool {
 	return true
 }
 
-func (l *lives) judge(v *verdict) {
+func (l *lives) check(v *verdict) {
 	people, into := map[int]patient{}, map[int]int{}
 	for _, step := range l.Steps {
 		v.checked++
@@ -110,8 +110,8 @@ func (l *lives) judge(v *verdict) {
 			continue
 		}
 		p := people[max(step.Asked, into[step.Asked])]
-		if want := (sight{p, !p.Restricted, !p.Restricted}); *step.Saw != want {
-			v.find("person shown wrongly", "at %v, %s: person %d is %+v, not %+v", step.At, step.Node, step.Asked, *step.Saw, want)
+		if want := (patientView{p, !p.Restricted, !p.Restricted}); *step.Saw != want {
+			v.report("person shown wrongly", "at %v, %s: person %d is %+v, not %+v", step.At, step.Node, step.Asked, *step.Saw, want)
 		}
 	}
 }

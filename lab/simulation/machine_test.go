@@ -16,29 +16,29 @@ import (
 	"vertebra/lab/simnet"
 )
 
-// machine is a simulated host. Its disk and clock outlive its node. Only the goroutine that holds [struck] may start
+// machine is a simulated host. Its disk and clock outlive its node. Only the goroutine that holds [faultLock] may start
 // it, stop it or change its settings.
 type machine struct {
-	world  *world
-	number int // from 1
-	name   string
-	host   *simnet.Host
-	dir    string // on the real disk, this holds only the search index
-	clock  *simnet.Clock
-	struck chan struct{} // a lock, held by the active fault
+	world     *world
+	number    int // from 1
+	name      string
+	host      *simnet.Host
+	dir       string // on the real disk, this holds only the search index
+	clock     *simnet.Clock
+	faultLock chan struct{} // a lock, held by the active fault
 	settings
 	// joins keeps the node from bootstrapping a cluster.
 	joins bool
 
-	disk *labdisk.Volatile
-	bad  *labdisk.Disk // disk, with faults injected
+	disk       *labdisk.Volatile
+	faultyDisk *labdisk.Disk // disk, with faults injected
 	// If set, onSync is called at the start of each sync.
 	onSync atomic.Pointer[func()]
 	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.
 	damaged atomic.Bool
-	// forgetful is set once the disk has been rolled back.
-	forgetful atomic.Bool
-	life      *life // nil while it is off
+	// rolledBack is set once the disk has been rolled back.
+	rolledBack atomic.Bool
+	life       *life // nil while it is off
 
 	// mu is held for reading during direct access to the node's stores, to keep them from being closed.
 	mu   sync.RWMutex
@@ -78,7 +78,7 @@ func (m *machine) address(port int) string { return fmt.Sprint(m.host.IP(), ":",
 // insert gives the machine a disk.
 func (m *machine) insert(disk *labdisk.Volatile) {
 	m.disk = disk
-	m.bad = labdisk.New(disk, func(d time.Duration) {
+	m.faultyDisk = labdisk.New(disk, func(d time.Duration) {
 		if told := m.onSync.Load(); told != nil {
 			(*told)()
 		}
@@ -92,7 +92,7 @@ func (m *machine) breakDisk(f labdisk.Faults) {
 	if locksAreWaits {
 		f.FsyncDelay += labdisk.Duration(fsyncTakes)
 	}
-	m.world.check(m.bad.Set(f))
+	m.world.check(m.faultyDisk.Set(f))
 }
 
 // running returns the machine's node, or nil if it is stopped or has no power.
@@ -117,11 +117,11 @@ func (m *machine) on() {
 			if ctx.Err() != nil || m.host.IsOff() {
 				return
 			}
-			m.world.say("%s ended by itself: %v", m.name, why)
+			m.world.logf("%s ended by itself: %v", m.name, why)
 			if !errors.Is(why, cluster.ErrDamaged) || !m.damaged.Load() {
-				m.world.find("node ended", "%s: %v", m.name, why)
+				m.world.report("node ended", "%s: %v", m.name, why)
 			}
-			m.world.passUnless(time.Second, ctx.Done())
+			m.world.sleepUnless(time.Second, ctx.Done())
 		}
 	}()
 }
@@ -132,8 +132,8 @@ const closesWithin = 2 * time.Minute
 // off stops the node gracefully.
 func (m *machine) off() {
 	m.life.end()
-	if m.world.passUnless(closesWithin, m.life.done) {
-		m.world.giveUp("%s does not close", m.name)
+	if m.world.sleepUnless(closesWithin, m.life.done) {
+		m.world.fatalf("%s does not close", m.name)
 	}
 	m.life = nil
 }

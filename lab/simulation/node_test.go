@@ -59,11 +59,11 @@ func (m *machine) run(ctx context.Context) error {
 		limits = consensus.Limits{SnapshotEntries: 192, TrailingEntries: 16}
 	}
 	services := api.NewNode()
-	config := services.Complete(cluster.Config{
-		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.bad.FS, Beside: []string{accessFolder}, Network: network,
+	config := services.Configure(cluster.Config{
+		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.faultyDisk.FS, ExtraDirs: []string{accessFolder}, Network: network,
 		Shards: s.Shards, Voters: s.Voters, Grace: grace, ElectionTimeout: m.ElectionTimeout, ReadLeases: m.ReadLeases, AutoLeases: m.AutoLeases,
 		CacheBytes: 8 << 20, Logger: log, Clock: m.clock, OnFaultPoint: m.reachPoint, WrapArchive: m.wrapArchive,
-	}.AsBuild(m.Knows, limits))
+	}.WithVersion(m.Knows, limits))
 	config.Timers[alarmTable] = ring
 	node, err := cluster.Start(ctx, config)
 	if err != nil {
@@ -75,7 +75,7 @@ func (m *machine) run(ctx context.Context) error {
 	go func() {
 		select {
 		case err := <-node.Failed():
-			w.say("%s cannot go on: %v", m.name, err)
+			w.logf("%s cannot go on: %v", m.name, err)
 			stop(err)
 		case <-serving.Done():
 		}
@@ -85,7 +85,7 @@ func (m *machine) run(ctx context.Context) error {
 	m.node.Store(nil)
 	m.mu.Unlock()
 	if err := node.Close(); err != nil && ctx.Err() != nil && !m.host.IsOff() {
-		w.find("not closed", "%s: %v", m.name, err)
+		w.report("not closed", "%s: %v", m.name, err)
 	}
 	return context.Cause(serving)
 }
@@ -149,7 +149,7 @@ func (f logFiles) SyncDir(path string) error {
 }
 
 // Open implements audit.FS.
-func (f logFiles) Open(path string) (audit.Reading, error) {
+func (f logFiles) Open(path string) (audit.FileReader, error) {
 	file, err := f.FS.Open(path)
 	return logFile{file, file, func() (int64, error) {
 		info, err := file.Stat()
@@ -167,5 +167,5 @@ type logFile struct {
 	size func() (int64, error)
 }
 
-// Size implements audit.Reading.
+// Size implements audit.FileReader.
 func (f logFile) Size() (int64, error) { return f.size() }

@@ -53,10 +53,10 @@ func (o *optOuts) work(w *world, ready func()) {
 	}
 }
 
-func (o *optOuts) judge(v *verdict) {
+func (o *optOuts) check(v *verdict) {
 	for _, read := range o.Reads {
 		if v.checked++; read.HasAddress == read.Restricted {
-			v.find("opt-out shown wrongly", "%+v", read)
+			v.report("opt-out shown wrongly", "%+v", read)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func drawPlan(seed uint64, lasts time.Duration, storms bool) plan {
 // draw returns the plan of a seed. Half of the seeds leave out most kinds of faults, because a defect that needs three
 // faults of one kind in a row is rarely met when all kinds are mixed.
 func (o planOptions) draw(seed uint64) plan {
-	d := dice(seed, "shape")
+	d := newRand(seed, "shape")
 	s := shape{
 		Nodes: oneOf(d, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 5, 6+d.IntN(4)), Shards: oneOf(d, 1, 1, 2, 2, 2, 3, 4), Voters: 3,
 		Centres: oneOf(d, 1, 3, 3), Distance: oneOf(d, 0, 0, 3*time.Millisecond, 12*time.Millisecond),
@@ -100,7 +100,7 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	p := plan{Seed: seed, Shape: s}
 
-	d = dice(seed, "faults")
+	d = newRand(seed, "faults")
 	few, calm, rushes := d.IntN(2) == 0, oneOf(d, 4*time.Minute, 10*time.Minute, 15*time.Minute), 0.07
 	if calm = cmp.Or(o.calm, calm); o.storms {
 		calm, rushes = 10*time.Second, 0.25
@@ -133,7 +133,7 @@ func (o planOptions) draw(seed uint64) plan {
 			p.Faults = slices.Insert(p.Faults, d.IntN(len(p.Faults)/2+1), upgrade)
 		}
 	}
-	d = dice(seed, shardSplit)
+	d = newRand(seed, shardSplit)
 	for i := len(p.Faults) - 1; i >= 0 && o.splits; i-- {
 		if next := &p.Faults[i]; d.IntN(3) == 0 {
 			split := fault{Kind: shardSplit, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
@@ -141,7 +141,7 @@ func (o planOptions) draw(seed uint64) plan {
 			p.Faults = slices.Insert(p.Faults, i, split)
 		}
 	}
-	d = dice(seed, shardMerge)
+	d = newRand(seed, shardMerge)
 	for i := len(p.Faults) - 1; i >= 0 && o.splits; i-- {
 		if next := &p.Faults[i]; next.Kind != shardSplit && (i == 0 || p.Faults[i-1].Kind != shardSplit) && d.IntN(2) == 0 {
 			merge := fault{Kind: shardMerge, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
@@ -151,7 +151,7 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	if o.backups {
 		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
-		p.Shape.ArchiveLatency = oneOf(dice(seed, "archive"), 0, 20*time.Millisecond, 100*time.Millisecond)
+		p.Shape.ArchiveLatency = oneOf(newRand(seed, "archive"), 0, 20*time.Millisecond, 100*time.Millisecond)
 	}
 	addPoints(p)
 	return p

@@ -30,7 +30,7 @@ func pointsByKind() map[string][]faultpoint.Point {
 
 // addPoints gives half of a plan's splits, merges and backups a point at which they are disrupted.
 func addPoints(p plan) {
-	d, points := dice(p.Seed, "points"), pointsByKind()
+	d, points := newRand(p.Seed, "points"), pointsByKind()
 	for i, f := range p.Faults {
 		if len(points[f.Kind]) > 0 && d.IntN(2) == 0 {
 			p.Faults[i].Point, p.Faults[i].Lasts = oneOf(d, points[f.Kind]...), upTo(d, 8*time.Second).Round(time.Millisecond)
@@ -82,19 +82,19 @@ func (m *machine) reachPoint(point faultpoint.Point) {
 	if t := m.world.takeTrap(func(t *trap) bool { return t.point == point }); t != nil {
 		t.sprung <- m
 		if locksAreWaits { // otherwise time would stop if the goroutine holds a contended mutex
-			m.world.pass(t.stall)
+			m.world.sleep(t.stall)
 		}
 	}
 }
 
 // inject injects a fault of the given kind. If the fault has a Point, it then disrupts the first node that gets there.
-func (b blow) inject(kind faultKind) bool {
+func (b injection) inject(kind faultKind) bool {
 	if b.Point == "" {
-		return kind.strike(b)
+		return kind.run(b)
 	}
-	effect := oneOf(b.dice, "power", "power", "power of all", "cut off", "stall")
+	effect := oneOf(b.rng, "power", "power", "power of all", "cut off", "stall")
 	t := &trap{point: b.Point, stall: time.Millisecond, sprung: make(chan *machine, 1)}
-	if effect == "stall" || effect == "cut off" && b.dice.IntN(2) == 0 {
+	if effect == "stall" || effect == "cut off" && b.rng.IntN(2) == 0 {
 		t.stall = b.Lasts // a leader that is cut off meanwhile continues as a deposed one
 	}
 	b.w.mu.Lock()
@@ -109,7 +109,7 @@ func (b blow) inject(kind faultKind) bool {
 	watching.Go(func() {
 		select {
 		case m := <-t.sprung:
-			b.w.say("FAULT %s %s at %q", effect, m.name, b.Point)
+			b.w.logf("FAULT %s %s at %q", effect, m.name, b.Point)
 			if b.disrupt(m, effect) {
 				b.w.count("at " + string(b.Point))
 			}
@@ -117,7 +117,7 @@ func (b blow) inject(kind faultKind) bool {
 		case <-time.After(trapTimeout):
 		}
 	})
-	started := kind.strike(b)
+	started := kind.run(b)
 	if !started {
 		close(rejected)
 	}
@@ -126,14 +126,14 @@ func (b blow) inject(kind faultKind) bool {
 
 // disrupt applies an effect to the machine that reached a point, and reports whether it could. A machine that another
 // fault controls keeps its power.
-func (b blow) disrupt(reached *machine, effect string) (applied bool) {
+func (b injection) disrupt(reached *machine, effect string) (applied bool) {
 	victims := []*machine{reached}
 	switch effect {
 	case "stall":
 		return locksAreWaits && b.hold()
 	case "cut off":
 		b.m = reached
-		return b.hold(b.worsen(b.w.others(reached), true, true, simnet.Conditions{Cut: true}))
+		return b.hold(b.degradeLinks(b.w.others(reached), true, true, simnet.Conditions{Cut: true}))
 	case "power of all":
 		victims = b.w.machines
 	}
@@ -141,14 +141,14 @@ func (b blow) disrupt(reached *machine, effect string) (applied bool) {
 	for _, m := range victims {
 		if m != b.m {
 			select {
-			case m.struck <- struct{}{}:
-				defer func() { <-m.struck }()
+			case m.faultLock <- struct{}{}:
+				defer func() { <-m.faultLock }()
 			default:
 				continue
 			}
 		}
 		each := b
-		each.m, each.dice, applied = m, dice(b.Seed, m.name), true
+		each.m, each.rng, applied = m, newRand(b.Seed, m.name), true
 		all.Go(func() { each.losePower() })
 	}
 	all.Wait()

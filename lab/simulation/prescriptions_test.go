@@ -53,7 +53,7 @@ func (p *prescriptions) work(w *world, ready func()) {
 			break
 		}
 		p.gave(prescription.ID)
-		for rival := range c.dice.IntN(2) * 2 {
+		for rival := range c.rng.IntN(2) * 2 {
 			tills.Go(func() {
 				c := w.client(fmt.Sprint("pharmacy ", rival, " for ", place), prescribing.Caller())
 				defer c.Close()
@@ -88,10 +88,10 @@ func (p *prescriptions) release(c *client, body []byte) bool {
 	return len(given) > 0
 }
 
-func (p *prescriptions) judge(v *verdict) {
+func (p *prescriptions) check(v *verdict) {
 	for _, id := range slices.Sorted(maps.Keys(p.Given)) {
 		if v.checked += 1 + len(p.Given[id]); len(p.Given[id]) != 1 {
-			v.find("prescription not given once", "%s was given to %q", id, p.Given[id])
+			v.report("prescription not given once", "%s was given to %q", id, p.Given[id])
 		}
 	}
 }

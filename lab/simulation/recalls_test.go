@@ -47,12 +47,12 @@ func (r *recalls) work(w *world, ready func()) {
 	ready()
 	nth := 0
 	for ; c.rest(2 * time.Minute); nth++ {
-		v := care.Vaccination{Number: patient{Place: firstRecalled + c.dice.IntN(people)}.number(), Identifier: fmt.Sprint("recalled ", nth), Lot: lotOf(nth)}
+		v := care.Vaccination{Number: patient{Place: firstRecalled + c.rng.IntN(people)}.number(), Identifier: fmt.Sprint("recalled ", nth), Lot: lotOf(nth)}
 		a := c.send(httpPort, v.Record())
 		if !c.expect(http.StatusCreated, "a vaccination", a) {
 			return
 		}
-		switch id := path.Base(a.Header.Get("Location")); c.dice.IntN(4) {
+		switch id := path.Base(a.Header.Get("Location")); c.rng.IntN(4) {
 		case 0:
 			c.expect(http.StatusNoContent, "a deletion", c.send(httpPort, care.DeleteVaccination(id)))
 		case 1:
@@ -62,18 +62,18 @@ func (r *recalls) work(w *world, ready func()) {
 		default:
 			given[v.Lot] = append(given[v.Lot], v.Number)
 		}
-		if !ask(lotOf(nth)) || c.dice.IntN(4) == 0 && !ask(lotOf(c.dice.IntN(nth+1))) {
+		if !ask(lotOf(nth)) || c.rng.IntN(4) == 0 && !ask(lotOf(c.rng.IntN(nth+1))) {
 			return
 		}
 	}
 	ask(lotOf(0))
 }
 
-func (r *recalls) judge(verdict *verdict) {
+func (r *recalls) check(verdict *verdict) {
 	verdict.checked = len(r.Recalls)
 	for _, one := range r.Recalls {
 		if !slices.Equal(one.Want, one.Got) {
-			verdict.find("recalled wrongly", "at %v, lot %s: %v, not %v", one.At, one.Lot, one.Got, one.Want)
+			verdict.report("recalled wrongly", "at %v, lot %s: %v, not %v", one.At, one.Lot, one.Got, one.Want)
 		}
 	}
 }

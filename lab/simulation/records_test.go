@@ -23,14 +23,14 @@ func (r *records) work(w *world, ready func()) {
 	}}
 	var err error
 	if r.Observation, err = faults.Observe(w.ctx, c, nodes, w.healed); err != nil {
-		w.find("not served", "records: %v", err)
+		w.report("not served", "records: %v", err)
 	}
 }
 
-func (r *records) judge(v *verdict) {
+func (r *records) check(v *verdict) {
 	var found []faults.Finding
 	v.checked, found = r.Judge()
 	for _, f := range found {
-		v.find(f.Kind, "subject %d: %s", f.Subject, f.Detail)
+		v.report(f.Kind, "subject %d: %s", f.Subject, f.Detail)
 	}
 }

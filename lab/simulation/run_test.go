@@ -108,21 +108,21 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 				clients.work(w, isReady)
 			})
 		}
-		stuck := time.AfterFunc(healedWithin, func() { w.giveUp("clients cannot begin in a cluster without faults") })
+		stuck := time.AfterFunc(healedWithin, func() { w.fatalf("clients cannot begin in a cluster without faults") })
 		ready.Wait()
 		stuck.Stop()
 		working.Go(w.inspect)
-		w.suffer()
+		w.injectFaults()
 		close(w.healed)
 		working.Wait()
 		r.Simulated = w.bus.Now()
 		w.checkStores()
 		if p.Shape.Backups {
-			history["backups"].(*backups).succeed(w)
+			history["backups"].(*backups).runSuccessors(w)
 		}
 	})
-	r.Faults, r.Points, r.Findings = ran.suffered, ran.points, ran.findings
-	checked, found := judge(history)
+	r.Faults, r.Points, r.Findings = ran.faultCounts, ran.points, ran.findings
+	checked, found := checkHistories(history)
 	r.Checked, r.Findings = checked, append(r.Findings, found...)
 	if checked["records"] == 0 {
 		r.Findings = append(r.Findings, finding{"void", "no operation was checked"})
@@ -135,24 +135,24 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 
 // checkStores compares the replicas of all shards, and has each node compare its records, postings and search index.
 func (w *world) checkStores() {
-	w.pass(15 * time.Second) // let the audit log drain, since a check needs an idle node
+	w.sleep(15 * time.Second) // let the audit log drain, since a check needs an idle node
 	ctx, cancel := context.WithTimeout(w.ctx, servedWithin)
 	defer cancel()
 	for i, m := range w.machines {
 		m.mu.RLock()
 		node, err := m.running(), errDown
 		if node != nil {
-			_, err = node.Check(ctx, cluster.CheckOptions{Audits: api.Checks(), Found: func(line string) { w.find("check", "%s: %s", m.name, line) }})
+			_, err = node.Check(ctx, cluster.CheckOptions{RecordChecks: api.Checks(), OnFinding: func(line string) { w.report("check", "%s: %s", m.name, line) }})
 		}
 		if i == 0 && err == nil {
 			// Gossip may declare a node lost for a moment, long after the fault that made it suspect.
-			for err = w.compareReplicas(ctx, node); err != nil && w.passUnless(10*time.Second, ctx.Done()); {
+			for err = w.compareReplicas(ctx, node); err != nil && w.sleepUnless(10*time.Second, ctx.Done()); {
 				err = w.compareReplicas(ctx, node)
 			}
 		}
 		m.mu.RUnlock()
 		if err != nil && !(errors.Is(err, cluster.ErrDamaged) && m.damaged.Load()) {
-			w.find("not compared", "%s: %v", m.name, err)
+			w.report("not compared", "%s: %v", m.name, err)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed
 			last.Differ = nil
 		}
 		for _, line := range c.Differ[min(len(last.Differ), len(c.Differ)):] {
-			w.find("replicas differ", "%s", line)
+			w.report("replicas differ", "%s", line)
 		}
 		if last = c; c.Err != nil {
 			missed = fmt.Errorf("shard %d: %w", c.Shard, c.Err)
@@ -175,12 +175,12 @@ func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed
 	return errors.Join(err, missed)
 }
 
-// judge checks the history of every workload.
-func judge(history map[string]workload) (checked map[string]int, found []finding) {
+// checkHistories checks the history of every workload.
+func checkHistories(history map[string]workload) (checked map[string]int, found []finding) {
 	checked = map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(history)) {
 		var v verdict
-		history[name].judge(&v)
+		history[name].check(&v)
 		checked[name], found = v.checked, append(found, v.findings...)
 	}
 	return checked, found
@@ -204,7 +204,7 @@ func TestJudgeHistory(t *testing.T) {
 	if *judged == "" {
 		t.Skip("name a file with -history")
 	}
-	checked, found := judge(readHistory(t, *judged))
+	checked, found := checkHistories(readHistory(t, *judged))
 	t.Logf("checked %v", checked)
 	for _, f := range found {
 		t.Error(f)

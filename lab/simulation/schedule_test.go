@@ -19,8 +19,8 @@ type faultKind struct {
 	reach   reach
 	// If set, fits reports whether the fault applies to a cluster.
 	fits func(shape) bool
-	// strike injects the fault and returns after repairing it. It reports false if the fault could not be injected.
-	strike func(blow) bool
+	// run injects the fault and returns after repairing it. It reports false if the fault could not be injected.
+	run func(injection) bool
 }
 
 // reach determines which other faults may be active at the same time.
@@ -41,19 +41,19 @@ func faultKinds() []faultKind {
 	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults())
 }
 
-// blow is a fault that is being injected.
-type blow struct {
+// injection is a fault that is being injected.
+type injection struct {
 	fault
-	w    *world
-	m    *machine
-	dice *rand.Rand
+	w   *world
+	m   *machine
+	rng *rand.Rand
 }
 
 // hold waits for the fault's duration, and then repairs it.
-func (b blow) hold(mend ...func()) bool {
-	b.w.pass(b.Lasts)
+func (b injection) hold(mend ...func()) bool {
+	b.w.sleep(b.Lasts)
 	if b.Rush {
-		b.w.hurry()
+		b.w.speedUp()
 	}
 	for _, m := range mend {
 		m()
@@ -64,14 +64,14 @@ func (b blow) hold(mend ...func()) bool {
 // healedWithin is how long a cluster may take to become healthy after its last fault.
 const healedWithin = 10 * time.Minute
 
-// suffer injects the plan's faults. It returns when the cluster is healthy again, or healedWithin has passed.
-func (w *world) suffer() {
+// injectFaults injects the plan's faults. It returns when the cluster is healthy again, or healedWithin has passed.
+func (w *world) injectFaults() {
 	var under sync.WaitGroup
 	heals := func() bool {
 		under.Wait()
-		err := w.await(healedWithin, isWell)
+		err := w.await(healedWithin, checkHealthy)
 		if err != nil {
-			w.find("not healed", "%v", err)
+			w.report("not healed", "%v", err)
 		}
 		return err == nil
 	}
@@ -79,14 +79,14 @@ func (w *world) suffer() {
 	for _, f := range w.plan.Faults {
 		known := slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == f.Kind })
 		if known < 0 {
-			w.find("simulator", "there is no fault %q", f.Kind)
+			w.report("simulator", "there is no fault %q", f.Kind)
 			continue
 		}
 		kind := kinds[known]
 		if w.hasFailed() {
 			break
 		}
-		w.pass(f.After)
+		w.sleep(f.After)
 		if kind.reach == everywhere {
 			under.Wait()
 		}
@@ -94,26 +94,26 @@ func (w *world) suffer() {
 			return
 		}
 		atOnce <- struct{}{}
-		b := blow{fault: f, w: w, m: w.machines[max(f.Machine-1, 0)], dice: dice(f.Seed, f.Kind)}
+		b := injection{fault: f, w: w, m: w.machines[max(f.Machine-1, 0)], rng: newRand(f.Seed, f.Kind)}
 		for _, m := range w.machines {
 			if node := m.running(); f.Machine == 0 && node != nil {
-				if shards := node.Shards(); shards[f.Shard%len(shards)].Leads() != nil { // merges leave fewer
+				if shards := node.Shards(); shards[f.Shard%len(shards)].LocalLeader() != nil { // merges leave fewer
 					b.m = m
 				}
 			}
 		}
-		b.m.struck <- struct{}{}
+		b.m.faultLock <- struct{}{}
 		if f.Rush {
-			w.hurry()
-			w.pass(rushLasts / 8)
+			w.speedUp()
+			w.sleep(rushLasts / 8)
 		}
 		under.Go(func() {
-			w.say("FAULT %s %s begins", f.Kind, b.m.name)
+			w.logf("FAULT %s %s begins", f.Kind, b.m.name)
 			if b.inject(kind) {
 				w.count(f.Kind)
 			}
-			w.say("FAULT %s %s ends", f.Kind, b.m.name)
-			<-b.m.struck
+			w.logf("FAULT %s %s ends", f.Kind, b.m.name)
+			<-b.m.faultLock
 			<-atOnce
 		})
 		if kind.reach == everywhere {
@@ -127,17 +127,17 @@ func (w *world) suffer() {
 }
 
 // operate retries an operator's request on random nodes, and reports whether it succeeded in time.
-func (b blow) operate(patience time.Duration, call func(context.Context, *cluster.Node) error) bool {
-	for limit := b.w.bus.Now() + patience; ; b.w.pass(time.Second) {
-		err := oneOf(b.dice, b.w.machines...).ask(call)
+func (b injection) operate(patience time.Duration, call func(context.Context, *cluster.Node) error) bool {
+	for limit := b.w.bus.Now() + patience; ; b.w.sleep(time.Second) {
+		err := oneOf(b.rng, b.w.machines...).ask(call)
 		if err == nil {
 			return true
 		}
 		if b.w.bus.Now() >= limit {
-			b.w.say("%s: %v", b.Kind, err)
+			b.w.logf("%s: %v", b.Kind, err)
 			return false
 		}
 	}
 }
 
-func (b blow) shard() placement.ShardID { return placement.ShardID(b.Shard) }
+func (b injection) shard() placement.ShardID { return placement.ShardID(b.Shard) }

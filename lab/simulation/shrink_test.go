@@ -37,7 +37,7 @@ func TestShrink(t *testing.T) {
 	kind, scratch := "", filepath.Join(*out, "try")
 	fails := func(p plan) bool {
 		for try := range *shrinkTries {
-			r, _ := runApart(t, p, scratch)
+			r, _ := runInSubprocess(t, p, scratch)
 			at := slices.IndexFunc(r.Findings, func(f finding) bool { return kind == "" || f.Kind == kind })
 			if at >= 0 {
 				kind = r.Findings[at].Kind

@@ -47,7 +47,7 @@ func (s *submissions) work(w *world, ready func()) {
 	ready()
 	for model := map[int]string{}; c.rest(2 * time.Minute); {
 		var round submissionRound
-		for range 1 + c.dice.IntN(2) {
+		for range 1 + c.rng.IntN(2) {
 			r, want := s.draw(c, model)
 			if !c.expect(http.StatusAccepted, "a submission", c.asOwner(provider, r)) {
 				return
@@ -67,8 +67,8 @@ func (*submissions) draw(c *client, model map[int]string) (call.Request, map[str
 	r, counts := call.New(http.MethodPost, "/messageexchange/"+provider+"/outbox"), map[string]int64{}
 	r.Header = http.Header{"Mex-To": {submissionService}, "Mex-Workflowid": {"DSP_SUBMISSION"}}
 	for range 3 {
-		id, number := c.dice.IntN(3), patient{Place: firstSubmitted + c.dice.IntN(submittedPeople)}.number()
-		status := oneOf(c.dice, "planned", "finished", "entered-in-error")
+		id, number := c.rng.IntN(3), patient{Place: firstSubmitted + c.rng.IntN(submittedPeople)}.number()
+		status := oneOf(c.rng, "planned", "finished", "entered-in-error")
 		r.Body = fmt.Appendf(r.Body, `{"resourceType":"Encounter","identifier":[{"value":"%d"}],"status":%q,"subject":{"identifier":{"value":%q}}}`+"\n", id, status, number)
 		before := model[id]
 		if model[id] = fmt.Sprint(id, " ", number, " ", status); status == "entered-in-error" {
@@ -92,7 +92,7 @@ func (*submissions) draw(c *client, model map[int]string) (call.Request, map[str
 func (*submissions) fetch(c *client, round *submissionRound) bool {
 	come := 0
 	return c.until("the reports of submissions", func(*machine) error {
-		c.w.pass(time.Second)
+		c.w.sleep(time.Second)
 		c.empty(provider, func(report []byte) {
 			if come == len(round.Reports) {
 				round.Reports = append(round.Reports, submissionReport{})
@@ -138,15 +138,15 @@ func (*submissions) read(c *client, round *submissionRound) bool {
 	})
 }
 
-func (s *submissions) judge(v *verdict) {
+func (s *submissions) check(v *verdict) {
 	for _, round := range s.Rounds {
 		for _, report := range round.Reports {
 			if v.checked++; !maps.Equal(report.Got, report.Want) {
-				v.find("submission counted wrongly", "at %v: %v, not %v", round.At, report.Got, report.Want)
+				v.report("submission counted wrongly", "at %v: %v, not %v", round.At, report.Got, report.Want)
 			}
 		}
 		if v.checked++; !slices.Equal(round.Held, round.Due) {
-			v.find("submission not stored once", "at %v: %q, not %q", round.At, round.Held, round.Due)
+			v.report("submission not stored once", "at %v: %q, not %q", round.At, round.Held, round.Due)
 		}
 	}
 }

@@ -22,12 +22,12 @@ import (
 	"vertebra/lab/labdisk"
 )
 
-// mostRecoveries limits the recoveries after a run.
-const mostRecoveries = 2
+// maxRecoveries limits the recoveries after a run.
+const maxRecoveries = 2
 
-// succeed stops the cluster, and then restores and recovers successors on the same machines, one at a time.
-func (b *backups) succeed(w *world) {
-	machines, d := w.machines, dice(w.plan.Seed, "successors")
+// runSuccessors stops the cluster, and then restores and recovers successors on the same machines, one at a time.
+func (b *backups) runSuccessors(w *world) {
+	machines, d := w.machines, newRand(w.plan.Seed, "successors")
 	w.switchOff()
 	for _, moment := range b.moments(w, d) { // first: a recovered cluster writes to the archive
 		if !w.hasFailed() {
@@ -35,7 +35,7 @@ func (b *backups) succeed(w *world) {
 		}
 	}
 	d.Shuffle(len(w.survivors), func(i, j int) { w.survivors[i], w.survivors[j] = w.survivors[j], w.survivors[i] })
-	for left := mostRecoveries; left > 0 && len(w.survivors) > 0 && !w.hasFailed(); w.survivors = w.survivors[1:] {
+	for left := maxRecoveries; left > 0 && len(w.survivors) > 0 && !w.hasFailed(); w.survivors = w.survivors[1:] {
 		if b.recover(w, d, machines, w.survivors[0]) {
 			left--
 		}
@@ -48,7 +48,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 	a := w.openArchive()
 	taken, unreadable, err := a.Backups(w.ctx)
 	if err != nil || len(unreadable) > 0 || len(taken) == 0 {
-		w.find("not restored", "the archive has %d backups, and %v cannot be read: %v", len(taken), unreadable, err)
+		w.report("not restored", "the archive has %d backups, and %v cannot be read: %v", len(taken), unreadable, err)
 		return nil
 	}
 	var all []archive.Moment
@@ -63,7 +63,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 				continue // the newest point in time is restored below, and has no such excuse
 			}
 			if err != nil {
-				w.find("not restored", "the cut %s of backup %s: %v", archive.Stamp(m.Cut.Time), of.ID, err)
+				w.report("not restored", "the cut %s of backup %s: %v", archive.Stamp(m.Cut.Time), of.ID, err)
 				return nil
 			}
 			if all = append(all, m); m.Cut.Time.Equal(of.Time) {
@@ -78,7 +78,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 	for _, want := range choices {
 		m, err := a.Find(w.ctx, want)
 		if err != nil || !want.At.IsZero() && m.Cut.Time.After(want.At) {
-			w.find("not restored", "%+v gives the moment %s: %v", want, archive.Stamp(m.Cut.Time), err)
+			w.report("not restored", "%+v gives the moment %s: %v", want, archive.Stamp(m.Cut.Time), err)
 			return nil
 		}
 		chosen = append(chosen, m)
@@ -102,11 +102,11 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 	if s.Cut = moment.Cut.Time.Sub(today); moment.Cut.Time.Equal(moment.Backup.Time) {
 		s.Asked = w.asked[moment.Backup.ID]
 	}
-	w.say("SUCCESSOR %s", s.Name)
+	w.logf("SUCCESSOR %s", s.Name)
 	m.emptyDisk()
 	err := m.withLossOfPower(d, "power while restoring", func(ctx context.Context, again bool) error {
-		err := cluster.Restore(ctx, cluster.Restoration{
-			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.bad.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
+		err := cluster.Restore(ctx, cluster.RestoreOptions{
+			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.faultyDisk.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
 		})
 		if again && err != nil && (strings.Contains(err.Error(), "already") || strings.Contains(err.Error(), "not empty")) {
 			return nil // the power failed after the last step, so the node must start
@@ -114,35 +114,35 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 		return err
 	})
 	if err != nil {
-		w.find("not restored", "%s: %v", s.Name, err)
+		w.report("not restored", "%s: %v", s.Name, err)
 		return
 	}
 	w.count("cluster restored")
-	b.goOn(w, s, machines[:oneOf(d, 1, 1, 1, 1, 1, w.plan.Shape.Voters)])
+	b.runSuccessor(w, s, machines[:oneOf(d, 1, 1, 1, 1, 1, w.plan.Shape.Voters)])
 }
 
 // recover recovers a cluster from a survivor, and adds other nodes. It reports false if the disk lacks a shard.
 func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from survivor) bool {
 	m := from.machine
 	s := successor{Name: fmt.Sprintf("the recovery of %s at %v", m.name, from.at), Lost: from.at, CompleteTo: map[shard.ShardID]time.Duration{}}
-	w.say("SUCCESSOR %s", s.Name)
+	w.logf("SUCCESSOR %s", s.Name)
 	m.emptyDisk()
 	m.insert(from.disk)
 	if _, missing := os.Stat(from.index); missing == nil {
 		w.check(os.Rename(from.index, m.indexPath()))
 	}
-	remains, err := cluster.InspectOn(m.bad.FS, m.dir, nil)
+	remains, err := cluster.InspectOn(m.faultyDisk.FS, m.dir, nil)
 	if err == nil {
-		w.say("it has %+v", remains.Shards)
+		w.logf("it has %+v", remains.Shards)
 		err = m.withLossOfPower(d, "power while recovering", func(ctx context.Context, _ bool) error {
-			return cluster.RecoverOn(ctx, m.bad.FS, m.dir, nil, accessFolder)
+			return cluster.RecoverOn(ctx, m.faultyDisk.FS, m.dir, nil, accessFolder)
 		})
 	}
-	if lacks := slices.ContainsFunc(remains.Shards, func(s cluster.ShardRemains) bool { return s.Missing }); lacks && err != nil {
+	if lacks := slices.ContainsFunc(remains.Shards, func(s cluster.SurvivingShard) bool { return s.Missing }); lacks && err != nil {
 		w.count("recovery refused")
 		return false
 	} else if lacks || err != nil {
-		w.find("not recovered", "%s, with %+v: %v", s.Name, remains.Shards, err)
+		w.report("not recovered", "%s, with %+v: %v", s.Name, remains.Shards, err)
 		return false
 	}
 	for _, of := range remains.Shards {
@@ -150,7 +150,7 @@ func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from surv
 	}
 	w.count("cluster recovered")
 	others := slices.DeleteFunc(slices.Clone(machines), func(other *machine) bool { return other == m })
-	b.goOn(w, s, append([]*machine{m}, others[:w.plan.Shape.Voters-1]...))
+	b.runSuccessor(w, s, append([]*machine{m}, others[:w.plan.Shape.Voters-1]...))
 	return true
 }
 
@@ -160,7 +160,7 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 	var mu sync.Mutex
 	var crashed *labdisk.Volatile
 	var struck string
-	syncs, each := 0, dice(d.Uint64(), kind)
+	syncs, each := 0, newRand(d.Uint64(), kind)
 	crash := func(label string) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -190,9 +190,9 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 	return command(m.world.ctx, true)
 }
 
-// goOn starts a successor on the first machine, and has the others join with empty disks. It records the data that
+// runSuccessor starts a successor on the first machine, and has the others join with empty disks. It records the data that
 // clients see, and checks the stores.
-func (b *backups) goOn(w *world, s successor, machines []*machine) {
+func (b *backups) runSuccessor(w *world, s successor, machines []*machine) {
 	defer w.switchOff()
 	for i, m := range machines {
 		if m.Knows, m.joins = 0, true; i > 0 {
@@ -210,7 +210,7 @@ func (b *backups) goOn(w *world, s successor, machines []*machine) {
 		}
 	}
 	if err != nil {
-		w.find("successor not ready", "%s: %v", s.Name, err)
+		w.report("successor not ready", "%s: %v", s.Name, err)
 		return
 	}
 	if s.People, err = findPeople(w); err != nil {
@@ -218,28 +218,28 @@ func (b *backups) goOn(w *world, s successor, machines []*machine) {
 	}
 	b.Successors = append(b.Successors, s)
 	if len(machines) > 1 {
-		if err := w.await(healedWithin, isWell); err != nil {
-			w.find("not healed", "%s: %v", s.Name, err)
+		if err := w.await(healedWithin, checkHealthy); err != nil {
+			w.report("not healed", "%s: %v", s.Name, err)
 		}
 	}
 	w.checkStores()
 }
 
 // findPeople reads the patients and the mailbox, changes each patient once more, and waits for the resulting events.
-func findPeople(w *world) (map[int]*found, error) {
+func findPeople(w *world) (map[int]*patientState, error) {
 	c, owner := w.client("successor", clinician()), w.client("successor's mailbox", http.Header{})
 	defer c.Close()
 	defer owner.Close()
-	people, byNumber, seen := map[int]*found{}, map[string]*found{}, map[string]bool{}
+	people, byNumber, seen := map[int]*patientState{}, map[string]*patientState{}, map[string]bool{}
 	for _, p := range backedUpPeople() {
 		a := c.send(httpPort, p.read())
 		if !c.expect(http.StatusOK, "a read", a) {
-			return nil, errFound
+			return nil, errReported
 		}
-		people[p.Place] = &found{Version: int(a.Version())}
+		people[p.Place] = &patientState{Version: int(a.Version())}
 		byNumber[p.number()] = people[p.Place]
 	}
-	fetch := func(into func(*found) *[]int) {
+	fetch := func(into func(*patientState) *[]int) {
 		inbox := "/messageexchange/" + unread + "/inbox"
 		listed := owner.asOwner(unread, call.New(http.MethodGet, inbox+"?max_results=5000"))
 		owner.expect(http.StatusOK, "a list", listed)
@@ -254,7 +254,7 @@ func findPeople(w *world) (map[int]*found, error) {
 			}
 		}
 	}
-	fetch(func(p *found) *[]int { return &p.Events })
+	fetch(func(p *patientState) *[]int { return &p.Events })
 	for _, p := range backedUpPeople() {
 		var err error
 		if people[p.Place].Next, err = c.changeGender(p, people[p.Place].Version); err != nil {
@@ -262,7 +262,7 @@ func findPeople(w *world) (map[int]*found, error) {
 		}
 	}
 	owner.until("the events of a successor", func(*machine) error {
-		fetch(func(p *found) *[]int { return &p.Later })
+		fetch(func(p *patientState) *[]int { return &p.Later })
 		for _, p := range people {
 			if !slices.Contains(p.Later, p.Next.Version) {
 				return errors.New("not all have come")

@@ -71,11 +71,11 @@ func (v *vaccinations) work(w *world, ready func()) {
 			return
 		}
 		id := path.Base(answers[i].Header.Get("Location"))
-		if held[i][id] = 1; c.dice.IntN(2) == 0 {
+		if held[i][id] = 1; c.rng.IntN(2) == 0 {
 			held[i][id] = 2
 			c.expect(http.StatusOK, "a correction", c.send(httpPort, of(i).Correct(id)))
 		}
-		if !search(c.dice.IntN(2)) {
+		if !search(c.rng.IntN(2)) {
 			return
 		}
 	}
@@ -90,16 +90,16 @@ func (v *vaccinations) work(w *world, ready func()) {
 	}
 }
 
-func (v *vaccinations) judge(verdict *verdict) {
+func (v *vaccinations) check(verdict *verdict) {
 	verdict.checked = 2*len(v.Doses) + len(v.Searches)
 	for nth, d := range v.Doses {
 		if min(d.Told[0], d.Told[1]) != http.StatusCreated || max(d.Told[0], d.Told[1]) != http.StatusUnprocessableEntity {
-			verdict.find("identifier not given once", "dose %d was answered %v", nth, d.Told)
+			verdict.report("identifier not given once", "dose %d was answered %v", nth, d.Told)
 		}
 	}
 	for _, s := range v.Searches {
 		if !maps.Equal(s.Want, s.Got) {
-			verdict.find("vaccinations shown wrongly", "at %v: %v, not %v", s.At, s.Got, s.Want)
+			verdict.report("vaccinations shown wrongly", "at %v: %v, not %v", s.At, s.Got, s.Want)
 		}
 	}
 }

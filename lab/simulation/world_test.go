@@ -39,13 +39,13 @@ type world struct {
 	archive string
 	store   archiveState
 
-	mu       sync.Mutex
-	findings []finding
-	suffered map[string]int // faults by kind
-	points   map[string]int // how often each fault point was reached
-	traps    []*trap
-	losses   []loss
-	skews    []skew
+	mu          sync.Mutex
+	findings    []finding
+	faultCounts map[string]int // faults by kind
+	points      map[string]int // how often each fault point was reached
+	traps       []*trap
+	losses      []loss
+	skews       []skew
 	// asked maps the ids of backups that faults requested to the true time of the request.
 	asked     map[string]time.Duration
 	survivors []survivor
@@ -90,7 +90,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	}()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(today)) // a bubble begins in 2000
-		w := &world{ctx: t.Context(), plan: p, bus: simnet.NewBus(nil), log: log, healed: make(chan struct{}), suffered: map[string]int{}, rush: make(chan struct{})}
+		w := &world{ctx: t.Context(), plan: p, bus: simnet.NewBus(nil), log: log, healed: make(chan struct{}), faultCounts: map[string]int{}, rush: make(chan struct{})}
 		w.archive, w.asked = filepath.Join(dir, "archive"), map[string]time.Duration{}
 		w.points = newPointCounts(p)
 		w.check(os.Mkdir(w.archive, 0o700))
@@ -100,7 +100,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 		go w.bus.Run()
 		defer w.bus.Close()
 		go func() {
-			for w.passUnless(time.Second, w.bus.Done()) {
+			for w.sleepUnless(time.Second, w.bus.Done()) {
 				reached.Add(1)
 			}
 		}()
@@ -109,7 +109,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 			name := fmt.Sprint("n", number)
 			m := &machine{
 				world: w, number: number, name: name, host: w.net.Host(ipOf(number)), dir: filepath.Join(dir, name), clock: simnet.NewClock(),
-				struck: make(chan struct{}, 1), settings: p.Shape.settings,
+				faultLock: make(chan struct{}, 1), settings: p.Shape.settings,
 			}
 			m.insert(labdisk.NewVolatile())
 			w.machines = append(w.machines, m)
@@ -123,7 +123,7 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 			m.on()
 		}
 		if err := w.await(time.Minute, (*cluster.Node).Ready); err != nil {
-			w.giveUp("the cluster does not form: %v", err)
+			w.fatalf("the cluster does not form: %v", err)
 		}
 		test(w)
 		w.switchOff()
@@ -146,22 +146,22 @@ func (w *world) others(m *machine) []*machine {
 	return slices.DeleteFunc(slices.Clone(w.machines), func(other *machine) bool { return other == m })
 }
 
-// say writes a line to the log.
-func (w *world) say(format string, arguments ...any) {
+// logf writes a line to the log.
+func (w *world) logf(format string, arguments ...any) {
 	_, _ = fmt.Fprintf(w.log, "%v %s\n", w.bus.Now(), fmt.Sprintf(format, arguments...))
 }
 
-// mostFindings limits consecutive findings of one kind.
-const mostFindings = 5
+// maxFindings limits consecutive findings of one kind.
+const maxFindings = 5
 
-// find records a finding.
-func (w *world) find(kind, format string, arguments ...any) {
+// report records a finding.
+func (w *world) report(kind, format string, arguments ...any) {
 	f := finding{kind, fmt.Sprintf("at %v: ", w.bus.Now()) + fmt.Sprintf(format, arguments...)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if before := len(w.findings); before < mostFindings || w.findings[before-mostFindings].Kind != kind {
+	if before := len(w.findings); before < maxFindings || w.findings[before-maxFindings].Kind != kind {
 		w.findings = append(w.findings, f)
-		w.say("FINDING %v", f)
+		w.logf("FINDING %v", f)
 	}
 }
 
@@ -176,19 +176,19 @@ func (w *world) hasFailed() bool {
 func (w *world) count(kind string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.suffered[kind]++
+	w.faultCounts[kind]++
 }
 
 // check records an error of the simulator itself.
 func (w *world) check(err error) {
 	if err != nil {
-		w.find("simulator", "%v", err)
+		w.report("simulator", "%v", err)
 	}
 }
 
-// giveUp panics with the stacks of all goroutines. A test cannot leave a bubble whose goroutines are blocked.
-func (w *world) giveUp(format string, arguments ...any) {
-	w.say(format, arguments...)
+// fatalf panics with the stacks of all goroutines. A test cannot leave a bubble whose goroutines are blocked.
+func (w *world) fatalf(format string, arguments ...any) {
+	w.logf(format, arguments...)
 	debug.SetTraceback("all")
 	panic(fmt.Sprintf(format, arguments...))
 }
@@ -205,22 +205,22 @@ func (l nodeLog) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	_, text, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")) // without the time
-	l.world.say("%s %s", l.name, text)
-	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.forgetful.Load() { // frames are missing or modified
-		l.world.find("audit log damaged", "%s: %s", l.name, text)
+	l.world.logf("%s %s", l.name, text)
+	if bytes.Contains(line, []byte("THE AUDIT LOG")) && !l.rolledBack.Load() { // frames are missing or modified
+		l.world.report("audit log damaged", "%s: %s", l.name, text)
 	}
 	if bytes.Contains(line, []byte("999")) && nhsNumber.Match(line) {
-		l.world.find("number in a log", "%s: %s", l.name, text)
+		l.world.report("number in a log", "%s: %s", l.name, text)
 	}
 	return len(line), nil
 }
 
-// lookEvery is the polling interval.
-const lookEvery = 500 * time.Millisecond
+// pollInterval is the polling interval.
+const pollInterval = 500 * time.Millisecond
 
 // await waits until every node is running and wanted returns nil for it. On timeout it returns the last error.
 func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context.Context) error) error {
-	for limit := w.bus.Now() + patience; ; w.pass(lookEvery) {
+	for limit := w.bus.Now() + patience; ; w.sleep(pollInterval) {
 		var err error
 		for _, m := range w.machines {
 			if err = m.ask(func(ctx context.Context, node *cluster.Node) error { return wanted(node, ctx) }); err != nil {
@@ -237,8 +237,8 @@ func (w *world) await(patience time.Duration, wanted func(*cluster.Node, context
 // errDown means that the node was not running, or stopped before it responded.
 var errDown = errors.New("it does not run")
 
-// askPatience is the timeout of one request.
-const askPatience = 10 * time.Second
+// requestTimeout is the timeout of one request.
+const requestTimeout = 10 * time.Second
 
 // ask calls the machine's node directly, bypassing the network.
 func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
@@ -246,7 +246,7 @@ func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
 	if node == nil {
 		return errDown
 	}
-	ctx, cancel := context.WithTimeout(m.world.ctx, askPatience)
+	ctx, cancel := context.WithTimeout(m.world.ctx, requestTimeout)
 	defer cancel()
 	if err := call(ctx, node); m.running() == node {
 		return err
@@ -254,8 +254,8 @@ func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
 	return errDown
 }
 
-// isWell returns nil if the node reports a healthy cluster with no changes in progress.
-func isWell(node *cluster.Node, ctx context.Context) error {
+// checkHealthy returns nil if the node reports a healthy cluster with no changes in progress.
+func checkHealthy(node *cluster.Node, ctx context.Context) error {
 	s, err := node.Status(ctx)
 	if err == nil && !(s.Healthy && s.Settled) {
 		err = fmt.Errorf("not all is well:\n%s", s.Text())
@@ -263,11 +263,11 @@ func isWell(node *cluster.Node, ctx context.Context) error {
 	return err
 }
 
-// pass sleeps. It pauses only in simulated time.
-func (w *world) pass(d time.Duration) { time.Sleep(d) }
+// sleep sleeps. It pauses only in simulated time.
+func (w *world) sleep(d time.Duration) { time.Sleep(d) }
 
-// passUnless sleeps, and reports false if over was closed first.
-func (w *world) passUnless(d time.Duration, over <-chan struct{}) bool {
+// sleepUnless sleeps, and reports false if over was closed first.
+func (w *world) sleepUnless(d time.Duration, over <-chan struct{}) bool {
 	select {
 	case <-time.After(d):
 		return true

@@ -20,8 +20,8 @@ func (c *Command) AppendBinary(b []byte) ([]byte, error) {
 	start := len(b)
 	out := append(slices.Grow(b, c.Mutation.size()), format, byte(c.Kind))
 	switch c.Kind {
-	case KindMarker, KindSort:
-	case KindDivide, KindSplit:
+	case KindMarker, KindMigrateKeys:
+	case KindPrepareSplit, KindSplit:
 		out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(c.Split.Generation)), uint64(c.Split.New))
 		out = binary.AppendUvarint(AppendBytes(out, c.Split.Servers), c.Floor)
 		fallthrough
@@ -185,7 +185,7 @@ func (o *Outcome) AppendBinary(b []byte) []byte {
 
 // DecodeOutcome is the inverse of [Outcome.AppendBinary]. The result's Note aliases b.
 func DecodeOutcome(b []byte) (Outcome, error) {
-	r := reader{Cutter{Rest: b}}
+	r := reader{Decoder{Rest: b}}
 	o := r.outcome()
 	return o, r.end()
 }
@@ -193,15 +193,15 @@ func DecodeOutcome(b []byte) (Outcome, error) {
 // DecodeCommand is the inverse of [Command.AppendBinary]. Byte slices in the result alias b, which must not be modified
 // while they are in use. Malformed input or trailing bytes result in [ErrCorrupt].
 func DecodeCommand(b []byte) (Command, error) {
-	r := reader{Cutter{Rest: b}}
+	r := reader{Decoder{Rest: b}}
 	var c Command
 	if r.Byte() != format {
 		r.Fail()
 	}
 	c.Kind = Kind(r.Byte())
 	switch c.Kind {
-	case KindMarker, KindSort:
-	case KindDivide, KindSplit:
+	case KindMarker, KindMigrateKeys:
+	case KindPrepareSplit, KindSplit:
 		c.Split = Split{Generation: uint32(r.uint16()), New: r.uint16(), Servers: r.bytes()}
 		c.Floor = r.Uvarint()
 		fallthrough
@@ -224,7 +224,7 @@ func DecodeCommand(b []byte) (Command, error) {
 }
 
 // reader decodes the fields of a command.
-type reader struct{ Cutter }
+type reader struct{ Decoder }
 
 func (r *reader) end() error {
 	if r.Bad || len(r.Rest) != 0 {

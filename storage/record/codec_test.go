@@ -78,7 +78,7 @@ func drawCommand(t *rapid.T) Command {
 }
 
 // Commands round-trip, and truncated or extended encodings are rejected.
-func TestCommandReadsBack(t *testing.T) {
+func TestCommandRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawCommand(t)
 		b, err := want.AppendBinary([]byte("before"))
@@ -106,7 +106,7 @@ func TestCommandReadsBack(t *testing.T) {
 	})
 }
 
-func TestOutcomeReadsBack(t *testing.T) {
+func TestOutcomeRoundTrip(t *testing.T) {
 	want := Outcome{Status: 201, Version: 7, Subject: "9000000009", Note: []byte("id")}
 	got, err := DecodeOutcome(want.AppendBinary(nil))
 	if err != nil || !reflect.DeepEqual(got, want) {

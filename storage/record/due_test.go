@@ -9,7 +9,7 @@ import (
 )
 
 // Timer postings sort chronologically, and their times round-trip.
-func TestDuePostingsStandInTheOrderOfTime(t *testing.T) {
+func TestDuePostingsSortByTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		at := rapid.Int64Range(0, 1<<60)
 		a, b := at.Draw(t, "a"), at.Draw(t, "b")

@@ -40,9 +40,9 @@ const (
 	// Aliases maps a client-chosen record ID to its patient. Subject is derived from the service and the ID; Rest is
 	// empty.
 	Aliases Table = 14
-	// AliasRefusals fences aborted attempts to create a record, so that they can never succeed. Subject is the patient;
+	// AliasFences fences aborted attempts to create a record, so that they can never succeed. Subject is the patient;
 	// Rest is the Subject of the ID's alias.
-	AliasRefusals Table = 15
+	AliasFences Table = 15
 	// MergedNumbers lists the NHS numbers that were merged into a patient's. Rest is empty.
 	MergedNumbers Table = 16
 	// Summaries holds a patient's current summary as a FHIR Bundle, with earlier summaries as its history. Rest is
@@ -115,8 +115,8 @@ const (
 	// MailboxNonces records used nonces. Subject is the mailbox; Rest is the hour and a hash of the nonce. The record
 	// with an empty Rest drives the removal of expired ones.
 	MailboxNonces Table = 58
-	// MailboxErrands holds a message's follow-up tasks in other shards. Rest is the message ID.
-	MailboxErrands Table = 59
+	// MailboxTasks holds a message's follow-up tasks in other shards. Rest is the message ID.
+	MailboxTasks Table = 59
 	// Preferences holds a patient's data-sharing preference as a FHIR Consent, with history. Rest is empty.
 	Preferences Table = 60
 	// PreferenceIDs maps a preference ID to its patient. Subject is derived from the ID and lies in the patient's slot;
@@ -183,11 +183,11 @@ const (
 	// TimeSlots holds the appointment slots that a service offers. Subject is derived from the service; Rest is the
 	// slot's ID. The record with an empty Rest counts them.
 	TimeSlots Table = 91
-	// BookingRefusals fences aborted bookings, so that they can no longer be made. Rest is the booking's ID.
-	BookingRefusals Table = 92
-	// ReferralErrands holds the follow-up tasks in other shards that result from changing a referral. Rest names the
+	// BookingFences fences aborted bookings, so that they can no longer be made. Rest is the booking's ID.
+	BookingFences Table = 92
+	// ReferralTasks holds the follow-up tasks in other shards that result from changing a referral. Rest names the
 	// task.
-	ReferralErrands Table = 93
+	ReferralTasks Table = 93
 	// ReferralRequests maps a request ID to the request that used it. Subject is derived from the caller and the ID;
 	// Rest is empty.
 	ReferralRequests Table = 94
@@ -207,9 +207,9 @@ const (
 	QualityQueues Table = 111
 	// QualitySummaries holds the issue counts for all patients, as one record.
 	QualitySummaries Table = 112
-	// KeptMoments holds JSON-encoded [Moment] values whose record versions must not be garbage collected. It is in the
+	// PinnedMoments holds JSON-encoded [Moment] values whose record versions must not be garbage collected. It is in the
 	// control group, and each record's writer must delete it.
-	KeptMoments Table = 114
+	PinnedMoments Table = 114
 	// BulkJobs holds the progress of export and invitation jobs. Subject is derived from the job, in the control group;
 	// Rest is empty. An additional record lists the running jobs.
 	BulkJobs Table = 115
@@ -275,9 +275,11 @@ const (
 // then only be deleted, so a new record sorts after every earlier one.
 func (t Table) IsQueue() bool { return t == Inboxes || t == HookQueues }
 
-// IsRecalled reports whether the table records medicines or vaccines given to a patient, and so feeds the recall index.
+// FeedsRecallIndex reports whether the table records medicines or vaccines given to a patient, and so feeds the recall index.
 // Each node derives the documents for that index itself, so every change to such a record is added to the index queue.
-func (t Table) IsRecalled() bool { return t == Immunisations || t == Prescriptions || t == Activities }
+func (t Table) FeedsRecallIndex() bool {
+	return t == Immunisations || t == Prescriptions || t == Activities
+}
 
 // Key names a record. All records of a subject share a slot and therefore a shard.
 type Key struct {

@@ -23,8 +23,8 @@ type Span struct {
 // ErrMomentGone indicates that record versions visible at a [Moment] have been garbage collected.
 var ErrMomentGone = errors.New("record: the moment is no longer kept")
 
-// Of returns the span that contains slot.
-func (m Moment) Of(slot Slot) Span {
+// SpanOf returns the span that contains slot.
+func (m Moment) SpanOf(slot Slot) Span {
 	for _, s := range m.Spans {
 		if slot <= s.High {
 			return s
@@ -40,8 +40,8 @@ type Cursor struct {
 	After string `json:"after,omitempty"`
 }
 
-// CursorBehind returns the position immediately after s.
-func CursorBehind(s Subject) Cursor { return Cursor{s.Slot(), string(s)} }
+// CursorAfter returns the position immediately after s.
+func CursorAfter(s Subject) Cursor { return Cursor{s.Slot(), string(s)} }
 
-// Ended reports whether the cursor is past the last subject of the data shards.
-func (c Cursor) Ended() bool { return c.Slot >= Slots }
+// Done reports whether the cursor is past the last subject of the data shards.
+func (c Cursor) Done() bool { return c.Slot >= Slots }

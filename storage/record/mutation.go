@@ -174,10 +174,10 @@ const (
 	KindWipe Kind = 4
 	// KindTrim drops the events at or below Command.Floor, which have been delivered.
 	KindTrim Kind = 5
-	// KindDivide starts preparing the split described by Command.Split.
-	KindDivide Kind = 6
-	// KindSort performs one bounded step of the key migration that precedes and follows a split, and follows a merge.
-	KindSort Kind = 7
+	// KindPrepareSplit starts preparing the split described by Command.Split.
+	KindPrepareSplit Kind = 6
+	// KindMigrateKeys performs one bounded step of the key migration that precedes and follows a split, and follows a merge.
+	KindMigrateKeys Kind = 7
 	// KindSplit applies Command.Mutation and then moves the upper half of the shard's slots to the shard named by
 	// Command.Split. It is rejected if the shard has an event above Command.Floor.
 	KindSplit Kind = 8
@@ -195,7 +195,7 @@ type Command struct {
 	Mutation Mutation // KindMutation, KindSplit, KindAbsorb
 	Floor    uint64   // KindCollect, KindTrim, KindSplit, KindFreeze
 	Keep     []Table  // KindWipe
-	Split    Split    // KindDivide, KindSplit
+	Split    Split    // KindPrepareSplit, KindSplit
 	Merge    Merge    // KindFreeze, KindAbsorb
 }
 
@@ -235,6 +235,6 @@ type Result struct {
 // Conflict describes a failed precondition.
 type Conflict struct {
 	Key Key
-	// Have is the record's current version, or 0 if it does not exist.
-	Have uint64
+	// CurrentVersion is the record's current version, or 0 if it does not exist.
+	CurrentVersion uint64 `json:"Have"`
 }

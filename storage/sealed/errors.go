@@ -6,16 +6,16 @@ import (
 )
 
 var (
-	// ErrKeys indicates that a key source did not supply valid keys. The error never includes the source's text.
-	ErrKeys = errors.New("sealed: bad keys")
+	// ErrInvalidKeys indicates that a key source did not supply valid keys. The error never includes the source's text.
+	ErrInvalidKeys = errors.New("sealed: bad keys")
 	// ErrNoKey indicates that a file is encrypted but no key is configured.
 	ErrNoKey = errors.New("sealed: the data is encrypted, but no encryption key is configured")
 	// ErrWrongKey indicates that a configured key does not decrypt any of the files that use its version.
 	ErrWrongKey = errors.New("sealed: wrong encryption key: the data was encrypted with a different one")
 	// ErrVersionMissing indicates that a file needs a key version that is not in the keyring.
 	ErrVersionMissing = errors.New("sealed: a version of the key is missing")
-	// ErrPlain indicates an unencrypted file in an encrypted directory.
-	ErrPlain = errors.New("sealed: the file is not encrypted")
+	// ErrNotEncrypted indicates an unencrypted file in an encrypted directory.
+	ErrNotEncrypted = errors.New("sealed: the file is not encrypted")
 	// ErrHeader indicates that a file's header is corrupt.
 	ErrHeader = errors.New("sealed: the file's encryption header is corrupt")
 )

@@ -15,12 +15,12 @@ type file struct {
 	data cipher.Block
 	// read and written are the offsets of the next Read and Write.
 	read, written int64
-	// at makes Write use WriteAt. It is set for existing files opened read-write, whose underlying write position is
+	// useWriteAt makes Write use WriteAt. It is set for existing files opened read-write, whose underlying write position is
 	// not after the header.
-	at bool
-	// unnamed is the error from syncing the directory after this file replaced another. If it is set, a power loss may
+	useWriteAt bool
+	// renameErr is the error from syncing the directory after this file replaced another. If it is set, a power loss may
 	// undo the rename, so every later sync must fail.
-	unnamed error
+	renameErr error
 	// buffers is the file system's pool of ciphertext buffers. Encrypting in place would be wrong, because a write is
 	// retried with the same slice when the disk is full.
 	buffers *sync.Pool
@@ -45,7 +45,7 @@ func (f *file) ReadAt(p []byte, offset int64) (int, error) {
 func (f *file) Write(p []byte) (int, error) {
 	var n int
 	var err error
-	if f.at {
+	if f.useWriteAt {
 		n, err = f.WriteAt(p, f.written)
 	} else {
 		n, err = f.encrypted(p, f.written, f.File.Write)
@@ -90,37 +90,37 @@ func (f *file) Stat() (vfs.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sized{info, max(0, info.Size()-headerBytes)}, nil
+	return sizedInfo{info, max(0, info.Size()-headerBytes)}, nil
 }
 
-// empty is a file whose creation was interrupted before the header was written.
-type empty struct{ vfs.File }
+// emptyFile is a file whose creation was interrupted before the header was written.
+type emptyFile struct{ vfs.File }
 
 // Read implements vfs.File.
-func (empty) Read([]byte) (int, error) { return 0, io.EOF }
+func (emptyFile) Read([]byte) (int, error) { return 0, io.EOF }
 
 // ReadAt implements vfs.File.
-func (empty) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
+func (emptyFile) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
 
 // Prefetch implements vfs.File.
-func (empty) Prefetch(int64, int64) error { return nil }
+func (emptyFile) Prefetch(int64, int64) error { return nil }
 
 // Stat implements vfs.File.
-func (e empty) Stat() (vfs.FileInfo, error) {
+func (e emptyFile) Stat() (vfs.FileInfo, error) {
 	info, err := e.File.Stat()
 	if err != nil {
 		return nil, err
 	}
-	return sized{info, 0}, nil
+	return sizedInfo{info, 0}, nil
 }
 
-// sized is a FileInfo that reports the plaintext size.
-type sized struct {
+// sizedInfo is a FileInfo that reports the plaintext size.
+type sizedInfo struct {
 	vfs.FileInfo
 	size int64
 }
 
 // Size implements vfs.FileInfo.
-func (s sized) Size() int64 { return s.size }
+func (s sizedInfo) Size() int64 { return s.size }
 
-var _ os.FileInfo = sized{}
+var _ os.FileInfo = sizedInfo{}

@@ -20,8 +20,8 @@ type Usage struct {
 	Damaged []string
 	// Missing names one file for each version that is not in the keyring.
 	Missing map[Version]string
-	// refused names, for each version, one file that does not appear to be encrypted under any key in the keyring.
-	refused map[Version]string
+	// wrongKey names, for each version, one file that does not appear to be encrypted under any key in the keyring.
+	wrongKey map[Version]string
 }
 
 // Usage reads the header of every file in the given directory trees. Missing directories are treated as empty.
@@ -29,13 +29,13 @@ func (fs *FS) Usage(folders ...string) (Usage, error) { return usage(fs.FS, fs.k
 
 // usage implements [FS.Usage]. If keys is nil, every encrypted file's version is reported as missing.
 func usage(below vfs.FS, keys *Keyring, folders []string) (Usage, error) {
-	u := Usage{Files: map[Version]int{}, Missing: map[Version]string{}, refused: map[Version]string{}}
+	u := Usage{Files: map[Version]int{}, Missing: map[Version]string{}, wrongKey: map[Version]string{}}
 	fs := New(below, keys, Options{})
-	err := walk(below, folders, func(name string) error { return u.look(fs, name) })
+	err := walk(below, folders, func(name string) error { return u.addFile(fs, name) })
 	return u, err
 }
 
-func (u *Usage) look(fs *FS, name string) error {
+func (u *Usage) addFile(fs *FS, name string) error {
 	h, err := fs.headerOf(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil // removed concurrently
@@ -56,7 +56,7 @@ func (u *Usage) look(fs *FS, name string) error {
 	case errors.Is(err, ErrHeader):
 		u.Damaged = append(u.Damaged, name)
 		if held := fs.keys.held.Load(); held.aeads[h.version()] != nil && !held.sealed(&h) {
-			u.refused[h.version()] = name
+			u.wrongKey[h.version()] = name
 		}
 	case err != nil:
 		u.Missing[h.version()] = name
@@ -67,7 +67,7 @@ func (u *Usage) look(fs *FS, name string) error {
 }
 
 // Check verifies that the directories can be read with keys, which may be nil. It modifies nothing. It returns
-// [ErrNoKey], [ErrWrongKey] or [ErrVersionMissing] if the keys are unsuitable, and [ErrPlain] if keys is set, adopt is
+// [ErrNoKey], [ErrWrongKey] or [ErrVersionMissing] if the keys are unsuitable, and [ErrNotEncrypted] if keys is set, adopt is
 // false and a file is unencrypted. If the keys are correct, it returns the files that are unreadable because of a
 // corrupt header.
 func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged []string, err error) {
@@ -84,13 +84,13 @@ func Check(below vfs.FS, keys *Keyring, adopt bool, folders ...string) (damaged 
 	for v, name := range u.Missing {
 		return nil, inFile(name, fmt.Errorf("%w: %d; available versions: %v", ErrVersionMissing, v, keys.Versions()))
 	}
-	for v, name := range u.refused {
+	for v, name := range u.wrongKey {
 		if u.Files[v] == 0 { // corruption would not affect every file
 			return nil, inFile(name, fmt.Errorf("%w: version %d", ErrWrongKey, v))
 		}
 	}
 	if u.Plain > 0 && !adopt {
-		return nil, inFile(u.PlainFile, ErrPlain)
+		return nil, inFile(u.PlainFile, ErrNotEncrypted)
 	}
 	return u.Damaged, nil
 }

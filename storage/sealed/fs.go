@@ -20,21 +20,21 @@ type FS struct {
 	// entries.
 	names sync.RWMutex
 	mu    sync.Mutex
-	// changing holds the files open for writing, by name.
-	changing map[string]*writer
+	// writers holds the files open for writing, by name.
+	writers map[string]*writer
 }
 
 // Options configures an [FS].
 type Options struct {
-	// Adopt allows unencrypted files to be read until Reseal has encrypted them. Otherwise, opening one returns
-	// ErrPlain.
-	Adopt bool
+	// AllowUnencrypted allows unencrypted files to be read until Reseal has encrypted them. Otherwise, opening one returns
+	// ErrNotEncrypted.
+	AllowUnencrypted bool
 }
 
 // New returns a file system that stores encrypted files in below.
 func New(below vfs.FS, keys *Keyring, o Options) *FS {
 	return &FS{
-		FS: below, keys: keys, adopt: o.Adopt, changing: map[string]*writer{},
+		FS: below, keys: keys, adopt: o.AllowUnencrypted, writers: map[string]*writer{},
 		buffers: sync.Pool{New: func() any { return new([]byte) }},
 	}
 }
@@ -53,16 +53,16 @@ func (fs *FS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, err
 
 // begin writes a header to a file that has just been opened.
 func (fs *FS) begin(name string, below vfs.File) (vfs.File, error) {
-	f, err := fs.headed(below)
+	f, err := fs.writeHeader(below)
 	if err != nil {
 		return nil, err
 	}
-	return fs.changes(name, f), nil
+	return fs.trackWriter(name, f), nil
 }
 
-// headed writes and syncs a new header, closing the file on failure. The error is not joined with that of Close,
+// writeHeader writes and syncs a new header, closing the file on failure. The error is not joined with that of Close,
 // because pebble does not recognise a full disk in a joined error.
-func (fs *FS) headed(below vfs.File) (*file, error) {
+func (fs *FS) writeHeader(below vfs.File) (*file, error) {
 	h, data, err := fs.keys.newHeader()
 	if err == nil {
 		_, err = below.Write(h[:])
@@ -77,17 +77,17 @@ func (fs *FS) headed(below vfs.File) (*file, error) {
 	return &file{File: below, data: data, buffers: &fs.buffers}, nil
 }
 
-// changes registers f as open for writing until it is closed.
-func (fs *FS) changes(name string, f *file) vfs.File {
+// trackWriter registers f as open for writing until it is closed.
+func (fs *FS) trackWriter(name string, f *file) vfs.File {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	w := &writer{file: f}
-	fs.changing[name] = w
+	fs.writers[name] = w
 	w.closed = func() {
 		fs.mu.Lock()
 		defer fs.mu.Unlock()
-		if fs.changing[name] == w {
-			delete(fs.changing, name)
+		if fs.writers[name] == w {
+			delete(fs.writers, name)
 		}
 	}
 	return w
@@ -97,7 +97,7 @@ func (fs *FS) changes(name string, f *file) vfs.File {
 func (fs *FS) writerOf(name string) *writer {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	return fs.changing[name]
+	return fs.writers[name]
 }
 
 // Open implements vfs.FS.
@@ -106,15 +106,15 @@ func (fs *FS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := fs.opened(name, below)
+	f, err := fs.readHeader(name, below)
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
 	return f, nil
 }
 
-// opened reads the header of below and returns a file that decrypts it.
-func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
+// readHeader reads the header of below and returns a file that decrypts it.
+func (fs *FS) readHeader(name string, below vfs.File) (vfs.File, error) {
 	var h header
 	n, err := io.ReadFull(below, h[:])
 	switch {
@@ -135,7 +135,7 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 		if info.Size() > headerBytes {
 			return nil, inFile(name, ErrHeader)
 		}
-		return empty{below}, nil
+		return emptyFile{below}, nil
 	case fs.adopt:
 		// The file is not encrypted. Reopen it to reset the read position.
 		again, err := fs.FS.Open(name)
@@ -147,14 +147,14 @@ func (fs *FS) opened(name string, below vfs.File) (vfs.File, error) {
 	return nil, inFile(name, fs.notSealed(&h))
 }
 
-// notSealed distinguishes a corrupt magic string (ErrHeader) from an unencrypted file (ErrPlain).
+// notSealed distinguishes a corrupt magic string (ErrHeader) from an unencrypted file (ErrNotEncrypted).
 func (fs *FS) notSealed(h *header) error {
 	mended := *h
 	copy(mended[:], magic)
 	if _, err := fs.keys.open(&mended); err == nil {
 		return ErrHeader
 	}
-	return ErrPlain
+	return ErrNotEncrypted
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -172,16 +172,16 @@ func (fs *FS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ..
 	if info.Size() == 0 {
 		return fs.begin(name, below)
 	}
-	opened, err := fs.opened(name, below)
+	opened, err := fs.readHeader(name, below)
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
 	f, ok := opened.(*file)
 	if !ok {
-		return nil, errors.Join(inFile(name, ErrPlain), opened.Close())
+		return nil, errors.Join(inFile(name, ErrNotEncrypted), opened.Close())
 	}
-	f.at = true
-	return fs.changes(name, f), nil
+	f.useWriteAt = true
+	return fs.trackWriter(name, f), nil
 }
 
 // ReuseForWrite implements vfs.FS. The file gets a new data key, so its old contents decrypt to noise. The header is
@@ -199,7 +199,7 @@ func (fs *FS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCateg
 	}
 	if err := fs.FS.Rename(oldname, newname); err != nil {
 		_ = f.Close()
-		return nil, err // not joined; see [headed]
+		return nil, err // not joined; see [writeHeader]
 	}
 	return f, nil
 }
@@ -215,7 +215,7 @@ func (fs *FS) Stat(name string) (vfs.FileInfo, error) {
 			return info, err
 		}
 	}
-	return sized{info, max(0, info.Size()-headerBytes)}, nil
+	return sizedInfo{info, max(0, info.Size()-headerBytes)}, nil
 }
 
 // headerOf reads the first headerBytes of a file, padding a shorter file with zeros.

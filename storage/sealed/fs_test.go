@@ -61,7 +61,7 @@ func read(t testing.TB, fs vfs.FS, name string) string {
 
 // The same operations on an encrypted and a plain file system give the same results, and no plaintext reaches the
 // encrypted disk.
-func TestFileIsWhatAPlainOneIs(t *testing.T) {
+func TestEncryptedFileBehavesLikePlainFile(t *testing.T) {
 	for seed := range uint64(40) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		below, plain := vfs.NewMem(), vfs.FS(vfs.NewMem())
@@ -235,7 +235,7 @@ func TestCheck(t *testing.T) {
 			write(t, sealed.New(fs, two, sealed.Options{}), "d/b", "x")
 		}, keyring(t, key(1, "other"), key(2, "two")), false, sealed.ErrWrongKey},
 		{"missing version", func(fs vfs.FS) { write(t, sealed.New(fs, two, sealed.Options{}), "d/a", "x") }, one, false, sealed.ErrVersionMissing},
-		{"plain with a key", func(fs vfs.FS) { write(t, fs, "d/a", "x") }, one, false, sealed.ErrPlain},
+		{"plain with a key", func(fs vfs.FS) { write(t, fs, "d/a", "x") }, one, false, sealed.ErrNotEncrypted},
 		{"plain to be adopted", func(fs vfs.FS) { write(t, fs, "d/a", "x") }, one, true, nil},
 		{"plain without keys", func(fs vfs.FS) { write(t, fs, "d/a", "x") }, nil, false, nil},
 		{"empty", func(vfs.FS) {}, one, false, nil},

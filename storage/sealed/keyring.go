@@ -99,11 +99,11 @@ func parseKeys(text []byte) (*keys, error) {
 			continue
 		}
 		if err := k.add(line); err != nil {
-			return nil, fmt.Errorf("%w: line %d: %w", ErrKeys, number+1, err)
+			return nil, fmt.Errorf("%w: line %d: %w", ErrInvalidKeys, number+1, err)
 		}
 	}
 	if k.newest == 0 {
-		return nil, fmt.Errorf("%w: no keys found", ErrKeys)
+		return nil, fmt.Errorf("%w: no keys found", ErrInvalidKeys)
 	}
 	return k, nil
 }

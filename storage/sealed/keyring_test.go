@@ -16,14 +16,14 @@ import (
 )
 
 // Parse errors give the line number but not its contents.
-func TestKeysThatAreNone(t *testing.T) {
+func TestInvalidKeys(t *testing.T) {
 	good := strings.Fields(key(1, "one"))[1]
 	for _, lines := range []string{
 		"", "# only a comment\n", "1\n", "0 " + good, "x " + good, "1 " + good + "x", "1 " + good[:20],
 		"1 " + good + "\n1 " + good, good,
 	} {
 		_, err := sealed.OpenKeyring(t.Context(), &text{lines})
-		if !errors.Is(err, sealed.ErrKeys) {
+		if !errors.Is(err, sealed.ErrInvalidKeys) {
 			t.Errorf("%q: %v", lines, err)
 		}
 		if err != nil && strings.Contains(err.Error(), good[:12]) {
@@ -65,7 +65,7 @@ func TestSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, os.Chmod(path, 0o644))
-	if _, err := sealed.OpenKeyring(t.Context(), sealed.FileSource{Path: path}); !errors.Is(err, sealed.ErrKeys) {
+	if _, err := sealed.OpenKeyring(t.Context(), sealed.FileSource{Path: path}); !errors.Is(err, sealed.ErrInvalidKeys) {
 		t.Fatalf("a file for everybody: %v", err)
 	}
 	k, err := sealed.OpenKeyring(t.Context(), sealed.CommandSource{Command: "cat " + path})
@@ -73,7 +73,7 @@ func TestSources(t *testing.T) {
 		t.Fatal(k, err)
 	}
 	_, err = sealed.OpenKeyring(t.Context(), sealed.CommandSource{Command: "echo hunter2; echo hunter2 >&2; exit 3"})
-	if !errors.Is(err, sealed.ErrKeys) || strings.Contains(err.Error(), "hunter2") {
+	if !errors.Is(err, sealed.ErrInvalidKeys) || strings.Contains(err.Error(), "hunter2") {
 		t.Fatal(err)
 	}
 	_, err = sealed.OpenKeyring(t.Context(), sealed.CommandSource{Command: "yes | head -c 1000000"})
@@ -83,7 +83,7 @@ func TestSources(t *testing.T) {
 }
 
 // Cancelling a key command also kills the shell's children.
-func TestAHungCommandEndsWhole(t *testing.T) {
+func TestHungCommandIsKilledWithChildren(t *testing.T) {
 	note := filepath.Join(t.TempDir(), "pid")
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -100,7 +100,7 @@ func TestAHungCommandEndsWhole(t *testing.T) {
 		runtime.Gosched()
 	}
 	cancel()
-	if err := <-done; !errors.Is(err, sealed.ErrKeys) {
+	if err := <-done; !errors.Is(err, sealed.ErrInvalidKeys) {
 		t.Error(err)
 	}
 	for end := time.Now().Add(10 * time.Second); ; runtime.Gosched() { // it may remain a zombie until init reaps it

@@ -11,14 +11,14 @@ import (
 
 // ResealOptions configures [FS.Reseal].
 type ResealOptions struct {
-	// Folders lists the directory trees to process.
-	Folders []string
-	// Draft is the path of the temporary copy. It must be on the same file system as Folders, but outside them.
-	Draft string
+	// Dirs lists the directory trees to process.
+	Dirs []string
+	// TempPath is the path of the temporary copy. It must be on the same file system as Folders, but outside them.
+	TempPath string
 	// If set, Pace is called before each block is copied and may block to limit the rate.
 	Pace func(ctx context.Context, bytes int) error
-	// If set, Done is called after each closed file is re-encrypted.
-	Done func()
+	// If set, OnFile is called after each closed file is re-encrypted.
+	OnFile func()
 }
 
 // Reseal re-encrypts, under a new data key, every file that does not use the newest store key. It returns the number of
@@ -29,11 +29,11 @@ type ResealOptions struct {
 //
 // Each copy is synced and then renamed over the original, so a power loss leaves either the old file or the new one.
 func (fs *FS) Reseal(ctx context.Context, o ResealOptions) (left int, err error) {
-	if err := fs.FS.Remove(o.Draft); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := fs.FS.Remove(o.TempPath); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, err
 	}
 	newest := fs.keys.Newest()
-	err = walk(fs.FS, o.Folders, func(name string) error {
+	err = walk(fs.FS, o.Dirs, func(name string) error {
 		h, err := fs.headerOf(name)
 		// The version is higher if the keys were rotated again during this call.
 		if err != nil || h == (header{}) || h.hasMagic() && h.version() >= newest {
@@ -49,8 +49,8 @@ func (fs *FS) Reseal(ctx context.Context, o ResealOptions) (left int, err error)
 		if err := fs.resealFile(ctx, name, h, o); err != nil {
 			return err
 		}
-		if o.Done != nil {
-			o.Done()
+		if o.OnFile != nil {
+			o.OnFile()
 		}
 		return nil
 	})
@@ -63,7 +63,7 @@ func (fs *FS) resealFile(ctx context.Context, name string, was header, o ResealO
 		return err
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
-	to, err := fs.Create(o.Draft, vfs.WriteCategoryUnspecified)
+	to, err := fs.Create(o.TempPath, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
@@ -72,10 +72,10 @@ func (fs *FS) resealFile(ctx context.Context, name string, was header, o ResealO
 		err = to.Sync()
 	}
 	if err = errors.Join(err, to.Close()); err == nil {
-		err = fs.replace(name, was, o.Draft)
+		err = fs.replace(name, was, o.TempPath)
 	}
 	if err != nil {
-		_ = fs.FS.Remove(o.Draft) // fails if already renamed
+		_ = fs.FS.Remove(o.TempPath) // fails if already renamed
 	}
 	return err
 }
@@ -119,13 +119,13 @@ func (fs *FS) replace(name string, was header, draft string) error {
 	if err != nil {
 		return err
 	}
-	_, err = fs.take(draft, name)
+	_, err = fs.renameDurably(draft, name)
 	return err
 }
 
-// take renames draft to name and syncs the directory. If it returns true with an error, the rename happened but may not
+// renameDurably renames draft to name and syncs the directory. If it returns true with an error, the rename happened but may not
 // survive a power loss. The caller must hold fs.names.
-func (fs *FS) take(draft, name string) (taken bool, err error) {
+func (fs *FS) renameDurably(draft, name string) (taken bool, err error) {
 	dir, err := fs.FS.OpenDir(fs.FS.PathDir(name))
 	if err != nil {
 		return false, err

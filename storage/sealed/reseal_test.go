@@ -38,7 +38,7 @@ func TestRotation(t *testing.T) {
 	must(t, keys.Reload(t.Context(), []sealed.Version{1}))
 	write(t, fs, "d/c", "third")
 	expectUsage(t, fs, map[sealed.Version]int{1: 4, 2: 1})
-	o := sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}
+	o := sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}
 	if left, err := fs.Reseal(t.Context(), o); err != nil || left != 1 {
 		t.Fatalf("%d left, %v", left, err)
 	}
@@ -90,14 +90,14 @@ func TestAdoption(t *testing.T) {
 	must(t, below.MkdirAll("d", 0o700))
 	write(t, below, "d/short", "plain")
 	write(t, below, "d/long", strings.Repeat("plain", 100))
-	fs := sealed.New(below, keys, sealed.Options{Adopt: true})
+	fs := sealed.New(below, keys, sealed.Options{AllowUnencrypted: true})
 	for _, name := range []string{"d/short", "d/long"} {
 		before := read(t, below, name)
 		if info, err := fs.Stat(name); err != nil || read(t, fs, name) != before || info.Size() != int64(len(before)) {
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}); err != nil || left != 0 {
+	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}); err != nil || left != 0 {
 		t.Fatalf("%d left, %v", left, err)
 	}
 	if _, err := sealed.Check(below, keys, false, "d"); err != nil {
@@ -123,7 +123,7 @@ func TestResealOfReusedLog(t *testing.T) {
 	must(t, errors.Join(err, log.Sync()))
 	source.lines += key(2, "two")
 	must(t, keys.Reload(t.Context(), nil))
-	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}); err != nil || left != 0 {
+	if left, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}); err != nil || left != 0 {
 		t.Fatalf("%d left, %v", left, err)
 	}
 	_, err = io.WriteString(log, "after")
@@ -178,7 +178,7 @@ func TestResealInABrokenFolder(t *testing.T) {
 			source.lines += key(2, "two")
 			must(t, keys.Reload(t.Context(), nil))
 			below.open, below.sync = c.folder.open, c.folder.sync
-			if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}); !errors.Is(err, broken) {
+			if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}); !errors.Is(err, broken) {
 				t.Errorf("resealed with %v", err)
 			}
 			_, err = io.WriteString(list, "after")
@@ -206,7 +206,7 @@ func TestResealOfAClosedFileInABrokenFolder(t *testing.T) {
 	source.lines += key(2, "two")
 	must(t, keys.Reload(t.Context(), nil))
 	below.sync = broken
-	if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}); !errors.Is(err, broken) {
+	if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}); !errors.Is(err, broken) {
 		t.Errorf("resealed with %v", err)
 	}
 	if got := read(t, fs, "d/table"); got != "contents" {
@@ -226,7 +226,7 @@ func TestResealWhileKeysChangeAgain(t *testing.T) {
 	source.lines += key(2, "two")
 	must(t, keys.Reload(t.Context(), nil))
 	var done int
-	_, err = fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft", Done: func() { done++ },
+	_, err = fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft", OnFile: func() { done++ },
 		Pace: func(context.Context, int) error {
 			if keys.Newest() == 2 {
 				source.lines += key(3, "three")
@@ -242,7 +242,7 @@ func TestResealWhileKeysChangeAgain(t *testing.T) {
 }
 
 // Reseal does not disturb files that are concurrently created, removed or renamed.
-func TestResealBesideChanges(t *testing.T) {
+func TestResealWithConcurrentChanges(t *testing.T) {
 	below, source := vfs.NewMem(), &text{key(1, "one")}
 	must(t, below.MkdirAll("d", 0o700))
 	keys, err := sealed.OpenKeyring(t.Context(), source)
@@ -255,7 +255,7 @@ func TestResealBesideChanges(t *testing.T) {
 	over := make(chan struct{})
 	resealing.Go(func() {
 		for {
-			if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Folders: []string{"d"}, Draft: "draft"}); err != nil {
+			if _, err := fs.Reseal(t.Context(), sealed.ResealOptions{Dirs: []string{"d"}, TempPath: "draft"}); err != nil {
 				t.Error(err)
 				return
 			}

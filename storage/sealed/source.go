@@ -15,8 +15,8 @@ import (
 const (
 	// maxSourceBytes bounds the text of the keys: about a thousand versions.
 	maxSourceBytes = 64 << 10
-	// commandTime is the timeout for a key command.
-	commandTime = 30 * time.Second
+	// commandTimeout is the timeout for a key command.
+	commandTimeout = 30 * time.Second
 )
 
 // FileSource reads the keys from a file.
@@ -25,10 +25,10 @@ type FileSource struct {
 	Path string
 }
 
-// ErrPublic indicates that a file containing secrets is world-accessible.
-var ErrPublic = errors.New("everybody can read it: chmod o= it")
+// ErrWorldAccessible indicates that a file containing secrets is world-accessible.
+var ErrWorldAccessible = errors.New("everybody can read it: chmod o= it")
 
-// CheckPrivate returns [ErrPublic] if the file is world-accessible. Group access is allowed, because a non-root node
+// CheckPrivate returns [ErrWorldAccessible] if the file is world-accessible. Group access is allowed, because a non-root node
 // needs it to read a mounted Kubernetes Secret. Symbolic links are followed.
 func CheckPrivate(path string) error {
 	info, err := os.Stat(path)
@@ -40,7 +40,7 @@ func CheckPrivate(path string) error {
 
 func checkPrivate(path string, info os.FileInfo) error {
 	if mode := info.Mode().Perm(); mode&0o007 != 0 {
-		return fmt.Errorf("%s has mode %04o: %w", path, mode, ErrPublic)
+		return fmt.Errorf("%s has mode %04o: %w", path, mode, ErrWorldAccessible)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (s FileSource) Read(context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("sealed: keys: %w", err)
 	}
 	if err := checkPrivate(s.Path, info); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrKeys, err)
+		return nil, fmt.Errorf("%w: %w", ErrInvalidKeys, err)
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxSourceBytes))
 	if err != nil {
@@ -75,7 +75,7 @@ type CommandSource struct {
 
 // Read implements Source. Errors omit the command's stdout and stderr, which may contain secrets.
 func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	var out bytes.Buffer
 	run := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
@@ -86,11 +86,11 @@ func (s CommandSource) Read(ctx context.Context) ([]byte, error) {
 	run.Cancel = func() error { return syscall.Kill(-run.Process.Pid, syscall.SIGKILL) }
 	err := run.Run()
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("no answer in %v", commandTime)
+		err = fmt.Errorf("no answer in %v", commandTimeout)
 	}
 	if err != nil {
 		clear(out.Bytes())
-		return nil, fmt.Errorf("%w: the key command failed: %w", ErrKeys, err)
+		return nil, fmt.Errorf("%w: the key command failed: %w", ErrInvalidKeys, err)
 	}
 	return out.Bytes(), nil
 }

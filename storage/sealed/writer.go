@@ -30,8 +30,8 @@ func (w *writer) WriteAt(p []byte, offset int64) (int, error) {
 	return w.file.WriteAt(p, offset)
 }
 
-// now returns a copy of the current file handle.
-func (w *writer) now() vfs.File {
+// current returns a copy of the current file handle.
+func (w *writer) current() vfs.File {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	copied := *w.file
@@ -39,7 +39,7 @@ func (w *writer) now() vfs.File {
 }
 
 // ReadAt implements vfs.File.
-func (w *writer) ReadAt(p []byte, offset int64) (int, error) { return w.now().ReadAt(p, offset) }
+func (w *writer) ReadAt(p []byte, offset int64) (int, error) { return w.current().ReadAt(p, offset) }
 
 // Read implements vfs.File.
 func (w *writer) Read(p []byte) (int, error) {
@@ -49,20 +49,20 @@ func (w *writer) Read(p []byte) (int, error) {
 }
 
 // Sync implements vfs.File. It does not block writes. If Reseal replaces the file concurrently, Reseal syncs the copy.
-func (w *writer) Sync() error { return w.settled(vfs.File.Sync) }
+func (w *writer) Sync() error { return w.syncWith(vfs.File.Sync) }
 
 // SyncData implements vfs.File.
-func (w *writer) SyncData() error { return w.settled(vfs.File.SyncData) }
+func (w *writer) SyncData() error { return w.syncWith(vfs.File.SyncData) }
 
-// settled runs a sync operation without holding the lock. It ignores a failure if the file was replaced and closed
+// syncWith runs a sync operation without holding the lock. It ignores a failure if the file was replaced and closed
 // during the call, because the replacement has been synced.
-func (w *writer) settled(do func(vfs.File) error) error {
-	before := w.now().(*file)
-	if before.unnamed != nil {
-		return before.unnamed
+func (w *writer) syncWith(do func(vfs.File) error) error {
+	before := w.current().(*file)
+	if before.renameErr != nil {
+		return before.renameErr
 	}
 	err := do(before)
-	if err != nil && w.now().(*file).File != before.File {
+	if err != nil && w.current().(*file).File != before.File {
 		return nil
 	}
 	return err
@@ -70,26 +70,28 @@ func (w *writer) settled(do func(vfs.File) error) error {
 
 // SyncTo implements vfs.File.
 func (w *writer) SyncTo(length int64) (full bool, err error) {
-	err = w.settled(func(f vfs.File) error { full, err = f.SyncTo(length); return err })
+	err = w.syncWith(func(f vfs.File) error { full, err = f.SyncTo(length); return err })
 	return full, err
 }
 
 // Preallocate implements vfs.File.
-func (w *writer) Preallocate(offset, length int64) error { return w.now().Preallocate(offset, length) }
+func (w *writer) Preallocate(offset, length int64) error {
+	return w.current().Preallocate(offset, length)
+}
 
 // Prefetch implements vfs.File.
-func (w *writer) Prefetch(offset, length int64) error { return w.now().Prefetch(offset, length) }
+func (w *writer) Prefetch(offset, length int64) error { return w.current().Prefetch(offset, length) }
 
 // Stat implements vfs.File.
-func (w *writer) Stat() (vfs.FileInfo, error) { return w.now().Stat() }
+func (w *writer) Stat() (vfs.FileInfo, error) { return w.current().Stat() }
 
 // Fd implements vfs.File.
-func (w *writer) Fd() uintptr { return w.now().Fd() }
+func (w *writer) Fd() uintptr { return w.current().Fd() }
 
 // Close implements vfs.File.
 func (w *writer) Close() error {
 	w.closed()
-	return w.now().Close()
+	return w.current().Close()
 }
 
 // maxOpenBytes is the largest file that is copied while its writer is blocked. It admits a manifest but not a full log.
@@ -101,19 +103,19 @@ func (fs *FS) resealOpen(w *writer, name string, o ResealOptions) (moved bool, e
 	defer fs.names.Unlock()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.at || w.written > maxOpenBytes || fs.writerOf(name) != w {
+	if w.useWriteAt || w.written > maxOpenBytes || fs.writerOf(name) != w {
 		return false, nil
 	}
-	to, err := fs.copyOpen(name, o.Draft, w.written)
+	to, err := fs.copyOpen(name, o.TempPath, w.written)
 	if err != nil {
 		return false, err
 	}
-	taken, err := fs.take(o.Draft, name)
+	taken, err := fs.renameDurably(o.TempPath, name)
 	if !taken {
 		return false, errors.Join(err, to.Close())
 	}
 	old := w.File
-	w.File, w.data, w.unnamed = to.File, to.data, err
+	w.File, w.data, w.renameErr = to.File, to.data, err
 	return true, errors.Join(err, old.Close())
 }
 
@@ -128,7 +130,7 @@ func (fs *FS) copyOpen(name, draft string, written int64) (*file, error) {
 	if err != nil {
 		return nil, errors.Join(err, from.Close())
 	}
-	to, err := fs.headed(below)
+	to, err := fs.writeHeader(below)
 	if err != nil {
 		return nil, errors.Join(err, from.Close())
 	}

@@ -127,7 +127,7 @@ func (g *generator) damage(p place, target, replacement *fhir.Value, change stri
 
 // replace adds the damage that replaces a value.
 func (g *generator) replace(p place, target, replacement *fhir.Value, invalid bool) {
-	g.all = append(g.all, g.damage(p, target, replacement, "= "+fhir.Shortened(string(replacement.JSON())), invalid))
+	g.all = append(g.all, g.damage(p, target, replacement, "= "+fhir.Truncate(string(replacement.JSON())), invalid))
 }
 
 // visit adds the damages of a value and of everything in it.

@@ -162,7 +162,7 @@ func AdditionalProperties(names ...string) *fhir.Issue {
 	}
 	return NewIssue(CodeAdditionalProperties, fmt.Sprintf(
 		"Invalid request with error - Additional properties are not allowed ('%s' %s unexpected)",
-		fhir.Shortened(strings.Join(names, "', '")), verb))
+		fhir.Truncate(strings.Join(names, "', '")), verb))
 }
 
 // MissingValue returns the error for a missing required field.
@@ -172,17 +172,17 @@ func MissingValue(path string) *fhir.Issue {
 
 // InvalidValue returns the error for an invalid field.
 func InvalidValue(value, field string) *fhir.Issue {
-	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Shortened(value)+"' in field '"+field+"'")
+	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Truncate(value)+"' in field '"+field+"'")
 }
 
 // InvalidHeader returns the error for an invalid request header.
 func InvalidHeader(value, header string) *fhir.Issue {
-	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Shortened(value)+"' in header '"+header+"'")
+	return NewIssue(CodeInvalidValue, "Invalid value - '"+fhir.Truncate(value)+"' in header '"+header+"'")
 }
 
 // UnsupportedValue returns the error for a value that is valid FHIR but is not supported.
 func UnsupportedValue(value, field string) *fhir.Issue {
-	return NewIssue(CodeUnsupportedValue, "Unsupported value - '"+fhir.Shortened(value)+"' in field '"+field+"'")
+	return NewIssue(CodeUnsupportedValue, "Unsupported value - '"+fhir.Truncate(value)+"' in field '"+field+"'")
 }
 
 // TooManyValues returns the error for a list that is too long. list is in Python syntax.
@@ -223,7 +223,7 @@ func UnsupportedService() *fhir.Issue { return NewIssue(CodeUnsupportedService, 
 
 // UnsupportedRequest returns the error for an unknown path. suffix is relative to the service's base.
 func UnsupportedRequest(suffix string) *fhir.Issue {
-	return NewIssue(CodeUnsupportedRequest, "Unsupported path - '"+fhir.Shortened(suffix)+"'")
+	return NewIssue(CodeUnsupportedRequest, "Unsupported path - '"+fhir.Truncate(suffix)+"'")
 }
 
 // Unauthorised returns the 401 error for missing or invalid credentials.

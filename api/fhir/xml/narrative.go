@@ -22,7 +22,7 @@ func (r *reader) narrative(start xml.StartElement) (*fhir.Value, *fhir.SyntaxErr
 	if !declared {
 		return nil, r.fail("the namespace of XHTML is not declared here")
 	}
-	if e := r.plain(start); e != nil {
+	if e := r.checkXHTML(start); e != nil {
 		return nil, e
 	}
 	for depth := 1; depth > 0; {
@@ -35,7 +35,7 @@ func (r *reader) narrative(start xml.StartElement) (*fhir.Value, *fhir.SyntaxErr
 			if depth++; depth > fhir.MaxDepth {
 				return nil, r.fail("nested too deep")
 			}
-			if e := r.plain(token); e != nil {
+			if e := r.checkXHTML(token); e != nil {
 				return nil, e
 			}
 		case xml.EndElement:
@@ -47,8 +47,8 @@ func (r *reader) narrative(start xml.StartElement) (*fhir.Value, *fhir.SyntaxErr
 	return r.value(fhir.KindString, string(r.body[begin:r.decoder.InputOffset()]))
 }
 
-// plain rejects an element that is not XHTML, has a prefix or repeats an attribute.
-func (r *reader) plain(start xml.StartElement) *fhir.SyntaxError {
+// checkXHTML rejects an element that is not XHTML, has a prefix or repeats an attribute.
+func (r *reader) checkXHTML(start xml.StartElement) *fhir.SyntaxError {
 	name, _, _ := strings.Cut(string(r.body[r.begin:r.decoder.InputOffset()]), start.Name.Local)
 	if start.Name.Space != xhtmlSpace || name != "<" || len(start.Attr) > maxAttributes {
 		return r.fail("not plain XHTML")

@@ -57,8 +57,8 @@ type reader struct {
 	version Version
 	body    []byte
 	decoder *xml.Decoder
-	// beside is the type of a primitive's id and extensions.
-	beside *schema.Type
+	// extras is the type of a primitive's id and extensions.
+	extras *schema.Type
 	// begin is where the last token begins in body.
 	begin int64
 	// values counts the values created.
@@ -66,15 +66,15 @@ type reader struct {
 }
 
 func newReader(v Version, body []byte) *reader {
-	return &reader{version: v, body: body, decoder: xml.NewDecoder(bytes.NewReader(body)), beside: v.release.PrimitiveExtras()}
+	return &reader{version: v, body: body, decoder: xml.NewDecoder(bytes.NewReader(body)), extras: v.release.PrimitiveExtras()}
 }
 
 func (r *reader) fail(reason string) *fhir.SyntaxError {
 	return &fhir.SyntaxError{Offset: int(r.decoder.InputOffset()), Reason: reason}
 }
 
-// under prepends step to the error's path.
-func under(step string, e *fhir.SyntaxError) *fhir.SyntaxError {
+// prependPath prepends step to the error's path.
+func prependPath(step string, e *fhir.SyntaxError) *fhir.SyntaxError {
 	if e.Path != "" {
 		step += "/" + e.Path
 	}
@@ -122,13 +122,13 @@ func (r *reader) start() (*xml.StartElement, *fhir.SyntaxError) {
 	if e != nil || !ok {
 		return nil, e
 	}
-	r.spaced(start.Attr)
+	r.normaliseAttributes(start.Attr)
 	return &start, nil
 }
 
-// spaced replaces literal tabs and line breaks in attribute values with spaces, which XML requires but encoding/xml
+// normaliseAttributes replaces literal tabs and line breaks in attribute values with spaces, which XML requires but encoding/xml
 // omits. Character references are preserved.
-func (r *reader) spaced(attributes []xml.Attr) {
+func (r *reader) normaliseAttributes(attributes []xml.Attr) {
 	for _, a := range attributes {
 		if !strings.ContainsAny(a.Value, "\t\n\r") {
 			continue
@@ -160,7 +160,7 @@ func (r *reader) count() *fhir.SyntaxError {
 func (r *reader) resource(start xml.StartElement, depth int) (*fhir.Value, *fhir.SyntaxError) {
 	d := r.version.release.Resource(start.Name.Local)
 	if start.Name.Space != fhirSpace || d == nil {
-		return nil, under(fhir.Shortened(start.Name.Local), r.fail("no resource of FHIR"))
+		return nil, prependPath(fhir.Truncate(start.Name.Local), r.fail("no resource of FHIR"))
 	}
 	found, e := r.object(d, start, depth)
 	if e == nil {
@@ -205,9 +205,9 @@ func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhi
 		switch name := a.Name.Local; {
 		case isDeclaration(a):
 		case a.Name.Space != "" || !d.IsAttribute(name):
-			return nil, under(fhir.Shortened(name), r.fail("no attribute of "+d.Name))
+			return nil, prependPath(fhir.Truncate(name), r.fail("no attribute of "+d.Name))
 		case a.Value == "" || object.Get(name) != nil:
-			return nil, under(name, r.fail("an attribute that is empty or comes twice"))
+			return nil, prependPath(name, r.fail("an attribute that is empty or comes twice"))
 		default:
 			value, e := r.value(fhir.KindString, a.Value)
 			if e != nil {
@@ -229,23 +229,23 @@ func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhi
 			space = xhtmlSpace
 		}
 		if last < 0 || d.IsAttribute(name) || child.Name.Space != space {
-			return nil, under(fhir.Shortened(name), r.fail("no element of "+d.Name))
+			return nil, prependPath(fhir.Truncate(name), r.fail("no element of "+d.Name))
 		}
 		if e := r.member(object, &d.Elements[last], *child, depth+1); e != nil {
-			return nil, under(name, e)
+			return nil, prependPath(name, e)
 		}
 		if len(object.Properties) > fhir.MaxMembers {
 			return nil, r.fail("too many members")
 		}
 	}
-	if withoutBlanks(object); len(object.Properties) == 0 { // most primitives have no id or extensions
+	if dropNullArrays(object); len(object.Properties) == 0 { // most primitives have no id or extensions
 		return object, nil
 	}
 	return object, r.count()
 }
 
-// withoutBlanks removes arrays of only nulls, which result from repeated primitives with extensions but no values.
-func withoutBlanks(object *fhir.Value) {
+// dropNullArrays removes arrays of only nulls, which result from repeated primitives with extensions but no values.
+func dropNullArrays(object *fhir.Value) {
 	kept := object.Properties[:0]
 	for _, p := range object.Properties {
 		blank := p.Value.Kind == fhir.KindArray
@@ -290,7 +290,7 @@ func (r *reader) member(object *fhir.Value, e *schema.Element, start xml.StartEl
 	}
 	value, further, failed := r.read(e, start, depth+1)
 	if failed != nil {
-		return under(strconv.Itoa(len(had.Items)), failed)
+		return prependPath(strconv.Itoa(len(had.Items)), failed)
 	}
 	if failed := r.fill(had, len(had.Items), value); failed != nil {
 		return failed
@@ -334,7 +334,7 @@ func (r *reader) read(e *schema.Element, start xml.StartElement, depth int) (val
 		if value, failed = r.attributeValue(e, &start); failed != nil {
 			return nil, nil, failed
 		}
-		if further, failed = r.object(r.beside, start, depth); further != nil && len(further.Properties) == 0 {
+		if further, failed = r.object(r.extras, start, depth); further != nil && len(further.Properties) == 0 {
 			further = nil
 		}
 	default:

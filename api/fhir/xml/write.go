@@ -14,7 +14,7 @@ import (
 // Write returns a resource as XML, with its elements in schema order. It omits empty values, which FHIR XML cannot
 // represent. Any error is a *fhir.SyntaxError without a meaningful Offset.
 func (v Version) Write(resource *fhir.Value) ([]byte, error) {
-	w := writer{version: v, beside: v.release.PrimitiveExtras()}
+	w := writer{version: v, extras: v.release.PrimitiveExtras()}
 	if e := w.resource(resource, ` xmlns="`+fhirSpace+`"`); e != nil {
 		return nil, e
 	}
@@ -24,19 +24,19 @@ func (v Version) Write(resource *fhir.Value) ([]byte, error) {
 // writer writes one document.
 type writer struct {
 	version Version
-	// beside is the type of a primitive's id and extensions.
-	beside *schema.Type
+	// extras is the type of a primitive's id and extensions.
+	extras *schema.Type
 	out    []byte
 }
 
-func wrong(reason string) *fhir.SyntaxError { return &fhir.SyntaxError{Reason: reason} }
+func syntaxError(reason string) *fhir.SyntaxError { return &fhir.SyntaxError{Reason: reason} }
 
 // resource writes a resource as an element named after its type. declared holds preformatted attributes.
 func (w *writer) resource(v *fhir.Value, declared string) *fhir.SyntaxError {
 	name := v.Get("resourceType").Str()
 	d := w.version.release.Resource(name)
 	if d == nil {
-		return under("resourceType", wrong("no resource of FHIR"))
+		return prependPath("resourceType", syntaxError("no resource of FHIR"))
 	}
 	w.out = append(append(append(w.out, '<'), name...), declared...)
 	return w.object(d, v, name)
@@ -45,13 +45,13 @@ func (w *writer) resource(v *fhir.Value, declared string) *fhir.SyntaxError {
 // member is a field to be written: its schema position, its value, and a primitive's id and extensions.
 type member struct {
 	place         int
-	value, beside *fhir.Value
+	value, extras *fhir.Value
 }
 
 // members returns an object's elements and attributes in schema order.
 func (w *writer) members(d *schema.Type, v *fhir.Value) (members []member, e *fhir.SyntaxError) {
 	if v.Kind != fhir.KindObject {
-		return nil, wrong("must be an object")
+		return nil, syntaxError("must be an object")
 	}
 	last := -1
 	for _, p := range v.Properties {
@@ -61,14 +61,14 @@ func (w *writer) members(d *schema.Type, v *fhir.Value) (members []member, e *fh
 		name, beside := strings.CutPrefix(p.Name, "_")
 		last = d.Find(name, last)
 		if last < 0 || beside && (!d.Elements[last].Kind.IsPrimitive() || d.IsAttribute(name)) {
-			return nil, under(fhir.Shortened(p.Name), wrong("no element of "+d.Name))
+			return nil, prependPath(fhir.Truncate(p.Name), syntaxError("no element of "+d.Name))
 		}
 		i := slices.IndexFunc(members, func(m member) bool { return m.place == last })
 		if i < 0 {
 			i, members = len(members), append(members, member{place: last})
 		}
 		if beside {
-			members[i].beside = p.Value
+			members[i].extras = p.Value
 		} else {
 			members[i].value = p.Value
 		}
@@ -86,7 +86,7 @@ func (w *writer) object(d *schema.Type, v *fhir.Value, name string) *fhir.Syntax
 	for _, m := range members {
 		if attribute := &d.Elements[m.place]; d.IsAttribute(attribute.Name) {
 			if e := w.value(attribute, attribute.Name, m.value); e != nil {
-				return under(attribute.Name, e)
+				return prependPath(attribute.Name, e)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (w *writer) object(d *schema.Type, v *fhir.Value, name string) *fhir.Syntax
 	for _, m := range members {
 		if of := &d.Elements[m.place]; !d.IsAttribute(of.Name) {
 			if e := w.member(of, m); e != nil {
-				return under(of.Name, e)
+				return prependPath(of.Name, e)
 			}
 		}
 	}
@@ -114,18 +114,18 @@ func (w *writer) end(name string, open int) {
 
 // member writes one element for each value.
 func (w *writer) member(of *schema.Element, m member) *fhir.SyntaxError {
-	list := isArray(m.value) || isArray(m.beside)
+	list := isArray(m.value) || isArray(m.extras)
 	switch {
 	case !list: // accept a single value for a repeating element
-		return w.element(of, m.value, m.beside)
+		return w.element(of, m.value, m.extras)
 	case !of.Repeats:
-		return wrong("must not be a list")
-	case !isNull(m.value) && !isArray(m.value) || !isNull(m.beside) && !isArray(m.beside):
-		return wrong("must be a list")
+		return syntaxError("must not be a list")
+	case !isNull(m.value) && !isArray(m.value) || !isNull(m.extras) && !isArray(m.extras):
+		return syntaxError("must be a list")
 	}
-	for i := range max(len(m.value.List()), len(m.beside.List())) {
-		if e := w.element(of, m.value.At(i), m.beside.At(i)); e != nil {
-			return under(strconv.Itoa(i), e)
+	for i := range max(len(m.value.List()), len(m.extras.List())) {
+		if e := w.element(of, m.value.At(i), m.extras.At(i)); e != nil {
+			return prependPath(strconv.Itoa(i), e)
 		}
 	}
 	return nil
@@ -155,7 +155,7 @@ func (w *writer) element(of *schema.Element, value, beside *fhir.Value) *fhir.Sy
 		if isNull(beside) {
 			beside = fhir.NewObject()
 		}
-		e = w.object(w.beside, beside, of.Name)
+		e = w.object(w.extras, beside, of.Name)
 	case isNull(value) || value.Kind == fhir.KindObject && len(value.Properties) == 0:
 	case of.Kind == schema.Resource:
 		w.out = append(w.out, '>')
@@ -179,7 +179,7 @@ func (w *writer) value(of *schema.Element, attribute string, v *fhir.Value) *fhi
 	case isNull(v) || v.Kind == fhir.KindString && v.Text == "":
 		return nil
 	case v.Kind == fhir.KindObject || v.Kind == fhir.KindArray || !canHold(of, v.Text):
-		return wrong("a value that its type cannot have")
+		return syntaxError("a value that its type cannot have")
 	}
 	w.out = append(append(append(w.out, ' '), attribute...), `="`...)
 	for _, r := range v.Text {
@@ -193,7 +193,7 @@ func (w *writer) value(of *schema.Element, attribute string, v *fhir.Value) *fhi
 		case r == '\t' || r == '\n' || r == '\r': // a parser would normalise literal ones to spaces
 			w.out = append(strconv.AppendInt(append(w.out, "&#"...), int64(r), 10), ';')
 		case r < ' ' || r == '\ufffe' || r == '\uffff':
-			return wrong("a character that XML cannot have")
+			return syntaxError("a character that XML cannot have")
 		default:
 			w.out = utf8.AppendRune(w.out, r)
 		}

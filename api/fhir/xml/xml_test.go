@@ -82,7 +82,7 @@ func TestReadAsSentByOthers(t *testing.T) {
 }
 
 // Invalid documents are rejected with the right path.
-func TestRefusedXML(t *testing.T) {
+func TestInvalidXML(t *testing.T) {
 	nested := func(n int) string {
 		return patient(strings.Repeat(`<extension url="u">`, n) + `<valueCode value="x"/>` + strings.Repeat("</extension>", n))
 	}
@@ -189,15 +189,15 @@ func TestBoundOfValues(t *testing.T) {
 	}
 }
 
-// maker generates random resources from the schema.
-type maker struct {
+// generator generates random resources from the schema.
+type generator struct {
 	random *rand.Rand
 	v      Version
 	// left is how many more values it may make.
 	left int
 }
 
-func (m *maker) resource(depth int) *fhir.Value {
+func (m *generator) resource(depth int) *fhir.Value {
 	for {
 		if d := &m.v.release.Types[m.random.IntN(len(m.v.release.Types))]; d.Resource {
 			r := m.object(d, depth)
@@ -208,7 +208,7 @@ func (m *maker) resource(depth int) *fhir.Value {
 }
 
 // object generates a non-empty object, because an empty one would not be written.
-func (m *maker) object(d *schema.Type, depth int) *fhir.Value {
+func (m *generator) object(d *schema.Type, depth int) *fhir.Value {
 	o := fhir.NewObject()
 	for len(o.Properties) == 0 {
 		for i := range d.Elements {
@@ -234,7 +234,7 @@ func (m *maker) object(d *schema.Type, depth int) *fhir.Value {
 	return o
 }
 
-func (m *maker) value(e *schema.Element, depth int) *fhir.Value {
+func (m *generator) value(e *schema.Element, depth int) *fhir.Value {
 	m.left--
 	switch {
 	case e.Kind == schema.Boolean:
@@ -251,7 +251,7 @@ func (m *maker) value(e *schema.Element, depth int) *fhir.Value {
 	return m.object(m.v.release.TypeOf(e), depth)
 }
 
-func (m *maker) text() *fhir.Value {
+func (m *generator) text() *fhir.Value {
 	letters := []rune("ab \t\n\r&<>\"'é𝒳;#]")
 	s := make([]rune, 1+m.random.IntN(5))
 	for i := range s {
@@ -260,13 +260,13 @@ func (m *maker) text() *fhir.Value {
 	return fhir.NewString(string(s))
 }
 
-// TestAnyResourceComesBack writes resources of all types and reads them again. A failure names its seed.
-func TestAnyResourceComesBack(t *testing.T) {
+// TestRandomRoundTrip writes resources of all types and reads them again. A failure names its seed.
+func TestRandomRoundTrip(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	for range 200 {
 		seed++
 		for _, v := range []Version{STU3, R4} {
-			m := &maker{rand.New(rand.NewPCG(seed, 1)), v, 100}
+			m := &generator{rand.New(rand.NewPCG(seed, 1)), v, 100}
 			resource := m.resource(0)
 			written, err := v.Write(resource)
 			if err != nil {

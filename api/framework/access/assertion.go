@@ -11,34 +11,34 @@ import (
 const (
 	assertionType     = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 	maxAssertionBytes = 16 << 10
-	assertionLife     = 5*time.Minute + clocksDiffer
+	assertionLife     = 5*time.Minute + maxClockSkew
 )
 
 // TokenLife is the lifetime of an access token, one second short of the advertised ten minutes.
 const TokenLife = 599 * time.Second
 
-// TokenRefusal is an OAuth error response from a token endpoint.
-type TokenRefusal struct {
+// TokenError is an OAuth error response from a token endpoint.
+type TokenError struct {
 	Status int
 	// Code and Description are the error and error_description fields.
 	Code, Description string
 }
 
 // Error implements error.
-func (r *TokenRefusal) Error() string { return "access: no token: " + r.Code }
+func (r *TokenError) Error() string { return "access: no token: " + r.Code }
 
-func invalidRequest(description string) *TokenRefusal {
-	return &TokenRefusal{400, "invalid_request", description}
+func invalidRequest(description string) *TokenError {
+	return &TokenError{400, "invalid_request", description}
 }
 
-func unauthorised(description string) *TokenRefusal {
-	return &TokenRefusal{401, "invalid_request", description}
+func unauthorised(description string) *TokenError {
+	return &TokenError{401, "invalid_request", description}
 }
 
-func malformedAssertion() *TokenRefusal { return invalidRequest("Malformed JWT in client_assertion") }
+func malformedAssertion() *TokenError { return invalidRequest("Malformed JWT in client_assertion") }
 
 // ReusedAssertion returns the error for an assertion whose jti has already been used.
-func ReusedAssertion() *TokenRefusal {
+func ReusedAssertion() *TokenError {
 	return invalidRequest("Non-unique 'jti' claim in client_assertion JWT")
 }
 
@@ -103,7 +103,7 @@ func parseAssertion(text string, now time.Time, smart bool) (Assertion, error) {
 	case header.Get("crit") != nil:
 		return Assertion{}, malformedAssertion()
 	}
-	if early := token.early(now); early != "" {
+	if early := token.checkNotBefore(now); early != "" {
 		return Assertion{}, invalidRequest("Invalid 'nbf' claim in client_assertion JWT - " + early)
 	}
 	return a, nil
@@ -119,7 +119,7 @@ func (a Assertion) Verify(app Client, found bool, audiences func(url string) boo
 		return noKeys("client_assertion")
 	}
 	if len(app.Keys) == 0 {
-		return &TokenRefusal{403, codeNoKeys,
+		return &TokenError{403, codeNoKeys,
 			"You need to register a public key to use this authentication method - please contact support to configure"}
 	}
 	if jku := a.token.header.Get("jku"); a.smart && jku != nil && (app.KeysURL == "" || jku.Str() != app.KeysURL) {
@@ -145,8 +145,8 @@ func (a Assertion) Verify(app Client, found bool, audiences func(url string) boo
 // KeyID returns the kid header.
 func (a Assertion) KeyID() string { return a.keyID }
 
-// TooFar returns an error if the assertion expires too far in the future. Call it last, after checking the jti.
-func (a Assertion) TooFar(now time.Time) error {
+// CheckLifetime returns an error if the assertion expires too far in the future. Call it last, after checking the jti.
+func (a Assertion) CheckLifetime(now time.Time) error {
 	if a.Expires.After(now.Add(assertionLife)) {
 		return invalidRequest("Invalid 'exp' claim in client_assertion JWT - more than 5 minutes in future")
 	}

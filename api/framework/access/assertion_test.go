@@ -96,13 +96,13 @@ func check(client access.Client, text string) error {
 		err = a.Verify(client, client.APIKey == a.APIKey, func(url string) bool { return url == tokenURL })
 	}
 	if err == nil {
-		err = a.TooFar(at)
+		err = a.CheckLifetime(at)
 	}
 	return err
 }
 
 func refusal(err error) string {
-	var r *access.TokenRefusal
+	var r *access.TokenError
 	if !errors.As(err, &r) {
 		return fmt.Sprint(err)
 	}
@@ -285,7 +285,7 @@ func FuzzAssertion(f *testing.F) {
 	f.Add("..")
 	f.Fuzz(func(t *testing.T, text string) {
 		err := check(s.client, text)
-		var r *access.TokenRefusal
+		var r *access.TokenError
 		if err == nil && text != right {
 			t.Fatal("taken for signed")
 		}

@@ -12,7 +12,7 @@ import (
 // Attributes reach the caller from the application's registration, or from a gateway header.
 func TestAttributes(t *testing.T) {
 	told := access.Attributes{access.SharingConsent}
-	client, err := access.Client{APIKey: "a"}.Changed(access.ClientChange{APIKey: "a", Attributes: &told})
+	client, err := access.Client{APIKey: "a"}.Apply(access.ClientChange{APIKey: "a", Attributes: &told})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,12 +20,12 @@ func TestAttributes(t *testing.T) {
 		t.Error(caller.Attributes)
 	}
 	session, _, err := access.Session{Caller: access.Caller{Application: "a"}, TokenID: "1", Expires: time.Now().Add(time.Hour)}.
-		Renewed(client, "1", "2", time.Now())
+		Renew(client, "1", "2", time.Now())
 	if err != nil || !slices.Equal(session.Caller.Attributes, told) {
 		t.Error("a user's token that is renewed:", session.Caller.Attributes, err)
 	}
 	unknown := access.Attributes{"return-everything"}
-	if _, err := client.Changed(access.ClientChange{APIKey: "a", Attributes: &unknown}); !errors.Is(err, access.ErrBadClient) {
+	if _, err := client.Apply(access.ClientChange{APIKey: "a", Attributes: &unknown}); !errors.Is(err, access.ErrBadClient) {
 		t.Error("an attribute that there is not:", err)
 	}
 	caller, err := access.Gateway{}.Identify(t.Context(), func(name string) (string, bool) {

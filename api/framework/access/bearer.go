@@ -19,14 +19,14 @@ func bearer(authorization string) (string, error) {
 	token = strings.TrimSpace(token)
 	switch {
 	case scheme == "":
-		return "", &Refusal{"Empty Authorization header"}
+		return "", &AuthError{"Empty Authorization header"}
 	case !strings.EqualFold(scheme, "Bearer"):
 		if len(scheme) > maxSchemeBytes {
 			scheme = strings.ToValidUTF8(scheme[:maxSchemeBytes], "") + "..."
 		}
-		return "", &Refusal{"Invalid token type '" + scheme + "', must be 'Bearer'"}
+		return "", &AuthError{"Invalid token type '" + scheme + "', must be 'Bearer'"}
 	case token == "":
-		return "", &Refusal{"Missing access token"}
+		return "", &AuthError{"Missing access token"}
 	}
 	return token, nil
 }
@@ -57,25 +57,25 @@ func (s Sandbox) Identify(ctx context.Context, header Headers) (Caller, error) {
 		return Caller{}, err
 	case ok:
 		return caller.InRole(header.Get(headerRole)), nil
-	case sandboxWord(token):
+	case isSandboxToken(token):
 		return healthcareWorker(), nil
 	}
 	return Caller{}, InvalidToken()
 }
 
-// Known returns an authenticator that accepts only issued tokens. The public sandbox is lenient only for demographics.
-func (s Sandbox) Known() Authenticator { return known{s.Tokens} }
+// IssuedOnly returns an authenticator that accepts only issued tokens. The public sandbox is lenient only for demographics.
+func (s Sandbox) IssuedOnly() Authenticator { return issuedOnly{s.Tokens} }
 
-type known struct{ tokens Tokens }
+type issuedOnly struct{ tokens Tokens }
 
 // headerRole names the role that a user acts in.
 const headerRole = "NHSD-Session-URID"
 
 // Identify implements Authenticator. It selects the role that the request names.
-func (k known) Identify(ctx context.Context, header Headers) (Caller, error) {
+func (k issuedOnly) Identify(ctx context.Context, header Headers) (Caller, error) {
 	authorization, sent := header("Authorization")
 	if !sent {
-		return Caller{}, &Refusal{"Missing Authorization header"}
+		return Caller{}, &AuthError{"Missing Authorization header"}
 	}
 	token, err := bearer(authorization)
 	if err != nil {
@@ -88,9 +88,9 @@ func (k known) Identify(ctx context.Context, header Headers) (Caller, error) {
 	return caller.InRole(header.Get(headerRole)), err
 }
 
-// sandboxWord reports whether the public sandbox would accept token: letters and digits, at least one of each, with at
+// isSandboxToken reports whether the public sandbox would accept token: letters and digits, at least one of each, with at
 // most one inner underscore.
-func sandboxWord(token string) bool {
+func isSandboxToken(token string) bool {
 	const longest = 256
 	if len(token) > longest {
 		return false

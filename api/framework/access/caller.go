@@ -51,8 +51,8 @@ type Caller struct {
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Proved reports whether a patient's identity was verified to level P9 with an accepted vector of trust.
-func (c Caller) Proved() bool {
+// IdentityVerified reports whether a patient's identity was verified to level P9 with an accepted vector of trust.
+func (c Caller) IdentityVerified() bool {
 	switch c.IdentityProofing {
 	case "P9.Cp.Cd", "P9.Cp.Ck", "P9.Cm":
 		return true

@@ -38,7 +38,7 @@ type Client struct {
 	Keys []json.RawMessage `json:"keys,omitempty"`
 	// KeysURL is the URL of the application's JSON Web Key Set. If it is set, Keys must be empty.
 	KeysURL string `json:"keysUrl,omitempty"`
-	// certificate is set by [Client.Over] for the current token request.
+	// certificate is set by [Client.WithCertificate] for the current token request.
 	certificate string
 }
 
@@ -64,14 +64,14 @@ func (a Client) Check() error {
 	return fmt.Errorf("%w: %s", ErrBadClient, reason)
 }
 
-// Over returns a copy of the application for a request made with the given client certificate hash. It fails if the
+// WithCertificate returns a copy of the application for a request made with the given client certificate hash. It fails if the
 // application is certificate-bound and the hash is empty.
-func (a Client) Over(certificate string) (Client, error) {
+func (a Client) WithCertificate(certificate string) (Client, error) {
 	if !a.CertificateBound {
 		return a, nil
 	}
 	if a.certificate = certificate; certificate == "" {
-		return a, &TokenRefusal{401, "invalid_client", "Missing client certificate - the tokens of your application are bound to one"}
+		return a, &TokenError{401, "invalid_client", "Missing client certificate - the tokens of your application are bound to one"}
 	}
 	return a, nil
 }

@@ -23,9 +23,9 @@ type ClientChange struct {
 	AddKeys []json.RawMessage `json:"addKeys,omitempty"`
 }
 
-// Changed returns the application with the change applied. On the zero Client it creates an application. Its error wraps
+// Apply returns the application with the change applied. On the zero Client it creates an application. Its error wraps
 // ErrBadClient.
-func (a Client) Changed(c ClientChange) (Client, error) {
+func (a Client) Apply(c ClientChange) (Client, error) {
 	a.APIKey = c.APIKey
 	if c.Name != nil {
 		a.Name = *c.Name

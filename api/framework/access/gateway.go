@@ -45,16 +45,16 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 	}
 	switch {
 	case caller.Mode == "":
-		return Caller{}, &Refusal{"Missing Authorization header"}
+		return Caller{}, &AuthError{"Missing Authorization header"}
 	case !caller.Mode.Known() || caller.Application == "" || caller.Mode == Patient && caller.Patient == "":
 		return Caller{}, InvalidToken()
 	}
 	return caller, nil
 }
 
-// SaysWhoCalls reports whether a lower-case header name carries the caller's identity from a gateway. This includes
+// IsIdentityHeader reports whether a lower-case header name carries the caller's identity from a gateway. This includes
 // headers that services read directly.
-func SaysWhoCalls(name string) bool {
+func IsIdentityHeader(name string) bool {
 	switch name {
 	case "nhsd-access-mode", "nhsd-application-id", "nhsd-identity-uuid", "nhsd-user-role-ids", "nhsd-user-roles", "nhsd-nhs-number",
 		"nhsd-vector-of-trust", "nhsd-end-user-organisation-ods", "nhsd-end-user-organisation", "nhsd-scopes", "nhsd-privileged-source",

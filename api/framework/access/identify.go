@@ -13,19 +13,19 @@ func (h Headers) Get(name string) string {
 
 // Authenticator identifies the caller of a request. Implementations must be safe for concurrent use.
 type Authenticator interface {
-	// Identify returns the caller. It returns a [Refusal] if the credentials are missing or invalid, and another error
+	// Identify returns the caller. It returns a [AuthError] if the credentials are missing or invalid, and another error
 	// if they could not be checked.
 	Identify(ctx context.Context, header Headers) (Caller, error)
 }
 
-// Refusal is the error for missing or invalid credentials. It results in a 401 response.
-type Refusal struct {
+// AuthError is the error for missing or invalid credentials. It results in a 401 response.
+type AuthError struct {
 	// Reason is the message for the client.
 	Reason string
 }
 
 // InvalidToken returns the error for a token that is unknown, expired or not valid for this request.
-func InvalidToken() *Refusal { return &Refusal{"Invalid Access Token"} }
+func InvalidToken() *AuthError { return &AuthError{"Invalid Access Token"} }
 
 // Error implements error.
-func (r *Refusal) Error() string { return "access: unauthorised" }
+func (r *AuthError) Error() string { return "access: unauthorised" }

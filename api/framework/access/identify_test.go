@@ -63,7 +63,7 @@ func TestSandbox(t *testing.T) {
 	if strings.Join(caller.Roles, ",") != "R8000" {
 		t.Error(caller.Roles)
 	}
-	caller, err = sandbox.Known().Identify(t.Context(), headers())
+	caller, err = sandbox.IssuedOnly().Identify(t.Context(), headers())
 	checkCaller(t, "no header, beyond demographics", caller, err, "", "Missing Authorization header")
 	broken := errors.New("store broken")
 	if _, err := (access.Sandbox{Tokens: known{fails: broken}}).Identify(t.Context(), headers("Authorization", "Bearer abc1")); !errors.Is(err, broken) {
@@ -95,7 +95,7 @@ func TestGateway(t *testing.T) {
 
 func checkCaller(t *testing.T, what string, caller access.Caller, err error, mode, refusal string) {
 	t.Helper()
-	var refused *access.Refusal
+	var refused *access.AuthError
 	switch {
 	case refusal == "":
 		if err != nil || string(caller.Mode) != mode {

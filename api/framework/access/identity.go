@@ -55,8 +55,8 @@ func (i Issuer) Check() error {
 		reason = "keys are given or are at a URL, not both"
 	case len(i.Keys) == 0 && !IsKeysURL(i.Source()):
 		reason = "keys are given, or are at an https URL"
-	case i.RolesURL != "" && (i.Provider != CIS2 || !IsKeysURL(i.RolesOf("0")) || !strings.Contains(i.RolesURL, userPlace)):
-		reason = "the roles of healthcare workers are at an https URL with " + userPlace + " in it"
+	case i.RolesURL != "" && (i.Provider != CIS2 || !IsKeysURL(i.RolesURLFor("0")) || !strings.Contains(i.RolesURL, userPlaceholder)):
+		reason = "the roles of healthcare workers are at an https URL with " + userPlaceholder + " in it"
 	}
 	if reason != "" {
 		return fmt.Errorf("%w: %s", ErrBadIssuer, reason)
@@ -67,8 +67,8 @@ func (i Issuer) Check() error {
 	return nil
 }
 
-// Discovered reports whether the keys are located through OpenID Connect discovery.
-func (i Issuer) Discovered() bool { return len(i.Keys) == 0 && i.KeysURL == "" }
+// UsesDiscovery reports whether the keys are located through OpenID Connect discovery.
+func (i Issuer) UsesDiscovery() bool { return len(i.Keys) == 0 && i.KeysURL == "" }
 
 // Source returns the URL of the key set or discovery document, or "" if the keys are configured directly.
 func (i Issuer) Source() string {
@@ -88,19 +88,19 @@ type Identity struct {
 	token         signedToken
 }
 
-func subjectRefusal(status int, description string) *TokenRefusal {
-	return &TokenRefusal{status, "invalid_request", description + " in subject_token JWT"}
+func subjectError(status int, description string) *TokenError {
+	return &TokenError{status, "invalid_request", description + " in subject_token JWT"}
 }
 
-func invalidSubject(what, why string) *TokenRefusal {
-	return &TokenRefusal{400, "invalid_request", "Invalid '" + what + "' claim in subject_token JWT - " + why}
+func invalidSubject(what, why string) *TokenError {
+	return &TokenError{400, "invalid_request", "Invalid '" + what + "' claim in subject_token JWT - " + why}
 }
 
-func malformedSubject() *TokenRefusal { return invalidRequest("Malformed JWT in subject_token") }
+func malformedSubject() *TokenError { return invalidRequest("Malformed JWT in subject_token") }
 
 // noKeys returns the error for published keys that could not be fetched.
-func noKeys(of string) *TokenRefusal {
-	return &TokenRefusal{403, codeNoKeys, "The JWKS endpoint, for your " + of + " can't be reached"}
+func noKeys(of string) *TokenError {
+	return &TokenError{403, codeNoKeys, "The JWKS endpoint, for your " + of + " can't be reached"}
 }
 
 // codeNoKeys is the error code for having no key with which to verify a signature.
@@ -122,19 +122,19 @@ func ParseIdentity(text string, now time.Time) (Identity, error) {
 	case state == isInteger && !expires.After(now):
 		return Identity{}, invalidSubject("exp", "JWT has expired")
 	case header.Get("kid").Str() == "":
-		return Identity{}, subjectRefusal(400, "Missing 'kid' header")
+		return Identity{}, subjectError(400, "Missing 'kid' header")
 	case typ != nil && typ.Str() != "JWT":
 		return Identity{}, invalidRequest("Invalid 'typ' header in subject_token JWT - must be 'JWT'")
 	case state == isMissing:
-		return Identity{}, subjectRefusal(400, "Missing 'exp' claim")
+		return Identity{}, subjectError(400, "Missing 'exp' claim")
 	case state != isInteger:
 		return Identity{}, invalidSubject("exp", "must be an integer")
 	case claims.Get("iss").Str() == "":
-		return Identity{}, subjectRefusal(400, "Missing or non-matching 'iss' claim")
+		return Identity{}, subjectError(400, "Missing or non-matching 'iss' claim")
 	case header.Get("crit") != nil:
 		return Identity{}, malformedSubject()
 	}
-	if early := token.early(now); early != "" {
+	if early := token.checkNotBefore(now); early != "" {
 		return Identity{}, invalidSubject("nbf", early)
 	}
 	return Identity{Issuer: claims.Get("iss").Str(), KeyID: header.Get("kid").Str(), token: token}, nil
@@ -143,14 +143,14 @@ func ParseIdentity(text string, now time.Time) (Identity, error) {
 // Verify checks that the issuer signed the token for the application. found is false if the issuer is not registered.
 func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 	if !found {
-		return subjectRefusal(401, "Missing or non-matching 'iss' claim")
+		return subjectError(401, "Missing or non-matching 'iss' claim")
 	}
 	if len(issuer.Keys) == 0 {
 		return noKeys("subject_token")
 	}
 	key, known := findKey(issuer.Keys, i.KeyID, i.token.algorithm())
 	if !known {
-		return &TokenRefusal{401, "invalid_request", "Invalid 'kid' header in subject_token JWT - no matching public key"}
+		return &TokenError{401, "invalid_request", "Invalid 'kid' header in subject_token JWT - no matching public key"}
 	}
 	if !i.token.signedBy(key) {
 		return malformedSubject()
@@ -160,7 +160,7 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 		meant = []string{app.APIKey}
 	}
 	if !i.token.hasAudience(func(aud string) bool { return slices.Contains(meant, aud) }) {
-		return subjectRefusal(401, "Missing or invalid 'aud' claim")
+		return subjectError(401, "Missing or invalid 'aud' claim")
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (i Identity) Caller(issuer Issuer, app Client) (Caller, error) {
 	}
 	c, err := read(app)
 	if err == nil && len(c.Scopes) == 0 {
-		err = &TokenRefusal{401, "unauthorized_client",
+		err = &TokenError{401, "unauthorized_client",
 			"you have tried to request authorization but your application is not configured to use this authorization grant type"}
 	}
 	c.Application, c.Certificate, c.Attributes = app.APIKey, app.certificate, app.Attributes
@@ -238,14 +238,14 @@ func (i Identity) worker(app Client) (Caller, error) {
 		prefixes = append(prefixes, scopeAAL3)
 	}
 	c := Caller{Mode: HealthcareWorker, User: user, Scopes: scopesOf(app, prefixes...)}
-	if c = c.holding(readRoles(claims)); c.Roleless {
+	if c = c.withRoles(readRoles(claims)); c.Roleless {
 		return Caller{}, invalidSubject(claimRoles, "must have a role")
 	}
 	return c, nil
 }
 
-// holding returns c with its roles replaced.
-func (c Caller) holding(roles []UserRole) Caller {
+// withRoles returns c with its roles replaced.
+func (c Caller) withRoles(roles []UserRole) Caller {
 	c.UserRoles, c.RoleIDs, c.Roleless = roles, nil, len(roles) == 0
 	for _, role := range roles {
 		c.RoleIDs = append(c.RoleIDs, role.ID)
@@ -292,9 +292,9 @@ func (c Caller) InRole(id string) Caller {
 	return c
 }
 
-// InJob is like InRole, for services whose clients send a role code such as S8000:G8000:R8000 or R8000. Among matching
+// InRoleCode is like InRole, for services whose clients send a role code such as S8000:G8000:R8000 or R8000. Among matching
 // roles it prefers one at the given organisation.
-func (c Caller) InJob(code, organisation string) Caller {
+func (c Caller) InRoleCode(code, organisation string) Caller {
 	if c.checkedElsewhere() {
 		return c
 	}
@@ -323,9 +323,9 @@ func (c Caller) ActsFor(ods, extension string) (organisation, its string, ok boo
 	return c.Organisation, "", (ods == "" || ods == c.Organisation) && extension == ""
 }
 
-// May reports whether the caller's role has one of the activities. It is true if a gateway or the sandbox checked the
+// HasActivity reports whether the caller's role has one of the activities. It is true if a gateway or the sandbox checked the
 // roles, because their activities are unknown. It is always false for a user with no roles left.
-func (c Caller) May(activities ...string) bool {
+func (c Caller) HasActivity(activities ...string) bool {
 	switch {
 	case c.Roleless && len(c.UserRoles) == 0:
 		return false

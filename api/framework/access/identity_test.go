@@ -157,7 +157,7 @@ func TestHostileIdentities(t *testing.T) {
 		"letters behind the signature":       strings.Join(parts, ".") + "A", "signature of zeros": parts[0] + "." + parts[1] + "." + strings.Repeat("A", 342),
 	} {
 		caller, err := p.identify(text)
-		var r *access.TokenRefusal
+		var r *access.TokenError
 		if !errors.As(err, &r) || caller.Mode != "" {
 			t.Errorf("%s: %+v %v", name, caller, err)
 		}
@@ -179,8 +179,8 @@ func TestIdentityCaller(t *testing.T) {
 	}
 	for id, roleless := range map[string]bool{"": false, "555254240100": false, "1": true} {
 		in := c.InRole(id)
-		if in.Roleless != roleless || !roleless && (in.Roles[0] != "R8001" || in.Organisation != "A83008" || !in.May("B0420") || in.May("drop table")) ||
-			roleless && (in.Roles != nil || in.May("B0420") || in.Organisation != "") {
+		if in.Roleless != roleless || !roleless && (in.Roles[0] != "R8001" || in.Organisation != "A83008" || !in.HasActivity("B0420") || in.HasActivity("drop table")) ||
+			roleless && (in.Roles != nil || in.HasActivity("B0420") || in.Organisation != "") {
 			t.Errorf("in role %q: %+v", id, in)
 		}
 	}
@@ -192,11 +192,11 @@ func TestIdentityCaller(t *testing.T) {
 	if in := c.InRole(""); !in.Roleless || in.Roles != nil {
 		t.Errorf("which of two? %+v", in)
 	}
-	if in := c.InRole("2"); in.Roleless || in.Roles[0] != "R8003" || in.Organisation != "FA565" || in.May("B0420") || !in.May("B0572") {
+	if in := c.InRole("2"); in.Roleless || in.Roles[0] != "R8003" || in.Organisation != "FA565" || in.HasActivity("B0420") || !in.HasActivity("B0572") {
 		t.Errorf("%+v", in)
 	}
 	for _, named := range [][3]string{{"S8000:G8000:R8003", "FA565", "2"}, {"R8003", "", "2"}, {"R8001", "elsewhere", "555254240100"}, {"R8010", "FA565", ""}, {"", "FA565", ""}} {
-		in := c.InRole("1").InJob(named[0], named[1])
+		in := c.InRole("1").InRoleCode(named[0], named[1])
 		if in.Roleless != (named[2] == "") || !in.Roleless && !slices.Equal(in.RoleIDs, []string{named[2]}) {
 			t.Errorf("%s at %s: %+v", named[0], named[1], in)
 		}
@@ -210,7 +210,7 @@ func TestIdentityCaller(t *testing.T) {
 	if _, err := p.identify(p.sign(t, header(nil), patientClaims(nil))); !strings.HasPrefix(refusal(err), "401 unauthorized_client: ") {
 		t.Error("an application that is not for patients:", refusal(err))
 	}
-	if g := p.app.Grant(at); !slices.Equal(g.Scopes, []string{"vertebra:load", "urn:nhsd:apim:app:level3:x"}) || !g.Reaches("x") || g.Reaches("two", "three") {
+	if g := p.app.Grant(at); !slices.Equal(g.Scopes, []string{"vertebra:load", "urn:nhsd:apim:app:level3:x"}) || !g.HasAPIScope("x") || g.HasAPIScope("two", "three") {
 		t.Errorf("its own token: %+v", g)
 	}
 	if p.issuer.Audiences = []string{"their-id"}; true {
@@ -221,7 +221,7 @@ func TestIdentityCaller(t *testing.T) {
 }
 
 // A scope applies to one access mode and one API.
-func TestReaches(t *testing.T) {
+func TestHasAPIScope(t *testing.T) {
 	modes := []access.Mode{access.HealthcareWorker, access.Application, access.PrivilegedApplication, access.Patient, "", "other"}
 	for scope, want := range map[string][]access.Mode{
 		"urn:nhsd:apim:app:level3:pds": {access.Application, access.PrivilegedApplication}, "urn:nhsd:apim:user-nhs-id:aal2:pds": {access.HealthcareWorker},
@@ -230,7 +230,7 @@ func TestReaches(t *testing.T) {
 		"urn:nhsd:apim:app:level3:pds:x": nil,
 	} {
 		for _, mode := range modes {
-			if got := (access.Caller{Mode: mode, Scopes: []string{scope}}).Reaches("pds"); got != slices.Contains(want, mode) {
+			if got := (access.Caller{Mode: mode, Scopes: []string{scope}}).HasAPIScope("pds"); got != slices.Contains(want, mode) {
 				t.Errorf("%s for %s: %v", scope, mode, got)
 			}
 		}
@@ -250,7 +250,7 @@ func TestSessions(t *testing.T) {
 		{"over", "a", "1", at.Add(time.Hour), true, false},
 	} {
 		app.APIKey = c.application
-		next, ended, err := s.Renewed(app, c.id, "2", c.at)
+		next, ended, err := s.Renew(app, c.id, "2", c.at)
 		if ended != c.ended || (err == nil) != c.ok || c.ok && (next.TokenID != "2" || next.Count != 1 || !slices.Equal(next.Caller.Scopes, []string{"kept"})) {
 			t.Errorf("%s: %+v %v %v", c.name, next, ended, err)
 		}

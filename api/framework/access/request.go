@@ -62,7 +62,7 @@ func ParseTokenRequest(form map[string][]string) (TokenRequest, error) {
 		}
 		fallthrough
 	default:
-		return TokenRequest{}, &TokenRefusal{400, "unsupported_grant_type", "grant_type is invalid"}
+		return TokenRequest{}, &TokenError{400, "unsupported_grant_type", "grant_type is invalid"}
 	}
 	switch {
 	case q.Grant == GrantExchange && value("subject_token_type") != typeIDToken:
@@ -93,10 +93,10 @@ type Session struct {
 	Expires time.Time `json:"expires"`
 }
 
-// Renewed returns the session with the refresh token tokenID replaced by next, and without any scopes that the
+// Renew returns the session with the refresh token tokenID replaced by next, and without any scopes that the
 // application has lost. It reports ended if the session has expired, or if tokenID is not the current token, because
 // reuse indicates theft.
-func (s Session) Renewed(app Client, tokenID, next string, now time.Time) (renewed Session, ended bool, err error) {
+func (s Session) Renew(app Client, tokenID, next string, now time.Time) (renewed Session, ended bool, err error) {
 	switch {
 	case s.Caller.Application != app.APIKey:
 		return s, false, InvalidRefresh()
@@ -121,6 +121,6 @@ func (s Session) Token(now time.Time) Caller {
 }
 
 // InvalidRefresh returns the error for an unknown, used or expired refresh token.
-func InvalidRefresh() *TokenRefusal {
-	return &TokenRefusal{401, "invalid_grant", "refresh_token is invalid"}
+func InvalidRefresh() *TokenError {
+	return &TokenError{401, "invalid_grant", "refresh_token is invalid"}
 }

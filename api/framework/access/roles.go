@@ -12,17 +12,17 @@ import (
 // claimRoles is the field that lists a user's roles in an ID token or a userinfo response.
 const claimRoles = "nhsid_nrbac_roles"
 
-// userPlace is the placeholder for the user's ID in Issuer.RolesURL.
-const userPlace = "{user}"
+// userPlaceholder is the placeholder for the user's ID in Issuer.RolesURL.
+const userPlaceholder = "{user}"
 
-// RolesOf returns the URL of a user's current roles, or "" if the issuer has no RolesURL.
-func (i Issuer) RolesOf(user string) string {
-	return strings.ReplaceAll(i.RolesURL, userPlace, strings.ReplaceAll(url.QueryEscape(user), "+", "%20"))
+// RolesURLFor returns the URL of a user's current roles, or "" if the issuer has no RolesURL.
+func (i Issuer) RolesURLFor(user string) string {
+	return strings.ReplaceAll(i.RolesURL, userPlaceholder, strings.ReplaceAll(url.QueryEscape(user), "+", "%20"))
 }
 
-// RolesIn parses the roles in a userinfo response. It returns false if the response is malformed or describes another
+// ParseUserInfoRoles parses the roles in a userinfo response. It returns false if the response is malformed or describes another
 // user. A response that names the user but omits the list means that the user has no roles.
-func RolesIn(info []byte, of string) (roles []UserRole, ok bool) {
+func ParseUserInfoRoles(info []byte, of string) (roles []UserRole, ok bool) {
 	v, err := fhir.ParseJSON(info)
 	if err != nil || v.Kind != fhir.KindObject {
 		return nil, false
@@ -35,9 +35,9 @@ func RolesIn(info []byte, of string) (roles []UserRole, ok bool) {
 	return readRoles(v), true
 }
 
-// NoRole returns the error for a refresh by a user for which the identity provider lists no roles.
-func NoRole() *TokenRefusal {
-	return &TokenRefusal{401, "invalid_grant", "the user has no role any more"}
+// noRole returns the error for a refresh by a user for which the identity provider lists no roles.
+func noRole() *TokenError {
+	return &TokenError{401, "invalid_grant", "the user has no role any more"}
 }
 
 // StatedRoles is a healthcare worker's role list at one point in time. It comes from the provider's RolesURL, or from
@@ -58,7 +58,7 @@ func (i Identity) StatedRoles(issuer Issuer, now time.Time) (user string, stated
 	}
 	stated = &StatedRoles{Issued: now.Unix(), Roles: readRoles(i.token.claims)} // without iat, treat the token as new
 	// Cap iat, because a far-future value would override every later list.
-	latest := float64(now.Add(clocksDiffer).Unix())
+	latest := float64(now.Add(maxClockSkew).Unix())
 	if iat := i.token.claims.Get("iat"); iat != nil && iat.Kind == fhir.KindNumber {
 		if seconds, err := strconv.ParseFloat(iat.Text, 64); err == nil {
 			stated.Issued = int64(min(max(seconds, 0), latest))
@@ -67,9 +67,9 @@ func (i Identity) StatedRoles(issuer Issuer, now time.Time) (user string, stated
 	return user, stated
 }
 
-// After returns the newer of two role lists, preferring s in a tie. An old ID token that is exchanged late therefore
+// Newest returns the newer of two role lists, preferring s in a tie. An old ID token that is exchanged late therefore
 // has no effect.
-func (s StatedRoles) After(before StatedRoles) StatedRoles {
+func (s StatedRoles) Newest(before StatedRoles) StatedRoles {
 	if s.Issued < before.Issued {
 		return before
 	}
@@ -86,11 +86,11 @@ func (c Caller) Refreshed(asked, last *StatedRoles) (Caller, error) {
 	case c.Mode != HealthcareWorker:
 		return c, nil
 	case asked != nil && len(asked.Roles) == 0:
-		return c, NoRole()
+		return c, noRole()
 	case asked != nil:
-		return c.holding(asked.Roles), nil
+		return c.withRoles(asked.Roles), nil
 	case last != nil:
-		return c.holding(last.Roles), nil
+		return c.withRoles(last.Roles), nil
 	}
 	return c, nil
 }

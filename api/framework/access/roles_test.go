@@ -36,14 +36,14 @@ func TestRefreshedRolesDecided(t *testing.T) {
 		{"asked: none", holding(), holding("2"), "", true},
 	} {
 		got, err := session.Refreshed(c.asked, c.last)
-		var refusal *access.TokenRefusal
+		var refusal *access.TokenError
 		if errors.As(err, &refusal) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if ids := strings.Join(got.RoleIDs, " "); !c.refused && (ids != c.want || len(got.UserRoles) != len(got.RoleIDs)) {
 			t.Errorf("%s: %q, not %q", c.name, ids, c.want)
 		}
-		if in := got.InRole(""); c.want == "" && !c.refused && (in.May("B0420") || in.May()) {
+		if in := got.InRole(""); c.want == "" && !c.refused && (in.HasActivity("B0420") || in.HasActivity()) {
 			t.Errorf("%s: a user without roles may", c.name)
 		}
 	}
@@ -54,19 +54,19 @@ func TestRefreshedRolesDecided(t *testing.T) {
 }
 
 // A user with no roles left must not be mistaken for a gateway's caller or an application.
-func TestRolelessIsNobodyElse(t *testing.T) {
+func TestRolelessUserHasNoPermissions(t *testing.T) {
 	lost, err := access.Caller{Mode: access.HealthcareWorker, User: "1", Organisation: "RR801", Roles: []string{"R8000"}}.Refreshed(nil, holding())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"", "11"} {
 		c := lost.InRole(id)
-		if _, _, ok := c.ActsFor("A83008", ""); ok || !c.Roleless || c.May("B0420") || c.Organisation != "" || c.Roles != nil {
+		if _, _, ok := c.ActsFor("A83008", ""); ok || !c.Roleless || c.HasActivity("B0420") || c.Organisation != "" || c.Roles != nil {
 			t.Errorf("in role %q: %+v", id, c)
 		}
 	}
 	vouched := access.Caller{Mode: access.HealthcareWorker, User: "1", Organisation: "RR801", Roles: []string{"R8000"}}.InRole("11")
-	if _, _, ok := vouched.ActsFor("A83008", ""); !ok || vouched.Roleless || !vouched.May("B0420") || vouched.Organisation != "RR801" {
+	if _, _, ok := vouched.ActsFor("A83008", ""); !ok || vouched.Roleless || !vouched.HasActivity("B0420") || vouched.Organisation != "RR801" {
 		t.Errorf("a gateway's: %+v", vouched)
 	}
 }

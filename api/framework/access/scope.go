@@ -15,9 +15,9 @@ const (
 	scopeAnyPatient  = "urn:nhsd:apim:user-nhs-login:"
 )
 
-// Reaches reports whether the caller has a scope for one of the APIs that matches its access mode. For example, a user
+// HasAPIScope reports whether the caller has a scope for one of the APIs that matches its access mode. For example, a user
 // scope does not count for an application acting alone.
-func (c Caller) Reaches(apis ...string) bool {
+func (c Caller) HasAPIScope(apis ...string) bool {
 	return slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		var name string
 		ok := false

@@ -98,12 +98,12 @@ func expiry(claim *fhir.Value) (time.Time, claimState) {
 	return time.Unix(max(seconds, 0), 0), isInteger
 }
 
-// clocksDiffer is how far a signer's clock may be ahead of the cluster's.
-const clocksDiffer = 10 * time.Second
+// maxClockSkew is how far a signer's clock may be ahead of the cluster's.
+const maxClockSkew = 10 * time.Second
 
-// early returns the reason why the nbf claim (RFC 7519, section 4.1.5) makes the token invalid, or "" if the claim is
+// checkNotBefore returns the reason why the nbf claim (RFC 7519, section 4.1.5) makes the token invalid, or "" if the claim is
 // absent or acceptable. Unlike exp, nbf may be fractional, because third-party providers may send it so.
-func (t signedToken) early(now time.Time) string {
+func (t signedToken) checkNotBefore(now time.Time) string {
 	claim := t.claims.Get("nbf")
 	if claim == nil {
 		return ""
@@ -112,7 +112,7 @@ func (t signedToken) early(now time.Time) string {
 	switch {
 	case claim.Kind != fhir.KindNumber || err != nil && !errors.Is(err, strconv.ErrRange):
 		return "must be a number"
-	case seconds > float64(now.Add(clocksDiffer).Unix()):
+	case seconds > float64(now.Add(maxClockSkew).Unix()):
 		return "JWT is not valid yet"
 	}
 	return ""

@@ -35,13 +35,13 @@ var readScope = regexp.MustCompile(`^system/(\*|[A-Za-z]+)\.(?:(read|\*)|c?ru?d?
 // It returns invalid_scope if there is no scope, or if any scope is unknown or does not include reading.
 func ParseSMARTScopes(values, known []string) (types []string, granted string, err error) {
 	if len(values) != 1 || strings.TrimSpace(values[0]) == "" {
-		return nil, "", &TokenRefusal{400, "invalid_scope", "Missing scope - must be sent once, such as 'system/*.read'"}
+		return nil, "", &TokenError{400, "invalid_scope", "Missing scope - must be sent once, such as 'system/*.read'"}
 	}
 	var scopes []string
 	for scope := range strings.FieldsSeq(values[0]) {
 		match := readScope.FindStringSubmatch(scope)
 		if match == nil || match[1] != "*" && !slices.Contains(known, match[1]) {
-			return nil, "", &TokenRefusal{400, "invalid_scope",
+			return nil, "", &TokenError{400, "invalid_scope",
 				"Invalid scope - each must be 'system/TYPE.read' or 'system/TYPE.rs', where TYPE is * or one of " + strings.Join(known, ", ")}
 		}
 		if scope = "system/" + match[1] + ".rs"; match[2] != "" {

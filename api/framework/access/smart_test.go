@@ -99,11 +99,11 @@ func TestRegisteringECKeys(t *testing.T) {
 	key, p384 := newECKey(t, elliptic.P384())
 	_, p256 := newECKey(t, elliptic.P256())
 	private, _ := jose.JSONWebKey{Key: key, KeyID: "key-1"}.MarshalJSON()
-	client, err := access.Client{}.Changed(access.ClientChange{APIKey: "a", AddKeys: []json.RawMessage{p384}})
+	client, err := access.Client{}.Apply(access.ClientChange{APIKey: "a", AddKeys: []json.RawMessage{p384}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if client, err = client.Changed(access.ClientChange{APIKey: "a"}); err != nil || len(client.Keys) != 1 {
+	if client, err = client.Apply(access.ClientChange{APIKey: "a"}); err != nil || len(client.Keys) != 1 {
 		t.Errorf("an unrelated change left %d keys: %v", len(client.Keys), err)
 	}
 	for name, raw := range map[string]json.RawMessage{"P-256": p256, "private": private} {

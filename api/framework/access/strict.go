@@ -9,5 +9,5 @@ type Strict struct {
 
 // Identify implements Authenticator.
 func (s Strict) Identify(ctx context.Context, header Headers) (Caller, error) {
-	return known{s.Tokens}.Identify(ctx, header)
+	return issuedOnly{s.Tokens}.Identify(ctx, header)
 }

@@ -27,13 +27,13 @@ type Name struct {
 // Subject returns the subject under which the alias is stored.
 func (n Name) Subject() record.Subject { return record.Subject(n.Kind + "/" + n.ID) }
 
-// AtHome reports whether the alias is in the patient's slot, so that one transaction can always cover both.
-func (n Name) AtHome(person record.Subject) bool { return n.Subject().Slot() == person.Slot() }
+// InSlotOf reports whether the alias is in the patient's slot, so that one transaction can always cover both.
+func (n Name) InSlotOf(person record.Subject) bool { return n.Subject().Slot() == person.Slot() }
 
 func (n Name) key() record.Key { return record.Key{Subject: n.Subject(), Table: record.Aliases} }
 
-func (n Name) refusalKey(person record.Subject) record.Key {
-	return record.Key{Subject: person, Table: record.AliasRefusals, Rest: string(n.Subject())}
+func (n Name) fenceKey(person record.Subject) record.Key {
+	return record.Key{Subject: person, Table: record.AliasFences, Rest: string(n.Subject())}
 }
 
 // Attempt is the random identifier of one attempt to create a record.
@@ -99,7 +99,7 @@ func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err err
 }
 
 // Remove deletes the alias if it names the given attempt. To delete a record and its alias in one transaction, n must
-// be [AtHome] with the patient.
+// be [InSlotOf] with the patient.
 func Remove(tx *txn.Tx, n Name, gone Attempt) error {
 	old, found, err := Locate(tx, n)
 	if found && old.Attempt == gone {

@@ -14,7 +14,7 @@ import (
 var thing = alias.Name{Kind: "thing", ID: "7"}
 
 // place runs a placement to its end.
-func (w *world) place(t *testing.T, m alias.Making) (*record.Outcome, error) {
+func (w *world) place(t *testing.T, m alias.CreateSpec) (*record.Outcome, error) {
 	t.Helper()
 	p, err := alias.NewPlacement(m, w.random, w.now)
 	if err != nil {
@@ -44,10 +44,10 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-// TestRefusalOfTheRule checks that an error from the service ends the placement and leaves no alias.
-func TestRefusalOfTheRule(t *testing.T) {
+// TestCreateErrorLeavesNoAlias checks that an error from the service ends the placement and leaves no alias.
+func TestCreateErrorLeavesNoAlias(t *testing.T) {
 	w, m, no := newWorld(1), making(thing, people[0], record.RequestID{}), errors.New("no")
-	m.Make = func(*txn.Tx, alias.Name, alias.Attempt) error { return no }
+	m.Create = func(*txn.Tx, alias.Name, alias.Attempt) error { return no }
 	_, err := w.place(t, m)
 	if !errors.Is(err, no) {
 		t.Errorf("ended with %v", err)
@@ -57,13 +57,13 @@ func TestRefusalOfTheRule(t *testing.T) {
 	}
 }
 
-// TestDrawn checks that a generated ID takes one transaction, and is replaced a bounded number of times if it is in
+// TestGeneratedIDs checks that a generated ID takes one transaction, and is replaced a bounded number of times if it is in
 // use.
-func TestDrawn(t *testing.T) {
+func TestGeneratedIDs(t *testing.T) {
 	w, drawn := newWorld(1), 0
 	home := func() (n alias.Name, err error) {
 		for n.Kind = "thing"; ; drawn++ {
-			if n.ID = strconv.Itoa(drawn / 2); n.AtHome(people[0]) { // each twice
+			if n.ID = strconv.Itoa(drawn / 2); n.InSlotOf(people[0]) { // each twice
 				drawn++
 				return n, nil
 			}
@@ -71,7 +71,7 @@ func TestDrawn(t *testing.T) {
 	}
 	for range 2 {
 		m := making(alias.Name{}, people[0], record.RequestID{})
-		m.Draw = home
+		m.NewID = home
 		if _, err := w.place(t, m); err != nil {
 			t.Fatal(err)
 		}
@@ -80,14 +80,14 @@ func TestDrawn(t *testing.T) {
 		t.Errorf("%d records in %d decisions", len(w.Records), len(w.Outcomes))
 	}
 	m := making(alias.Name{}, people[0], record.RequestID{})
-	m.Draw = func() (alias.Name, error) { drawn = 0; return home() }
+	m.NewID = func() (alias.Name, error) { drawn = 0; return home() }
 	if _, err := w.place(t, m); !errors.Is(err, alias.ErrContended) {
 		t.Errorf("only one id: %v", err)
 	}
 }
 
-// TestEndless checks that repeated takeovers of an ID are eventually rejected, and allowed again a day later.
-func TestEndless(t *testing.T) {
+// TestTakeoverLimit checks that repeated takeovers of an ID are eventually rejected, and allowed again a day later.
+func TestTakeoverLimit(t *testing.T) {
 	w := newWorld(1)
 	takeOver := func() (err error) {
 		p, err := alias.NewPlacement(making(thing, people[0], record.RequestID{}), w.random, w.now)
@@ -102,7 +102,7 @@ func TestEndless(t *testing.T) {
 				return err
 			}
 			w.now = w.now.Add(step.Wait)
-			p.Heard(w.decide(step))
+			p.OnResult(w.decide(step))
 		}
 		return nil
 	}
@@ -132,10 +132,10 @@ func (w *world) attempt(t *testing.T) alias.Attempt {
 
 // TestCorrupt checks that a corrupt record gives an error that does not identify the patient.
 func TestCorrupt(t *testing.T) {
-	for _, table := range []record.Table{record.Aliases, record.AliasRefusals} {
+	for _, table := range []record.Table{record.Aliases, record.AliasFences} {
 		w := newWorld(1)
 		key := record.Key{Subject: thing.Subject(), Table: table}
-		if table == record.AliasRefusals {
+		if table == record.AliasFences {
 			key.Subject, key.Rest = people[0], string(thing.Subject())
 		}
 		w.Records[key] = record.Record{Key: key, Version: 1, Body: []byte("x")}
@@ -155,7 +155,7 @@ func TestJoin(t *testing.T) {
 	}{{true, true, 1}, {true, false, 2}, {false, true, 2}} {
 		w := newWorld(1)
 		w.OneShard = c.oneShard
-		place := func(m alias.Making) error {
+		place := func(m alias.CreateSpec) error {
 			p, err := alias.NewPlacement(m, w.random, w.now)
 			if err != nil {
 				t.Fatal(err)
@@ -169,7 +169,7 @@ func TestJoin(t *testing.T) {
 			t.Errorf("%+v: %d mutations, %v", c, w.Index, err)
 		}
 		faulty := making(thing, people[1], record.RequestID{})
-		faulty.Make = func(*txn.Tx, alias.Name, alias.Attempt) error {
+		faulty.Create = func(*txn.Tx, alias.Name, alias.Attempt) error {
 			return errors.New("no")
 		}
 		if taken, ok := errors.AsType[*alias.TakenError](place(faulty)); !ok || taken.Person != people[0] {

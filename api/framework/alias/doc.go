@@ -5,6 +5,6 @@
 // responses and delayed proposals, an ID never has more than one record, and its alias always points to that record.
 // DESIGN.md explains the protocol.
 //
-// A service describes the record in a [Making], and passes its [Placement] to service.Store.RunProcedure. The types of
+// A service describes the record in a [CreateSpec], and passes its [Placement] to service.Store.RunProcedure. The types of
 // this package are not safe for concurrent use.
 package alias

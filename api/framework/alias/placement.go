@@ -10,32 +10,32 @@ import (
 	"vertebra/storage/record"
 )
 
-// placeTries limits the attempts of a placement. holdFirst and holdMost bound its backoff while another attempt holds
+// placeTries limits the attempts of a placement. minBackoff and maxBackoff bound its backoff while another attempt holds
 // the alias.
 const (
 	placeTries = 16
-	holdFirst  = 5 * time.Millisecond
-	holdMost   = 250 * time.Millisecond
+	minBackoff = 5 * time.Millisecond
+	maxBackoff = 250 * time.Millisecond
 )
 
 // ErrContended means that other attempts kept taking the ID. No record was created.
 var ErrContended = errors.New("alias: the id is contended")
 
-// Making describes a record to create under a unique ID.
-type Making struct {
-	// Name is the ID that the client chose. It is ignored if [Draw] is set.
+// CreateSpec describes a record to create under a unique ID.
+type CreateSpec struct {
+	// Name is the ID that the client chose. It is ignored if [NewID] is set.
 	Name Name
-	// If set, [Draw] generates an ID in the patient's slot, so that one transaction writes both the alias and the
+	// If set, [NewID] generates an ID in the patient's slot, so that one transaction writes both the alias and the
 	// record.
-	Draw func() (Name, error)
+	NewID func() (Name, error)
 	// Person is the subject of the record.
 	Person record.Subject
 	// Request identifies retries. It may be zero.
 	Request record.RequestID
 	Exists  Exists
-	// Make writes the record, with Attempt.Version as its first version. The placement adds the request ID and the
+	// Create writes the record, with Attempt.Version as its first version. The placement adds the request ID and the
 	// precondition that the ID is free. An error ends the placement before that check, and leaves no alias behind.
-	Make func(*txn.Tx, Name, Attempt) error
+	Create func(*txn.Tx, Name, Attempt) error
 }
 
 // Placement is the Procedure that creates a record.
@@ -47,44 +47,44 @@ type Making struct {
 //  2. If another attempt holds it, fence off that attempt in its patient's shard, and claim the alias again.
 //  3. Create the record, provided that this attempt has not been fenced off.
 type Placement struct {
-	making Making
+	spec   CreateSpec
 	random io.Reader
 	begun  time.Time
 
 	phase phase
-	// home is set if one transaction writes both the alias and the record.
-	home bool
+	// colocated is set if one transaction writes both the alias and the record.
+	colocated bool
 	// joined is set if that relies on a shared shard, which a split may divide.
-	joined  bool
-	name    Name
-	ours    Alias
-	held    *Alias
-	refused Attempt
-	wait    time.Duration
-	tries   int
-	// refusal is the error from the last run of [Make].
-	refusal error
+	joined bool
+	name   Name
+	ours   Alias
+	held   *Alias
+	fenced Attempt
+	wait   time.Duration
+	tries  int
+	// createErr is the error from the last run of [Create].
+	createErr error
 
-	replay *record.Outcome
-	err    error
-	sequel Sequel
+	replay  *record.Outcome
+	err     error
+	cleanup Cleanup
 }
 
 type phase uint8
 
 const (
 	phaseTake phase = iota
-	phaseRefuse
+	phaseFence
 	phasePlace
 	phaseDone
 )
 
 // NewPlacement returns the procedure that creates a record. random is the source of attempt IDs.
-func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error) {
-	p := &Placement{making: m, random: random, begun: now, name: m.Name}
+func NewPlacement(m CreateSpec, random io.Reader, now time.Time) (*Placement, error) {
+	p := &Placement{spec: m, random: random, begun: now, name: m.Name}
 	if m.Request.IsZero() {
 		// Always store an outcome, so that a duplicated proposal cannot recreate a record that has since been deleted.
-		if _, err := io.ReadFull(random, p.making.Request[:]); err != nil {
+		if _, err := io.ReadFull(random, p.spec.Request[:]); err != nil {
 			return nil, fmt.Errorf("alias: generate a request ID: %w", err)
 		}
 	}
@@ -95,8 +95,8 @@ func NewPlacement(m Making, random io.Reader, now time.Time) (*Placement, error)
 // first step. The report is only a hint: if the transaction's view does not cover the alias, the placement takes the
 // usual steps.
 func (p *Placement) Join(together func(a, b record.Subject) bool) {
-	if !p.home && together(p.name.Subject(), p.making.Person) {
-		p.home, p.joined, p.phase = true, true, phasePlace
+	if !p.colocated && together(p.name.Subject(), p.spec.Person) {
+		p.colocated, p.joined, p.phase = true, true, phasePlace
 	}
 }
 
@@ -105,7 +105,7 @@ func (p *Placement) Name() Name { return p.name }
 
 // Result returns the result of a finished placement. Both values are nil if the record was created. replay is the
 // outcome of an earlier request with the same ID. err is a *TakenError, ErrContended, ErrTooManyRefusals, or an error
-// from [Make] or from the store.
+// from [Create] or from the store.
 func (p *Placement) Result() (replay *record.Outcome, err error) { return p.replay, p.err }
 
 // Ended reports whether the result is available. Any remaining steps only clean up.
@@ -116,19 +116,19 @@ func (p *Placement) renew(now time.Time) (err error) {
 	if p.tries++; p.tries > placeTries {
 		return ErrContended
 	}
-	if p.making.Draw != nil {
-		if p.name, err = p.making.Draw(); err != nil {
+	if p.spec.NewID != nil {
+		if p.name, err = p.spec.NewID(); err != nil {
 			return err
 		}
 	}
 	// A client's ID can be in the patient's slot if it was exported from another Vertebra cluster. A takeover always
 	// needs the full protocol.
-	p.home = p.making.Draw != nil || p.tries == 1 && p.name.AtHome(p.making.Person)
-	if p.phase, p.joined = phaseTake, false; p.home {
+	p.colocated = p.spec.NewID != nil || p.tries == 1 && p.name.InSlotOf(p.spec.Person)
+	if p.phase, p.joined = phaseTake, false; p.colocated {
 		p.phase = phasePlace
 	}
-	p.refused = Attempt{}
-	p.ours = Alias{Person: p.making.Person, Until: now.Add(Hold)}
+	p.fenced = Attempt{}
+	p.ours = Alias{Person: p.spec.Person, Until: now.Add(Hold)}
 	if _, err := io.ReadFull(p.random, p.ours.Attempt[:]); err != nil {
 		return fmt.Errorf("alias: generate an attempt ID: %w", err)
 	}
@@ -141,19 +141,19 @@ func (p *Placement) Next(now time.Time) (Step, bool) {
 	case phaseTake:
 		p.ours.Until = now.Add(p.wait + Hold)
 		return Step{Subject: p.name.Subject(), Func: p.take, Wait: p.wait}, true
-	case phaseRefuse:
-		return Step{Subject: p.held.Person, Request: p.making.Request, Func: func(tx *txn.Tx) error {
-			return refuse(tx, p.name, *p.held, p.making.Exists, now)
+	case phaseFence:
+		return Step{Subject: p.held.Person, Request: p.spec.Request, Func: func(tx *txn.Tx) error {
+			return fence(tx, p.name, *p.held, p.spec.Exists, now)
 		}}, true
 	case phasePlace:
-		p.refusal = nil
-		return Step{Subject: p.making.Person, Request: p.making.Request, Func: p.place}, true
+		p.createErr = nil
+		return Step{Subject: p.spec.Person, Request: p.spec.Request, Func: p.place}, true
 	}
-	return p.sequel.Next(now)
+	return p.cleanup.Next(now)
 }
 
 func (p *Placement) take(tx *txn.Tx) (err error) {
-	p.held, err = take(tx, p.name, p.ours, p.refused)
+	p.held, err = take(tx, p.name, p.ours, p.fenced)
 	return err
 }
 
@@ -162,17 +162,17 @@ func (p *Placement) place(tx *txn.Tx) error {
 	if p.joined {
 		// Check before Make, so that the response for an ID in use does not depend on shard boundaries.
 		if view, ok := tx.Untracked().(covering); !ok || !view.Covers(p.name.Subject()) {
-			return errApart
+			return errOtherShard
 		}
 		if err := p.unused(tx); err != nil {
 			return err
 		}
 	}
-	if p.refusal = p.making.Make(tx, p.name, p.ours.Attempt); p.refusal != nil {
-		return p.refusal
+	if p.createErr = p.spec.Create(tx, p.name, p.ours.Attempt); p.createErr != nil {
+		return p.createErr
 	}
-	tx.SetOutcome(p.making.Request, tx.Pending().Outcome)
-	if err := vacant(tx, p.name, p.ours, p.making.Exists); err != nil || !p.home {
+	tx.SetOutcome(p.spec.Request, tx.Pending().Outcome)
+	if err := requireVacant(tx, p.name, p.ours, p.spec.Exists); err != nil || !p.colocated {
 		return err
 	}
 	if !p.joined {
@@ -188,19 +188,19 @@ func (p *Placement) place(tx *txn.Tx) error {
 // subject's slot, and read leases apply per slot.
 type covering interface{ Covers(record.Subject) bool }
 
-// unused returns errElsewhere if the id has an alias.
+// unused returns errHasAlias if the id has an alias.
 func (p *Placement) unused(r record.Reader) error {
 	_, found, err := Locate(r, p.name)
 	if found {
-		return errElsewhere
+		return errHasAlias
 	}
 	return err
 }
 
-// Heard implements Procedure.
-func (p *Placement) Heard(replay *record.Outcome, err error) {
+// OnResult implements Procedure.
+func (p *Placement) OnResult(replay *record.Outcome, err error) {
 	if p.phase == phaseDone {
-		p.sequel.Heard(replay, err)
+		p.cleanup.OnResult(replay, err)
 		return
 	}
 	var taken *TakenError
@@ -209,24 +209,24 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 		p.end(replay, nil, true) // the original request used another attempt
 	case errors.Is(err, errHeld):
 		// The holder may abandon the alias, so wait and check again.
-		p.phase, p.wait = phaseTake, min(max(2*p.wait, holdFirst), holdMost)
-	case errors.As(err, &taken) && p.making.Draw == nil:
+		p.phase, p.wait = phaseTake, min(max(2*p.wait, minBackoff), maxBackoff)
+	case errors.As(err, &taken) && p.spec.NewID == nil:
 		p.end(nil, err, false)
-	case taken != nil, errors.Is(err, errRefused), errors.Is(err, errElsewhere), errors.Is(err, errApart):
+	case taken != nil, errors.Is(err, errFenced), errors.Is(err, errHasAlias), errors.Is(err, errOtherShard):
 		if err := p.renew(p.begun); err != nil {
 			p.end(nil, err, false)
 		}
 	case err != nil:
-		p.end(nil, err, p.refusal != nil)
+		p.end(nil, err, p.createErr != nil)
 	default:
 		switch p.phase {
 		case phaseTake:
 			p.phase = phasePlace
 			if p.held != nil {
-				p.phase = phaseRefuse
+				p.phase = phaseFence
 			}
-		case phaseRefuse:
-			p.refused, p.phase, p.wait = p.held.Attempt, phaseTake, 0
+		case phaseFence:
+			p.fenced, p.phase, p.wait = p.held.Attempt, phaseTake, 0
 		case phasePlace:
 			p.end(nil, nil, false)
 		}
@@ -236,8 +236,8 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 // end records the result. If giveUp is set, it schedules the removal of the alias, which is kept if the record turns
 // out to exist.
 func (p *Placement) end(replay *record.Outcome, err error, giveUp bool) {
-	if giveUp && p.phase == phasePlace && !p.home {
-		p.sequel.Add(NewAbandonment(p.name, Alias{Attempt: p.ours.Attempt, Person: p.making.Person}, p.making.Exists))
+	if giveUp && p.phase == phasePlace && !p.colocated {
+		p.cleanup.Add(NewAbandonment(p.name, Alias{Attempt: p.ours.Attempt, Person: p.spec.Person}, p.spec.Exists))
 	}
 	p.phase, p.replay, p.err = phaseDone, replay, err
 }

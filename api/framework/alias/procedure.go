@@ -25,20 +25,20 @@ func (s Step) Rule(r record.Reader) (record.Mutation, error) { return txn.Run(r,
 type Procedure interface {
 	// Next returns the next step, or false when there is none.
 	Next(now time.Time) (Step, bool)
-	// Heard receives the result of the last step: the outcome of an earlier request with the same ID, an error, or
+	// OnResult receives the result of the last step: the outcome of an earlier request with the same ID, an error, or
 	// neither.
-	Heard(replay *record.Outcome, err error)
+	OnResult(replay *record.Outcome, err error)
 }
 
-// Sequel is a list of procedures that clean up once the result is known. They may fail or never run. The zero value is
+// Cleanup is a list of procedures that clean up once the result is known. They may fail or never run. The zero value is
 // empty.
-type Sequel struct{ rest []Procedure }
+type Cleanup struct{ rest []Procedure }
 
 // Add appends a procedure.
-func (s *Sequel) Add(p Procedure) { s.rest = append(s.rest, p) }
+func (s *Cleanup) Add(p Procedure) { s.rest = append(s.rest, p) }
 
 // Next implements Procedure.
-func (s *Sequel) Next(now time.Time) (Step, bool) {
+func (s *Cleanup) Next(now time.Time) (Step, bool) {
 	for len(s.rest) > 0 {
 		if step, ok := s.rest[0].Next(now); ok {
 			return step, true
@@ -48,10 +48,10 @@ func (s *Sequel) Next(now time.Time) (Step, bool) {
 	return Step{}, false
 }
 
-// Heard implements Procedure.
-func (s *Sequel) Heard(replay *record.Outcome, err error) {
+// OnResult implements Procedure.
+func (s *Cleanup) OnResult(replay *record.Outcome, err error) {
 	if len(s.rest) > 0 {
-		s.rest[0].Heard(replay, err)
+		s.rest[0].OnResult(replay, err)
 	}
 }
 
@@ -61,7 +61,7 @@ type Abandonment struct {
 	name    Name
 	gone    Alias
 	exists  Exists
-	refused bool
+	fenced  bool
 	done    bool
 	request record.RequestID
 	outcome record.Outcome
@@ -72,14 +72,14 @@ func NewAbandonment(n Name, gone Alias, exists Exists) *Abandonment {
 	return &Abandonment{name: n, gone: gone, exists: exists}
 }
 
-// NewForgetting returns the procedure that removes the alias of a deleted record. That needs no fence.
-func NewForgetting(n Name, gone Alias) *Abandonment {
-	return &Abandonment{name: n, gone: gone, refused: true}
+// NewRemoval returns the procedure that removes the alias of a deleted record. That needs no fence.
+func NewRemoval(n Name, gone Alias) *Abandonment {
+	return &Abandonment{name: n, gone: gone, fenced: true}
 }
 
-// Remembering stores a request's outcome in the transaction that removes the alias, unless the request is zero. It
+// WithOutcome stores a request's outcome in the transaction that removes the alias, unless the request is zero. It
 // returns a.
-func (a *Abandonment) Remembering(request record.RequestID, o record.Outcome) *Abandonment {
+func (a *Abandonment) WithOutcome(request record.RequestID, o record.Outcome) *Abandonment {
 	a.request, a.outcome = request, o
 	return a
 }
@@ -89,23 +89,23 @@ func (a *Abandonment) Next(now time.Time) (Step, bool) {
 	switch {
 	case a.done:
 		return Step{}, false
-	case a.refused:
-		return Step{Subject: a.name.Subject(), Func: a.forget}, true
+	case a.fenced:
+		return Step{Subject: a.name.Subject(), Func: a.removeAlias}, true
 	}
 	return Step{Subject: a.gone.Person, Func: func(tx *txn.Tx) error {
-		return refuse(tx, a.name, a.gone, a.exists, now)
+		return fence(tx, a.name, a.gone, a.exists, now)
 	}}, true
 }
 
-func (a *Abandonment) forget(tx *txn.Tx) error {
+func (a *Abandonment) removeAlias(tx *txn.Tx) error {
 	if !a.request.IsZero() {
 		tx.SetOutcome(a.request, a.outcome)
 	}
 	return Remove(tx, a.name, a.gone.Attempt)
 }
 
-// Heard implements Procedure.
-func (a *Abandonment) Heard(_ *record.Outcome, err error) {
-	a.done = a.refused || err != nil
-	a.refused = true
+// OnResult implements Procedure.
+func (a *Abandonment) OnResult(_ *record.Outcome, err error) {
+	a.done = a.fenced || err != nil
+	a.fenced = true
 }

@@ -19,7 +19,7 @@ const table = record.Table(200)
 
 // world holds a cluster's records and applies transactions serially.
 type world struct {
-	*recordtest.Shelf
+	*recordtest.FakeShard
 	now    time.Time
 	random *rand.ChaCha8
 }
@@ -51,7 +51,7 @@ func (w *world) run(p alias.Procedure) {
 			return
 		}
 		w.now = w.now.Add(step.Wait)
-		p.Heard(w.decide(step))
+		p.OnResult(w.decide(step))
 	}
 }
 
@@ -64,10 +64,10 @@ func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
 }
 
 // making describes a record whose body is its attempt.
-func making(n alias.Name, person record.Subject, request record.RequestID) alias.Making {
-	return alias.Making{
+func making(n alias.Name, person record.Subject, request record.RequestID) alias.CreateSpec {
+	return alias.CreateSpec{
 		Name: n, Person: person, Request: request, Exists: exists,
-		Make: func(tx *txn.Tx, n alias.Name, a alias.Attempt) (err error) {
+		Create: func(tx *txn.Tx, n alias.Name, a alias.Attempt) (err error) {
 			tx.BlindWrite(record.Write{Key: key(person, n), Version: a.Version(), Body: a[:]})
 			return nil
 		},
@@ -105,22 +105,22 @@ func (d *removal) remove(tx *txn.Tx) (err error) {
 	}
 	tx.Delete(rec.Key)
 	d.found.Attempt = alias.Attempt(rec.Body)
-	if d.name.AtHome(d.found.Person) {
+	if d.name.InSlotOf(d.found.Person) {
 		err = alias.Remove(tx, d.name, d.found.Attempt)
 	}
 	return err
 }
 
-func (d *removal) Heard(replay *record.Outcome, err error) {
+func (d *removal) OnResult(replay *record.Outcome, err error) {
 	switch {
 	case d.rest != nil:
-		d.rest.Heard(replay, err)
+		d.rest.OnResult(replay, err)
 	case err != nil:
-		d.rest = &alias.Sequel{}
+		d.rest = &alias.Cleanup{}
 	case !d.looked:
 		d.looked = true
 	case d.there:
-		d.rest = alias.NewForgetting(d.name, d.found)
+		d.rest = alias.NewRemoval(d.name, d.found)
 	default:
 		d.rest = alias.NewAbandonment(d.name, d.found, exists)
 	}
@@ -140,7 +140,7 @@ type simulation struct {
 func TestNeverTwoRecordsOfOneID(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := &simulation{T: t, world: newWorld(rapid.Byte().Draw(t, "seed")), name: alias.Name{Kind: "thing", ID: "7"}}
-		for home, n := rapid.Bool().Draw(t, "at home"), 0; home && !s.name.AtHome(people[0]); n++ {
+		for home, n := rapid.Bool().Draw(t, "at home"), 0; home && !s.name.InSlotOf(people[0]); n++ {
 			s.name.ID = strconv.Itoa(n)
 		}
 		s.OneShard = rapid.Bool().Draw(t, "one shard")
@@ -188,7 +188,7 @@ func (s *simulation) maker(person record.Subject, request record.RequestID) *ali
 type repair struct {
 	world *world
 	name  alias.Name
-	alias.Sequel
+	alias.Cleanup
 	begun bool
 }
 
@@ -197,7 +197,7 @@ func (r *repair) Next(now time.Time) (alias.Step, bool) {
 		r.begun = true
 		r.Add(alias.NewAbandonment(r.name, found, exists))
 	}
-	return r.Sequel.Next(now)
+	return r.Cleanup.Next(now)
 }
 
 func (s *simulation) act(p alias.Procedure) {
@@ -219,14 +219,14 @@ func (s *simulation) act(p alias.Procedure) {
 		if m, err := step.Rule(s); err == nil && len(m.Writes) > 0 {
 			s.limbo = append(s.limbo, m)
 		}
-		p.Heard(nil, errors.New("outcome unknown"))
+		p.OnResult(nil, errors.New("outcome unknown"))
 	default:
 		s.now = s.now.Add(step.Wait)
 		replay, err := s.decide(step)
 		if errors.Is(err, recordtest.ErrCondition) || errors.Is(err, recordtest.ErrSlots) {
 			s.Fatal("decided on what was just read, and refused")
 		}
-		p.Heard(replay, err)
+		p.OnResult(replay, err)
 	}
 }
 
@@ -264,7 +264,7 @@ func (s *simulation) settle() {
 	}
 	s.run(&removal{name: s.name})
 	for k := range s.Records {
-		if k.Table != record.AliasRefusals {
+		if k.Table != record.AliasFences {
 			s.Fatalf("left behind in table %d", k.Table)
 		}
 	}

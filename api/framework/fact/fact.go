@@ -60,8 +60,8 @@ const format = 1
 type Fact struct {
 	// Kind is one of the constants above. It is stored as record.Event.Type.
 	Kind string
-	// Of is the subject of the event.
-	Of record.Subject
+	// Subject is the subject of the event.
+	Subject record.Subject `json:"Of"`
 	// Version is the Patient version that the change created, or 0 if the Patient did not change.
 	Version uint64
 	// Related starts with the NHS number of the other party, if any: the mother for a birth, or the surviving number
@@ -78,12 +78,12 @@ func (f Fact) Event() record.Event {
 	b = binary.AppendUvarint(b, f.Version)
 	b = binary.AppendUvarint(b, uint64(len(f.Related)))
 	b = append(b, f.Related...)
-	return record.Event{Type: f.Kind, Subject: f.Of, Body: append(b, f.Detail...)}
+	return record.Event{Type: f.Kind, Subject: f.Subject, Body: append(b, f.Detail...)}
 }
 
 // Parse decodes the result of [Fact.Event]. The fact's Detail aliases e.Body.
 func Parse(e record.Event) (Fact, error) {
-	f := Fact{Kind: e.Type, Of: e.Subject}
+	f := Fact{Kind: e.Type, Subject: e.Subject}
 	b := e.Body
 	if len(b) == 0 || b[0] != format {
 		return Fact{}, ErrCorrupt

@@ -16,7 +16,7 @@ import (
 )
 
 // store runs each transaction function twice, as a conflict would.
-type store struct{ *recordtest.Shelf }
+type store struct{ *recordtest.FakeShard }
 
 func (s store) View(_ context.Context, _ record.Subject, fn func(record.Reader) error) error {
 	return fn(s)

@@ -163,7 +163,7 @@ func isOneLetterOff(a, b string) bool {
 // givenWords splits given names at spaces and after the full stop of an initial. A hyphenated name stays whole, because
 // Anne-Marie and Anne-Louise may be twins.
 func givenWords(names string) (words []string) {
-	for word := range strings.FieldsFuncSeq(index.Spell(names), func(r rune) bool { return r == ' ' || r == '.' || r == ',' }) {
+	for word := range strings.FieldsFuncSeq(index.NormalisePunctuation(names), func(r rune) bool { return r == ' ' || r == '.' || r == ',' }) {
 		if compact(word) != "" && len(words) < maxGivenWords {
 			words = append(words, word)
 		}

@@ -114,9 +114,9 @@ func (d Details) fuzzyProbes() []Probe {
 	return probes
 }
 
-// nearly reports whether two FHIR dates have two of day, month and year in common, or are equal but for day and month being
+// datesNearlyEqual reports whether two FHIR dates have two of day, month and year in common, or are equal but for day and month being
 // swapped.
-func nearly(a, b string) bool {
+func datesNearlyEqual(a, b string) bool {
 	x, y := strings.Split(a, "-"), strings.Split(b, "-")
 	same := 0
 	for i := range min(len(x), len(y)) {

@@ -27,8 +27,8 @@ const (
 	// Several means that more than one person fits about equally well.
 	Several Outcome = "several"
 	None    Outcome = "none"
-	// TooLittle means that the details were insufficient for any step.
-	TooLittle Outcome = "too-little"
+	// Insufficient means that the details were insufficient for any step.
+	Insufficient Outcome = "too-little"
 )
 
 // Step identifies a matching step by its indicator in the national batch trace.
@@ -42,9 +42,9 @@ const (
 )
 
 const (
-	// leastScore and leastLead are the thresholds for the best candidate of the algorithmic step, in ten-thousandths. Scores have four
+	// minScore and minLead are the thresholds for the best candidate of the algorithmic step, in ten-thousandths. Scores have four
 	// decimals, and 0.95 - 0.85 is less than 0.10 in floating point.
-	leastScore, leastLead = 8500, 1000
+	minScore, minLead = 8500, 1000
 	// maxCandidates bounds the results of one search. With more, the outcome is Several.
 	maxCandidates = 1000
 )
@@ -121,9 +121,9 @@ func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
 	switch {
 	case err != nil:
 		return Result{}, err
-	case tooMany, first >= leastScore && first-second < leastLead:
+	case tooMany, first >= minScore && first-second < minLead:
 		result.Outcome = Several
-	case first >= leastScore:
+	case first >= minScore:
 		result.Outcome, result.Person = Matched, found[0]
 	default:
 		result.Outcome = None
@@ -178,16 +178,16 @@ func (m Matcher) Score(ctx context.Context, n fhir.Number, d Details) (Candidate
 // person who has the NHS number in the details, whether or not that person matches.
 func (m Matcher) crossCheck(ctx context.Context, d Details) (result Result, owner fhir.Number, err error) {
 	if d.Number == "" {
-		return Result{Outcome: TooLittle}, "", nil
+		return Result{Outcome: Insufficient}, "", nil
 	}
 	look := m.Store.Within(m.Age)
 	person, state, err := m.read(ctx, look, d.Number, nil)
 	if err != nil || person.Number == "" || d.Birth == "" {
-		return Result{Outcome: TooLittle, Number: state}, person.Number, err
+		return Result{Outcome: Insufficient, Number: state}, person.Number, err
 	}
-	born := fhir.MemberText(person.Patient, "birthDate")
+	born := fhir.StringField(person.Patient, "birthDate")
 	agrees := born == d.Birth && hasUsualGivenName(d, person.Patient)
-	if !agrees && (born == d.Birth || nearly(born, d.Birth)) {
+	if !agrees && (born == d.Birth || datesNearlyEqual(born, d.Birth)) {
 		identity, err := m.identity(ctx, look, person)
 		if err != nil {
 			return Result{}, "", err
@@ -215,7 +215,7 @@ func hasUsualGivenName(d Details, patient []byte) bool {
 
 // identity returns a candidate's current and former details, including those under superseded NHS numbers.
 func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate) (Identity, error) {
-	identity := Identity{Gender: fhir.MemberText(c.Patient, "gender"), Birth: fhir.MemberText(c.Patient, "birthDate")}
+	identity := Identity{Gender: fhir.StringField(c.Patient, "gender"), Birth: fhir.StringField(c.Patient, "birthDate")}
 	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
 		patient, found, err := r.Get(people.Key(of.Number))
 		if err != nil || !found {
@@ -261,7 +261,7 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 			hits = append(hits, hit{match, found.View, p})
 		}
 	}
-	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Of, b.Of)) })
+	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Subject, b.Subject)) })
 	for _, h := range hits {
 		if len(best) >= most && best[most-1].Score >= h.Score {
 			break
@@ -269,10 +269,10 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 		known := func(n fhir.Number) bool {
 			return slices.ContainsFunc(best, func(c Candidate) bool { return c.Number == n })
 		}
-		if known(fhir.Number(h.Of)) {
+		if known(fhir.Number(h.Subject)) {
 			continue
 		}
-		c, _, err := m.read(ctx, h.look, fhir.Number(h.Of), compared)
+		c, _, err := m.read(ctx, h.look, fhir.Number(h.Subject), compared)
 		if err != nil {
 			return nil, false, err
 		}
@@ -305,7 +305,7 @@ func (m Matcher) read(ctx context.Context, look people.ViewFunc, n fhir.Number, 
 			if err != nil || !found {
 				return err
 			}
-			standing, err := people.StandingOf(rec)
+			standing, err := people.AccessStatusOf(rec)
 			if err != nil {
 				return err
 			}

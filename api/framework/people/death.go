@@ -24,7 +24,7 @@ type Death struct {
 func DeathOf(patient []byte) (d Death) {
 	const date, known, notification = "deceasedDateTime", "deceasedBoolean", "DeathNotificationStatus"
 	if bytes.Contains(patient, []byte(date)) {
-		d.Date = fhir.MemberText(patient, date)
+		d.Date = fhir.StringField(patient, date)
 	}
 	d.Dead = d.Date != "" || bytes.Contains(patient, []byte(known)) && gjson.GetBytes(patient, known).Type == gjson.True
 	if !bytes.Contains(patient, []byte(notification)) {

@@ -19,7 +19,7 @@ func Key(n fhir.Number) record.Key {
 
 // SupersededBy returns the number that a stored Patient was merged into. It reports false for a corrupt record.
 func SupersededBy(rec record.Record) (by fhir.Number, is bool) {
-	standing, err := StandingOf(rec)
+	standing, err := AccessStatusOf(rec)
 	return standing.Status.MergedInto, err == nil && standing.Status.State == Superseded
 }
 
@@ -34,9 +34,9 @@ type Holder struct {
 	Invalidated bool
 	// Security is the record's confidentiality, or 0 if there is no record.
 	Security Security
-	// Concealed is the redaction for this patient. It is nil for an unknown number, and for a merged number, to which
+	// Restrictions is the redaction for this patient. It is nil for an unknown number, and for a merged number, to which
 	// the survivor's redaction applies.
-	Concealed *Concealment
+	Restrictions *Redaction
 }
 
 // HolderOf reads the status of an NHS number.
@@ -46,7 +46,7 @@ func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 	if err != nil || !found {
 		return h, err
 	}
-	standing, err := StandingOf(rec)
+	standing, err := AccessStatusOf(rec)
 	if err != nil {
 		return h, err
 	}
@@ -56,33 +56,33 @@ func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 		h.Into = standing.Status.MergedInto
 	case standing.Status.State == Invalidated:
 		h.Invalidated = true
-		h.Concealed, err = concealmentOf(r, rec, VeryRestricted)
+		h.Restrictions, err = redactionOf(r, rec, VeryRestricted)
 	case standing.Security != Unrestricted:
-		h.Concealed, err = concealmentOf(r, rec, standing.Security)
+		h.Restrictions, err = redactionOf(r, rec, standing.Security)
 	}
 	return h, err
 }
 
-// Note lists the numbers that were merged into one number. It is written before the merge itself, which is in another
+// MergeList lists the numbers that were merged into one number. It is written before the merge itself, which is in another
 // shard, because an unlisted merge would hide choices made under the old number. A listed number may since have been
 // unmerged or merged elsewhere: its own record is authoritative.
-type Note struct {
+type MergeList struct {
 	Of      fhir.Number
 	Numbers []fhir.Number
 	// Version is 0 if the list does not exist.
 	Version uint64
 }
 
-// NotesTable is the table of these lists.
-const NotesTable = record.MergedNumbers
+// MergeListTable is the table of these lists.
+const MergeListTable = record.MergedNumbers
 
-func (n Note) key() record.Key {
-	return record.Key{Subject: record.Subject(n.Of), Table: NotesTable}
+func (n MergeList) key() record.Key {
+	return record.Key{Subject: record.Subject(n.Of), Table: MergeListTable}
 }
 
-// NoteOf reads the list of numbers merged into n.
-func NoteOf(r record.Reader, n fhir.Number) (Note, error) {
-	note := Note{Of: n}
+// MergeListOf reads the list of numbers merged into n.
+func MergeListOf(r record.Reader, n fhir.Number) (MergeList, error) {
+	note := MergeList{Of: n}
 	rec, _, err := r.Get(note.key())
 	if err != nil {
 		return note, err
@@ -98,7 +98,7 @@ func NoteOf(r record.Reader, n fhir.Number) (Note, error) {
 }
 
 // Put stores the list with a new version, even if it is unchanged. It must have been read in the same transaction.
-func (n Note) Put(tx *txn.Tx) {
+func (n MergeList) Put(tx *txn.Tx) {
 	body := make([]byte, 0, len(n.Numbers)*numberBytes)
 	for _, old := range n.Numbers {
 		body = append(body, old...)

@@ -13,7 +13,7 @@ type Patient struct {
 	// Holder describes the surviving NHS number.
 	Holder
 	// Redaction is what must be removed from responses to the caller. It is nil if the caller may see everything.
-	Redaction *Concealment
+	Redaction *Redaction
 	// OtherPatient reports that the caller is signed in as a patient, and has none of this patient's numbers.
 	OtherPatient bool
 }
@@ -29,7 +29,7 @@ func Resolve(ctx context.Context, view ViewFunc, caller access.Caller, n fhir.Nu
 			p.OtherPatient = false
 		}
 		if holder.Into == "" {
-			p.Holder, p.Redaction = holder, holder.Concealed.From(caller)
+			p.Holder, p.Redaction = holder, holder.Restrictions.For(caller)
 		}
 		if visit == nil {
 			return nil

@@ -11,7 +11,7 @@ const UnusualBackfill = "unusual"
 
 // IsUnusual reports whether a number is merged, invalidated or very restricted. Few are, and a long list of patients
 // needs to read only their records.
-func (s Standing) IsUnusual() bool {
+func (s AccessStatus) IsUnusual() bool {
 	return s.Status.State != Live || s.Security == VeryRestricted
 }
 

@@ -28,20 +28,20 @@ type Batch struct {
 	// Size is the number of operations, and Task returns one of them.
 	Size int
 	Task func(caller access.Caller, i int) BatchTask
-	// Answer builds the response message on a stream.
-	Answer func([]*vertebrav1.Result, *vertebrav1.Position) any
+	// Response builds the response message on a stream.
+	Response func([]*vertebrav1.Result, *vertebrav1.Position) any
 }
 
-// BatchTask is one operation of a batch. It fails with [Refused], runs Do, or loads a resource.
+// BatchTask is one operation of a batch. It fails with [Err], runs Do, or loads a resource.
 type BatchTask struct {
 	// Name and Writes are as in Operation.
 	Name    string
 	Writes  bool
 	Subject record.Subject
-	Refused error
+	Err     error
 	// Do returns the records and the NHS number under which they are stored.
 	Do func(context.Context, Call) (number string, records []*vertebrav1.Record, err error)
-	// Loading is the resource to load, and Kind is its kind.
-	Loading *Loading
-	Kind    vertebrav1.Kind
+	// Load is the resource to load, and Kind is its kind.
+	Load *LoadSpec
+	Kind vertebrav1.Kind
 }

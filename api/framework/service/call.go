@@ -64,11 +64,11 @@ type Call interface {
 	// View calls fn with a view of the subject's shard. It is a people.ViewFunc, and calls may be nested.
 	View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error
 	// Read returns the response that fn builds from a view. The reads of a batch share it, so calls must not be nested.
-	Read(ctx context.Context, subject record.Subject, fn func(record.Reader) (fhir.Answer, error)) (fhir.Answer, error)
+	Read(ctx context.Context, subject record.Subject, fn func(record.Reader) (fhir.Response, error)) (fhir.Response, error)
 	// ReadPatient is like Read, but passes the NHS number to fn. If fn returns a *people.SupersededError, it runs again
 	// for the surviving number.
 	ReadPatient(ctx context.Context, n fhir.Number,
-		fn func(record.Reader, access.Caller, fhir.Number) (fhir.Answer, error)) (fhir.Answer, error)
+		fn func(record.Reader, access.Caller, fhir.Number) (fhir.Response, error)) (fhir.Response, error)
 	// Search runs a query on all shards. If there are too many candidates, it both fails and sets TooMany.
 	Search(context.Context, *index.Query) (SearchResult, error)
 
@@ -76,17 +76,17 @@ type Call interface {
 	// *people.SupersededError, it runs again with the surviving number as its subject. If the request has a stored
 	// outcome (see txn.Tx.SetOutcome), nothing changes and replay builds the response.
 	Write(ctx context.Context, subject record.Subject, request record.RequestID, fn WriteFunc,
-		replay ReplayFunc) (fhir.Answer, error)
+		replay ReplayFunc) (fhir.Response, error)
 	// Store returns a Store whose View, Update, UpdateOnce and RunProcedure advance the position in the response.
 	// Goroutines that work on the same request must share one such Store.
 	Store() Store
 }
 
 // WriteFunc is a transaction function that also builds the response.
-type WriteFunc = func(*txn.Tx) (fhir.Answer, error)
+type WriteFunc = func(*txn.Tx) (fhir.Response, error)
 
 // ReplayFunc builds the response to a retry, from the stored outcome and a view that includes the original write.
-type ReplayFunc = func(record.Reader, record.Outcome) (fhir.Answer, error)
+type ReplayFunc = func(record.Reader, record.Outcome) (fhir.Response, error)
 
 // Request gives access to a request's headers, and derives the IDs by which its retries are recognised.
 type Request interface {

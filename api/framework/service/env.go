@@ -51,7 +51,7 @@ type Server interface {
 }
 
 // Handler produces the response to an authorised request.
-type Handler = func(context.Context, Call) (fhir.Answer, error)
+type Handler = func(context.Context, Call) (fhir.Response, error)
 
 // Cluster reports the state of the cluster and classifies its errors.
 type Cluster interface {

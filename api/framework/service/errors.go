@@ -27,7 +27,7 @@ type ErrorFormat struct {
 	// Mappings covers the service's errors that are not an *fhir.Issue.
 	Mappings []ErrorMapping
 	// Codes is the code system of the service's issues.
-	Codes fhir.Words
+	Codes fhir.ErrorCodes
 	// If set, Translate replaces the default translation to Codes. It returns an error that wraps an *fhir.Issue, and
 	// must not change an issue that is already translated. unknown reports that the request may have been applied.
 	Translate func(issue *fhir.Issue, unknown bool) error
@@ -83,8 +83,8 @@ func Fault(name string, err error) ErrorMapping {
 	return ErrorMapping{Name: name, Is: Equals(err), Fault: true}
 }
 
-// Refusal returns the mapping for an error type that wraps an *fhir.Issue.
-func Refusal[E error](name string) ErrorMapping {
+// IssueMapping returns the mapping for an error type that wraps an *fhir.Issue.
+func IssueMapping[E error](name string) ErrorMapping {
 	return ErrorMapping{Name: name,
 		Is: func(err error) bool {
 			var own E

@@ -103,7 +103,7 @@ type RequestInfo struct {
 // Access says which callers may use a service.
 type Access struct {
 	// Policy has a rule for each operation. The server rejects an operation that has none.
-	Policy access.Table
+	Policy access.Policy
 	// If set, Allow runs before Policy is enforced, and can reject the caller with the service's own error.
 	Allow func(operation string, caller access.Caller) error
 	// TokenOptional accepts callers without a token on a node that trusts them, such as the sandbox.
@@ -132,11 +132,11 @@ type Hooks struct {
 	// Inbox receives the messages sent to the service's mailbox.
 	Inbox Inbox
 	// Kinds are the records that the locator reads and loads.
-	Kinds []Held
+	Kinds []RecordKind
 	// Sections are the records that the record search covers.
 	Sections []Section
 	// Admin lists the service's calls on the admin port.
-	Admin []OperatorCall
+	Admin []AdminCall
 	// Seed handles the service's part of a sandbox seed.
 	Seed Seeder
 	// Metrics are registered with the node's own.

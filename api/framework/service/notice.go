@@ -9,8 +9,8 @@ import (
 // Event is a stored event that may cause notifications.
 type Event struct {
 	record.Event
-	// Place is the event's unique position in the cluster's logs.
-	Place string
+	// Position is the event's unique position in the cluster's logs.
+	Position string
 }
 
 // Notice is a notification to an organisation's mailbox.

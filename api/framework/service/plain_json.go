@@ -16,15 +16,15 @@ import (
 // PlainJSON is the content type of services that do not use FHIR.
 const PlainJSON = "application/json"
 
-// AnswerJSON returns a response with value encoded as plain JSON.
-func AnswerJSON(status int, value any) (fhir.Answer, error) {
+// JSONResponse returns a response with value encoded as plain JSON.
+func JSONResponse(status int, value any) (fhir.Response, error) {
 	body, err := json.Marshal(value)
-	return fhir.Answer{Status: status, ContentType: PlainJSON, Body: body}, err
+	return fhir.Response{Status: status, ContentType: PlainJSON, Body: body}, err
 }
 
 // BadField returns the 400 error for a field or parameter. The message must not quote the input.
 func BadField(field, message string) *fhir.Issue {
-	issue := fhir.SpineWords.BadValue(message)
+	issue := fhir.SpineCodes.BadValue(message)
 	issue.Expression = []string{field}
 	return issue
 }
@@ -63,7 +63,7 @@ func Query(parameters map[string][]string, known ...string) (map[string]string, 
 		}
 	}
 	if unknown != "" {
-		return nil, BadField(fhir.Shortened(unknown), "is not a parameter of this call, which has "+strings.Join(known, ", "))
+		return nil, BadField(fhir.Truncate(unknown), "is not a parameter of this call, which has "+strings.Join(known, ", "))
 	}
 	return query, nil
 }

@@ -15,10 +15,10 @@ import (
 // the newest version of the record, with version 0 if it was deleted.
 type Protection func(tx *txn.Tx, later record.Record) error
 
-// Narrowed returns the Protection for a JSON record that grants access. A record that was deleted later is deleted
+// NarrowAccess returns the Protection for a JSON record that grants access. A record that was deleted later is deleted
 // again, and one that was created later stays absent. For one that was changed, narrow returns the access that
 // remains, or false to delete the record.
-func Narrowed[T any](narrow func(restored, later T) (T, bool)) Protection {
+func NarrowAccess[T any](narrow func(restored, later T) (T, bool)) Protection {
 	table := txn.Table[T]{KeepHistory: true}
 	return func(tx *txn.Tx, later record.Record) error {
 		rec, found, err := tx.Untracked().Get(later.Key)
@@ -54,8 +54,8 @@ func Narrowed[T any](narrow func(restored, later T) (T, bool)) Protection {
 	}
 }
 
-// InBoth returns the elements of some that are also in others.
-func InBoth[S ~[]E, E any](some, others S) S {
+// Intersect returns the elements of some that are also in others.
+func Intersect[S ~[]E, E any](some, others S) S {
 	return slices.DeleteFunc(slices.Clone(some), func(e E) bool {
 		return !slices.ContainsFunc(others, func(other E) bool { return reflect.DeepEqual(e, other) })
 	})

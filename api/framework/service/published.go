@@ -8,10 +8,10 @@ import (
 )
 
 // PublishHook is the type of Hooks.OnPublish.
-type PublishHook func(context.Context, Call, Published) error
+type PublishHook func(context.Context, Call, PublishedMessage) error
 
-// Published is a message of the events service.
-type Published struct {
+// PublishedMessage is a message of the events service.
+type PublishedMessage struct {
 	// Event is the name of its type, such as vaccinations-1.
 	Event  string
 	Person fhir.Number

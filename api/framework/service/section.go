@@ -33,7 +33,7 @@ type Text struct {
 
 // TextOf reads type, id and date from a resource.
 func TextOf(resource []byte) Text {
-	t := Text{Type: fhir.MemberText(resource, "resourceType"), ID: fhir.MemberText(resource, "id"), JSON: resource}
+	t := Text{Type: fhir.StringField(resource, "resourceType"), ID: fhir.StringField(resource, "id"), JSON: resource}
 	for _, path := range [...]string{"occurrenceDateTime", "date", "start", "authoredOn", "performedDateTime", "performedPeriod.start", "effectiveDateTime",
 		"period.start", "onsetDateTime", "recordedDate", "timestamp"} {
 		if t.Date = gjson.GetBytes(resource, path).Str; t.Date != "" {
@@ -45,13 +45,13 @@ func TextOf(resource []byte) Text {
 
 // Section adapts a kind with a Read function to the record search. Each match in a searchset is one result, as is a
 // whole document.
-func (h Held) Section(name string) Section {
+func (h RecordKind) Section(name string) Section {
 	return Section{Name: name, Types: []string{h.Rule.Type}, Operation: h.Operation, Read: func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error {
 		reading, err := h.Read(ctx, c)
 		if err != nil {
 			return err
 		}
-		answer, err := reading.Answer(r, n)
+		answer, err := reading.Respond(r, n)
 		bundle := gjson.ParseBytes(answer.Body)
 		switch {
 		case err != nil:

@@ -12,8 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// MaxSeeded limits each list in a seed, except the patients.
-const MaxSeeded = 10_000
+// MaxSeedItems limits each list in a seed, except the patients.
+const MaxSeedItems = 10_000
 
 // Seed is the data that a client asks a sandbox to hold. Each service reads its own fields.
 type Seed struct {
@@ -36,10 +36,10 @@ type SeedOrganisation struct {
 
 // Seeder validates a service's part of a seed, and returns the function that stores it with the service's fixtures.
 // These functions run in the order of the services, after all parts have been validated.
-type Seeder func(Seed) (Seeding, error)
+type Seeder func(Seed) (SeedFunc, error)
 
-// Seeding stores a validated part of a seed.
-type Seeding func(context.Context, UpdateFunc) error
+// SeedFunc stores a validated part of a seed.
+type SeedFunc func(context.Context, UpdateFunc) error
 
 // SeedError describes an invalid request to the sandbox.
 type SeedError struct{ Field, Reason string }

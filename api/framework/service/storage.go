@@ -14,8 +14,8 @@ type Storage struct {
 	Queries map[string]index.QueryMaker
 	// Profiles lists, by table, the profiles with Terms. Their records are added to the search index.
 	Profiles map[record.Table]*index.Profile
-	// Recalled is set only by the recall service.
-	Recalled Recalled
+	// RecallIndex is set only by the recall service.
+	RecallIndex RecallIndex
 	// Documents rebuilds search documents that an older release wrote in another format.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	// Checks returns the problems of a record, for vertebra check.

@@ -51,7 +51,7 @@ type UpdateFunc = func(ctx context.Context, subject record.Subject, fn txn.Func)
 
 // SearchResult is the result of a query.
 type SearchResult struct {
-	// Matches are unordered, with at most one for each Match.Of.
+	// Matches are unordered, with at most one for each Match.Subject.
 	Matches []index.Match
 	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
 	TooMany bool

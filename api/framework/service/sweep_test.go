@@ -20,7 +20,7 @@ type values struct {
 
 func (v values) SearchWithin(_ context.Context, _ time.Duration, q *index.Query) (found SearchResult, err error) {
 	low, _ := strconv.ParseInt(q.Name, 10, 64)
-	high, _ := strconv.ParseInt(q.In, 10, 64)
+	high, _ := strconv.ParseInt(q.ShardOf, 10, 64)
 	for _, n := range v.all {
 		if low <= n && n <= high {
 			found.Matches = append(found.Matches, index.Match{Score: float64(n)})
@@ -32,7 +32,7 @@ func (v values) SearchWithin(_ context.Context, _ time.Duration, q *index.Query)
 
 func TestSweepVisitsEachValueOnceAndInOrder(t *testing.T) {
 	query := func(low, high int64) *index.Query {
-		return &index.Query{Limit: 10, Name: strconv.FormatInt(low, 10), In: strconv.FormatInt(high, 10)}
+		return &index.Query{Limit: 10, Name: strconv.FormatInt(low, 10), ShardOf: strconv.FormatInt(high, 10)}
 	}
 	for seed := range uint64(50) {
 		dice := rand.New(rand.NewPCG(seed, 0))

@@ -21,7 +21,7 @@ var counters = txn.Table[int]{ID: 200, KeepHistory: true}
 
 func key(rest string) record.Key { return counters.Key(subject, rest) }
 
-func newShard() *recordtest.Shelf {
+func newShard() *recordtest.FakeShard {
 	return recordtest.New(
 		record.Record{Key: key("a"), Version: 3, Body: []byte("1")},
 		record.Record{Key: key("b"), Version: 7, Body: []byte("2")},
@@ -149,7 +149,7 @@ func TestCodec(t *testing.T) {
 	if err != nil || !m.Writes[0].KeepHistory || len(m.Writes[0].Postings) != 2 {
 		t.Fatalf("%+v, %v", m, err)
 	}
-	shard.Put(t, m)
+	shard.MustApply(t, m)
 	if name, version, err := names.Get(shard, key("a")); name != "Smith4" || version != 4 || err != nil {
 		t.Errorf("got %q at version %d, %v", name, version, err)
 	}

@@ -34,7 +34,7 @@ type Rule struct {
 	Unrestricted, Restricted, VeryRestricted Path
 
 	// If set, Redact removes the elements of this type that reveal where a restricted patient is. It runs after the
-	// redaction that is common to all types (people.Concealment.Cut), and must be idempotent.
+	// redaction that is common to all types (people.Redaction.Apply), and must be idempotent.
 	Redact func(resource *fhir.Value)
 	// OwnRecord marks the patient's own record. Its service redacts it while reading, and Show does not redact it again.
 	OwnRecord bool
@@ -63,7 +63,7 @@ func (r Rule) Allows(path Path, security people.Security) bool {
 
 // Show returns a resource, or a Bundle of such resources, as the path discloses it. It returns nil if the path does not
 // disclose the type, and body itself if nothing is redacted. hidden is what the patient's record hides from the caller.
-func (r Rule) Show(path Path, hidden *people.Concealment, body []byte) ([]byte, error) {
+func (r Rule) Show(path Path, hidden *people.Redaction, body []byte) ([]byte, error) {
 	if !r.Allows(path, hidden.Security()) {
 		return nil, nil
 	}
@@ -79,11 +79,11 @@ func (r Rule) Show(path Path, hidden *people.Concealment, body []byte) ([]byte, 
 }
 
 // Apply redacts a parsed resource, or a Bundle of such resources, in place. The caller must have checked Allows.
-func (r Rule) Apply(hidden *people.Concealment, resource *fhir.Value) {
+func (r Rule) Apply(hidden *people.Redaction, resource *fhir.Value) {
 	if hidden == nil || r.OwnRecord {
 		return
 	}
-	hidden.Cut(resource)
+	hidden.Apply(resource)
 	if r.Redact != nil {
 		r.redactEach(resource)
 	}

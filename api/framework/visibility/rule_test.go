@@ -14,7 +14,7 @@ func TestUndeclaredTypeIsInvisible(t *testing.T) {
 	t.Parallel()
 	policy := NewPolicy([]Rule{{Type: "Encounter", Unrestricted: Read}})
 	for _, path := range allPaths {
-		for _, hidden := range []*people.Concealment{nil, people.NumberOnly()} {
+		for _, hidden := range []*people.Redaction{nil, people.NumberOnly()} {
 			if body, err := policy.Rule("Specimen").Show(path, hidden, []byte(`{"resourceType":"Specimen"}`)); body != nil || err != nil {
 				t.Errorf("path %d shows %s, error %v", path, body, err)
 			}

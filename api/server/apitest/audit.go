@@ -31,7 +31,7 @@ func (Files) List(path string) (names []string, err error) {
 func (Files) Create(path string) (audit.File, error) { return os.Create(path) }
 
 // Open implements audit.FS.
-func (Files) Open(path string) (audit.Reading, error) {
+func (Files) Open(path string) (audit.FileReader, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ type Cluster struct {
 	Applied func(m record.Mutation) error
 
 	mu    sync.Mutex
-	shelf *recordtest.Shelf // created on first use
+	shelf *recordtest.FakeShard // created on first use
 }
 
 var _ backend.Cluster = (*Cluster)(nil)
@@ -44,7 +44,7 @@ func (c *Cluster) before(ctx context.Context, name string) error {
 }
 
 // lock locks and returns the shard.
-func (c *Cluster) lock() (s *recordtest.Shelf, unlock func()) {
+func (c *Cluster) lock() (s *recordtest.FakeShard, unlock func()) {
 	c.mu.Lock()
 	if c.shelf == nil {
 		c.shelf = recordtest.New()
@@ -59,7 +59,7 @@ func (c *Cluster) Now() time.Time { return c.Time }
 func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
 
 // Leaders implements backend.Cluster.
-func (c *Cluster) Leaders() []cluster.Led { return nil }
+func (c *Cluster) Leaders() []cluster.LeaderRange { return nil }
 
 // View implements backend.Cluster.
 func (c *Cluster) View(ctx context.Context, _ record.Subject, f cluster.Freshness) (backend.View, error) {
@@ -91,7 +91,7 @@ func (c *Cluster) ControlRecords(ctx context.Context, table record.Table) (all [
 }
 
 // choose returns the index and age of a read with the given freshness.
-func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint64, age time.Duration, err error) {
+func (c *Cluster) choose(shelf *recordtest.FakeShard, f cluster.Freshness) (at uint64, age time.Duration, err error) {
 	at = shelf.Index - min(c.Behind, shelf.Index)
 	reached := f.Position.Of(1).Index <= at+1
 	switch {
@@ -107,10 +107,10 @@ func (c *Cluster) choose(shelf *recordtest.Shelf, f cluster.Freshness) (at uint6
 	return shelf.Index, 0, nil
 }
 
-// Decide implements backend.Cluster.
-func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Decided, error) {
+// Update implements backend.Cluster.
+func (c *Cluster) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (backend.Commit, error) {
 	if err := c.before(ctx, "Decide"); err != nil {
-		return backend.Decided{}, err
+		return backend.Commit{}, err
 	}
 	shelf, unlock := c.lock()
 	at, _, err := c.choose(shelf, cluster.Freshness{})
@@ -118,14 +118,14 @@ func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request re
 	unlock()
 	switch {
 	case err != nil:
-		return backend.Decided{}, err
+		return backend.Commit{}, err
 	case known:
-		return backend.Decided{Position: position(at), Replay: &outcome}, nil
+		return backend.Commit{Position: position(at), Replay: &outcome}, nil
 	}
 	for {
 		m, err := rule(&view{c, at, 0})
 		if err != nil || m.IsZero() {
-			return backend.Decided{Position: position(at)}, err
+			return backend.Commit{Position: position(at)}, err
 		}
 		at, err = c.apply(m)
 		switch {
@@ -134,7 +134,7 @@ func (c *Cluster) Decide(ctx context.Context, subject record.Subject, request re
 		case err == nil && c.Applied != nil:
 			err = c.Applied(m)
 		}
-		return backend.Decided{Position: position(at)}, err
+		return backend.Commit{Position: position(at)}, err
 	}
 }
 
@@ -147,27 +147,27 @@ func (c *Cluster) apply(m record.Mutation) (index uint64, err error) {
 	return shelf.Index, err
 }
 
-// DecideAll implements backend.Cluster.
-func (c *Cluster) DecideAll(ctx context.Context, asks []backend.Ask) []backend.Answer {
-	answers := make([]backend.Answer, len(asks))
+// UpdateAll implements backend.Cluster.
+func (c *Cluster) UpdateAll(ctx context.Context, asks []backend.Transaction) []backend.TransactionResult {
+	answers := make([]backend.TransactionResult, len(asks))
 	for i, ask := range asks {
-		answers[i].Decided, answers[i].Err = c.Decide(ctx, ask.Subject, ask.Request, ask.Rule)
+		answers[i].TxnResult, answers[i].Err = c.Update(ctx, ask.Subject, ask.Request, ask.Rule)
 	}
 	return answers
 }
 
 // Search implements backend.Cluster by scanning the newest documents, regardless of freshness.
-func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.Found, error) {
+func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.SearchResult, error) {
 	if err := c.before(ctx, "Search"); err != nil {
-		return backend.Found{}, err
+		return backend.SearchResult{}, err
 	}
 	shelf, unlock := c.lock()
 	defer unlock()
 	at, age, err := c.choose(shelf, f)
 	if err != nil {
-		return backend.Found{}, err
+		return backend.SearchResult{}, err
 	}
-	found := backend.Found{Position: position(at), Age: age}
+	found := backend.SearchResult{Position: position(at), Age: age}
 	for key, document := range shelf.Documents {
 		if uint8(key.Table) != q.Profile.Number || !q.Matches(document) { // a profile has the number of its table
 			continue
@@ -176,7 +176,7 @@ func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshnes
 			found.Matches = append(found.Matches, match)
 		}
 	}
-	slices.SortFunc(found.Matches, func(a, b index.Match) int { return cmp.Compare(a.Of, b.Of) })
+	slices.SortFunc(found.Matches, func(a, b index.Match) int { return cmp.Compare(a.Subject, b.Subject) })
 	found.TooMany = len(found.Matches) > q.Limit
 	found.View = func(ctx context.Context, _ record.Subject) (backend.View, error) {
 		if err := c.before(ctx, "ViewFound"); err != nil {
@@ -195,7 +195,7 @@ func (c *Cluster) Writes() uint64 {
 }
 
 func position(index uint64) cluster.Position {
-	return cluster.Position{}.With(cluster.Place{Shard: 1, Index: index + 1})
+	return cluster.Position{}.With(cluster.LogPosition{Shard: 1, Index: index + 1})
 }
 
 // view is the shard at one index.

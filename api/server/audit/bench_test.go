@@ -24,7 +24,7 @@ func (diskFS) List(path string) (names []string, err error) {
 
 func (diskFS) Create(path string) (File, error) { return os.Create(path) }
 
-func (diskFS) Open(path string) (Reading, error) {
+func (diskFS) Open(path string) (FileReader, error) {
 	f, err := os.Open(path)
 	return diskReading{f}, err
 }

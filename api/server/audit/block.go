@@ -61,7 +61,7 @@ func (b *Block) encode() ([]byte, error) {
 	var plain []byte
 	before := Line{Number: b.After}
 	for _, l := range b.Lines {
-		plain, before = appendAfter(plain, l, before), l
+		plain, before = appendDelta(plain, l, before), l
 	}
 	out := bytes.NewBuffer(appendText([]byte{blockVersion}, b.Log))
 	out.Write(binary.AppendUvarint(binary.AppendUvarint(nil, b.After), b.Through))
@@ -78,7 +78,7 @@ func (b *Block) encode() ([]byte, error) {
 
 // DecodeBlock reads the body of a block's record.
 func DecodeBlock(body []byte) (b Block, err error) {
-	c := record.Cutter{Rest: body}
+	c := record.Decoder{Rest: body}
 	version := c.Byte()
 	b.Log, b.After, b.Through = string(c.Bytes()), c.Uvarint(), c.Uvarint()
 	if version < 1 || version > blockVersion || c.Bad {
@@ -88,13 +88,13 @@ func DecodeBlock(body []byte) (b Block, err error) {
 	if err != nil {
 		return Block{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	c = record.Cutter{Rest: plain}
+	c = record.Decoder{Rest: plain}
 	before, size := Line{Number: b.After}, 0
 	for len(c.Rest) > 0 && size <= maxBlockBytes { // prefix compression can also expand greatly
 		if version == 1 {
-			before = cutLine(&c, b.After)
+			before = decodeLine(&c, b.After)
 		} else {
-			before = cutAfter(&c, before)
+			before = decodeDelta(&c, before)
 		}
 		b.Lines = append(b.Lines, before)
 		size += len(before.entry)
@@ -105,24 +105,24 @@ func DecodeBlock(body []byte) (b Block, err error) {
 	return b, nil
 }
 
-// IsIn reports whether a stored body has the same lines as b, in any encoding version.
-func (b *Block) IsIn(body []byte) bool {
+// EqualsEncoded reports whether a stored body has the same lines as b, in any encoding version.
+func (b *Block) EqualsEncoded(body []byte) bool {
 	kept, err := DecodeBlock(body)
 	return err == nil && kept.Log == b.Log && slices.EqualFunc(kept.Lines, b.Lines, func(k, l Line) bool {
 		return k.Number == l.Number && k.Time == l.Time && bytes.Equal(k.entry, l.entry)
 	})
 }
 
-// Question selects audit entries by time, and optionally by patient or user.
-type Question struct {
+// Query selects audit entries by time, and optionally by patient or user.
+type Query struct {
 	Person record.Subject
 	User   string
 	// From and To are inclusive time bounds. A zero value means no bound.
 	From, To time.Time
 }
 
-// Answers returns the entries of b that match q. If q names a patient, other patients are removed from each entry.
-func (q *Question) Answers(b *Block) (answers []Record, err error) {
+// Filter returns the entries of b that match q. If q names a patient, other patients are removed from each entry.
+func (q *Query) Filter(b *Block) (answers []Record, err error) {
 	for _, l := range b.Lines {
 		if !bytes.Contains(l.entry, []byte(q.Person)) {
 			continue

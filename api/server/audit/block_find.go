@@ -55,8 +55,8 @@ const (
 	// hundreds of accesses.
 	fewDigits, manyDigits = 4, 2
 	manyNames             = 512
-	// groupMost limits the marks in one posting, because a posting is part of a key.
-	groupMost = 64
+	// maxGroupMarks limits the marks in one posting, because a posting is part of a key.
+	maxGroupMarks = 64
 )
 
 // mark returns the 32-bit hash of an NHS number or user ID.
@@ -76,7 +76,7 @@ func groups(marks []uint32) (all []group) {
 	beginOf := func(m uint32) uint32 { return m >> (32 - 4*digits) }
 	for len(marks) > 0 {
 		n := 1
-		for n < min(len(marks), groupMost) && beginOf(marks[n]) == beginOf(marks[0]) {
+		for n < min(len(marks), maxGroupMarks) && beginOf(marks[n]) == beginOf(marks[0]) {
 			n++
 		}
 		text := make([]byte, 0, 9*n)
@@ -141,25 +141,25 @@ const separator = "|"
 // blockSpan limits the time between a block's first and last entries. A longer backlog is split into several blocks.
 const blockSpan = 48 * time.Hour
 
-// Blocks returns the range of end times of the blocks that may match q.
-func (q *Question) Blocks() (from, to time.Time) {
+// BlockTimeRange returns the range of end times of the blocks that may match q.
+func (q *Query) BlockTimeRange() (from, to time.Time) {
 	return q.From, q.To.Add(blockSpan)
 }
 
 const (
-	// QueryBlocks is the name of the query for blocks; MakeBlocks makes it on another node.
+	// QueryBlocks is the name of the query for blocks; DecodeBlockSearch makes it on another node.
 	QueryBlocks = "audit/blocks/2"
-	// QueryBlocksBefore is the name that earlier releases use for the query. It also finds blocks in the current
+	// QueryBlocksLegacy is the name that earlier releases use for the query. It also finds blocks in the current
 	// format.
-	QueryBlocksBefore = "audit/blocks"
+	QueryBlocksLegacy = "audit/blocks"
 )
 
-// passedFor is the number of blocks that a search may scan per permitted result. Beyond that, the caller must narrow
+// scanFactor is the number of blocks that a search may scan per permitted result. Beyond that, the caller must narrow
 // the time range.
-const passedFor = 8
+const scanFactor = 8
 
-// Query returns a search for up to limit blocks that end between from and to. A result may contain no matching entry.
-func (q *Question) Query(from, to time.Time, limit int) *index.Query {
+// BlockSearch returns a search for up to limit blocks that end between from and to. A result may contain no matching entry.
+func (q *Query) BlockSearch(from, to time.Time, limit int) *index.Query {
 	args := strings.Join([]string{string(q.Person), q.User, from.UTC().Format(timeForm), to.UTC().Format(timeForm), strconv.Itoa(limit)}, "\x00")
 	return makeBlocks(string(q.Person), q.User, from.UTC().Format(timeForm), to.UTC().Format(timeForm), limit, []byte(args))
 }
@@ -176,9 +176,9 @@ func makeBlocks(person, user, from, to string, limit int, args []byte) *index.Qu
 		before = append(before, index.Criterion{Fields: []index.Field{fieldUser}, Op: index.Equal, Values: []string{user}})
 	}
 	q := &index.Query{
-		Profile: profile(), In: person, Limit: limit, Passed: passedFor * limit, Name: QueryBlocks, Args: args, Any: [][]index.Criterion{now},
+		Profile: profile(), ShardOf: person, Limit: limit, MaxPostings: scanFactor * limit, Name: QueryBlocks, Args: args, Any: [][]index.Criterion{now},
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Of: d.First(fieldTime) + separator + d.First(fieldBlock), Score: 1}, true
+			return index.Match{Subject: d.First(fieldTime) + separator + d.First(fieldBlock), Score: 1}, true
 		},
 	}
 	if person != "" || user != "" {
@@ -196,8 +196,8 @@ func named(begin, marks index.Field, name string) []index.Criterion {
 	}
 }
 
-// MakeBlocks is the index.QueryMaker of QueryBlocks.
-func MakeBlocks(args []byte) (*index.Query, error) {
+// DecodeBlockSearch is the index.QueryMaker of QueryBlocks.
+func DecodeBlockSearch(args []byte) (*index.Query, error) {
 	parts := strings.Split(string(args), "\x00")
 	if len(parts) != 5 {
 		return nil, ErrCorrupt

@@ -35,7 +35,7 @@ func linesOf(records []Record) (lines []Line) {
 }
 
 // Blocks round-trip, and their search documents match the queries for them.
-func TestABlockIsWhatWentIn(t *testing.T) {
+func TestBlockRoundTrip(t *testing.T) {
 	records := recordsOf(5000)
 	blocks := Blocks("n1@ab", 99, 5100, linesOf(records))
 	if len(blocks) < 2 {
@@ -43,8 +43,8 @@ func TestABlockIsWhatWentIn(t *testing.T) {
 	}
 	var back []Record
 	person := record.Subject("9000000013")
-	question := Question{Person: person}
-	query := question.Query(time.UnixMicro(0), time.UnixMicro(1<<52), 10)
+	question := Query{Person: person}
+	query := question.BlockSearch(time.UnixMicro(0), time.UnixMicro(1<<52), 10)
 	found, told := 0, 0
 	for i, b := range blocks {
 		w, err := b.Write("home-1", time.Hour)
@@ -59,7 +59,7 @@ func TestABlockIsWhatWentIn(t *testing.T) {
 			t.Fatalf("%v %+v", err, decoded.After)
 		}
 		back = append(back, recordsIn(t, decoded.Lines)...)
-		answers, err := question.Answers(&decoded)
+		answers, err := question.Filter(&decoded)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,8 +71,8 @@ func TestABlockIsWhatWentIn(t *testing.T) {
 			continue
 		}
 		match, _ := query.Check(w.Document)
-		if b, ok := ParseFound(match.Of); !ok || b.Key != w.Key || b.Time != blockTime(w).Unix() {
-			t.Errorf("%q leads to %v %+v", match.Of, ok, b)
+		if b, ok := ParseFound(match.Subject); !ok || b.Key != w.Key || b.Time != blockTime(w).Unix() {
+			t.Errorf("%q leads to %v %+v", match.Subject, ok, b)
 		}
 		found++
 		if !leadsTo(t, query, w.Postings) {
@@ -85,7 +85,7 @@ func TestABlockIsWhatWentIn(t *testing.T) {
 	if found == 0 || told != 52 {
 		t.Errorf("%d blocks found, %d accesses told", found, told)
 	}
-	again, err := MakeBlocks(query.Args)
+	again, err := DecodeBlockSearch(query.Args)
 	if err != nil || !slices.EqualFunc(again.Any, query.Any, func(a, b []index.Criterion) bool { return fmt.Sprint(a) == fmt.Sprint(b) }) {
 		t.Errorf("made elsewhere: %v", err)
 	}
@@ -100,7 +100,7 @@ func leadsTo(t testing.TB, q *index.Query, postings []record.Posting) bool {
 	}
 	for _, s := range scans {
 		for _, p := range postings {
-			if s.Field == p.Field && bytes.Compare(p.Value, s.Low) >= 0 && (s.High == nil || bytes.Compare(p.Value, s.High) < 0) && s.Admits(p.Value) {
+			if s.Field == p.Field && bytes.Compare(p.Value, s.Low) >= 0 && (s.High == nil || bytes.Compare(p.Value, s.High) < 0) && s.MayMatch(p.Value) {
 				return true
 			}
 		}
@@ -109,7 +109,7 @@ func leadsTo(t testing.TB, q *index.Query, postings []record.Posting) bool {
 }
 
 // A search finds a block for each of its patients, with few false positives at any block size.
-func TestWhoIsInABlockFindsIt(t *testing.T) {
+func TestBlockPostings(t *testing.T) {
 	for _, count := range []int{1, 20, manyNames - 1, manyNames, 6000} {
 		var records []Record
 		for i := range count {
@@ -130,8 +130,8 @@ func TestWhoIsInABlockFindsIt(t *testing.T) {
 			t.Errorf("%d people: %v", count, err)
 		}
 		at := time.UnixMicro(b.Lines[0].Time)
-		ask := func(q Question) bool {
-			query := q.Query(at.Add(-time.Minute), at.Add(time.Minute), 10)
+		ask := func(q Query) bool {
+			query := q.BlockSearch(at.Add(-time.Minute), at.Add(time.Minute), 10)
 			led := leadsTo(t, query, w.Postings)
 			if led != query.Matches(w.Document) {
 				t.Fatalf("%d people, %+v: led there %v, and the document says otherwise", count, q, led)
@@ -140,10 +140,10 @@ func TestWhoIsInABlockFindsIt(t *testing.T) {
 		}
 		wrong := 0
 		for i := range count {
-			if e := records[i].Entry; !ask(Question{Person: e.Subjects[0]}) || !ask(Question{User: e.User}) {
+			if e := records[i].Entry; !ask(Query{Person: e.Subjects[0]}) || !ask(Query{User: e.User}) {
 				t.Fatalf("%d people: number %d does not find it", count, i)
 			}
-			if i < 100 && ask(Question{Person: record.Subject(fmt.Sprintf("8%09d", i))}) {
+			if i < 100 && ask(Query{Person: record.Subject(fmt.Sprintf("8%09d", i))}) {
 				wrong++
 			}
 		}
@@ -164,7 +164,7 @@ func FuzzDecodeBlock(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		b, err := DecodeBlock(body)
 		if err == nil {
-			_, err = (&Question{}).Answers(&b)
+			_, err = (&Query{}).Filter(&b)
 		}
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)

@@ -94,9 +94,9 @@ func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
 	return b
 }
 
-// cutEntry decodes an entry that appendEntry encoded.
-func cutEntry(b []byte) (e Entry, err error) {
-	c := record.Cutter{Rest: b}
+// decodeEntry decodes an entry that appendEntry encoded.
+func decodeEntry(b []byte) (e Entry, err error) {
+	c := record.Decoder{Rest: b}
 	version, flags := c.Byte(), c.Byte()
 	e.Changes, e.Kinds = flags&1 != 0, Kinds(flags&^1)
 	for _, s := range e.texts() {

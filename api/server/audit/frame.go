@@ -50,8 +50,8 @@ type frame struct {
 // errTorn means that the data ends within a frame.
 var errTorn = errors.New("audit: torn frame")
 
-// cutFrame reads the frame that b begins with.
-func cutFrame(b []byte, at int64) (frame, error) {
+// decodeFrame reads the frame that b begins with.
+func decodeFrame(b []byte, at int64) (frame, error) {
 	if len(b) < frameOverhead {
 		return frame{}, errTorn
 	}
@@ -105,8 +105,8 @@ func linkOf(before link, raw []byte) link {
 	return link(h.Sum(nil))
 }
 
-// head is the body of a segment's first frame.
-type head struct {
+// segmentHeader is the body of a segment's first frame.
+type segmentHeader struct {
 	log     string
 	segment uint64
 	// time is the segment's creation time on the local clock, in Unix microseconds.
@@ -123,7 +123,7 @@ type head struct {
 	key               ed25519.PublicKey
 }
 
-func (h *head) append(b []byte) []byte {
+func (h *segmentHeader) append(b []byte) []byte {
 	b = append(b, 1)
 	b = appendText(b, h.log)
 	for _, n := range [...]uint64{h.segment, uint64(h.time), h.beforeSegment, h.beforeBytes, h.shipped, h.shipping} {
@@ -134,9 +134,9 @@ func (h *head) append(b []byte) []byte {
 	return append(b, h.key...)
 }
 
-// cutHead decodes a segment header, and also returns its signed bytes and their signature.
-func cutHead(body []byte) (h head, signed, signature []byte, err error) {
-	c := record.Cutter{Rest: body}
+// decodeHeader decodes a segment header, and also returns its signed bytes and their signature.
+func decodeHeader(body []byte) (h segmentHeader, signed, signature []byte, err error) {
+	c := record.Decoder{Rest: body}
 	version := c.Byte()
 	h.log = string(c.Bytes())
 	h.segment, h.time = c.Uint64(), int64(c.Uint64())
@@ -146,7 +146,7 @@ func cutHead(body []byte) (h head, signed, signature []byte, err error) {
 	h.key = ed25519.PublicKey(c.Take(ed25519.PublicKeySize))
 	signature = c.Take(ed25519.SignatureSize)
 	if version != 1 || c.Bad || len(c.Rest) > 0 {
-		return head{}, nil, nil, fmt.Errorf("%w: segment header", ErrCorrupt)
+		return segmentHeader{}, nil, nil, fmt.Errorf("%w: segment header", ErrCorrupt)
 	}
 	return h, body[:len(body)-len(signature)], signature, nil
 }

@@ -12,7 +12,7 @@ type FS interface {
 	Create(path string) (File, error)
 	// Open opens a file for reading, including data appended later. It returns ErrCorrupt if none of the file is
 	// readable.
-	Open(path string) (Reading, error)
+	Open(path string) (FileReader, error)
 	// Remove removes a file.
 	Remove(path string) error
 	// SyncDir makes a directory's entries durable.
@@ -29,16 +29,16 @@ type File interface {
 	Close() error
 }
 
-// Reading is a file open for reading.
-type Reading interface {
+// FileReader is a file open for reading.
+type FileReader interface {
 	io.ReaderAt
 	// Size returns the file's current length.
 	Size() (int64, error)
 	Close() error
 }
 
-// ReadWhole returns the contents of a file, truncated to most bytes.
-func ReadWhole(fs FS, path string, most int64) (data []byte, err error) {
+// readWhole returns the contents of a file, truncated to most bytes.
+func readWhole(fs FS, path string, most int64) (data []byte, err error) {
 	r, err := fs.Open(path)
 	if err != nil {
 		return nil, err

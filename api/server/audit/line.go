@@ -18,7 +18,7 @@ type Line struct {
 
 // Record decodes the entry. log is the name of the log that it came from.
 func (l Line) Record(log string) (Record, error) {
-	e, err := cutEntry(l.entry)
+	e, err := decodeEntry(l.entry)
 	e.Time = l.Time
 	return Record{Log: log, Number: l.Number, Entry: e}, err
 }
@@ -32,9 +32,9 @@ func (l Line) AppendSubjects(people []record.Subject) []record.Subject {
 	return people
 }
 
-// About returns a copy of l with its patients replaced.
-func (l Line) About(people []record.Subject) (Line, error) {
-	e, err := cutEntry(l.entry)
+// WithSubjects returns a copy of l with its patients replaced.
+func (l Line) WithSubjects(people []record.Subject) (Line, error) {
+	e, err := decodeEntry(l.entry)
 	l.entry = appendEntry(nil, &e, people)
 	return l, err
 }
@@ -43,13 +43,13 @@ func (l Line) About(people []record.Subject) (Line, error) {
 type names struct {
 	user    []byte // as UserName makes it
 	patient []byte // the caller, in patient access
-	people  record.Cutter
+	people  record.Decoder
 	count   uint64 // subjects remaining
 }
 
 // names extracts the indexed fields without decoding the whole entry.
 func (l Line) names() names {
-	c := record.Cutter{Rest: l.entry}
+	c := record.Decoder{Rest: l.entry}
 	c.Take(2) // version and flags
 	var texts [entryTexts][]byte
 	for i := range texts {
@@ -83,14 +83,14 @@ func userName[T ~string | ~[]byte](user, patient, application T) T {
 	return application
 }
 
-// cutLine decodes a line without prefix compression, whose number is relative to from. The result aliases the input.
-func cutLine(c *record.Cutter, from uint64) Line {
+// decodeLine decodes a line without prefix compression, whose number is relative to from. The result aliases the input.
+func decodeLine(c *record.Decoder, from uint64) Line {
 	return Line{Number: from + c.Uvarint(), Time: c.Varint(), entry: c.Bytes()}
 }
 
-// appendAfter appends l as a delta from the previous line. Callers and operations repeat, and removing the common
+// appendDelta appends l as a delta from the previous line. Callers and operations repeat, and removing the common
 // prefix is cheaper than leaving it to the compressor.
-func appendAfter(b []byte, l, before Line) []byte {
+func appendDelta(b []byte, l, before Line) []byte {
 	same := 0
 	for same < min(len(l.entry), len(before.entry)) && l.entry[same] == before.entry[same] {
 		same++
@@ -102,8 +102,8 @@ func appendAfter(b []byte, l, before Line) []byte {
 	return append(b, l.entry[same:]...)
 }
 
-// cutAfter decodes the output of appendAfter.
-func cutAfter(c *record.Cutter, before Line) Line {
+// decodeDelta decodes the output of appendDelta.
+func decodeDelta(c *record.Decoder, before Line) Line {
 	l := Line{Number: before.Number + c.Uvarint(), Time: before.Time + c.Varint()}
 	same, rest := c.Uvarint(), c.Bytes()
 	if same > uint64(len(before.entry)) {

@@ -67,7 +67,7 @@ type Log struct {
 	encoder
 	files
 	progress
-	failing
+	failureState
 	closed bool
 
 	nudged  chan struct{} // capacity 1; wakes the sync loop
@@ -75,9 +75,9 @@ type Log struct {
 	syncing sync.WaitGroup
 	counts  Counts
 	reader  reader
-	recent  recent
+	recent  entryCache
 
-	strangers strangers
+	rejections rejectionLimiter
 }
 
 // disk tracks whether the disk is responding. It is read without the log's lock, which stalled I/O may be holding.
@@ -93,12 +93,12 @@ type disk struct {
 type encoder struct {
 	buf   []byte // encoded and not yet written
 	spare []byte
-	// company is the group waiting for buf to be written, or nil if it has no leader yet. flying is the group whose
+	// pendingGroup is the group waiting for buf to be written, or nil if it has no leader yet. flying is the group whose
 	// write is in progress.
-	company, flying *company
-	chain           *chain
-	seal            cipher.AEAD
-	nonce           [12]byte
+	pendingGroup, flying *writeGroup
+	chain                *chain
+	seal                 cipher.AEAD
+	nonce                [12]byte
 }
 
 // files tracks the log's segment files.
@@ -126,8 +126,8 @@ type progress struct {
 	shipping    uint64
 }
 
-// failing tracks write failures.
-type failing struct {
+// failureState tracks write failures.
+type failureState struct {
 	epoch  uint64 // incremented by each failure
 	broken error  // non-nil while the log is unwritable
 	retry  time.Time
@@ -161,15 +161,15 @@ func (l *Log) Append(entries ...Entry) error {
 	for i := 0; err == nil && i < len(entries); i++ {
 		if e := &entries[i]; e.Mode != "" || e.Status < 400 { // anything but an unauthenticated rejection
 			l.encode(d, i)
-		} else if now := l.options.Now(); l.strangers.take(now) {
+		} else if now := l.options.Now(); l.rejections.take(now) {
 			l.encode(d, i)
 		} else {
-			l.countStrangers(now, false)
+			l.summariseRejections(now, false)
 		}
 	}
-	l.keep(d)
-	if err == nil && l.company != nil {
-		c, done := l.company, l.company.join()
+	l.recycle(d)
+	if err == nil && l.pendingGroup != nil {
+		c, done := l.pendingGroup, l.pendingGroup.join()
 		l.mu.Unlock()
 		<-done
 		return c.err
@@ -181,11 +181,11 @@ func (l *Log) Append(entries ...Entry) error {
 	if len(l.buf) == 0 { // every entry was only counted
 		return l.await(l.epoch, l.chain.number)
 	}
-	c := &company{}
-	l.company = c
+	c := &writeGroup{}
+	l.pendingGroup = c
 	err = l.await(l.epoch, l.chain.number)
-	if l.company == c { // failed before the write began
-		l.company = nil
+	if l.pendingGroup == c { // failed before the write began
+		l.pendingGroup = nil
 	}
 	c.release(err)
 	return err
@@ -268,7 +268,7 @@ func (l *Log) encode(d *draft, access int) {
 		binary.BigEndian.PutUint64(l.nonce[4:], l.chain.number)
 		b = l.seal.Seal(b, l.nonce[:], plain, b[at+4:])
 		l.buf = l.chain.end(b, at)
-		l.recent.note(Line{l.chain.number, f.time, plain})
+		l.recent.add(Line{l.chain.number, f.time, plain})
 		l.counts.Accesses++
 	}
 }
@@ -298,7 +298,7 @@ func (l *Log) writeOut() {
 	l.mu.Lock()
 	out, number, last, file := l.buf, l.chain.number, l.chain.last, l.file
 	l.buf, l.spare = l.spare[:0], nil
-	l.flying, l.company = l.company, nil
+	l.flying, l.pendingGroup = l.pendingGroup, nil
 	l.writeBegan.Store(l.elapsed())
 	l.late.Reset(stalledAfter + time.Millisecond)
 	l.mu.Unlock()
@@ -348,9 +348,9 @@ func (l *Log) fail(err error) {
 	l.counts.Failures++
 	l.epoch++
 	l.broken, l.retry, l.file = err, l.options.Now().Add(retryAfter), nil
-	l.company = nil   // its leader releases the others
-	l.buf = l.buf[:0] // the next segment chains from the last written frame
-	l.recent.giveUp(l.written)
+	l.pendingGroup = nil // its leader releases the others
+	l.buf = l.buf[:0]    // the next segment chains from the last written frame
+	l.recent.discardAbove(l.written)
 	l.changed.Broadcast()
 }
 

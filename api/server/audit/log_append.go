@@ -21,7 +21,7 @@ type draftFrame struct {
 // maxKeptDraft limits the size of a draft that is returned to the pool.
 const maxKeptDraft = 1 << 20
 
-// draft prepares the frames for entries, with up to maxSubjects patients in each. Pass the result to [Log.keep] when
+// draft prepares the frames for entries, with up to maxSubjects patients in each. Pass the result to [Log.recycle] when
 // done.
 func (l *Log) draft(entries ...Entry) *draft {
 	d, _ := l.drafts.Get().(*draft) // nil at first
@@ -55,22 +55,22 @@ func (d *draft) framesOf(access int) []draftFrame {
 	return d.frames[d.ends[access-1]:d.ends[access]]
 }
 
-func (l *Log) keep(d *draft) {
+func (l *Log) recycle(d *draft) {
 	if cap(d.data) <= maxKeptDraft {
 		d.data, d.frames, d.ends = d.data[:0], d.frames[:0], d.ends[:0]
 		l.drafts.Put(d)
 	}
 }
 
-// company is the group of callers that share one write. The first is the leader: it waits for the write and passes the
+// writeGroup is the group of callers that share one write. The first is the leader: it waits for the write and passes the
 // result to the others, so they need not take the log's lock again. That lock guards the group until it is released.
-type company struct {
+type writeGroup struct {
 	done     chan struct{} // made by the second caller
 	released bool
 	err      error
 }
 
-func (c *company) join() <-chan struct{} {
+func (c *writeGroup) join() <-chan struct{} {
 	if c.done == nil {
 		c.done = make(chan struct{})
 	}
@@ -78,7 +78,7 @@ func (c *company) join() <-chan struct{} {
 }
 
 // release wakes the group with err. Only the first call has an effect.
-func (c *company) release(err error) {
+func (c *writeGroup) release(err error) {
 	if c == nil || c.released {
 		return
 	}

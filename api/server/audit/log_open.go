@@ -106,10 +106,10 @@ func (l *Log) recover(numbers []uint64) error {
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		f, err := cutFrame(data, 0)
-		var h head
+		f, err := decodeFrame(data, 0)
+		var h segmentHeader
 		if err == nil && f.kind == kindHead {
-			h, _, _, err = cutHead(f.body)
+			h, _, _, err = decodeHeader(f.body)
 		}
 		if err != nil || f.kind != kindHead || linkOf(h.before, f.raw) != f.link {
 			l.logger().Warn("skipping an audit log segment with an unreadable header; run vertebra audit verify", "segment", number)
@@ -143,7 +143,7 @@ func (l *Log) recoverLast() error {
 	s := &l.segments[len(l.segments)-1]
 	at := int64(0)
 	for {
-		f, err := cutFrame(data[at:], at)
+		f, err := decodeFrame(data[at:], at)
 		if err != nil {
 			break
 		}
@@ -164,7 +164,7 @@ func (l *Log) recoverLast() error {
 }
 
 func (l *Log) read(number uint64, most int64) ([]byte, error) {
-	data, err := ReadWhole(l.options.FS, l.path(number), most)
+	data, err := readWhole(l.options.FS, l.path(number), most)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("audit: segment %d: %w", number, err)
 	}
@@ -174,7 +174,7 @@ func (l *Log) read(number uint64, most int64) ([]byte, error) {
 // beginSegment creates the next segment and makes it the active one.
 func (l *Log) beginSegment() error {
 	number := max(l.next, 1)
-	h := head{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.writtenLink,
+	h := segmentHeader{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.writtenLink,
 		shipped: l.shipped, shipping: l.shipping, key: l.Key()}
 	if n := len(l.segments); n > 0 {
 		h.beforeSegment, h.beforeBytes = l.segments[n-1].number, uint64(l.segments[n-1].end)
@@ -240,7 +240,7 @@ func nodeKey(o Options, fresh bool) (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := ReadWhole(o.FS, path, 1<<10)
+	sealed, err := readWhole(o.FS, path, 1<<10)
 	if err == nil && len(sealed) > sealer.NonceSize() {
 		n := sealer.NonceSize()
 		seed, err := sealer.Open(nil, sealed[:n], sealed[n:], []byte(o.Name))

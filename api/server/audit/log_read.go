@@ -19,7 +19,7 @@ type reader struct {
 	at      int64
 	number  uint64 // of the last frame that was read
 	seal    cipher.AEAD
-	file    Reading
+	file    FileReader
 }
 
 // Unreadable is the Code of the placeholder entry that is shipped in place of a corrupt frame.
@@ -69,7 +69,7 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 			return nil, after, fmt.Errorf("audit: segment %d: %w", s.number, errors.Join(err, io.ErrUnexpectedEOF))
 		}
 		for len(data) > 0 {
-			f, err := cutFrame(data, r.at)
+			f, err := decodeFrame(data, r.at)
 			if errors.Is(err, errTorn) && r.at+int64(len(data)) < s.end {
 				break // the rest is read next
 			}
@@ -81,7 +81,7 @@ func (l *Log) readSegment(s *segment, after, ends uint64) (lines []Line, through
 			}
 			f.number = r.number + 1 // a corrupt number could make the shipper skip entries
 			if f.number > after && f.kind == kindAccess {
-				lines = append(lines, open(r.seal, f))
+				lines = append(lines, decryptFrame(r.seal, f))
 			}
 			r.at, r.number, data = r.at+int64(f.size), f.number, data[f.size:]
 			through = max(through, f.number)
@@ -106,9 +106,9 @@ func (l *Log) openReader(s *segment) error {
 	return err
 }
 
-// open decrypts an entry frame. It returns an Unreadable placeholder on failure.
-func open(seal cipher.AEAD, f frame) Line {
-	c := record.Cutter{Rest: f.body}
+// decryptFrame decrypts an entry frame. It returns an Unreadable placeholder on failure.
+func decryptFrame(seal cipher.AEAD, f frame) Line {
+	c := record.Decoder{Rest: f.body}
 	at := int64(c.Uint64())
 	c.Take(int(c.Byte()) * hashBytes)
 	var nonce [12]byte

@@ -9,16 +9,16 @@ import (
 // recentBytes limits the cache of recent entries to a few seconds of a busy node's traffic.
 const recentBytes = 4 << 20
 
-// recent caches the latest entries for the shipper. Reading and decrypting them from the file would cost as much as
+// entryCache caches the latest entries for the shipper. Reading and decrypting them from the file would cost as much as
 // writing them.
-type recent struct {
-	// data holds the entries with sequence numbers in (after, last], in the format that cutLine reads.
+type entryCache struct {
+	// data holds the entries with sequence numbers in (after, last], in the format that decodeLine reads.
 	data        []byte
 	after, last uint64
 }
 
-// note adds an entry. If the cache is full it is emptied first, and the shipper falls back to the file.
-func (r *recent) note(l Line) {
+// add adds an entry. If the cache is full it is emptied first, and the shipper falls back to the file.
+func (r *entryCache) add(l Line) {
 	if len(r.data)+len(l.entry) > recentBytes {
 		r.data, r.after = r.data[:0], r.last
 	}
@@ -26,19 +26,19 @@ func (r *recent) note(l Line) {
 	r.data, r.last = record.AppendBytes(r.data, l.entry), l.Number
 }
 
-// giveUp discards the entries above a sequence number, after their write has failed.
-func (r *recent) giveUp(above uint64) {
+// discardAbove discards the entries above a sequence number, after their write has failed.
+func (r *entryCache) discardAbove(above uint64) {
 	_, rest := r.through(above)
 	r.data = r.data[:len(r.data)-len(rest)]
 	r.last = min(r.last, above)
 }
 
 // through returns the entries up to number, and the encoded remainder.
-func (r *recent) through(number uint64) (lines []Line, rest []byte) {
-	c := record.Cutter{Rest: r.data}
+func (r *entryCache) through(number uint64) (lines []Line, rest []byte) {
+	c := record.Decoder{Rest: r.data}
 	for len(c.Rest) > 0 {
 		rest = c.Rest
-		l := cutLine(&c, 0)
+		l := decodeLine(&c, 0)
 		if l.Number > number {
 			return lines, rest
 		}
@@ -49,7 +49,7 @@ func (r *recent) through(number uint64) (lines []Line, rest []byte) {
 
 // take returns the entries in (after, through], and removes them and all earlier ones. It returns false if some are no
 // longer cached.
-func (r *recent) take(after, through uint64) (lines []Line, here bool) {
+func (r *entryCache) take(after, through uint64) (lines []Line, here bool) {
 	if after < r.after {
 		return nil, false
 	}

@@ -14,7 +14,7 @@ import (
 
 // Under intermittent disk failures, the cached entries must equal those in the files, so that a block rebuilt after a
 // crash is identical.
-func TestWhatIsRememberedIsInTheFile(t *testing.T) {
+func TestCacheMatchesFile(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		fs := newMemoryFS()
 		o := testOptions(fs)
@@ -60,7 +60,7 @@ func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 					return n, nil
 				}
 			case "mark":
-				_ = l.Shipping(shipped)
+				_ = l.MarkShipping(shipped)
 			}
 		}
 		// Start a segment, whose header records the valid length of the failed one.
@@ -97,7 +97,7 @@ func TestWhatIsRememberedIsInTheFile(t *testing.T) {
 }
 
 // After the cache overflows, Read falls back to the file without duplicates.
-func TestMoreThanIsRemembered(t *testing.T) {
+func TestCacheOverflow(t *testing.T) {
 	l := openLog(t, testOptions(newMemoryFS()))
 	start, _ := l.End()
 	const all = recentBytes / 50

@@ -57,7 +57,7 @@ func (f *slowFile) Close() error {
 }
 
 // Frames buffered during a rotation are written intact.
-func TestSegmentsChangeBesideAppends(t *testing.T) {
+func TestRotationDuringAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS(), write: 300 * time.Microsecond}
 		o := testOptions(fs)
@@ -224,7 +224,7 @@ func TestClosedWhileASegmentIsFull(t *testing.T) {
 }
 
 // A corrupt segment header does not prevent startup. Reporting it is left to Verify.
-func TestADamagedHeadKeepsNobodyFromStarting(t *testing.T) {
+func TestOpenWithCorruptHeader(t *testing.T) {
 	fs := newMemoryFS()
 	for i := range 2 {
 		l := openLog(t, testOptions(fs))
@@ -265,7 +265,7 @@ func TestAnyChangedByte(t *testing.T) {
 		l := openLog(t, testOptions(fs))
 		appendAll(t, l, 2*i, 2*i+1)
 		through, _ := l.End()
-		if err := errors.Join(l.Shipping(through), l.Shipped(through)); err != nil {
+		if err := errors.Join(l.MarkShipping(through), l.MarkShipped(through)); err != nil {
 			t.Fatal(err)
 		}
 		appendAll(t, l, 2*i+1, 2*i+2)
@@ -285,13 +285,13 @@ func TestAnyChangedByte(t *testing.T) {
 				t.Fatalf("%s, byte %d: %v", name, at, err)
 			}
 			before, _ := l.End()
-			shipped, under := l.Unshipped()
+			shipped, under := l.ShippingProgress()
 			if before > 100 || shipped > before || under > before {
 				t.Errorf("%s, byte %d: %d lines, %d shipped, %d under way", name, at, before, shipped, under)
 			}
 			appendAll(t, l, 9, 10)
 			end, _ := l.End()
-			l.recent = recent{after: end} // as after another start
+			l.recent = entryCache{after: end} // as after another start
 			for after := uint64(0); after < end; {
 				_, through, err := l.Read(after)
 				if err != nil || through == after || through > end {

@@ -34,26 +34,26 @@ func (l *Log) run() {
 		case <-l.ended:
 			return
 		}
-		_ = l.settle(false) // Append reports any failure
+		_ = l.flush(false) // Append reports any failure
 	}
 }
 
 // Sync signs all earlier entries and makes them durable.
-func (l *Log) Sync() error { return l.settle(true) }
+func (l *Log) Sync() error { return l.flush(true) }
 
-// settle syncs the active segment, or rotates it if it is full. It first writes a checkpoint if one is due or
+// flush syncs the active segment, or rotates it if it is full. It first writes a checkpoint if one is due or
 // requested.
-func (l *Log) settle(checkpoint bool) error {
+func (l *Log) flush(checkpoint bool) error {
 	l.mu.Lock()
-	l.steady()
+	l.waitForRotation()
 	now := l.options.Now()
 	if l.broken == nil && !l.closed && l.checked < l.written && (checkpoint || now.Sub(l.lastCheck) >= checkpointEvery) {
-		l.countStrangers(now, false)
+		l.summariseRejections(now, false)
 		if err := l.checkpoint(now, false); err != nil {
 			l.mu.Unlock()
 			return err
 		}
-		l.steady()
+		l.waitForRotation()
 	}
 	if l.broken != nil || l.closed {
 		defer l.mu.Unlock()
@@ -77,8 +77,8 @@ func (l *Log) settle(checkpoint bool) error {
 	return l.sync(file, epoch)
 }
 
-// steady waits until no rotation is in progress.
-func (l *Log) steady() {
+// waitForRotation waits until no rotation is in progress.
+func (l *Log) waitForRotation() {
 	for l.rotating {
 		l.changed.Wait()
 	}
@@ -149,12 +149,12 @@ func (l *Log) rotate() error {
 	return old.release()
 }
 
-// Shipping durably records that the entries up to through are about to be shipped, so that identical blocks are rebuilt
+// MarkShipping durably records that the entries up to through are about to be shipped, so that identical blocks are rebuilt
 // after a crash.
-func (l *Log) Shipping(through uint64) error { return l.mark(kindShipping, through) }
+func (l *Log) MarkShipping(through uint64) error { return l.mark(kindShipping, through) }
 
-// Shipped records that the entries up to through are stored in the shards.
-func (l *Log) Shipped(through uint64) error { return l.mark(kindShipped, through) }
+// MarkShipped records that the entries up to through are stored in the shards.
+func (l *Log) MarkShipped(through uint64) error { return l.mark(kindShipped, through) }
 
 func (l *Log) mark(kind byte, through uint64) error {
 	if err := l.appendMark(kind, through); err != nil || kind == kindShipped {
@@ -187,8 +187,8 @@ func (l *Log) marked(kind byte, through uint64) {
 	}
 }
 
-// Unshipped returns the last shipped sequence number, and the end of the round in progress, or 0 if there is none.
-func (l *Log) Unshipped() (shipped, shipping uint64) {
+// ShippingProgress returns the last shipped sequence number, and the end of the round in progress, or 0 if there is none.
+func (l *Log) ShippingProgress() (shipped, shipping uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.shipped, l.shipping
@@ -210,7 +210,7 @@ func (l *Log) Trim(before time.Time) error {
 // Close flushes the log, writes a closing checkpoint and closes the file.
 func (l *Log) Close() error {
 	l.mu.Lock()
-	l.steady()
+	l.waitForRotation()
 	if l.closed {
 		l.mu.Unlock()
 		return nil
@@ -219,7 +219,7 @@ func (l *Log) Close() error {
 	l.healthy.Store(false)
 	var err error
 	if l.broken == nil {
-		l.countStrangers(l.options.Now(), true)
+		l.summariseRejections(l.options.Now(), true)
 		err = l.checkpoint(l.options.Now(), true)
 	}
 	for l.writing {

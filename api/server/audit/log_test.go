@@ -91,7 +91,7 @@ func verified(t testing.TB, fs FS, anchor Anchor) Report {
 	return report
 }
 
-func TestWhatIsAppendedIsRead(t *testing.T) {
+func TestAppendAndRead(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))
 	appendAll(t, l, 0, 50)
@@ -121,7 +121,7 @@ func TestWhatIsAppendedIsRead(t *testing.T) {
 }
 
 // The files contain no NHS numbers or user IDs in plain text.
-func TestNobodyIsNamed(t *testing.T) {
+func TestNoPlaintextIdentifiers(t *testing.T) {
 	fs := newMemoryFS()
 	l := openLog(t, testOptions(fs))
 	appendAll(t, l, 0, 10)
@@ -398,7 +398,7 @@ func TestSegmentsAreTrimmed(t *testing.T) {
 		t.Fatalf("what is not in the shards went: %d of %d, %v", segments(), before, err)
 	}
 	middle := readAll(t, l)[25].Number
-	if err := errors.Join(l.Shipping(middle), l.Shipped(middle), l.Trim(time.Now().Add(-time.Hour))); err != nil || segments() < before {
+	if err := errors.Join(l.MarkShipping(middle), l.MarkShipped(middle), l.Trim(time.Now().Add(-time.Hour))); err != nil || segments() < before {
 		t.Fatalf("what is young went: %v", err)
 	}
 	if err := l.Trim(time.Now().Add(time.Hour)); err != nil || segments() >= before {
@@ -412,7 +412,7 @@ func TestSegmentsAreTrimmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := openLog(t, testOptions(fs))
-	if shipped, shipping := again.Unshipped(); shipped != middle || shipping != 0 {
+	if shipped, shipping := again.ShippingProgress(); shipped != middle || shipping != 0 {
 		t.Errorf("shipped %d, shipping %d", shipped, shipping)
 	}
 	if report := verified(t, fs, Anchor{}); len(report.Findings) > 0 {

@@ -66,7 +66,7 @@ func (fs *memoryFS) Create(name string) (File, error) {
 	return f, nil
 }
 
-func (fs *memoryFS) Open(name string) (Reading, error) {
+func (fs *memoryFS) Open(name string) (FileReader, error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	f, ok := fs.files[name]

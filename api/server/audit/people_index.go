@@ -25,7 +25,7 @@ import (
 // time. A query therefore reads the runs, and searches the postings only for times after Through. Through advances in
 // two phases:
 //
-//  1. Closed is raised. Every block write has the index record as a precondition, so from then on [Admit] gives a
+//  1. Closed is raised. Every block write has the index record as a precondition, so from then on [PrepareBlockWrite] gives a
 //     block that ends at or before Closed additional postings just after it.
 //  2. The blocks with postings up to Closed are indexed, oldest first. Through advances with each step, so a partly
 //     built index is already useful.
@@ -33,7 +33,7 @@ import (
 // The index stores only a 32-bit hash of the NHS number, a time and a node. It does not store the caller or the
 // purpose. A run is deleted when its last block expires.
 type PeopleIndex struct {
-	Heed
+	IndexHeader
 	// Through is the time up to which the index is complete, in Unix seconds.
 	Through int64 `json:"through"`
 	Runs    []Run `json:"runs"`
@@ -46,15 +46,15 @@ type PeopleIndex struct {
 	Filling bool `json:"filling,omitempty"`
 	// Span is the approximate number of seconds that the next step should cover. Zero means no limit.
 	Span int64 `json:"span,omitempty"`
-	// Check is set only by earlier releases. See byTime.
+	// Check is set only by earlier releases. See upgradeState.
 	Check *struct {
 		Taken map[string]string `json:"taken"`
 	} `json:"check,omitempty"`
 }
 
-// Heed is the part of the index that block writers need. It is stored in the record's attributes, so that they need not
+// IndexHeader is the part of the index that block writers need. It is stored in the record's attributes, so that they need not
 // decode the body.
-type Heed struct {
+type IndexHeader struct {
 	Closed int64 `json:"closed"`
 	// Taken is the cursor of earlier releases, which index blocks in key order. It maps each log to the key of the last
 	// block that they may skip.
@@ -86,15 +86,15 @@ type Merge struct {
 type StepSizes struct {
 	// Places and Blocks limit a step's index entries and blocks, and so its memory.
 	Places, Blocks int
-	// Few is the minimum number of blocks for a run. Searching the postings of fewer blocks takes under a millisecond.
-	Few int
+	// MinBlocks is the minimum number of blocks for a run. Searching the postings of fewer blocks takes under a millisecond.
+	MinBlocks int
 	// Merge is the number of runs merged at a time. Once the index has Runs runs, merging takes priority over new
 	// blocks.
 	Merge, Runs int
 }
 
-// UsualSteps holds the sizes used in production.
-var UsualSteps = StepSizes{Places: 1 << 18, Blocks: 1 << 13, Few: 512, Merge: 16, Runs: 512}
+// DefaultStepSizes holds the sizes used in production.
+var DefaultStepSizes = StepSizes{Places: 1 << 18, Blocks: 1 << 13, MinBlocks: 512, Merge: 16, Runs: 512}
 
 const (
 	// mergeSpan limits the seconds that a merged run covers, because a run is deleted only when all its blocks have
@@ -115,7 +115,7 @@ func IndexKey(home record.Subject) record.Key {
 
 // NewPeopleIndex returns an empty index.
 func NewPeopleIndex(now time.Time) PeopleIndex {
-	return PeopleIndex{Heed: Heed{Closed: now.Unix()}, Next: 1, Filling: true}
+	return PeopleIndex{IndexHeader: IndexHeader{Closed: now.Unix()}, Next: 1, Filling: true}
 }
 
 // DecodePeopleIndex decodes the record stored by [PeopleIndex.Write].
@@ -123,11 +123,11 @@ func DecodePeopleIndex(rec record.Record) (x PeopleIndex, err error) {
 	if err := json.Unmarshal(rec.Body, &x); err != nil {
 		return x, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	x.Heed, err = decodeHeed(rec)
+	x.IndexHeader, err = decodeIndexHeader(rec)
 	return x, err
 }
 
-func decodeHeed(rec record.Record) (h Heed, err error) {
+func decodeIndexHeader(rec record.Record) (h IndexHeader, err error) {
 	if err := json.Unmarshal(rec.Attributes, &h); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -136,20 +136,20 @@ func decodeHeed(rec record.Record) (h Heed, err error) {
 
 // Write returns the write that stores the index record and schedules the next step for due.
 func (x *PeopleIndex) Write(home record.Subject, version uint64, due time.Time) (record.Write, error) {
-	heed, err := json.Marshal(x.Heed)
+	heed, err := json.Marshal(x.IndexHeader)
 	if err != nil {
 		return record.Write{}, err
 	}
 	whole := *x
-	whole.Heed = Heed{} // already in the attributes
+	whole.IndexHeader = IndexHeader{} // already in the attributes
 	body, err := json.Marshal(whole)
 	return record.Write{Key: IndexKey(home), Version: version, Attributes: heed, Body: body, Postings: []record.Posting{record.Due(due)}}, err
 }
 
-// Admit adjusts the write of a new block so that the index cannot miss it. indexed is the current index record. The
+// PrepareBlockWrite adjusts the write of a new block so that the index cannot miss it. indexed is the current index record. The
 // result may include an update to that record.
-func Admit(block record.Write, indexed record.Record) (writes []record.Write, err error) {
-	heed, err := decodeHeed(indexed)
+func PrepareBlockWrite(block record.Write, indexed record.Record) (writes []record.Write, err error) {
+	heed, err := decodeIndexHeader(indexed)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func Admit(block record.Write, indexed record.Record) (writes []record.Write, er
 			}
 		}
 	}
-	log, _, _, _ := cutRest(block.Key.Rest)
+	log, _, _, _ := parseBlockRest(block.Key.Rest)
 	if taken, any := heed.Taken[log]; !any || taken < block.Key.Rest {
 		return writes, nil
 	}
@@ -189,7 +189,7 @@ type Finder func(from, to time.Time, limit int) (blocks []FoundBlock, all bool, 
 // records, and must fail if the index record has changed. The caller stores the index record afterwards. damaged is the
 // number of corrupt blocks skipped.
 func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (more bool, damaged int, err error) {
-	x.byTime(now)
+	x.upgradeState(now)
 	if removed, err := x.remove(v, home, write); removed > 0 || err != nil {
 		return true, 0, err
 	}
@@ -200,7 +200,7 @@ func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, 
 		x.Merge = x.nextMerge(sizes.Merge)
 	}
 	if x.Merge == nil { // index first, because unindexed blocks slow queries more than extra runs do
-		if more, damaged, err := x.take(v, home, now, sizes, find, write); more || err != nil {
+		if more, damaged, err := x.indexNextBlocks(v, home, now, sizes, find, write); more || err != nil {
 			return more, damaged, err
 		}
 	}
@@ -213,9 +213,9 @@ func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, 
 	return true, 0, x.merge(v, home, sizes, write)
 }
 
-// byTime converts state left by an earlier release, which indexes in key order and learns Through only at the end. An
+// upgradeState converts state left by an earlier release, which indexes in key order and learns Through only at the end. An
 // unfinished initial build is restarted. Taken stays valid, because such a node may lead the shard again.
-func (x *PeopleIndex) byTime(now time.Time) {
+func (x *PeopleIndex) upgradeState(now time.Time) {
 	if x.Check != nil { // rewind past the last batch, which was not yet confirmed as complete
 		for log, last := range x.Taken {
 			if before, known := x.Check.Taken[log]; known {
@@ -282,12 +282,12 @@ func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) 
 	return err
 }
 
-// take indexes the oldest unindexed blocks, and reports whether there were enough to do so.
-func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (taken bool, damaged int, err error) {
+// indexNextBlocks indexes the oldest unindexed blocks, and reports whether there were enough to do so.
+func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (taken bool, damaged int, err error) {
 	// Start with the previous step's time span, and widen it until it has enough blocks.
 	var blocks []FoundBlock
 	var through int64
-	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.Few; span *= spanRise {
+	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.MinBlocks; span *= spanRise {
 		if to = x.Closed; span > 0 {
 			to = min(to, x.Through+span)
 		}
@@ -296,7 +296,7 @@ func (x *PeopleIndex) take(v record.Reader, home record.Subject, now time.Time, 
 	if err != nil {
 		return false, 0, err
 	}
-	if through == x.Closed && len(blocks) < sizes.Few {
+	if through == x.Closed && len(blocks) < sizes.MinBlocks {
 		x.Filling = x.Through == 0
 		x.Closed = max(now.Unix(), x.Closed)
 		return false, 0, nil
@@ -370,11 +370,11 @@ type runMaker struct {
 	home   record.Subject
 	write  func([]record.Write) error
 	run    Run
-	places []Place
+	places []IndexEntry
 }
 
 func (m *runMaker) add(b *Block, rest string) {
-	some, first, last := b.Places(rest)
+	some, first, last := b.IndexEntries(rest)
 	if len(some) == 0 {
 		return
 	}
@@ -395,8 +395,8 @@ func (m *runMaker) finish() error {
 	m.run.Number, m.run.Places = m.index.Next, uint64(len(m.places))
 	m.run.Bits = bitsFor(m.run.Places)
 	places := m.places
-	sortPlaces(places)
-	out := placeWriter{home: m.home, write: m.write}
+	sortIndexEntries(places)
+	out := pieceWriter{home: m.home, write: m.write}
 	for len(places) > 0 {
 		piece, n := pieceOf(places[0].Mark, m.run.Bits), 1
 		for n < len(places) && pieceOf(places[n].Mark, m.run.Bits) == piece {
@@ -416,28 +416,28 @@ func (m *runMaker) finish() error {
 	return nil
 }
 
-// placeWriter writes the pieces of a run in batches.
-type placeWriter struct {
+// pieceWriter writes the pieces of a run in batches.
+type pieceWriter struct {
 	home    record.Subject
 	write   func([]record.Write) error
 	waiting []record.Write
 	bytes   int
 }
 
-func (w *placeWriter) add(run uint64, piece uint32, places []Place) error {
-	for i, body := range encodePlaces(places) {
+func (w *pieceWriter) add(run uint64, piece uint32, places []IndexEntry) error {
+	for i, body := range encodePiece(places) {
 		if w.bytes+len(body) > writeBytes {
 			if err := w.flush(); err != nil {
 				return err
 			}
 		}
-		w.waiting = append(w.waiting, record.Write{Key: placeKey(w.home, run, piece, i), Version: 1, Body: body})
+		w.waiting = append(w.waiting, record.Write{Key: pieceKey(w.home, run, piece, i), Version: 1, Body: body})
 		w.bytes += len(body)
 	}
 	return nil
 }
 
-func (w *placeWriter) flush() error {
+func (w *pieceWriter) flush() error {
 	if len(w.waiting) == 0 {
 		return nil
 	}
@@ -486,10 +486,10 @@ func (x *PeopleIndex) merge(v record.Reader, home record.Subject, sizes StepSize
 			from = append(from, &pieceReader{run: r})
 		}
 	}
-	out := placeWriter{home: home, write: write}
+	out := pieceWriter{home: home, write: write}
 	pieces := uint32(1) << m.Into.Bits
 	for merged := 0; m.Piece < pieces && merged < sizes.Places; m.Piece++ {
-		var places []Place
+		var places []IndexEntry
 		for _, r := range from {
 			some, err := r.within(v, home, m.Piece, m.Into.Bits)
 			if err != nil {
@@ -515,11 +515,11 @@ type pieceReader struct {
 	run    Run
 	read   bool
 	piece  uint32
-	places []Place // contents of the current piece
+	places []IndexEntry // contents of the current piece
 }
 
 // within returns the entries that belong to the given piece of a run with 1<<bits pieces.
-func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32, bits int) ([]Place, error) {
+func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32, bits int) ([]IndexEntry, error) {
 	if coarse := piece >> (bits - r.run.Bits); !r.read || r.piece != coarse {
 		var err error
 		if r.places, err = readPiece(v, home, r.run.Number, coarse, nil); err != nil {
@@ -527,7 +527,7 @@ func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32,
 		}
 		r.read, r.piece = true, coarse
 	}
-	from, _ := slices.BinarySearchFunc(r.places, piece, func(p Place, piece uint32) int { return int(int64(pieceOf(p.Mark, bits)) - int64(piece)) })
+	from, _ := slices.BinarySearchFunc(r.places, piece, func(p IndexEntry, piece uint32) int { return int(int64(pieceOf(p.Mark, bits)) - int64(piece)) })
 	to := from
 	for to < len(r.places) && pieceOf(r.places[to].Mark, bits) == piece {
 		to++
@@ -536,14 +536,14 @@ func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32,
 }
 
 // readPiece returns the entries of a piece. If only is set, it returns just those with that mark.
-func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, only *uint32) (places []Place, err error) {
+func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, only *uint32) (places []IndexEntry, err error) {
 	for n, more := 0, true; more; n++ {
-		rec, found, err := v.Get(placeKey(home, run, piece, n))
+		rec, found, err := v.Get(pieceKey(home, run, piece, n))
 		if err != nil || !found { // an empty piece has no record
 			return places, err
 		}
-		var some []Place
-		if some, more, err = decodePlaces(rec.Body, only); err != nil {
+		var some []IndexEntry
+		if some, more, err = decodePiece(rec.Body, only); err != nil {
 			return nil, err
 		}
 		places = append(places, some...)
@@ -553,9 +553,9 @@ func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, o
 
 // Find returns the blocks that may match q, oldest first, including those with only the patient's own accesses. It
 // returns false if the patient is in too many blocks for the index to list.
-func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Question) (places []Place, listed bool, err error) {
+func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Query) (places []IndexEntry, listed bool, err error) {
 	wanted := mark([]byte(q.Person))
-	from, to := q.Blocks()
+	from, to := q.BlockTimeRange()
 	for _, run := range x.Runs {
 		if run.Last < from.Unix() || run.First > q.To.Unix() {
 			continue
@@ -565,7 +565,7 @@ func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Question) (p
 			return nil, false, err
 		}
 		for _, p := range some {
-			if p.Crowded {
+			if p.Overflow {
 				return nil, false, nil
 			}
 			if p.Time >= from.Unix() && p.Time <= to.Unix() {
@@ -573,6 +573,6 @@ func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Question) (p
 			}
 		}
 	}
-	sortPlaces(places)
+	sortIndexEntries(places)
 	return slices.Compact(places), true, nil
 }

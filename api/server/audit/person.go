@@ -18,43 +18,43 @@ import (
 // prefix is the base path of the access record service.
 const prefix = "/access-record/FHIR/R4"
 
-// MostShown limits the accesses in one response. A patient with more accesses by others must request a shorter period.
-const MostShown = 200
+// MaxResults limits the accesses in one response. A patient with more accesses by others must request a shorter period.
+const MaxResults = 200
 
-var words = fhir.SpineWords
+var errorCodes = fhir.SpineCodes
 
 // table is the service's access policy. Auditors use the admin port, which returns more detail.
-var table = access.Table{{Operation: "FindAccesses", Patient: access.Own, APIs: []string{"access-record"}}}
+var table = access.Policy{{Operation: "FindAccesses", Patient: access.OwnRecord, APIs: []string{"access-record"}}}
 
-// ParseOwn parses a patient's query. The patient parameter must be the caller. Each date parameter is ge or le followed
+// parsePatientQuery parses a patient's query. The patient parameter must be the caller. Each date parameter is ge or le followed
 // by a day or an instant.
-func ParseOwn(parameters map[string][]string, caller access.Caller, now time.Time) (q Question, err error) {
+func parsePatientQuery(parameters map[string][]string, caller access.Caller, now time.Time) (q Query, err error) {
 	for name := range parameters {
 		if name != "patient" && name != "date" {
-			return q, words.BadValue("Unsupported parameter - '" + fhir.Shortened(name) + "'")
+			return q, errorCodes.BadValue("Unsupported parameter - '" + fhir.Truncate(name) + "'")
 		}
 	}
 	number, ok := fhir.ParseNumber(strings.TrimPrefix(strings.Join(parameters["patient"], ","), systemNumber+"|"))
 	switch {
 	case !ok:
-		return q, words.InvalidNumber()
+		return q, errorCodes.InvalidNumber()
 	case string(number) != caller.Patient:
-		return q, words.Forbidden("Only a patient may ask who looked at their own record")
+		return q, errorCodes.Forbidden("Only a patient may ask who looked at their own record")
 	}
-	q = Question{Person: record.Subject(number), From: now.AddDate(-100, 0, 0), To: now.Add(time.Hour)} // allow for clock skew
+	q = Query{Person: record.Subject(number), From: now.AddDate(-100, 0, 0), To: now.Add(time.Hour)} // allow for clock skew
 	for _, date := range parameters["date"] {
 		if !q.bound(date) {
-			return q, words.InvalidValue(date, "date")
+			return q, errorCodes.InvalidValue(date, "date")
 		}
 	}
 	if q.From.After(q.To) {
-		return q, words.BadValue("The dates leave no time between them")
+		return q, errorCodes.BadValue("The dates leave no time between them")
 	}
 	return q, nil
 }
 
 // bound applies one date parameter to q, and reports whether it is valid.
-func (q *Question) bound(date string) bool {
+func (q *Query) bound(date string) bool {
 	at, after := strings.CutPrefix(date, "ge")
 	at, before := strings.CutPrefix(at, "le")
 	if after == before {
@@ -76,10 +76,10 @@ func (q *Question) bound(date string) bool {
 	return true
 }
 
-// TooMany returns the error for a query that matches more than MostShown accesses.
+// TooMany returns the error for a query that matches more than MaxResults accesses.
 func TooMany() error {
-	return words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results",
-		fmt.Sprintf("There are more than %d accesses: ask for a shorter time with 'date'", MostShown))
+	return errorCodes.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results",
+		fmt.Sprintf("There are more than %d accesses: ask for a shorter time with 'date'", MaxResults))
 }
 
 // PersonView builds the response that shows patients the accesses to their record, and is the only code that decides
@@ -107,24 +107,24 @@ func (v *PersonView) Add(r *Record) bool {
 	if _, known := v.known[id]; known {
 		return true
 	}
-	told, ok := v.told(*r)
+	told, ok := v.redact(*r)
 	if !ok {
 		return true
 	}
 	if told.Patient == "" {
 		v.known[id] = struct{}{}
 		v.others = append(v.others, told)
-		return len(v.others) <= MostShown
+		return len(v.others) <= MaxResults
 	}
-	if v.own = append(v.own, told); len(v.own) >= 2*MostShown {
+	if v.own = append(v.own, told); len(v.own) >= 2*MaxResults {
 		v.trim()
 	}
 	return true
 }
 
-// AddExtract adds a bulk export that included the patient. The audit log has only one entry per export, without
+// AddExport adds a bulk export that included the patient. The audit log has only one entry per export, without
 // patients. Like the patient's own accesses, exports only fill spare space, so a daily export cannot exceed the limit.
-func (v *PersonView) AddExtract(e service.Extracted, person record.Subject) {
+func (v *PersonView) AddExport(e service.PastExport, person record.Subject) {
 	r := Record{Log: "extracts", Number: uint64(e.Time.UnixMilli()), Entry: Entry{
 		Time: e.Time.UnixMicro(), Mode: string(access.Application), Application: e.Application, Organisation: e.Organisation,
 		Service: "bulk", Operation: "Export", Subjects: []record.Subject{person}, Status: 200,
@@ -135,12 +135,12 @@ func (v *PersonView) AddExtract(e service.Extracted, person record.Subject) {
 	v.own = append(v.own, r)
 }
 
-// told returns r as the patient may see it, or false if it is hidden.
+// redact returns r as the patient may see it, or false if it is hidden.
 //
 //   - Child protection queries are hidden, because the child may need protection from a member of the household.
 //   - Rejected unauthenticated requests are hidden, because they read nothing and would let anyone add entries.
 //   - Staff, other patients and stated reasons are removed, because free text may identify a third party.
-func (v *PersonView) told(r Record) (Record, bool) {
+func (v *PersonView) redact(r Record) (Record, bool) {
 	if r.Service == "safeguarding" || r.Mode == "" && r.Status >= 400 {
 		return r, false
 	}
@@ -161,7 +161,7 @@ func (v *PersonView) told(r Record) (Record, bool) {
 func (v *PersonView) trim() {
 	slices.SortStableFunc(v.own, newerFirst)
 	v.own = slices.CompactFunc(v.own, func(a, b Record) bool { return a.Log == b.Log && a.Number == b.Number })
-	v.own = v.own[:min(len(v.own), MostShown)]
+	v.own = v.own[:min(len(v.own), MaxResults)]
 }
 
 func newerFirst(a, b Record) int {
@@ -183,20 +183,20 @@ func (v *PersonView) Continue(since time.Time, asked record.Subject, dates []str
 	v.others, v.own = slices.DeleteFunc(v.others, before), slices.DeleteFunc(v.own, before)
 }
 
-// Answer returns the searchset, newest first.
-func (v *PersonView) Answer() (fhir.Answer, error) {
-	if len(v.others) > MostShown {
-		return fhir.Answer{}, TooMany()
+// Response returns the searchset, newest first.
+func (v *PersonView) Response() (fhir.Response, error) {
+	if len(v.others) > MaxResults {
+		return fhir.Response{}, TooMany()
 	}
 	v.trim()
-	records := append(v.others, v.own[:min(len(v.own), MostShown-len(v.others))]...)
+	records := append(v.others, v.own[:min(len(v.own), MaxResults-len(v.others))]...)
 	slices.SortStableFunc(records, newerFirst)
 	// Apps iterate over the entries without checking that there are any.
 	bundle := fhir.Bundle{Total: len(records), KeepEmptyEntry: true}
 	for i := range records {
 		event, err := AppendEvent(nil, &records[i])
 		if err != nil {
-			return fhir.Answer{}, fmt.Errorf("audit: %w", err)
+			return fhir.Response{}, fmt.Errorf("audit: %w", err)
 		}
 		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: event})
 	}
@@ -209,5 +209,5 @@ func (v *PersonView) Answer() (fhir.Answer, error) {
 		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: warning, Mode: "outcome"})
 	}
 	body, err := json.Marshal(json.RawMessage(bundle.JSON())) // this API escapes <, > and &
-	return fhir.Answer{Status: 200, Body: body}, err
+	return fhir.Response{Status: 200, Body: body}, err
 }

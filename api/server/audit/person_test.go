@@ -30,14 +30,14 @@ func TestPersonView(t *testing.T) {
 	}{
 		"read by staff":                      {access(func(*audit.Entry) {}), 1, 1},
 		"refused to staff":                   {access(func(e *audit.Entry) { e.Status = 403 }), 1, 1},
-		"as many as are shown":               {access(func(*audit.Entry) {}), audit.MostShown, audit.MostShown},
-		"more than are shown":                {access(func(*audit.Entry) {}), audit.MostShown + 1, -1},
-		"child protection":                   {access(func(e *audit.Entry) { e.Service = "safeguarding" }), 3 * audit.MostShown, 0},
-		"strangers":                          {access(func(e *audit.Entry) { e.Mode, e.User, e.Status = "", "", 401 }), 3 * audit.MostShown, 0},
-		"own questions of years":             {access(own(me)), 10 * audit.MostShown, audit.MostShown},
-		"own questions under another number": {access(own(formerly)), 10 * audit.MostShown, audit.MostShown},
+		"as many as are shown":               {access(func(*audit.Entry) {}), audit.MaxResults, audit.MaxResults},
+		"more than are shown":                {access(func(*audit.Entry) {}), audit.MaxResults + 1, -1},
+		"child protection":                   {access(func(e *audit.Entry) { e.Service = "safeguarding" }), 3 * audit.MaxResults, 0},
+		"strangers":                          {access(func(e *audit.Entry) { e.Mode, e.User, e.Status = "", "", 401 }), 3 * audit.MaxResults, 0},
+		"own questions of years":             {access(own(me)), 10 * audit.MaxResults, audit.MaxResults},
+		"own questions under another number": {access(own(formerly)), 10 * audit.MaxResults, audit.MaxResults},
 		"another patient":                    {access(own(another)), 1, 1},
-		"more of another patient":            {access(own(another)), audit.MostShown + 1, -1},
+		"more of another patient":            {access(own(another)), audit.MaxResults + 1, -1},
 	} {
 		view := audit.NewPersonView([]record.Subject{me, formerly})
 		for i := range c.times {
@@ -48,7 +48,7 @@ func TestPersonView(t *testing.T) {
 			}
 			view.Add(&r) // a duplicate
 		}
-		answer, err := view.Answer()
+		answer, err := view.Response()
 		if c.total < 0 {
 			if err == nil {
 				t.Errorf("%s: not refused", name)
@@ -72,17 +72,17 @@ func TestPersonView(t *testing.T) {
 // Accesses by others take priority over the patient's own.
 func TestPersonViewWithBoth(t *testing.T) {
 	view := audit.NewPersonView([]record.Subject{"9000000009"})
-	for i := range 3 * audit.MostShown {
+	for i := range 3 * audit.MaxResults {
 		r := audit.Record{Log: "n1@ab", Number: uint64(i), Entry: audit.Entry{Time: int64(i), Mode: "patient-access", Patient: "9000000009", Status: 200}}
-		if i < audit.MostShown-1 {
+		if i < audit.MaxResults-1 {
 			r.Mode, r.Patient, r.Organisation = "application-restricted", "", "RX1"
 		}
 		if !view.Add(&r) {
 			t.Fatal(i)
 		}
 	}
-	answer, err := view.Answer()
-	if err != nil || gjson.GetBytes(answer.Body, "total").Int() != audit.MostShown || strings.Count(string(answer.Body), "RX1") != audit.MostShown-1 {
+	answer, err := view.Response()
+	if err != nil || gjson.GetBytes(answer.Body, "total").Int() != audit.MaxResults || strings.Count(string(answer.Body), "RX1") != audit.MaxResults-1 {
 		t.Errorf("%v %.300s", err, answer.Body)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // Sources holds the records from which the access record service builds its responses.
 type Sources struct {
 	Archive Archive
-	Exports service.Extracts
+	Exports service.PastExportsFunc
 }
 
 // New returns the access record service, which shows patients the accesses to their record.
@@ -30,13 +30,13 @@ func (s Sources) New(env *service.Env) service.Module {
 				vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer),
 		},
 		Access: service.Access{Policy: table, Allow: func(_ string, caller access.Caller) error {
-			if table.Line("FindAccesses").Admits(caller) && caller.Proved() {
+			if table.Rule("FindAccesses").Allows(caller) && caller.IdentityVerified() {
 				return nil
 			}
-			return words.Forbidden("Only a patient may ask who looked at their own record")
+			return errorCodes.Forbidden("Only a patient may ask who looked at their own record")
 		}},
-		Errors:  service.ErrorFormat{Codes: words},
-		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: MakeBlocks, QueryBlocksBefore: MakeBlocks}},
+		Errors:  service.ErrorFormat{Codes: errorCodes},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{QueryBlocks: DecodeBlockSearch, QueryBlocksLegacy: DecodeBlockSearch}},
 	}
 }
 
@@ -46,45 +46,45 @@ type Archive interface {
 	Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error)
 	// Newest yields the entries that match q for each number in turn, newest blocks first, until yield returns false.
 	// If it runs out of time, the results are complete only after since. Otherwise since is zero.
-	Newest(ctx context.Context, q Question, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
+	Newest(ctx context.Context, q Query, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
 }
 
 type server struct {
 	vertebrav1.UnsafeAccessRecordServer
 	env      *service.Env
 	archive  Archive
-	extracts service.Extracts
+	extracts service.PastExportsFunc
 }
 
 // FindAccesses implements vertebrav1.AccessRecordServer.
 func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		parameters := service.Parameters(r)
-		q, err := ParseOwn(parameters, c.Caller(), s.env.Now())
+		q, err := parsePatientQuery(parameters, c.Caller(), s.env.Now())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		c.Audit().AddPatient(q.Person)
 		numbers, err := s.archive.Numbers(ctx, q.Person)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		told := NewPersonView(numbers)
 		since, err := s.archive.Newest(ctx, q, numbers, told.Add)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		extracts, looked, err := s.extracts(ctx, s.env, numbers, later(q.From, since), q.To)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for _, e := range extracts {
-			told.AddExtract(e, q.Person)
+			told.AddExport(e, q.Person)
 		}
 		if since = later(since, looked); !since.IsZero() {
 			told.Continue(since, q.Person, parameters["date"])
 		}
-		return told.Answer()
+		return told.Response()
 	})
 }
 

@@ -73,7 +73,7 @@ func Verify(fs FS, dir string, key ed25519.PublicKey, anchor Anchor) (Report, er
 		v.found(0, 1, "there is no segment: all of the log was removed")
 	}
 	for _, number := range numbers {
-		data, err := ReadWhole(fs, fs.Join(dir, segmentName(number)), maxSegment)
+		data, err := readWhole(fs, fs.Join(dir, segmentName(number)), maxSegment)
 		if errors.Is(err, ErrCorrupt) {
 			v.number = number
 			v.found(0, v.last+1, "the segment is unreadable: %v", err)
@@ -104,12 +104,12 @@ type verifier struct {
 	// before describes the previous segment, whose valid length is known only from the next header.
 	before struct {
 		number uint64
-		ends   []ending
+		ends   []frameBoundary
 	}
 }
 
-// ending is a frame boundary.
-type ending struct {
+// frameBoundary is a frame boundary.
+type frameBoundary struct {
 	at     int64
 	number uint64
 	link   link
@@ -124,7 +124,7 @@ func (v *verifier) found(at int64, number uint64, format string, args ...any) {
 // segment checks one segment.
 func (v *verifier) segment(number uint64, data []byte) {
 	v.number = number
-	f, err := cutFrame(data, 0)
+	f, err := decodeFrame(data, 0)
 	if err != nil || f.kind != kindHead {
 		if len(data) < maxFrame && len(v.ends(data)) == 0 && len(data) < 512 {
 			v.headless = append(v.headless, number)
@@ -134,7 +134,7 @@ func (v *verifier) segment(number uint64, data []byte) {
 		v.found(0, v.last+1, "the segment has no header")
 		return
 	}
-	h, signed, signature, err := cutHead(f.body)
+	h, signed, signature, err := decodeHeader(f.body)
 	if err != nil {
 		v.found(0, f.number, "the header is corrupt")
 		return
@@ -146,19 +146,19 @@ func (v *verifier) segment(number uint64, data []byte) {
 }
 
 // ends lists where whole frames end.
-func (v *verifier) ends(data []byte) (ends []ending) {
+func (v *verifier) ends(data []byte) (ends []frameBoundary) {
 	for at := int64(0); ; {
-		f, err := cutFrame(data[at:], at)
+		f, err := decodeFrame(data[at:], at)
 		if err != nil {
 			return ends
 		}
 		at += int64(f.size)
-		ends = append(ends, ending{at, f.number, f.link})
+		ends = append(ends, frameBoundary{at, f.number, f.link})
 	}
 }
 
 // head checks a segment's head against the segment before.
-func (v *verifier) head(f frame, h head, signed, signature []byte) {
+func (v *verifier) head(f frame, h segmentHeader, signed, signature []byte) {
 	if v.Log == "" {
 		v.Log = h.log
 		v.First = f.number
@@ -186,7 +186,7 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	if h.beforeSegment != v.before.number {
 		v.found(0, f.number, "segment %d is missing", h.beforeSegment)
 	}
-	v.goBack(int64(h.beforeBytes))
+	v.rewind(int64(h.beforeBytes))
 	if v.chained != h.before && h.beforeSegment == v.before.number {
 		v.found(0, v.last, "the previous segment's last hash does not match this header")
 	}
@@ -197,8 +197,8 @@ func (v *verifier) head(f frame, h head, signed, signature []byte) {
 	v.chained = h.before
 }
 
-// goBack rewinds the chain to end, the valid length of the previous segment.
-func (v *verifier) goBack(end int64) {
+// rewind rewinds the chain to end, the valid length of the previous segment.
+func (v *verifier) rewind(end int64) {
 	n := len(v.before.ends)
 	if n == 0 || v.before.ends[n-1].at == end {
 		return
@@ -216,7 +216,7 @@ func (v *verifier) goBack(end int64) {
 // frames checks the chain through a segment.
 func (v *verifier) frames(data []byte) {
 	for at := int64(0); ; {
-		f, err := cutFrame(data[at:], at)
+		f, err := decodeFrame(data[at:], at)
 		switch {
 		case errors.Is(err, errTorn) && len(data[at:]) == 0:
 			return
@@ -248,7 +248,7 @@ func (v *verifier) wasWhole(rest []byte) bool {
 		}
 	}
 	for i := range rest {
-		if f, err := cutFrame(rest[i:], 0); err == nil && f.number == v.last+2 {
+		if f, err := decodeFrame(rest[i:], 0); err == nil && f.number == v.last+2 {
 			return true
 		}
 	}

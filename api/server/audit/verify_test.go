@@ -34,7 +34,7 @@ func written(t testing.TB, entries int) (*memoryFS, Anchor) {
 func framesOf(t testing.TB, data []byte) (frames []frame) {
 	t.Helper()
 	for at := 0; at < len(data); {
-		f, err := cutFrame(data[at:], int64(at))
+		f, err := decodeFrame(data[at:], int64(at))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestEveryChangeIsFound(t *testing.T) {
 }
 
 // Only the altered frame is reported.
-func TestALineIsNamedAlone(t *testing.T) {
+func TestOnlyAlteredFrameIsReported(t *testing.T) {
 	fs, anchor := written(t, 20)
 	data := fs.files["audit/"+segmentName(1)].data
 	f := framesOf(t, data)[2]

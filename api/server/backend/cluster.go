@@ -17,24 +17,24 @@ import (
 type Cluster interface {
 	// View returns a consistent view of the subject's shard that is as fresh as asked for.
 	View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error)
-	// Decide runs rule in the subject's queue, applies its mutation, and returns when that is visible. The rule must be
+	// Update runs rule in the subject's queue, applies its mutation, and returns when that is visible. The rule must be
 	// pure, because it runs again after a conflict.
 	//
-	// If request has a stored outcome, Decide returns that without running the rule. The rule stores an outcome by
+	// If request has a stored outcome, Update returns that without running the rule. The rule stores an outcome by
 	// setting Mutation.Request. An error from the rule is returned unchanged. Both an error and an empty mutation count
 	// as a linearizable read.
-	Decide(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Decided, error)
-	// DecideAll is a cheaper Decide for many transactions on different subjects. A rule may run in any goroutine.
-	DecideAll(ctx context.Context, asks []Ask) []Answer
+	Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Commit, error)
+	// UpdateAll is a cheaper Decide for many transactions on different subjects. A rule may run in any goroutine.
+	UpdateAll(ctx context.Context, asks []Transaction) []TransactionResult
 	// Search returns the matches of the query, each checked at the visible index at which
 	// Found.View reads.
-	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (Found, error)
+	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error)
 	// ControlRecords linearizably reads all records of a table in the control group.
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
 	// Shard returns the shard that holds a subject.
 	Shard(subject record.Subject) cluster.ShardID
 	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.
-	Leaders() []cluster.Led
+	Leaders() []cluster.LeaderRange
 	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
 }
@@ -43,11 +43,11 @@ type Cluster interface {
 // be closed.
 type View interface {
 	record.Reader
-	Opened
+	ViewInfo
 }
 
-// Opened holds the methods of a view other than its reads.
-type Opened interface {
+// ViewInfo holds the methods of a view other than its reads.
+type ViewInfo interface {
 	// Covers reports whether the view also holds another subject, with the same freshness.
 	Covers(record.Subject) bool
 	// Position returns the log position of the view.
@@ -59,17 +59,17 @@ type Opened interface {
 
 // The arguments and results of transactions.
 type (
-	// Ask holds the arguments of Decide.
-	Ask = cluster.Ask
-	// Answer holds the results of Decide.
-	Answer = cluster.Answer
-	// Decided is the result of a successful transaction.
-	Decided = cluster.Decided
+	// Transaction holds the arguments of Decide.
+	Transaction = cluster.BatchTxn
+	// TransactionResult holds the results of Decide.
+	TransactionResult = cluster.BatchResult
+	// Commit is the result of a successful transaction.
+	Commit = cluster.TxnResult
 )
 
-// Found is the result of a search.
-type Found struct {
-	// Matches are in no particular order, and at most one for each Match.Of.
+// SearchResult is the result of a search.
+type SearchResult struct {
+	// Matches are in no particular order, and at most one for each Match.Subject.
 	Matches []index.Match
 	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
 	TooMany  bool
@@ -77,12 +77,12 @@ type Found struct {
 	Age      time.Duration
 	// View reads a shard at the position at which it was searched, so that its records still match.
 	View func(ctx context.Context, subject record.Subject) (View, error)
-	// Away reports that some matches are on other nodes, so that reading them takes a round trip.
-	Away bool
+	// Remote reports that some matches are on other nodes, so that reading them takes a round trip.
+	Remote bool
 }
 
-// Look opens a view, calls rule with it, and closes it.
-func Look(ctx context.Context, c Cluster, subject record.Subject, f cluster.Freshness, rule func(View) error) error {
+// WithView opens a view, calls rule with it, and closes it.
+func WithView(ctx context.Context, c Cluster, subject record.Subject, f cluster.Freshness, rule func(View) error) error {
 	view, err := c.View(ctx, subject, f)
 	if err != nil {
 		return err
@@ -100,10 +100,10 @@ func Read[T any](r record.Reader, key record.Key) (value T, version uint64, foun
 	return value, rec.Version, found, err
 }
 
-// People returns a people.ViewFunc with the given freshness.
-func People(c Cluster, f cluster.Freshness) people.ViewFunc {
+// ViewFunc returns a people.ViewFunc with the given freshness.
+func ViewFunc(c Cluster, f cluster.Freshness) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		return Look(ctx, c, subject, f, func(v View) error { return look(v) })
+		return WithView(ctx, c, subject, f, func(v View) error { return look(v) })
 	}
 }
 
@@ -129,6 +129,6 @@ func HasOlder(c Cluster, version int) bool {
 
 // Update runs a transaction on the server's own records. It does not run the services' OnMutation hooks.
 func Update(ctx context.Context, c Cluster, subject record.Subject, fn txn.Func) error {
-	_, err := c.Decide(ctx, subject, record.RequestID{}, txn.Rule(subject, fn))
+	_, err := c.Update(ctx, subject, record.RequestID{}, txn.Rule(subject, fn))
 	return err
 }

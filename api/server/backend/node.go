@@ -20,7 +20,7 @@ type (
 	Versioned interface{ Writes(version int) bool }
 	// Colocator reports whether two subjects are in one local shard.
 	Colocator interface {
-		Together(a, b record.Subject) bool
+		SameShard(a, b record.Subject) bool
 	}
 	// Backfiller reports whether a backfill has finished in every shard.
 	Backfiller interface {
@@ -55,12 +55,12 @@ func viewOf(v *cluster.View, err error) (View, error) {
 }
 
 // Search implements Cluster.
-func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (Found, error) {
+func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error) {
 	found, err := n.Node.Search(ctx, q, f)
-	return Found{
-		Matches: found.Matches, TooMany: found.TooMany, Position: found.Position, Age: found.Age, Away: found.IsAway(),
+	return SearchResult{
+		Matches: found.Matches, TooMany: found.TooMany, Position: found.Position, Age: found.Age, Remote: found.IsRemote(),
 		View: func(ctx context.Context, subject record.Subject) (View, error) {
-			return viewOf(n.Node.ViewFound(ctx, found, subject))
+			return viewOf(n.Node.ViewAtSearch(ctx, found, subject))
 		},
 	}, err
 }

@@ -13,24 +13,24 @@ import (
 const maxAreaRequestBytes = 1 << 20
 
 // setArea sets the area of one postcode or practice, or loads the sectors of a postcode file.
-func (d *Deliverer) setArea(ctx context.Context, r Request) (Answer, error) {
+func (d *Deliverer) setArea(ctx context.Context, r Request) (Response, error) {
 	if len(r.Sectors) > 0 {
 		return d.loadSectors(ctx, r)
 	}
 	if (r.Postcode == "") == (r.Practice == "") {
-		return Answer{}, badOperation("a postcode or a practice is needed")
+		return Response{}, badOperation("a postcode or a practice is needed")
 	}
 	return d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.SetArea(tx, r.Postcode, r.Practice, r.Area)
 	})
 }
 
-func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Answer, error) {
+func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error) {
 	if r.Postcode != "" || r.Practice != "" {
-		return Answer{}, badOperation("a request has either sectors, or a postcode or a practice")
+		return Response{}, badOperation("a request has either sectors, or a postcode or a practice")
 	}
 	if !d.Writes(cluster.VersionPostcodeSectors) {
-		return Answer{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
+		return Response{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
 	}
 	answer, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.LoadSectors(tx, r.Sectors)

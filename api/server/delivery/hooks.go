@@ -27,7 +27,7 @@ import (
 // Kind classifies a task. Webhooks get their own pool, so that slow endpoints cannot delay other tasks.
 func (*Outbox) Kind(key record.Key) cluster.TaskKind {
 	if key.Table == record.Hooks && !events.IsTransfer(key) {
-		return cluster.TaskKind{Name: "webhooks", Places: hookPlaces}
+		return cluster.TaskKind{Name: "webhooks", MaxConcurrent: hookConcurrency}
 	}
 	return cluster.TaskKind{}
 }
@@ -37,22 +37,22 @@ const (
 	followAge = time.Second
 	// contentTypeCloudEvent is the media type of webhook requests.
 	contentTypeCloudEvent = "application/cloudevents+json"
-	// hookPlaces limits a shard's concurrent webhook requests. A waiting request costs about 50 KB.
-	hookPlaces = 256
+	// hookConcurrency limits a shard's concurrent webhook requests. A waiting request costs about 50 KB.
+	hookConcurrency = 256
 	// hookSlow is the response time above which a webhook counts as slow. slowPerHost limits a node's concurrent
 	// requests to one host's slow webhooks, without affecting its fast ones.
 	hookSlow    = 2 * time.Second
 	slowPerHost = 4
-	// slowFirst and slowMost are the initial and maximum backoff after a slow attempt, even a successful one.
-	slowFirst = time.Second
-	slowMost  = time.Minute
+	// minSlowBackoff and maxSlowBackoff are the initial and maximum backoff after a slow attempt, even a successful one.
+	minSlowBackoff = time.Second
+	maxSlowBackoff = time.Minute
 	// hookForget is the idle time before a webhook can be dropped from the metrics. It prevents a lagging node from
 	// treating a new webhook as deleted.
 	hookForget = time.Minute
 )
 
-// hookBook tracks the health and delivery delay of the webhooks that a node calls. It is safe for concurrent use.
-type hookBook struct {
+// hookTracker tracks the health and delivery delay of the webhooks that a node calls. It is safe for concurrent use.
+type hookTracker struct {
 	wait *prometheus.HistogramVec
 	// If set, ended reports whether a webhook has been deleted.
 	ended func(id string) bool
@@ -60,30 +60,30 @@ type hookBook struct {
 	resumed atomic.Bool
 
 	mu   sync.Mutex
-	of   map[string]*hookStanding // by the webhook's id
-	busy map[string]int           // requests in flight to slow webhooks, by host
+	of   map[string]*hookState // by the webhook's id
+	busy map[string]int        // requests in flight to slow webhooks, by host
 }
 
-// hookStanding is a webhook's state after its last attempt.
-type hookStanding struct {
+// hookState is a webhook's state after its last attempt.
+type hookState struct {
 	host  string
 	slow  int    // consecutive slow attempts
 	why   string // reason for the last failure, or "" after a success
 	tried time.Time
 }
 
-func newHookBook() *hookBook {
-	return &hookBook{of: map[string]*hookStanding{}, busy: map[string]int{},
+func newHookTracker() *hookTracker {
+	return &hookTracker{of: map[string]*hookState{}, busy: map[string]int{},
 		wait: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "vertebra_api_webhook_wait_seconds",
 			Help:    "Age of a webhook's oldest queued signal, observed at each delivery attempt.",
 			Buckets: []float64{1, 10, 60, 600, 3600, 6 * 3600, 24 * 3600, 72 * 3600}}, []string{"webhook"})}
 }
 
 // Describe implements prometheus.Collector.
-func (b *hookBook) Describe(to chan<- *prometheus.Desc) { b.wait.Describe(to) }
+func (b *hookTracker) Describe(to chan<- *prometheus.Desc) { b.wait.Describe(to) }
 
 // Collect implements prometheus.Collector. It also drops deleted webhooks.
-func (b *hookBook) Collect(to chan<- prometheus.Metric) {
+func (b *hookTracker) Collect(to chan<- prometheus.Metric) {
 	b.mu.Lock()
 	var old []string
 	for id, s := range b.of {
@@ -105,12 +105,12 @@ func (b *hookBook) Collect(to chan<- prometheus.Metric) {
 
 // begin starts an attempt, or returns false if the webhook is slow and its host is at the limit. The caller must pass
 // the result to end, which returns the backoff and whether the failure reason changed.
-func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, changed bool), ok bool) {
+func (b *hookTracker) begin(id string) (end func(hookAttempt) (rest time.Duration, changed bool), ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.of[id]
 	if s == nil {
-		s = &hookStanding{}
+		s = &hookState{}
 		b.of[id] = s
 	}
 	s.tried = time.Now()
@@ -121,7 +121,7 @@ func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, chan
 	if slow {
 		b.busy[host]++
 	}
-	return func(t hookTry) (time.Duration, bool) {
+	return func(t hookAttempt) (time.Duration, bool) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if slow {
@@ -139,12 +139,12 @@ func (b *hookBook) begin(id string) (end func(hookTry) (rest time.Duration, chan
 			return 0, changed
 		}
 		s.slow++
-		return min(slowFirst<<min(s.slow-1, 10), slowMost), changed
+		return min(minSlowBackoff<<min(s.slow-1, 10), maxSlowBackoff), changed
 	}, true
 }
 
-// hookTry is the result of an attempt to deliver signals to a webhook.
-type hookTry struct {
+// hookAttempt is the result of an attempt to deliver signals to a webhook.
+type hookAttempt struct {
 	taken int
 	// host is the URL's scheme, host and port. The rest may be secret.
 	host string
@@ -154,7 +154,7 @@ type hookTry struct {
 	slow   bool
 }
 
-func (t hookTry) failed() bool { return t.inside || t.why != "" }
+func (t hookAttempt) failed() bool { return t.inside || t.why != "" }
 
 // Deliverer sends signals to webhooks and transfers large messages to mailboxes. It is safe for concurrent use.
 type Deliverer struct {
@@ -162,7 +162,7 @@ type Deliverer struct {
 	// Random is the source of IDs.
 	Random io.Reader
 	Log    *slog.Logger
-	Post   service.Post
+	Post   service.Mailboxes
 	// Send stores a message in its mailbox. It must be idempotent.
 	Send func(ctx context.Context, m service.Message, body io.Reader) error
 	// NoOutbox is the error for operators if the cluster has no outbox, as in tests.
@@ -170,19 +170,19 @@ type Deliverer struct {
 	// Writes reports whether every node supports a cluster version.
 	Writes func(version int) bool
 
-	client *http.Client
-	book   *hookBook
+	client  *http.Client
+	tracker *hookTracker
 }
 
-// Begin initialises d and returns its metrics.
-func (d *Deliverer) Begin() prometheus.Collector {
-	d.client, d.book = newHookClient(), newHookBook()
-	d.book.ended = d.hookEnded
-	return d.book
+// Init initialises d and returns its metrics.
+func (d *Deliverer) Init() prometheus.Collector {
+	d.client, d.tracker = newHookClient(), newHookTracker()
+	d.tracker.ended = d.hookEnded
+	return d.tracker
 }
 
-// told logs a change in a webhook's health.
-func (d *Deliverer) told(id string, t hookTry) {
+// logHealth logs a change in a webhook's health.
+func (d *Deliverer) logHealth(id string, t hookAttempt) {
 	if t.why == "" {
 		d.Log.Info("webhook has recovered", "webhook", id, "host", t.host)
 		return
@@ -193,15 +193,15 @@ func (d *Deliverer) told(id string, t hookTry) {
 // hookEnded reports whether a slightly stale read shows the webhook as deleted.
 func (d *Deliverer) hookEnded(id string) bool {
 	found := true
-	err := backend.Look(context.Background(), d.Cluster, events.Register, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
+	err := backend.WithView(context.Background(), d.Cluster, events.RegistrySubject, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
 		_, found, err = events.FindHook(v, id)
 		return err
 	})
 	return err == nil && !found
 }
 
-// whyNoAnswer describes a transport error without including the URL or text from the remote server.
-func whyNoAnswer(err error) string {
+// transportFailure describes a transport error without including the URL or text from the remote server.
+func transportFailure(err error) string {
 	var (
 		name        *net.DNSError
 		authority   x509.UnknownAuthorityError
@@ -225,7 +225,7 @@ func whyNoAnswer(err error) string {
 	case errors.As(err, &roots):
 		return "x509: this machine has no certificate authorities"
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("no answer within %v", hookTime)
+		return fmt.Sprintf("no answer within %v", hookTimeout)
 	case errors.As(err, &code):
 		return code.Error()
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

@@ -67,7 +67,7 @@ func TestWhyAWebhookFails(t *testing.T) {
 		if try.why != want || try.failed() != (want != "") {
 			t.Errorf("%s: %q, want %q", url, try.why, want)
 		}
-		e.told("h", try)
+		e.logHealth("h", try)
 		if !strings.Contains(log.String(), url) || !strings.Contains(log.String(), want) || strings.Contains(log.String(), "secret") || strings.Contains(log.String(), "9995000008") {
 			t.Errorf("the log says %s", log.String())
 		}
@@ -77,7 +77,7 @@ func TestWhyAWebhookFails(t *testing.T) {
 		&net.DNSError{Err: "server misbehaving", Name: "x.example"}:             "the name could not be looked up",
 		context.DeadlineExceeded: "no answer within 15s",
 	} {
-		if got := whyNoAnswer(err); got != want {
+		if got := transportFailure(err); got != want {
 			t.Errorf("%v: %q", err, got)
 		}
 	}
@@ -87,9 +87,9 @@ func TestWhyAWebhookFails(t *testing.T) {
 // leaves the metrics.
 func TestSlowURLsOfAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newHookBook()
+		b := newHookTracker()
 		b.ended = func(id string) bool { return id == "b" }
-		slow, fast := hookTry{taken: 1, host: "http://h", slow: true}, hookTry{taken: 1, host: "http://h"}
+		slow, fast := hookAttempt{taken: 1, host: "http://h", slow: true}, hookAttempt{taken: 1, host: "http://h"}
 		ids := []string{"a", "b", "c", "d", "e", "f"}
 		for tries, want := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
 			for _, id := range ids {
@@ -103,7 +103,7 @@ func TestSlowURLsOfAHost(t *testing.T) {
 				}
 			}
 		}
-		var ends []func(hookTry) (time.Duration, bool)
+		var ends []func(hookAttempt) (time.Duration, bool)
 		for _, id := range ids {
 			if end, ok := b.begin(id); ok {
 				ends = append(ends, end)

@@ -16,8 +16,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// letters is the operator interface of a cluster's outbox.
-type letters interface {
+// outboxAdmin is the operator interface of a cluster's outbox.
+type outboxAdmin interface {
 	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
 	Resend(ctx context.Context, id string) error
 	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
@@ -38,8 +38,8 @@ type Request struct {
 	Mailbox string    `json:"mailbox,omitempty"`
 	Webhook string    `json:"webhook,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
-	// Behind, if set, makes the replay paged. Pass the zero ID first, and then the cursor from each response.
-	Behind *cluster.EventID `json:"behind,omitempty"`
+	// Cursor, if set, makes the replay paged. Pass the zero ID first, and then the cursor from each response.
+	Cursor *cluster.EventID `json:"behind,omitempty"`
 	// Event is an event type, and Stage its new lifecycle stage.
 	Event string           `json:"event,omitempty"`
 	Stage events.Lifecycle `json:"stage,omitempty"`
@@ -59,13 +59,13 @@ type Request struct {
 	URL      string `json:"url,omitempty"`
 }
 
-// Answer is the response to a [Request].
-type Answer struct {
+// Response is the response to a [Request].
+type Response struct {
 	Letters []cluster.DeadLetter `json:"letters,omitempty"`
 	// Replayed is the number of deliveries queued again.
 	Replayed int `json:"replayed,omitempty"`
-	// Behind is the cursor for the next page of a replay, or nil after the last.
-	Behind *cluster.EventID `json:"behind,omitempty"`
+	// Cursor is the cursor for the next page of a replay, or nil after the last.
+	Cursor *cluster.EventID `json:"behind,omitempty"`
 	// ID and Secret describe a new webhook.
 	ID     string `json:"id,omitempty"`
 	Secret string `json:"secret,omitempty"`
@@ -74,8 +74,8 @@ type Answer struct {
 	// Webhooks is a page of webhooks, without their secrets.
 	Webhooks []Webhook `json:"webhooks,omitempty"`
 	// Events and Subscriptions belong to the requested patient.
-	Events        []Happening  `json:"events,omitempty"`
-	Subscriptions []Subscriber `json:"subscriptions,omitempty"`
+	Events        []EventSummary        `json:"events,omitempty"`
+	Subscriptions []SubscriptionSummary `json:"subscriptions,omitempty"`
 	// Paused reports whether webhooks are paused, as they are after a restore. For a resume request it is the previous
 	// state.
 	Paused bool `json:"paused,omitempty"`
@@ -103,8 +103,8 @@ type Webhook struct {
 //	POST /admin/v1/events/resume {}
 //	POST /admin/v1/events/person {"nhsNumber"}
 //	GET  /admin/v1/events/webhooks?behind=
-func (d *Deliverer) Operate() (all []service.OperatorCall) {
-	for path, answer := range map[string]func(context.Context, Request) (Answer, error){
+func (d *Deliverer) Operate() (all []service.AdminCall) {
+	for path, answer := range map[string]func(context.Context, Request) (Response, error){
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
 		"resume": d.resume, "person": d.person,
 	} {
@@ -112,7 +112,7 @@ func (d *Deliverer) Operate() (all []service.OperatorCall) {
 		if path == "area" {
 			limit = maxAreaRequestBytes
 		}
-		all = append(all, service.OperatorCall{Pattern: "POST /admin/v1/events/" + path, Most: limit, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+		all = append(all, service.AdminCall{Pattern: "POST /admin/v1/events/" + path, MaxBodyBytes: limit, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request
 			if service.DecodeOperation(body, &request) != nil {
 				return nil, badOperation("the body is not understood")
@@ -121,17 +121,17 @@ func (d *Deliverer) Operate() (all []service.OperatorCall) {
 		}})
 	}
 	return append(all,
-		service.OperatorCall{Pattern: "GET /admin/v1/events/dead-letters", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		service.AdminCall{Pattern: "GET /admin/v1/events/dead-letters", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			return d.deadLetters(ctx, query.Get("limit"))
 		}},
-		service.OperatorCall{Pattern: "GET /admin/v1/events/webhooks", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		service.AdminCall{Pattern: "GET /admin/v1/events/webhooks", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			return d.webhooks(ctx, query.Get("behind"))
 		}})
 }
 
 // webhooks lists webhooks, so that an operator can find and delete one whose ID was lost.
-func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err error) {
-	err = backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) error {
+func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Response, err error) {
+	err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) error {
 		page, err := events.ListHooks(v, behind)
 		for _, s := range page {
 			a.Webhooks = append(a.Webhooks, Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint})
@@ -143,8 +143,8 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err 
 	})
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
-		err = errors.Join(err, backend.Look(ctx, d.Cluster, events.HookSubject(w.ID), cluster.Freshness{}, func(v backend.View) (err error) {
-			w.Failing, w.Reason, err = events.HookFails(v, w.ID)
+		err = errors.Join(err, backend.WithView(ctx, d.Cluster, events.HookSubject(w.ID), cluster.Freshness{}, func(v backend.View) (err error) {
+			w.Failing, w.Reason, err = events.HookFailure(v, w.ID)
 			return err
 		}))
 	}
@@ -154,26 +154,26 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Answer, err 
 // badOperation returns the error for an invalid operator request.
 func badOperation(reason string) error { return &service.BadOperationError{Reason: reason} }
 
-func (d *Deliverer) outbox() (letters, error) {
+func (d *Deliverer) outbox() (outboxAdmin, error) {
 	c := d.Cluster
 	if w, ok := c.(interface{ Unwatched() backend.Cluster }); ok {
 		c = w.Unwatched()
 	}
-	if l, ok := c.(letters); ok {
+	if l, ok := c.(outboxAdmin); ok {
 		return l, nil
 	}
 	return nil, d.NoOutbox
 }
 
 // deadLetters lists dead letters. It redacts the target of a relayed fact, which is an NHS number.
-func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Answer, error) {
+func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Response, error) {
 	n, err := strconv.Atoi(limit)
 	if err != nil || n < 1 || n > maxDeadLetters {
 		n = maxDeadLetters
 	}
 	l, err := d.outbox()
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	all, err := l.DeadLetters(ctx, n)
 	for i := range all {
@@ -181,31 +181,31 @@ func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Answer, erro
 			all[i].To = record.Subject(all[i].To).Redacted()
 		}
 	}
-	return Answer{Letters: all}, err
+	return Response{Letters: all}, err
 }
 
-func (d *Deliverer) resend(ctx context.Context, r Request) (Answer, error) {
+func (d *Deliverer) resend(ctx context.Context, r Request) (Response, error) {
 	l, err := d.outbox()
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	return Answer{}, l.Resend(ctx, r.ID)
+	return Response{}, l.Resend(ctx, r.ID)
 }
 
 // replayTo replays events to a mailbox or webhook. It rejects an unknown recipient, because an empty replay would look
 // like success.
-func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err error) {
+func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err error) {
 	if (r.Mailbox == "") == (r.Webhook == "") || r.Since.IsZero() {
 		return a, badOperation("a mailbox or a webhook, and a time are needed")
 	}
 	to, there := d.Post.Subject(r.Mailbox), false
 	if r.Webhook == "" {
 		var ods string
-		ods, err = d.Post.Owner(ctx, backend.People(d.Cluster, cluster.Freshness{}), r.Mailbox)
+		ods, err = d.Post.Owner(ctx, backend.ViewFunc(d.Cluster, cluster.Freshness{}), r.Mailbox)
 		there = ods != ""
 	} else {
 		to = events.HookSubject(r.Webhook)
-		err = backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) (err error) {
+		err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
 			_, there, err = events.FindHook(v, r.Webhook)
 			return err
 		})
@@ -220,8 +220,8 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err erro
 	if err != nil {
 		return a, err
 	}
-	if r.Behind != nil {
-		a.Replayed, a.Behind, err = l.ReplayPart(ctx, to, r.Since, *r.Behind)
+	if r.Cursor != nil {
+		a.Replayed, a.Cursor, err = l.ReplayPart(ctx, to, r.Since, *r.Cursor)
 		return a, err
 	}
 	a.Replayed, err = l.Replay(ctx, to, r.Since)
@@ -229,33 +229,33 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Answer, err erro
 }
 
 // persistControl runs a transaction in the control group.
-func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule txn.Func) (Answer, error) {
-	_, err := d.Cluster.Decide(ctx, subject, record.RequestID{}, txn.Rule(subject, rule))
-	return Answer{}, err
+func (d *Deliverer) persistControl(ctx context.Context, subject record.Subject, rule txn.Func) (Response, error) {
+	_, err := d.Cluster.Update(ctx, subject, record.RequestID{}, txn.Rule(subject, rule))
+	return Response{}, err
 }
 
-func (d *Deliverer) setStage(ctx context.Context, r Request) (Answer, error) {
+func (d *Deliverer) setStage(ctx context.Context, r Request) (Response, error) {
 	if err := events.CheckStage(r.Event, r.Stage); err != nil {
-		return Answer{}, badOperation(err.Error())
+		return Response{}, badOperation(err.Error())
 	}
-	a, err := d.persistControl(ctx, events.Register, func(tx *txn.Tx) error { return events.SetStage(tx, r.Event, r.Stage) })
-	return a, inOperatorWords(err)
+	a, err := d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.SetStage(tx, r.Event, r.Stage) })
+	return a, toOperatorError(err)
 }
 
-func (d *Deliverer) setSystem(ctx context.Context, r Request) (Answer, error) {
+func (d *Deliverer) setSystem(ctx context.Context, r Request) (Response, error) {
 	switch {
 	case events.IsASID(r.ASID) && r.ODS != "":
 		return d.persistControl(ctx, events.SystemKey(r.ASID).Subject, func(tx *txn.Tx) error { return events.SetSystem(tx, r.ASID, r.ODS) })
 	case r.Council != "" && r.Mailbox != "":
 		return d.persistControl(ctx, events.AuthoritySubject, func(tx *txn.Tx) error { return events.SetAuthority(tx, r.Council, r.Mailbox) })
 	}
-	return Answer{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
+	return Response{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
 }
 
 // setWebhook deletes the webhook r.ID, or creates one. This is the only response that contains the new secret.
-func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err error) {
+func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err error) {
 	if r.ID != "" {
-		return d.persistControl(ctx, events.Register, func(tx *txn.Tx) error { return events.EndHook(tx, r.ID) })
+		return d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, r.ID) })
 	}
 	to, err := url.Parse(r.URL)
 	if err != nil || to.Host == "" || to.Scheme != "https" && to.Scheme != "http" || to.User != nil {
@@ -269,17 +269,17 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Answer, err er
 	}
 	var key []byte
 	key, a.Secret = events.NewSecret()
-	a.Note = events.AboutSignal(r.Criteria)
+	a.Note = events.SignalWarning(r.Criteria)
 	now := d.Cluster.Now()
-	_, err = d.persistControl(ctx, events.Register, func(tx *txn.Tx) error {
+	_, err = d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error {
 		return events.NewHook(tx, a.ID, r.Criteria, r.URL, key, now)
 	})
-	return a, inOperatorWords(err)
+	return a, toOperatorError(err)
 }
 
-// inOperatorWords converts a subscription error to an operator error.
-func inOperatorWords(err error) error {
-	var refusal *events.Refusal
+// toOperatorError converts a subscription error to an operator error.
+func toOperatorError(err error) error {
+	var refusal *events.SignalError
 	if errors.As(err, &refusal) {
 		return badOperation(refusal.Reason())
 	}

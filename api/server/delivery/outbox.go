@@ -21,72 +21,72 @@ import (
 // Outbox supplies the cluster's outbox with the rules for routing and delivering events. It is created before the edge,
 // and is safe for concurrent use.
 type Outbox struct {
-	book        events.Book
+	book        events.Registry
 	authorities *events.Authorities
-	mailboxes   *registered
-	told        []Told
-	post        service.Post
-	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.Began] is called.
+	mailboxes   *mailboxDirectory
+	notifiers   []NotifyFunc
+	post        service.Mailboxes
+	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.SetVersionCheck] is called.
 	writes atomic.Pointer[func(version int) bool]
 	// links is the base URL for links in events, or nil if it is not known yet.
 	links atomic.Pointer[string]
 }
 
-// LinkTo sets the base URL for links in events, such as https://spine.example. Until then, links are relative.
-func (o *Outbox) LinkTo(url string) {
+// SetBaseURL sets the base URL for links in events, such as https://spine.example. Until then, links are relative.
+func (o *Outbox) SetBaseURL(url string) {
 	url = strings.TrimRight(url, "/")
 	o.links.Store(&url)
 }
 
-// Began sets the function that reports whether all nodes support a cluster version. Call it once the node has started.
-func (o *Outbox) Began(writes func(version int) bool) { o.writes.Store(&writes) }
+// SetVersionCheck sets the function that reports whether all nodes support a cluster version. Call it once the node has started.
+func (o *Outbox) SetVersionCheck(writes func(version int) bool) { o.writes.Store(&writes) }
 
 // NewOutbox returns an Outbox with no subscriptions. told holds the services' notification hooks.
-func NewOutbox(post service.Post, told ...Told) *Outbox {
+func NewOutbox(post service.Mailboxes, told ...NotifyFunc) *Outbox {
 	return &Outbox{
-		told:        told,
+		notifiers:   told,
 		post:        post,
-		book:        events.Book{Index: events.NewIndex(), Areas: events.NewAreas(), Lives: &events.Lives{}},
+		book:        events.Registry{Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}},
 		authorities: events.NewAuthorities(),
-		mailboxes:   &registered{post: post, ids: map[record.Subject]service.Addressee{}},
+		mailboxes:   &mailboxDirectory{post: post, ids: map[record.Subject]service.Addressee{}},
 	}
 }
 
-// Told returns the notifications that a service sends for an event.
-type Told func(record.Reader, service.Event) ([]service.Notice, error)
+// NotifyFunc returns the notifications that a service sends for an event.
+type NotifyFunc func(record.Reader, service.Event) ([]service.Notice, error)
 
 // Rules returns the callbacks for the cluster's outbox.
 func (o *Outbox) Rules() *cluster.Outbox {
 	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: withheld}
 }
 
-// Follow returns the in-memory mirrors of the control group tables that routing needs.
-func (o *Outbox) Follow() map[record.Table]cluster.Follower {
-	return map[record.Table]cluster.Follower{
+// Followers returns the in-memory mirrors of the control group tables that routing needs.
+func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
+	return map[record.Table]cluster.TableCache{
 		record.Subscriptions: o.book.Index,
 		record.Areas:         o.book.Areas,
-		record.EventStages:   o.book.Lives,
+		record.EventStages:   o.book.Stages,
 		record.Systems:       o.authorities,
 		record.Mailboxes:     o.mailboxes,
 	}
 }
 
-// registered mirrors the mailbox registry. It is safe for concurrent use.
-type registered struct {
-	post service.Post
+// mailboxDirectory mirrors the mailbox registry. It is safe for concurrent use.
+type mailboxDirectory struct {
+	post service.Mailboxes
 	mu   sync.RWMutex
 	ids  map[record.Subject]service.Addressee
 }
 
-// Reset implements cluster.Follower.
-func (m *registered) Reset() {
+// Reset implements cluster.TableCache.
+func (m *mailboxDirectory) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ids = map[record.Subject]service.Addressee{}
 }
 
-// Put implements cluster.Follower. A mailbox with a corrupt registration exists, but matches no organisation.
-func (m *registered) Put(key record.Key, body []byte) {
+// Put implements cluster.TableCache. A mailbox with a corrupt registration exists, but matches no organisation.
+func (m *mailboxDirectory) Put(key record.Key, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if body == nil {
@@ -96,7 +96,7 @@ func (m *registered) Put(key record.Key, body []byte) {
 	m.ids[key.Subject] = m.post.Addressee(body)
 }
 
-func (m *registered) has(id string) bool {
+func (m *mailboxDirectory) has(id string) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	_, has := m.ids[m.post.Registration(id)]
@@ -105,11 +105,11 @@ func (m *registered) has(id string) bool {
 
 // of returns the sorted IDs of an organisation's mailboxes that accept a workflow. It scans all mailboxes, so it suits
 // only rare events.
-func (m *registered) of(organisation, workflow string) (ids []string) {
+func (m *mailboxDirectory) of(organisation, workflow string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for _, a := range m.ids {
-		if strings.EqualFold(a.Organisation, organisation) && a.Takes(workflow) {
+		if strings.EqualFold(a.Organisation, organisation) && a.Accepts(workflow) {
 			ids = append(ids, a.Mailbox)
 		}
 	}
@@ -131,7 +131,7 @@ const (
 
 // Match returns the deliveries for an event.
 func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
-	if e.Type == events.GivenUp {
+	if e.Type == events.DeadLetterEvent {
 		n, err := events.DecodeNotice(e.Body)
 		if err != nil {
 			return nil, nil // an undecodable event must not block the outbox
@@ -140,7 +140,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 	}
 	book := o.book
 	if links := o.links.Load(); links != nil {
-		book.Links = *links
+		book.BaseURL = *links
 	}
 	notices, err := book.Match(v, events.Event{Event: e.Event, Index: e.Index, Time: e.Time,
 		ID: fmt.Sprintf("%d/%d/%d/%d", e.Shard, e.Index, e.Ordinal, e.Time)})
@@ -148,8 +148,8 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		return nil, err
 	}
 	all := notices
-	for _, told := range o.told {
-		of, err := told(v, service.Event{Event: e.Event, Place: fmt.Sprintf("%d/%d/%d", e.Shard, e.Index, e.Ordinal)})
+	for _, told := range o.notifiers {
+		of, err := told(v, service.Event{Event: e.Event, Position: fmt.Sprintf("%d/%d/%d", e.Shard, e.Index, e.Ordinal)})
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +159,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 	}
 	if writes := o.writes.Load(); writes != nil && (*writes)(cluster.VersionMessagePeople) {
 		for i := range all {
-			all[i].Of = peopleOf(e.Subject, all[i].About)
+			all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
 		}
 	}
 	return o.deliveries(all)
@@ -182,7 +182,7 @@ func peopleOf(subject record.Subject, about []string) (people []string) {
 func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events.Notice) {
 	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
 	if n.Parts.Table != 0 {
-		notice.Line = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // hashed because it becomes part of a key
+		notice.OrderingGroup = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // hashed because it becomes part of a key
 	}
 	if n.Parts.Count > 0 {
 		notice.Parts = &events.Parts{Of: string(about), Table: n.Parts.Table, ID: n.Parts.ID, Count: n.Parts.Count}
@@ -218,21 +218,21 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 		if len(body) > maxDeliveryBytes {
 			continue // generated notices are smaller, and published ones are stored in parts
 		}
-		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, Unjudged: n.Elsewhere}
+		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, NeedsCheck: n.NeedsRecheck}
 		if n.Packed {
-			d.Unpacked = events.UnpackedSize(n.Body)
+			d.ExpandedSize = events.UnpackedSize(n.Body)
 		}
 		switch {
 		case n.Relay != nil:
-			d.Kind, d.To = kindRelay, n.Relay.Of
+			d.Kind, d.To = kindRelay, n.Relay.Subject
 		case n.Hook != "":
 			d.Kind, d.To = kindHook, events.HookSubject(n.Hook)
 		case n.Queue != "":
 			continue // queue endpoints are not supported; see package events
 		case n.Parts != nil:
 			d.Kind = kindTransfer
-			if n.Line != "" {
-				d.Unpacked = portionBytes // fill the batch, so that later deliveries see this transfer
+			if n.OrderingGroup != "" {
+				d.ExpandedSize = portionBytes // fill the batch, so that later deliveries see this transfer
 			}
 		}
 		all = append(all, d)
@@ -250,17 +250,17 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 		if err != nil {
 			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 		}
-		if d.Again {
+		if d.Resent {
 			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // a redelivery must not be deduplicated
-		} else if n.GivenUp != "" {
-			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.GivenUp)
+		} else if n.FailureReason != "" {
+			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.FailureReason)
 		}
 		switch overtakes, err := events.Overtakes(v, to, n); {
 		case err != nil:
 			return record.Mutation{}, err
 		case overtakes:
 			return record.Mutation{}, errBehindTransfer
-		case n.Line != "" && !o.mailboxes.has(n.Mailbox): // dead-letter it, because the transfer could never finish
+		case n.OrderingGroup != "" && !o.mailboxes.has(n.Mailbox): // dead-letter it, because the transfer could never finish
 			return record.Mutation{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 		}
 		switch d.Kind {
@@ -289,17 +289,17 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 // becomes a dead letter regardless, and is checked if an operator resends it.
 func withheld(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
 	n, err := events.DecodeNotice(d.Body)
-	if err != nil || n.GivenUp != "" && !d.Again {
+	if err != nil || n.FailureReason != "" && !d.Resent {
 		return false, nil // Deliver reports the error
 	}
-	return n.Hidden(get)
+	return n.ShouldWithhold(get)
 }
 
 // undeliverable returns the error for a batch with an abandoned delivery. It is ErrNoneDeliverable if all were
 // abandoned.
 func undeliverable(given []cluster.Delivery) error {
 	for _, d := range given {
-		if n, err := events.DecodeNotice(d.Body); err != nil || n.GivenUp == "" || d.Again {
+		if n, err := events.DecodeNotice(d.Body); err != nil || n.FailureReason == "" || d.Resent {
 			return cluster.ErrUndeliverable
 		}
 	}
@@ -324,6 +324,6 @@ func (o *Outbox) draft(n events.Notice) (service.Message, error) {
 }
 
 func noticeMessage(n events.Notice) service.Message {
-	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.Of,
+	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.AuditPatients,
 		LocalID: n.LocalID, Subject: n.Subject}
 }

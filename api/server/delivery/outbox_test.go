@@ -14,7 +14,7 @@ import (
 )
 
 // A whole batch is dead-lettered if its mailbox does not exist, or if all its signals were abandoned.
-func TestWhatIsGivenUpTogether(t *testing.T) {
+func TestDeadLetteringWholeBatches(t *testing.T) {
 	deliveries := func(notices ...events.Notice) (given []cluster.Delivery) {
 		for _, n := range notices {
 			body, err := n.Encode()
@@ -28,7 +28,7 @@ func TestWhatIsGivenUpTogether(t *testing.T) {
 		}
 		return given
 	}
-	old, next := events.Notice{Hook: "h", GivenUp: "not taken"}, events.Notice{Hook: "h"}
+	old, next := events.Notice{Hook: "h", FailureReason: "not taken"}, events.Notice{Hook: "h"}
 	for want, given := range map[error][][]cluster.Delivery{
 		cluster.ErrNoneDeliverable: {deliveries(events.Notice{Mailbox: "NONE"}), deliveries(old), deliveries(old, old)},
 		cluster.ErrUndeliverable:   {deliveries(old, next)},
@@ -41,7 +41,7 @@ func TestWhatIsGivenUpTogether(t *testing.T) {
 	}
 }
 
-type noMailboxes struct{ service.Post }
+type noMailboxes struct{ service.Mailboxes }
 
 func (noMailboxes) Subject(mailbox string) record.Subject      { return record.Subject(mailbox) }
 func (noMailboxes) Registration(mailbox string) record.Subject { return record.Subject(mailbox) }
@@ -60,7 +60,7 @@ func TestNothingOvertakesALargeMessage(t *testing.T) {
 		return given
 	}
 	large := about(person, 2)
-	if large[0].Unpacked < portionBytes {
+	if large[0].ExpandedSize < portionBytes {
 		t.Error("what follows would be given in the same portion, and not see the transfer")
 	}
 	m, err := o.Deliver(written{}, mailbox, large, time.Now())

@@ -12,14 +12,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// Happening summarises a patient's event for an operator.
-type Happening struct {
+// EventSummary summarises a patient's event for an operator.
+type EventSummary struct {
 	Type string    `json:"type"`
 	Time time.Time `json:"time"`
 }
 
-// Subscriber summarises a subscription to a patient for an operator.
-type Subscriber struct {
+// SubscriptionSummary summarises a subscription to a patient for an operator.
+type SubscriptionSummary struct {
 	ID       string    `json:"id"`
 	Owner    string    `json:"owner"`
 	Endpoint string    `json:"endpoint"`
@@ -29,34 +29,34 @@ type Subscriber struct {
 
 // person lists a patient's recent events, newest first, and subscriptions. It lists nothing for a restricted patient,
 // because a subscriber may reveal a place of treatment.
-func (d *Deliverer) person(ctx context.Context, r Request) (a Answer, err error) {
+func (d *Deliverer) person(ctx context.Context, r Request) (a Response, err error) {
 	number, ok := fhir.ParseNumber(r.Number)
 	if !ok {
 		return a, badOperation("nhsNumber is not an NHS number")
 	}
 	restricted := false
-	err = backend.Look(ctx, d.Cluster, record.Subject(number), cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, d.Cluster, record.Subject(number), cluster.Freshness{}, func(v backend.View) (err error) {
 		var all []events.Subscription
 		all, restricted, err = events.SubscriptionsAbout(v, number)
 		a.Subscriptions = nil
 		for _, s := range all {
-			a.Subscriptions = append(a.Subscriptions, Subscriber{s.ID, s.Owner, s.Endpoint, s.Criteria, time.UnixMicro(s.Created).UTC()})
+			a.Subscriptions = append(a.Subscriptions, SubscriptionSummary{s.ID, s.Owner, s.Endpoint, s.Criteria, time.UnixMicro(s.Created).UTC()})
 		}
 		return err
 	})
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if restricted {
-		return Answer{Note: "nothing is listed of a restricted person, or of a number that was merged"}, nil
+		return Response{Note: "nothing is listed of a restricted person, or of a number that was merged"}, nil
 	}
 	l, err := d.outbox()
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	recent, err := l.RecentEvents(ctx, record.Subject(number))
 	for _, e := range slices.Backward(recent) {
-		a.Events = append(a.Events, Happening{e.Type, time.UnixMicro(e.Time).UTC()})
+		a.Events = append(a.Events, EventSummary{e.Type, time.UnixMicro(e.Time).UTC()})
 	}
 	return a, err
 }

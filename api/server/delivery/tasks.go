@@ -28,45 +28,45 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 	if paused, err := d.paused(context.Background()); paused || err != nil {
 		return nil, cluster.ErrLater
 	}
-	hook, since, err := events.HookWaits(v, key)
+	hook, since, err := events.HookBacklog(v, key)
 	if err != nil {
 		return nil, err
 	}
-	end, ok := d.book.begin(hook)
+	end, ok := d.tracker.begin(hook)
 	if !ok {
 		return nil, cluster.ErrLater
 	}
-	first, err := events.FirstOfHook(v, key)
+	first, err := events.NextHookBatch(v, key)
 	if err != nil {
-		end(hookTry{})
+		end(hookAttempt{})
 		return nil, err
 	}
 	if !since.IsZero() {
-		d.book.wait.WithLabelValues(hook).Observe(d.Cluster.Now().Sub(since).Seconds())
+		d.tracker.wait.WithLabelValues(hook).Observe(d.Cluster.Now().Sub(since).Seconds())
 	}
-	return func(ctx context.Context) cluster.TimerRule {
+	return func(ctx context.Context) cluster.TimerFunc {
 		try := d.postAll(ctx, first)
 		rest, changed := end(try)
 		if changed {
-			d.told(hook, try)
+			d.logHealth(hook, try)
 		}
-		sent := events.Sent{Taken: try.taken, Failed: try.failed(), Rest: rest}
+		sent := events.SendResult{Accepted: try.taken, Failed: try.failed(), Delay: rest}
 		if !backend.HasOlder(d.Cluster, cluster.VersionHookReasons) {
-			sent.Why = try.why
+			sent.Reason = try.why
 		}
 		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.HookSent(tx, key, sent, now) })
+			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.RecordHookResult(tx, key, sent, now) })
 		}
 	}, nil
 }
 
-// hooksTime is how long a job sends signals before it records its progress. Together with hookTime, it fits in a job's
+// hookBatchTime is how long a job sends signals before it records its progress. Together with hookTimeout, it fits in a job's
 // time limit.
-const hooksTime = 10 * time.Second
+const hookBatchTime = 10 * time.Second
 
-// postAll sends signals in order until one fails or hooksTime has passed.
-func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookTry) {
-	for began := time.Now(); try.taken < len(first) && time.Since(began) < hooksTime; try.taken++ {
+// postAll sends signals in order until one fails or hookBatchTime has passed.
+func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookAttempt) {
+	for began := time.Now(); try.taken < len(first) && time.Since(began) < hookBatchTime; try.taken++ {
 		if n := first[try.taken]; n.Hook != "" {
 			if d.post(ctx, n, &try); try.failed() {
 				return try
@@ -81,8 +81,8 @@ const hiddenAge = time.Second
 
 // hides reports whether a queued notice concerns a patient that has since become restricted.
 func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
-	return n.Hidden(func(key record.Key) (rec record.Record, err error) {
-		err = backend.Look(ctx, d.Cluster, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: hiddenAge}, func(v backend.View) (err error) {
+	return n.ShouldWithhold(func(key record.Key) (rec record.Record, err error) {
+		err = backend.WithView(ctx, d.Cluster, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: hiddenAge}, func(v backend.View) (err error) {
 			rec, _, err = v.Get(key)
 			rec.Attributes = slices.Clone(rec.Attributes) // they outlive the view
 			return err
@@ -91,15 +91,15 @@ func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
 	})
 }
 
-// hookTime is the timeout for one webhook request.
-const hookTime = 15 * time.Second
+// hookTimeout is the timeout for one webhook request.
+const hookTimeout = 15 * time.Second
 
 // post sends a signal to its webhook and records the result in try. Signals for a deleted webhook are dropped, so the
 // look-up is linearizable: a stale read could miss a new webhook.
-func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
+func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt) {
 	var hook events.Subscription
 	var found bool
-	err := backend.Look(ctx, d.Cluster, events.Register, cluster.Freshness{}, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
 		hook, found, err = events.FindHook(v, n.Hook)
 		return err
 	})
@@ -123,7 +123,7 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookTry) {
 
 // send makes the HTTP request, and returns the reason for its failure or "".
 func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events.Notice) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, hookTime)
+	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, hook.Endpoint, bytes.NewReader(n.Body))
 	if err != nil {
@@ -135,7 +135,7 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	}
 	answer, err := d.client.Do(request)
 	if err != nil {
-		return whyNoAnswer(err)
+		return transportFailure(err)
 	}
 	defer answer.Body.Close()
 	_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
@@ -152,7 +152,7 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 // URL.
 func newHookClient() *http.Client {
 	return &http.Client{
-		Timeout:       hookTime,
+		Timeout:       hookTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
@@ -163,7 +163,7 @@ func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, erro
 	if err != nil {
 		return nil, err
 	}
-	return func(ctx context.Context) cluster.TimerRule {
+	return func(ctx context.Context) cluster.TimerFunc {
 		err := d.Fetch(ctx, n)
 		lost := errors.Is(err, events.ErrCorruptMessage)
 		return func(v record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {

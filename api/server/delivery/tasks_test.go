@@ -96,7 +96,7 @@ func (c hidingCluster) View(ctx context.Context, subject record.Subject, f clust
 }
 
 // A queued notice about a newly restricted patient is dropped, without blocking others.
-func TestWhatWaitedOfTheSensitive(t *testing.T) {
+func TestQueuedNoticesRespectNewRestrictions(t *testing.T) {
 	const number = "9995000008"
 	var sent []string
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { sent = append(sent, r.Header.Get("webhook-id")) }))
@@ -112,11 +112,11 @@ func TestWhatWaitedOfTheSensitive(t *testing.T) {
 	e := &Deliverer{client: newHookClient(), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
 		record.Record{Key: record.Key{Subject: number, Table: record.Demographics}, Version: 1, Attributes: attributes}}}
 	about := []string{number}
-	first := []events.Notice{{ID: "1", Hook: "h", About: about}, {ID: "2", Hook: "h"}}
+	first := []events.Notice{{ID: "1", Hook: "h", RecheckPatients: about}, {ID: "2", Hook: "h"}}
 	if try := e.postAll(t.Context(), first); try.taken != 2 || try.failed() || len(sent) != 1 || sent[0] != "2" {
 		t.Errorf("%+v, sent %q", try, sent)
 	}
-	if err := e.Fetch(t.Context(), events.Notice{Mailbox: "M", About: about, Parts: &events.Parts{Of: number, ID: "gone", Count: 1}}); err != nil {
+	if err := e.Fetch(t.Context(), events.Notice{Mailbox: "M", RecheckPatients: about, Parts: &events.Parts{Of: number, ID: "gone", Count: 1}}); err != nil {
 		t.Errorf("a large message: %v", err)
 	}
 }
@@ -131,15 +131,15 @@ func TestWithheld(t *testing.T) {
 		want  error
 	}{
 		{events.Notice{}, false, nil},
-		{events.Notice{About: about}, false, context.DeadlineExceeded},
-		{events.Notice{About: about, GivenUp: "late"}, false, nil},
-		{events.Notice{About: about, GivenUp: "late"}, true, context.DeadlineExceeded},
+		{events.Notice{RecheckPatients: about}, false, context.DeadlineExceeded},
+		{events.Notice{RecheckPatients: about, FailureReason: "late"}, false, nil},
+		{events.Notice{RecheckPatients: about, FailureReason: "late"}, true, context.DeadlineExceeded},
 	} {
 		body, err := c.n.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Again: c.again}, unread); gone || !errors.Is(err, c.want) {
+		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Resent: c.again}, unread); gone || !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, %v", c, gone, err)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // batches implements service.Batches.
 type batches struct {
-	*served
+	*serviceHost
 	idle atomic.Int64 // idle workers in all pools
 }
 
@@ -53,8 +53,8 @@ func (s *batches) begin(ctx context.Context, prepare func(access.Caller) error) 
 // enter waits for admission and authenticates the caller. Authentication is charged to the application that last used
 // the same credentials.
 func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.Caller, *flow, error) {
-	from, gate := x.sentWith(), s.edge.gate
-	flow, err := gate.queue(ctx, class, s.edge.known.application(from))
+	from, gate := x.root(), s.edge.gate
+	flow, err := gate.queue(ctx, class, s.edge.credentials.application(from))
 	if err != nil {
 		return access.Caller{}, nil, err
 	}
@@ -70,27 +70,27 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 	if err != nil {
 		return access.Caller{}, nil, err
 	}
-	s.edge.known.saw(from, &caller)
+	s.edge.credentials.remember(from, &caller)
 	flow, err = gate.queue(ctx, class, caller.Application)
 	return caller, flow, err
 }
 
 // identify authenticates the caller, and rejects a user who has roles but selected none of them.
 func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, error) {
-	from := x.sentWith()
-	caller, err := whoCalls(ctx, s.edge.access, from.lookup)
+	from := x.root()
+	caller, err := authenticate(ctx, s.edge.access, from.lookup)
 	if err != nil {
 		return access.Caller{}, err
 	}
-	x.identified(&caller)
+	x.setCaller(&caller)
 	if caller.Roleless {
 		err = issues.InvalidHeader(from.header(headerSessionURID), "NHSD-Session-URID")
 	}
 	return caller, err
 }
 
-// freshnessAsked parses a Freshness message by the rules of freshnessOf.
-func freshnessAsked(f *vertebrav1.Freshness) (cluster.Freshness, error) {
+// parseFreshness parses a Freshness message by the rules of freshnessOf.
+func parseFreshness(f *vertebrav1.Freshness) (cluster.Freshness, error) {
 	position, err := cluster.ParsePosition(f.GetAtLeast().GetToken())
 	if err != nil {
 		return cluster.Freshness{}, err
@@ -98,7 +98,7 @@ func freshnessAsked(f *vertebrav1.Freshness) (cluster.Freshness, error) {
 	asked := cluster.Freshness{Position: position}
 	switch age := f.GetMaxAge().AsDuration(); {
 	case age > 0:
-		asked.Level, asked.MaxAge = cluster.Bounded, min(age, maxAgeMost)
+		asked.Level, asked.MaxAge = cluster.Bounded, min(age, maxStaleness)
 	case f.GetMaxAge() == nil && !position.IsZero():
 		asked.Level = cluster.Positioned
 	}
@@ -110,7 +110,7 @@ type task struct {
 	service.BatchTask
 	call *call
 	// decision is set if the task is a single transaction, which can be proposed together with others.
-	decision *decision
+	decision *loadTransaction
 	// background is set if the task is part of a load, which gives way to requests.
 	background bool
 }
@@ -121,16 +121,16 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 	if !of.Writes {
 		t.call.freshness = f
 	}
-	if l := of.Loading; of.Refused == nil && l != nil && l.Rule != nil && !l.Alone {
-		t.decision = s.loads(l)
+	if l := of.Load; of.Err == nil && l != nil && l.Rule != nil && !l.Unbatched {
+		t.decision = s.newLoad(l)
 	}
 	return t
 }
 
-// loads returns the transaction that loads a resource.
-func (s *batches) loads(l *service.Loading) *decision {
-	d := &decision{}
-	d.Ask = Ask{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
+// newLoad returns the transaction that loads a resource.
+func (s *batches) newLoad(l *service.LoadSpec) *loadTransaction {
+	d := &loadTransaction{}
+	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
 		d.answer, err = l.Rule(tx)
 		return err
 	})}
@@ -140,34 +140,34 @@ func (s *batches) loads(l *service.Loading) *decision {
 // in attaches an exchange to the task.
 func (t *task) in(x *Exchange) {
 	t.call.Exchange = x
-	x.identified(&t.call.caller)
+	x.setCaller(&t.call.caller)
 }
 
 // newTaskExchange returns the exchange for one operation of a batch.
 func newTaskExchange(name string) *Exchange {
-	return &Exchange{carrier: silence{}, method: "LOCATOR", path: name}
+	return &Exchange{carrier: noHeaders{}, method: "LOCATOR", path: name}
 }
 
 // run runs a single task.
 func (s *batches) run(ctx context.Context, t *task) (number string, records []*vertebrav1.Record, err error) {
 	switch {
-	case t.Refused != nil:
-		return "", nil, t.Refused
+	case t.Err != nil:
+		return "", nil, t.Err
 	case t.Do != nil:
 		return t.Do(ctx, t.call)
 	}
-	var answer fhir.Answer
-	l := t.Loading
+	var answer fhir.Response
+	l := t.Load
 	if l.Rule == nil {
 		answer, err = l.Do(ctx, t.call)
 		answer.Body = nil // the client already has the resource
 		return string(t.Subject), t.loaded(answer), err
 	}
-	decision := s.loads(l)
+	decision := s.newLoad(l)
 	once := func() error {
-		decided, err := s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
+		decided, err := s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // retry once, like decideAll
-			decided, err = s.edge.cluster.Decide(ctx, t.Subject, record.RequestID{}, decision.Rule)
+			decided, err = s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		}
 		answer, err = decision.result(t.call, decided, err)
 		return err
@@ -181,7 +181,7 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 }
 
 // loaded returns the result of a load.
-func (t *task) loaded(answer fhir.Answer) []*vertebrav1.Record {
+func (t *task) loaded(answer fhir.Response) []*vertebrav1.Record {
 	return []*vertebrav1.Record{{Kind: t.Kind, Json: answer.Body, Version: answer.Version}}
 }
 
@@ -192,7 +192,7 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 	x := newTaskExchange(name)
 	x.origin = exchangeOf(ctx)
 	failure := s.edge.guard(ctx, x, op, func(ctx context.Context) error {
-		freshness, unreadable := freshnessAsked(f)
+		freshness, unreadable := parseFreshness(f)
 		class := op.class(freshness)
 		caller, flow, err := s.enter(ctx, class, x)
 		if err != nil {
@@ -207,7 +207,7 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 		}
 		t := s.task(caller, freshness, of(caller))
 		t.in(x)
-		x.about(t.Subject)
+		x.addSubject(t.Subject)
 		number, records, err := s.run(ctx, &t)
 		if err == nil {
 			found = t.call.held(number, records)

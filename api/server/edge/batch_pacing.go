@@ -19,7 +19,7 @@ const (
 
 // classify marks the tasks of a batch as background work if all of them load records. Any other batch is a request.
 func (s *batches) classify(tasks []task) {
-	if slices.ContainsFunc(tasks, func(t task) bool { return t.Loading == nil && t.Refused == nil }) {
+	if slices.ContainsFunc(tasks, func(t task) bool { return t.Load == nil && t.Err == nil }) {
 		s.edge.scheduler.NoteRequest()
 		return
 	}
@@ -40,8 +40,8 @@ func (s *batches) admitLoad(ctx context.Context, records int) (done func()) {
 }
 
 // pacedAsk returns the transaction of a task. If the task is background work, its rule draws on the scheduler.
-func (s *batches) pacedAsk(ctx context.Context, t *task) Ask {
-	ask := t.decision.Ask
+func (s *batches) pacedAsk(ctx context.Context, t *task) Transaction {
+	ask := t.decision.Transaction
 	if rule := ask.Rule; t.background && s.edge.scheduler.Pacing() {
 		ask.Rule = func(r record.Reader) (record.Mutation, error) {
 			began := time.Now()

@@ -18,7 +18,7 @@ import (
 func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*vertebrav1.Result, error) {
 	tasks := make([]task, 0, min(b.Size, s.edge.limits.BatchOperations))
 	failure := s.begin(ctx, func(caller access.Caller) error {
-		freshness, err := freshnessAsked(b.Freshness)
+		freshness, err := parseFreshness(b.Freshness)
 		if err != nil {
 			return err
 		}
@@ -33,11 +33,11 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 	if failure != nil {
 		return nil, failure
 	}
-	hands := newCrew(&s.idle)
+	hands := newWorkerPool(&s.idle)
 	defer hands.close()
 	x := exchangeOf(ctx)
-	x.held = &answer{in: s.edge.answers, whose: s.edge.known.application(x)}
-	results, _ := s.doAll(ctx, hands, name, tasks, x.held)
+	x.memory = &responseMemory{in: s.edge.responses, application: s.edge.credentials.application(x)}
+	results, _ := s.doAll(ctx, hands, name, tasks, x.memory)
 	return results, nil
 }
 
@@ -57,11 +57,11 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 	var (
 		batches sync.WaitGroup
 		places  = make(chan struct{}, s.edge.limits.StreamBatches)
-		room    = newStreamRoom(s.edge.limits.StreamBytes)
+		room    = newStreamBudget(s.edge.limits.StreamBytes)
 		sending sync.Mutex // Send is not safe for concurrent use
 		unsent  error      // the first error from send
 	)
-	hands := newCrew(&s.idle)
+	hands := newWorkerPool(&s.idle)
 	defer hands.close()
 	for ctx.Err() == nil {
 		b, err := next()
@@ -78,12 +78,12 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 		hands.run(func() {
 			defer batches.Done()
 			defer func() { <-places }() // only after the response is sent
-			x := &Exchange{held: &answer{in: s.edge.answers, whose: caller.Application, stream: room}}
-			response, _ := s.edge.sending(ctx, x, s.batch(ctx, hands, caller, b, x.held)) // cannot fail: the memory is reserved
+			x := &Exchange{memory: &responseMemory{in: s.edge.responses, application: caller.Application, stream: room}}
+			response, _ := s.edge.trackResponse(ctx, x, s.batch(ctx, hands, caller, b, x.memory)) // cannot fail: the memory is reserved
 			sending.Lock()
 			defer sending.Unlock()
 			if err := send(response); err != nil {
-				x.held.end()
+				x.memory.end()
 				if unsent == nil {
 					unsent = err
 					cancel()
@@ -96,8 +96,8 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 }
 
 // batch runs one batch of a stream and returns its response.
-func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, b service.Batch, made *answer) any {
-	freshness, err := freshnessAsked(b.Freshness)
+func (s *batches) batch(ctx context.Context, hands *workerPool, caller access.Caller, b service.Batch, made *responseMemory) any {
+	freshness, err := parseFreshness(b.Freshness)
 	if ends := caller.Expires; !ends.IsZero() && !ends.After(s.edge.cluster.Now()) { // a stream can outlive its token
 		err = access.InvalidToken()
 	}
@@ -108,7 +108,7 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 	parsing, loading := s.edge.scheduler.Worker(background.Load), true
 	for i := range tasks {
 		if err != nil {
-			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Refused: err})
+			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Err: err})
 			continue
 		}
 		panicking := service.RecoverPanic(func() error {
@@ -116,19 +116,19 @@ func (s *batches) batch(ctx context.Context, hands *crew, caller access.Caller, 
 			return nil
 		})
 		if panicking != nil {
-			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "unknown", Refused: panicking})
+			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "unknown", Err: panicking})
 		}
-		if loading = loading && tasks[i].Writes; loading && tasks[i].Loading != nil {
+		if loading = loading && tasks[i].Writes; loading && tasks[i].Load != nil {
 			_ = parsing.Pace(ctx) // the tasks check ctx themselves
 		}
 	}
 	results, position := s.doAll(ctx, hands, "Stream", tasks, made)
-	return b.Answer(results, positionMessage(position))
+	return b.Response(results, positionMessage(position))
 }
 
 // doAll runs tasks concurrently, but in order for each subject. It returns their results in task order, with their
 // combined position. made tracks the memory of the response.
-func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []task, made *answer) ([]*vertebrav1.Result, cluster.Position) {
+func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tasks []task, made *responseMemory) ([]*vertebrav1.Result, cluster.Position) {
 	ctx, span := s.edge.tracing.start(ctx, s.operation(name, false))
 	defer s.edge.tracing.end(span, &Exchange{})
 	results := make([]*vertebrav1.Result, len(tasks))
@@ -139,13 +139,13 @@ func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []t
 		t.in(newTaskExchange(t.call.operation.name))
 		t.call.origin, t.call.batched = origin, true
 	}
-	s.doLines(hands, s.lines(tasks), func(l line) { s.doLine(ctx, l, tasks, results, made) })
+	s.runGroups(hands, s.groupTasks(tasks), func(l taskGroup) { s.runGroup(ctx, l, tasks, results, made) })
 	calls := make([]*call, len(tasks))
 	for i := range tasks {
-		tasks[i].call.about(tasks[i].Subject)
+		tasks[i].call.addSubject(tasks[i].Subject)
 		calls[i] = tasks[i].call
 	}
-	if err := s.edge.accountedAll(calls); err != nil {
+	if err := s.edge.writeBatchAudit(calls); err != nil {
 		unaccounted := s.edge.failer.fail(err)
 		for i := range results {
 			results[i] = result(nil, unaccounted)
@@ -158,8 +158,8 @@ func (s *batches) doAll(ctx context.Context, hands *crew, name string, tasks []t
 	return results, position
 }
 
-// doLines runs task groups concurrently, at most Limits.StreamWorkers at a time.
-func (s *batches) doLines(hands *crew, lines []line, do func(line)) {
+// runGroups runs task groups concurrently, at most Limits.StreamWorkers at a time.
+func (s *batches) runGroups(hands *workerPool, lines []taskGroup, do func(taskGroup)) {
 	if len(lines) == 1 {
 		do(lines[0])
 		return
@@ -178,8 +178,8 @@ func (s *batches) doLines(hands *crew, lines []line, do func(line)) {
 	workers.Wait()
 }
 
-// line holds the indexes of the tasks that one worker runs.
-type line struct {
+// taskGroup holds the indexes of the tasks that one worker runs.
+type taskGroup struct {
 	tasks []int
 	// shares is set if the tasks are reads that share a view.
 	shares bool
@@ -187,21 +187,21 @@ type line struct {
 	together bool
 }
 
-// lines divides a batch among workers. A read-only batch is grouped by shard, to share views. Any other is grouped by
+// groupTasks divides a batch among workers. A read-only batch is grouped by shard, to share views. Any other is grouped by
 // subject, so that a read sees an earlier write.
-func (s *batches) lines(tasks []task) []line {
+func (s *batches) groupTasks(tasks []task) []taskGroup {
 	for i := range tasks {
 		if tasks[i].call.operation.effect == writes {
 			// Combine the groups that consist of a single transaction.
-			lines := linesBy(tasks, false, func(t *task) record.Subject { return t.Subject })
-			others, together := lines[:0], []line(nil)
+			lines := groupBy(tasks, false, func(t *task) record.Subject { return t.Subject })
+			others, together := lines[:0], []taskGroup(nil)
 			for _, l := range lines {
 				if len(l.tasks) > 1 || tasks[l.tasks[0]].decision == nil {
 					others = append(others, l)
 					continue
 				}
-				if n := len(together); n == 0 || len(together[n-1].tasks) == decisionsTogether {
-					together = append(together, line{together: true})
+				if n := len(together); n == 0 || len(together[n-1].tasks) == maxGroupedLoads {
+					together = append(together, taskGroup{together: true})
 				}
 				last := &together[len(together)-1]
 				last.tasks = append(last.tasks, l.tasks[0])
@@ -209,14 +209,14 @@ func (s *batches) lines(tasks []task) []line {
 			return append(others, together...)
 		}
 	}
-	return linesBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
+	return groupBy(tasks, true, func(t *task) cluster.ShardID { return s.edge.cluster.Shard(t.Subject) })
 }
 
 // readsPerView limits the reads that run sequentially, because disks serve cache misses faster in parallel.
 const readsPerView = 32
 
-func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []line {
-	lines := make([]line, 0, len(tasks))
+func groupBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []taskGroup {
+	lines := make([]taskGroup, 0, len(tasks))
 	at := make(map[K]int, len(tasks))
 	for i := range tasks {
 		key := keyOf(&tasks[i])
@@ -224,15 +224,15 @@ func linesBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []lin
 		if !ok || shares && len(lines[k].tasks) == readsPerView {
 			k = len(lines)
 			at[key] = k
-			lines = append(lines, line{shares: shares})
+			lines = append(lines, taskGroup{shares: shares})
 		}
 		lines[k].tasks = append(lines[k].tasks, i)
 	}
 	return lines
 }
 
-// decisionsTogether limits the transactions that are proposed together, and so wait for each other.
-const decisionsTogether = 64
+// maxGroupedLoads limits the transactions that are proposed together, and so wait for each other.
+const maxGroupedLoads = 64
 
 // decideTogether runs transactions in groups as large as admission allows.
 func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {
@@ -258,10 +258,10 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 // decideSome proposes transactions together, or fails them all if refused is not nil.
 func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result, refused error) {
 	if refused == nil {
-		refused = s.edge.accountable()
+		refused = s.edge.auditReady()
 	}
-	answers, done := make([]Answer, len(numbers)), make([]func(*Exchange), len(numbers))
-	asks, asked := make([]Ask, 0, len(numbers)), make([]int, 0, len(numbers))
+	answers, done := make([]TransactionResult, len(numbers)), make([]func(*Exchange), len(numbers))
+	asks, asked := make([]Transaction, 0, len(numbers)), make([]int, 0, len(numbers))
 	for k, i := range numbers {
 		c := tasks[i].call
 		done[k] = s.edge.metrics.begin(c.operation)
@@ -284,17 +284,17 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 
 // decideAll proposes transactions together, and retries once those whose outcome is unknown. That is safe because loads
 // are idempotent.
-func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
-	answers := s.edge.cluster.DecideAll(ctx, asks)
+func (s *batches) decideAll(ctx context.Context, asks []Transaction) []TransactionResult {
+	answers := s.edge.cluster.UpdateAll(ctx, asks)
 	var open []int
-	var again []Ask
+	var again []Transaction
 	for i, answer := range answers {
 		if errors.Is(answer.Err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil {
 			open, again = append(open, i), append(again, asks[i])
 		}
 	}
 	if len(again) > 0 {
-		for n, answer := range s.edge.cluster.DecideAll(ctx, again) {
+		for n, answer := range s.edge.cluster.UpdateAll(ctx, again) {
 			answers[open[n]] = answer
 		}
 	}
@@ -302,10 +302,10 @@ func (s *batches) decideAll(ctx context.Context, asks []Ask) []Answer {
 }
 
 // decided returns the result of a batched transaction, or runs it again on its own if it needs more steps.
-func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Result {
-	answer, err := t.decision.result(t.call, a.Decided, a.Err)
+func (s *batches) decided(ctx context.Context, t *task, a TransactionResult) *vertebrav1.Result {
+	answer, err := t.decision.result(t.call, a.TxnResult, a.Err)
 	number, records := string(t.Subject), t.loaded(answer)
-	if errors.Is(err, service.ErrAlone) {
+	if errors.Is(err, service.ErrNotBatchable) {
 		number, records, err = s.run(ctx, t)
 	}
 	if err != nil {
@@ -315,8 +315,8 @@ func (s *batches) decided(ctx context.Context, t *task, a Answer) *vertebrav1.Re
 	return result(t.call.held(number, records), nil)
 }
 
-// doLine runs one group of tasks.
-func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*vertebrav1.Result, made *answer) {
+// runGroup runs one group of tasks.
+func (s *batches) runGroup(ctx context.Context, l taskGroup, tasks []task, results []*vertebrav1.Result, made *responseMemory) {
 	if l.together {
 		s.decideTogether(ctx, l.tasks, tasks, results)
 		return
@@ -328,18 +328,18 @@ func (s *batches) doLine(ctx context.Context, l line, tasks []task, results []*v
 	}
 	for _, i := range l.tasks {
 		tasks[i].call.shared = shared
-		if made.bytes() >= s.edge.limits.AnswerBytes {
-			tasks[i].Refused = ErrAnswerTooLarge
+		if made.bytes() >= s.edge.limits.ResponseBytes {
+			tasks[i].Err = ErrAnswerTooLarge
 		} else if !made.hasRoom() {
 			if shared != nil {
 				shared.close() // the wait may be long, and an open view pins deleted data
 			}
 			if err := made.await(ctx); err != nil {
-				tasks[i].Refused = err
+				tasks[i].Err = err
 			}
 		}
-		if tasks[i].background && tasks[i].Refused == nil {
-			tasks[i].Refused = s.edge.scheduler.Spend(ctx, background.Load, singleLoadCost)
+		if tasks[i].background && tasks[i].Err == nil {
+			tasks[i].Err = s.edge.scheduler.Spend(ctx, background.Load, singleLoadCost)
 		}
 		found, failure := s.do(ctx, &tasks[i])
 		bytes := 0

@@ -27,25 +27,25 @@ func (c *call) ActFor(organisation string) { c.caller.Organisation = organisatio
 func (c *call) OnBehalfOf(organisation string) { c.behalf = organisation }
 
 // Header implements service.Request.
-func (c *call) Header(name string) string { return c.sentWith().header(name) }
+func (c *call) Header(name string) string { return c.root().header(name) }
 
 // ID implements service.Request.
-func (c *call) ID(body []byte) record.RequestID { return c.requestOn("", body) }
+func (c *call) ID(body []byte) record.RequestID { return c.requestID("", body) }
 
 // ResourceID implements service.Request.
 func (c *call) ResourceID(thing string, body []byte) record.RequestID {
-	return c.requestOn(thing, body)
+	return c.requestID(thing, body)
 }
 
 // View implements service.Call. It never uses a batch's shared view, which an enclosing read may hold.
 func (c *call) View(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-	c.about(subject)
+	c.addSubject(subject)
 	view, err := c.edge.cluster.View(ctx, subject, c.freshness)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
-	c.saw(view.Position(), view.Age())
+	c.observe(view.Position(), view.Age())
 	return look(view)
 }
 
@@ -61,23 +61,23 @@ func (c *call) Path() string { return c.path }
 func (c *call) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
 	found, err := c.edge.cluster.Search(ctx, q, c.freshness)
 	if err == nil && !found.TooMany {
-		c.saw(found.Position, found.Age)
+		c.observe(found.Position, found.Age)
 	}
 	found.TooMany = found.TooMany || errors.Is(err, cluster.ErrTooBroad)
 	return searchResult(found), err
 }
 
 // Read implements service.Call.
-func (c *call) Read(ctx context.Context, subject record.Subject, rule func(record.Reader) (fhir.Answer, error)) (fhir.Answer, error) {
-	return c.ReadPatient(ctx, fhir.Number(subject), func(r record.Reader, _ access.Caller, _ fhir.Number) (fhir.Answer, error) { return rule(r) })
+func (c *call) Read(ctx context.Context, subject record.Subject, rule func(record.Reader) (fhir.Response, error)) (fhir.Response, error) {
+	return c.ReadPatient(ctx, fhir.Number(subject), func(r record.Reader, _ access.Caller, _ fhir.Number) (fhir.Response, error) { return rule(r) })
 }
 
 // ReadPatient implements service.Call.
-func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.Reader, access.Caller, fhir.Number) (fhir.Answer, error)) (fhir.Answer, error) {
+func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.Reader, access.Caller, fhir.Number) (fhir.Response, error)) (fhir.Response, error) {
 	for range people.MaxHops {
 		view, done, err := c.edge.open(ctx, c, record.Subject(n))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		answer, err := rule(view, c.caller, n)
 		done()
@@ -87,26 +87,26 @@ func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.
 		}
 		n = by
 	}
-	return fhir.Answer{}, people.ErrCircle
+	return fhir.Response{}, people.ErrCircle
 }
 
-// Write implements service.Call. It inlines Edge.Rule and watchedCluster.Decide, to keep the stack of a write shallow.
+// Write implements service.Call. It inlines Edge.Rule and auditedCluster.Decide, to keep the stack of a write shallow.
 func (c *call) Write(ctx context.Context, subject record.Subject, request record.RequestID, fn service.WriteFunc,
-	replay service.ReplayFunc) (fhir.Answer, error) {
-	node := c.edge.unwatched()
+	replay service.ReplayFunc) (fhir.Response, error) {
+	node := c.edge.rawCluster()
 	now := node.Now()
 	for range people.MaxHops {
-		var response fhir.Answer
+		var response fhir.Response
 		current := subject
-		note(ctx, current)
-		decided, err := node.Decide(ctx, current, request, func(r record.Reader) (m record.Mutation, err error) {
+		auditSubject(ctx, current)
+		decided, err := node.Update(ctx, current, request, func(r record.Reader) (m record.Mutation, err error) {
 			defer func() {
 				if p := recover(); p != nil {
 					err = service.NewPanicError(p)
 				}
 			}()
-			if leadsOn(current) {
-				r = watchedReader{r, ctx}
+			if mayLeadToPatient(current) {
+				r = auditedReader{r, ctx}
 			}
 			tx := txn.Begin(r, current)
 			if response, err = fn(tx); err == nil {
@@ -119,15 +119,15 @@ func (c *call) Write(ctx context.Context, subject record.Subject, request record
 			continue
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		c.saw(decided.Position, 0)
+		c.observe(decided.Position, 0)
 		if decided.Replay == nil {
 			return response, nil
 		}
 		return c.edge.replay(ctx, decided, replay)
 	}
-	return fhir.Answer{}, people.ErrCircle
+	return fhir.Response{}, people.ErrCircle
 }
 
 // Store implements service.Call.
@@ -140,12 +140,12 @@ func (c *call) Request() service.Request { return c }
 func (x *Exchange) Audit() service.AuditEntry { return x }
 
 // AddPatient implements service.AuditEntry.
-func (x *Exchange) AddPatient(subject record.Subject) { x.about(subject) }
+func (x *Exchange) AddPatient(subject record.Subject) { x.addSubject(subject) }
 
 // AddNamedPatients implements service.AuditEntry.
 func (x *Exchange) AddNamedPatients() {
 	for _, person := range x.named() {
-		x.about(person)
+		x.addSubject(person)
 	}
 }
 

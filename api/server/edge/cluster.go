@@ -8,14 +8,14 @@ type (
 	Cluster = backend.Cluster
 	// View is backend.View.
 	View = backend.View
-	// Found is backend.Found.
-	Found = backend.Found
-	// Ask is a transaction to run.
-	Ask = backend.Ask
-	// Answer is its result or error.
-	Answer = backend.Answer
-	// Decided is the result of a successful transaction.
-	Decided = backend.Decided
+	// SearchResult is backend.SearchResult.
+	SearchResult = backend.SearchResult
+	// Transaction is a transaction to run.
+	Transaction = backend.Transaction
+	// TransactionResult is its result or error.
+	TransactionResult = backend.TransactionResult
+	// Commit is the result of a successful transaction.
+	Commit = backend.Commit
 	// NodeCluster is a running node.
 	NodeCluster = backend.Node
 )

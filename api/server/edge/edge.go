@@ -32,38 +32,38 @@ type Edge struct {
 	access  access.Authenticator
 	random  io.Reader
 	limits  Limits
-	failer  *failer
+	failer  *errorMapper
 	metrics *metrics
 	tracing tracing
 	log     *slog.Logger
 	// gate limits concurrent requests, and rates limits their frequency. known attributes a request to an application
 	// before it is authenticated.
-	gate  *gate
-	rates *rates
-	known *known
+	gate        *gate
+	rates       *rates
+	credentials *credentialCache
 	// scheduler paces background work. loadGroups holds a token for each paced group of loaded records in progress.
 	scheduler  *background.Scheduler
 	loadGroups chan struct{}
-	// answers limits the memory of unread responses.
-	answers *answers
+	// responses limits the memory of unread responses.
+	responses *responseBudget
 	// public and links are Config.Public and Config.Links.
 	public   bool
 	links    func() string
 	services Services
 	// rules holds the access policies by service name.
-	rules map[string]access.Table
+	rules map[string]access.Policy
 	// pages holds the endpoints that belong to no service, by path.
 	pages map[string]Page
 	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
-	audit   AccessLog
+	audit   AuditLog
 	entries sync.Pool
 }
 
 // Page is an endpoint that belongs to no service, such as the token endpoint.
 type Page struct {
 	Serve func(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange)
-	// Pinged adds a /_ping path below the endpoint.
-	Pinged bool
+	// HasPing adds a /_ping path below the endpoint.
+	HasPing bool
 }
 
 // Config configures an Edge.
@@ -75,7 +75,7 @@ type Config struct {
 	Random io.Reader
 	Limits Limits
 	// If set, Audit records every request before its response is sent.
-	Audit AccessLog
+	Audit AuditLog
 	// If set, Quotas enforces rate limits across the cluster.
 	Quotas *quota.Ledger
 	// If set, Links returns the base URL for links, such as https://spine.example. The default is that of the national
@@ -102,7 +102,7 @@ func New(c Config) *Edge {
 		e.links = func() string { return "https://api.service.nhs.uk" }
 	}
 	if c.Audit != nil {
-		e.audit, e.cluster = c.Audit, watchedCluster{c.Cluster}
+		e.audit, e.cluster = c.Audit, auditedCluster{c.Cluster}
 	}
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
@@ -115,30 +115,30 @@ func New(c Config) *Edge {
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.gate.writes.cores = e.scheduler.Cores()
 	e.gate.writes.roundTrip = func() time.Duration { return backend.RemoteRoundTrip(c.Cluster) }
-	e.known, e.answers = newKnown(), newAnswers(e.limits, e.metrics.answerBytes)
-	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*dated[ownRate]{}}
-	e.rates.limits.Store(&dated[quota.Limits]{})
+	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.answerBytes)
+	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*cached[applicationLimit]{}}
+	e.rates.limits.Store(&cached[quota.Limits]{})
 	e.gate.weightOf = e.rates.weight
 	return e
 }
 
-// Offer lists the services and endpoints of an Edge.
-type Offer struct {
+// Endpoints lists the services and endpoints of an Edge.
+type Endpoints struct {
 	Services Services
 	// Rules holds the access policies of endpoints that belong to no service.
-	Rules map[string]access.Table
+	Rules map[string]access.Policy
 	// Pages holds those endpoints by path.
 	Pages map[string]Page
-	// Named returns an application's display name, or "".
-	Named func(ctx context.Context, application string) (string, error)
+	// ApplicationName returns an application's display name, or "".
+	ApplicationName func(ctx context.Context, application string) (string, error)
 }
 
-// Serves installs the services, and registers their metrics unless metrics is nil. Call it once, before the first
+// Install installs the services, and registers their metrics unless metrics is nil. Call it once, before the first
 // request.
-func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
-	e.services, e.failer, e.pages = o.Services, &failer{o.Services.Errors(), e.random}, o.Pages
+func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
+	e.services, e.failer, e.pages = o.Services, &errorMapper{o.Services.Errors(), e.random}, o.Pages
 	maps.Copy(e.rules, o.Rules)
-	e.rates.named, e.rates.declared = o.Named, map[string]int{}
+	e.rates.named, e.rates.declared = o.ApplicationName, map[string]int{}
 	for _, s := range o.Services {
 		if s.API.RateLimit > 0 {
 			e.rates.declared[s.Name] = s.API.RateLimit
@@ -160,8 +160,8 @@ func (e *Edge) Serves(o Offer, metrics prometheus.Registerer) error {
 	return nil
 }
 
-// Watched returns the cluster, wrapped so that access to a patient is added to the request's audit entry.
-func (e *Edge) Watched() Cluster { return e.cluster }
+// AuditedCluster returns the cluster, wrapped so that access to a patient is added to the request's audit entry.
+func (e *Edge) AuditedCluster() Cluster { return e.cluster }
 
 // operation identifies a service's operation in metrics and logs.
 type operation struct {
@@ -207,9 +207,9 @@ type call struct {
 	shared *sharedView
 }
 
-// whoCalls identifies the caller of the context's exchange. It rejects a certificate-bound token on a connection with
+// authenticate identifies the caller of the context's exchange. It rejects a certificate-bound token on a connection with
 // another certificate, and a SMART token outside its service.
-func whoCalls(ctx context.Context, who access.Authenticator, header access.Headers) (access.Caller, error) {
+func authenticate(ctx context.Context, who access.Authenticator, header access.Headers) (access.Caller, error) {
 	caller, err := who.Identify(ctx, header)
 	if err == nil && (caller.Certificate != "" && caller.Certificate != exchangeOf(ctx).certificate() ||
 		caller.SMART != nil && !caller.SMART.CoversPath(exchangeOf(ctx).path)) {
@@ -222,7 +222,7 @@ func whoCalls(ctx context.Context, who access.Authenticator, header access.Heade
 // It takes the result of recover and any failure so far, and returns the failure to report.
 func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Context, func(panicking any, failure *Failure) *Failure) {
 	if op.effect == writes && !x.batched {
-		x.sentWith().writes = true
+		x.root().writes = true
 	}
 	done := e.metrics.begin(op)
 	ctx, span := e.tracing.start(ctx, op)
@@ -237,7 +237,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 		if panicking != nil {
 			failure = e.fail(ctx, x, op, service.NewPanicError(panicking))
 		}
-		if err := e.accounted(x, op, failure); err != nil {
+		if err := e.writeAudit(x, op, failure); err != nil {
 			failure = e.fail(ctx, x, op, err)
 		}
 		x.failed = failure
@@ -251,7 +251,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 func (e *Edge) guard(ctx context.Context, x *Exchange, op operation, work func(context.Context) error) (failure *Failure) {
 	ctx, end := e.begin(ctx, x, op)
 	defer func() { failure = end(recover(), failure) }()
-	err := e.accountable()
+	err := e.auditReady()
 	if err == nil {
 		err = work(ctx)
 	}
@@ -261,41 +261,41 @@ func (e *Edge) guard(ctx context.Context, x *Exchange, op operation, work func(c
 	return nil
 }
 
-// answerIssue converts an issue with a success status, such as TOO_MANY_MATCHES, to a response. Other errors remain
+// issueResponse converts an issue with a success status, such as TOO_MANY_MATCHES, to a response. Other errors remain
 // errors.
-func (e *Edge) answerIssue(c *call, err error) (*httpbody.HttpBody, error) {
+func (e *Edge) issueResponse(c *call, err error) (*httpbody.HttpBody, error) {
 	failure := e.failer.fail(err)
 	if failure.Status >= http.StatusBadRequest {
 		return nil, failure
 	}
-	return c.reply(fhir.Answer{Status: failure.Status, Body: fhir.OutcomeJSON(failure.Issue)}), nil
+	return c.reply(fhir.Response{Status: failure.Status, Body: fhir.OutcomeJSON(failure.Issue)}), nil
 }
 
 // fail converts an error to a Failure in the service's format, and sets the response headers.
 func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *Failure {
-	failure := e.logged(ctx, op, err)
+	failure := e.logFailure(ctx, op, err)
 	if after := failure.RetryAfter; after > 0 {
 		if failure.Status == http.StatusServiceUnavailable {
 			after = max(after, unavailableRetry)
 		}
-		x.answer("Retry-After", ageSeconds(after))
+		x.setHeader("Retry-After", ageSeconds(after))
 	}
 	if failure.Status == http.StatusUnauthorized {
 		// A 401 names the authentication scheme (RFC 9110, section 15.5.2) and reports an invalid token (RFC 6750,
 		// section 3).
 		challenge := "Bearer"
-		if refusal, ok := errors.AsType[*access.Refusal](err); ok && *refusal == *access.InvalidToken() {
+		if refusal, ok := errors.AsType[*access.AuthError](err); ok && *refusal == *access.InvalidToken() {
 			challenge = `Bearer error="invalid_token"`
 		}
-		x.answer("WWW-Authenticate", challenge)
+		x.setHeader("WWW-Authenticate", challenge)
 	}
-	x.answer(headerCacheControl, "private, no-store")
-	e.inWords(failure, x)
+	x.setHeader(headerCacheControl, "private, no-store")
+	e.formatFailure(failure, x)
 	return failure
 }
 
-// logged converts an error to a Failure, and logs it if it is internal.
-func (e *Edge) logged(ctx context.Context, op operation, err error) *Failure {
+// logFailure converts an error to a Failure, and logs it if it is internal.
+func (e *Edge) logFailure(ctx context.Context, op operation, err error) *Failure {
 	failure := e.failer.fail(err)
 	if failure.Fault {
 		e.log.LogAttrs(ctx, slog.LevelError, "request failed", slog.String("code", failure.Name),
@@ -320,35 +320,35 @@ func describe(err error) string {
 }
 
 // reply sets the response headers and returns the body.
-func (c *call) reply(a fhir.Answer) *httpbody.HttpBody {
+func (c *call) reply(a fhir.Response) *httpbody.HttpBody {
 	c.status = a.Status
 	if a.Version != 0 {
-		c.answer("Etag", fhir.ETag(a.Version))
+		c.setHeader("Etag", fhir.ETag(a.Version))
 	}
-	c.answer(headerCacheControl, "private, no-store")
+	c.setHeader(headerCacheControl, "private, no-store")
 	if !c.position.IsZero() {
-		c.answer(headerPosition, c.position.String())
+		c.setHeader(headerPosition, c.position.String())
 	}
 	if age, known := c.age.now(); known {
-		c.answer("Age", ageSeconds(age))
+		c.setHeader("Age", ageSeconds(age))
 	}
 	for name, value := range a.Header {
-		c.answer(name, value)
+		c.setHeader(name, value)
 	}
 	if _, plain := c.carrier.(httpCarrier); plain { // gRPC frames the body itself
-		c.answer("Content-Length", strconv.Itoa(len(a.Body)))
+		c.setHeader("Content-Length", strconv.Itoa(len(a.Body)))
 	}
 	return &httpbody.HttpBody{ContentType: cmp.Or(a.ContentType, contentTypeFHIR), Data: a.Body}
 }
 
-// saw records the position and age of a view for the response headers.
-func (c *call) saw(position cluster.Position, age time.Duration) {
+// observe records the position and age of a view for the response headers.
+func (c *call) observe(position cluster.Position, age time.Duration) {
 	if c.position.IsZero() {
 		c.position = position
 	} else {
 		c.position = c.position.Join(position)
 	}
 	if c.freshness.Level != cluster.Linearizable {
-		c.age.saw(age)
+		c.age.observe(age)
 	}
 }

@@ -99,7 +99,7 @@ func (f *Failure) Error() string { return f.Name }
 
 // outcome returns the response body.
 func (f *Failure) outcome() []byte {
-	var own ownForm
+	var own bodyError
 	switch {
 	case f.Body != nil:
 		return f.Body
@@ -135,7 +135,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "service.BadOperationError", Is: is[*service.BadOperationError], Issue: badOperationIssue},
 		{Name: "service.ErrNoneOfThatName", Is: service.Equals(service.ErrNoneOfThatName), Issue: always(issues.ResourceNotFound())},
 		{Name: "fhir.SyntaxError", Is: is[*fhir.SyntaxError], Issue: malformed},
-		{Name: "access.Refusal", Is: is[*access.Refusal], Issue: refused},
+		{Name: "access.Refusal", Is: is[*access.AuthError], Issue: refused},
 		{Name: "api.UnsupportedPathError", Is: is[*UnsupportedPathError], Issue: unsupportedPath},
 		{Name: "api.ErrUnsupportedMethod", Is: service.Equals(ErrUnsupportedMethod), Issue: always(issues.UnsupportedService())},
 		{Name: "api.ErrTooManyCalls", Is: service.Equals(ErrTooManyCalls), Issue: always(tooManyRequests()), Retry: soon},
@@ -167,10 +167,10 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "cluster.ErrNoneDeliverable", Is: service.Equals(cluster.ErrNoneDeliverable), Fault: true},
 		{Name: "cluster.ErrTimersLeft", Is: service.Equals(cluster.ErrTimersLeft), Fault: true},
 		{Name: "cluster.ErrLater", Is: service.Equals(cluster.ErrLater), Fault: true},
-		{Name: "cluster.ErrCopied", Is: service.Equals(cluster.ErrCopied), Fault: true},
+		{Name: "cluster.ErrCopied", Is: service.Equals(cluster.ErrDuplicateNode), Fault: true},
 		{Name: "cluster.ErrNotAdmitted", Is: service.Equals(cluster.ErrNotAdmitted), Fault: true},
 		{Name: "cluster.ErrTooOld", Is: service.Equals(cluster.ErrTooOld), Fault: true},
-		{Name: "cluster.ErrNotAlone", Is: service.Equals(cluster.ErrNotAlone), Fault: true},
+		{Name: "cluster.ErrNotAlone", Is: service.Equals(cluster.ErrNotStandalone), Fault: true},
 		{Name: "cluster.ErrStep", Is: service.Equals(cluster.ErrStep), Fault: true},
 		{Name: "cluster.ErrNoSuchNode", Is: service.Equals(cluster.ErrNoSuchNode), Fault: true},
 		{Name: "cluster.ErrNoSuchShard", Is: service.Equals(cluster.ErrNoSuchShard), Fault: true},
@@ -183,7 +183,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "alias.ErrTooManyRefusals", Is: service.Equals(alias.ErrTooManyRefusals), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: later},
 		{Name: "alias.ErrCorrupt", Is: service.Equals(alias.ErrCorrupt), Code: codes.DataLoss, Fault: true},
 		{Name: "alias.TakenError", Is: is[*alias.TakenError], Fault: true}, // services translate it themselves
-		{Name: "quota.Refusal", Is: is[*quota.Refusal], Issue: overRate, Retry: soon},
+		{Name: "quota.Refusal", Is: is[*quota.LimitError], Issue: overRate, Retry: soon},
 		{Name: "quota.ErrBadRate", Is: service.Equals(quota.ErrBadRate), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "There is no such limit"))},
 		{Name: "record.ErrTooLarge", Is: service.Equals(record.ErrTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The record would be too large"))},
 		{Name: "context.DeadlineExceeded", Is: service.Equals(context.DeadlineExceeded), Issue: always(issues.ServiceUnavailable()), Code: codes.DeadlineExceeded, Retry: later},
@@ -196,7 +196,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "fhir.PatchError", Is: is[*fhir.PatchError], Fault: true},
 		{Name: "index.ErrCorruptDocument", Is: service.Equals(index.ErrCorruptDocument), Code: codes.DataLoss, Fault: true},
 		{Name: "api.ErrTooManyTransfers", Is: service.Equals(ErrTooManyTransfers), Issue: always(tooManyRequests()), Retry: later},
-		{Name: "access.TokenRefusal", Is: is[*access.TokenRefusal], Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "No token is given out"))},
+		{Name: "access.TokenRefusal", Is: is[*access.TokenError], Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "No token is given out"))},
 		{Name: "api.ErrNoAccess", Is: service.Equals(ErrNoAccess), Issue: always(noAccess())},
 		{Name: "access.ErrBadIssuer", Is: service.Equals(access.ErrBadIssuer), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The issuer cannot be registered"))},
 		{Name: "access.ErrBadOrganisation", Is: service.Equals(access.ErrBadOrganisation), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "The organisation cannot be registered"))},
@@ -207,7 +207,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "cluster.ErrDamaged", Is: service.Equals(cluster.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrDamaged", Is: service.Equals(index.ErrDamaged), Code: codes.DataLoss, Fault: true},
 		{Name: "index.ErrNotSealed", Is: service.Equals(index.ErrNotSealed), Code: codes.DataLoss, Fault: true},
-		{Name: "index.ErrSealed", Is: service.Equals(index.ErrSealed), Code: codes.DataLoss, Fault: true},
+		{Name: "index.ErrSealed", Is: service.Equals(index.ErrNoKey), Code: codes.DataLoss, Fault: true},
 		service.Corrupt("txn.ErrCorrupt", txn.ErrCorrupt),
 		{Name: "api.ErrPanic", Is: service.Equals(ErrPanic), Fault: true},
 	}
@@ -232,14 +232,14 @@ func ownIssue(err error) *fhir.Issue {
 	return issue
 }
 
-// failer turns errors into failures.
-type failer struct {
+// errorMapper turns errors into failures.
+type errorMapper struct {
 	table  []service.ErrorMapping
 	random io.Reader
 }
 
 // fail returns the Failure for err. An unmapped error is reported as an unknown error, without its text.
-func (f *failer) fail(err error) *Failure {
+func (f *errorMapper) fail(err error) *Failure {
 	var done *Failure
 	if errors.As(err, &done) {
 		return done
@@ -252,7 +252,7 @@ func (f *failer) fail(err error) *Failure {
 	return f.failure(service.ErrorMapping{Name: "unknown", Fault: true}, err)
 }
 
-func (f *failer) failure(r service.ErrorMapping, err error) *Failure {
+func (f *errorMapper) failure(r service.ErrorMapping, err error) *Failure {
 	failure := &Failure{Name: r.Name, Code: r.Code, RetryAfter: r.Retry, Cause: err, Fault: r.Fault}
 	if r.Fault {
 		var id [8]byte
@@ -272,9 +272,9 @@ func (f *failer) failure(r service.ErrorMapping, err error) *Failure {
 	if failure.Code == codes.OK {
 		failure.Code = codeOf(failure.Status)
 	}
-	var over *quota.Refusal
+	var over *quota.LimitError
 	if errors.As(err, &over) {
-		failure.RetryAfter = max(over.After, time.Second)
+		failure.RetryAfter = max(over.RetryAfter, time.Second)
 	}
 	var retry *cluster.RetryError
 	if r.Retry > 0 && errors.As(err, &retry) && retry.After > 0 {

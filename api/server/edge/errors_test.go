@@ -20,9 +20,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// TestErrorAnswers checks the HTTP and gRPC responses for wrapped errors.
-func TestErrorAnswers(t *testing.T) {
-	f := &failer{Services(nil).Errors(), zeros{}}
+// TestErrorResponses checks the HTTP and gRPC responses for wrapped errors.
+func TestErrorResponses(t *testing.T) {
+	f := &errorMapper{Services(nil).Errors(), zeros{}}
 	for _, c := range []struct {
 		err    error
 		status int
@@ -33,7 +33,7 @@ func TestErrorAnswers(t *testing.T) {
 		{issues.ResourceNotFound(), 404, codes.NotFound, "RESOURCE_NOT_FOUND", 0},
 		{issues.PreconditionFailed(), 412, codes.FailedPrecondition, "PRECONDITION_FAILED", 0},
 		{issues.VersionMismatch(), 409, codes.Aborted, "RESOURCE_VERSION_MISMATCH", 0},
-		{&access.Refusal{Reason: "Missing access token"}, 401, codes.Unauthenticated, "ACCESS_DENIED", 0},
+		{&access.AuthError{Reason: "Missing access token"}, 401, codes.Unauthenticated, "ACCESS_DENIED", 0},
 		{ErrMayNotLoad, 403, codes.PermissionDenied, "ACCESS_DENIED", 0},
 		{&UnsupportedPathError{"/x"}, 400, codes.InvalidArgument, "UNSUPPORTED_REQUEST", 0},
 		{ErrUnsupportedMethod, 400, codes.InvalidArgument, "UNSUPPORTED_SERVICE", 0},
@@ -97,7 +97,7 @@ func FuzzFreshness(f *testing.F) {
 		if twice := maxAge([]string{control, "max-age=7"}); twice > 7*time.Second || twice > 0 && age > 0 && twice != min(age, 7*time.Second) {
 			t.Errorf("%q beside a smaller one: %v", control, twice)
 		}
-		if age < 0 || age > maxAgeMost {
+		if age < 0 || age > maxStaleness {
 			t.Errorf("%q: %v", control, age)
 		}
 		if age > 0 && !strings.Contains(strings.ToLower(control), "max-age") {

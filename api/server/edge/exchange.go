@@ -34,20 +34,20 @@ type Exchange struct {
 	// writes is set if the request may have changed data, so that its response must be sent even if memory is short.
 	// held tracks the response's memory.
 	writes bool
-	held   *answer
+	memory *responseMemory
 	// object is the target of an admin request, if neither its path nor a patient identifies it.
 	object string
 	// If set, reason replaces the client's stated purpose in the audit entry.
 	reason string
-	account
+	auditState
 }
 
 // carrier reads and writes headers. Names are case-insensitive.
 type carrier interface {
 	// values returns all values of a request header.
 	values(name string) []string
-	// answer sets a response header.
-	answer(name, value string)
+	// setHeader sets a response header.
+	setHeader(name, value string)
 }
 
 type exchangeKey struct{}
@@ -76,7 +76,7 @@ type httpCarrier struct{ in, out http.Header }
 
 func (c httpCarrier) values(name string) []string { return c.in[http.CanonicalHeaderKey(name)] }
 
-func (c httpCarrier) answer(name, value string) { c.out.Set(name, value) }
+func (c httpCarrier) setHeader(name, value string) { c.out.Set(name, value) }
 
 // metadataCarrier reads and writes gRPC metadata. Outside a gRPC call, writes are discarded.
 type metadataCarrier struct {
@@ -101,15 +101,15 @@ func (c metadataCarrier) values(name string) []string {
 	return c.in[string(lower[:len(name)])]
 }
 
-func (c metadataCarrier) answer(name, value string) {
+func (c metadataCarrier) setHeader(name, value string) {
 	_ = grpc.SetHeader(c.ctx, metadata.Pairs(name, value)) // fails only if the headers have been sent
 }
 
-// silence is the carrier of an operation within a batch, which has no headers.
-type silence struct{}
+// noHeaders is the carrier of an operation within a batch, which has no headers.
+type noHeaders struct{}
 
-func (silence) values(string) []string { return nil }
-func (silence) answer(string, string)  {}
+func (noHeaders) values(string) []string   { return nil }
+func (noHeaders) setHeader(string, string) {}
 
 // lookup returns the first value of a request header and whether there is one. It is
 // an access.Headers.
@@ -123,8 +123,8 @@ func lookIn(c carrier, name string) (value string, sent bool) {
 	return values[0], true
 }
 
-// said returns the parts of the request that can determine the response format.
-func (x *Exchange) said() service.RequestInfo {
+// requestInfo returns the parts of the request that can determine the response format.
+func (x *Exchange) requestInfo() service.RequestInfo {
 	return service.RequestInfo{Header: x.values, Query: x.query, Body: x.sent}
 }
 
@@ -136,7 +136,7 @@ func (x *Exchange) header(name string) string {
 
 // certificate returns the thumbprint of the client's certificate (x5t#S256 in RFC 8705), or "".
 func (x *Exchange) certificate() string {
-	x = x.sentWith()
+	x = x.root()
 	state := x.tls
 	if over, ok := x.carrier.(metadataCarrier); ok {
 		if p, ok := peer.FromContext(over.ctx); ok {
@@ -152,11 +152,11 @@ func (x *Exchange) certificate() string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// mirror echoes the request and correlation IDs that the client sent, even invalid ones.
-func (x *Exchange) mirror() {
+// echoIDs echoes the request and correlation IDs that the client sent, even invalid ones.
+func (x *Exchange) echoIDs() {
 	for _, name := range [...]string{headerRequestID, headerCorrelationID} {
 		if value := x.header(name); value != "" {
-			x.answer(name, value)
+			x.setHeader(name, value)
 		}
 	}
 }

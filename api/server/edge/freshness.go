@@ -8,8 +8,8 @@ import (
 	"vertebra/cluster"
 )
 
-// maxAgeMost caps the staleness that a client can request.
-const maxAgeMost = 24 * time.Hour
+// maxStaleness caps the staleness that a client can request.
+const maxStaleness = 24 * time.Hour
 
 // freshnessOf returns the freshness that the request headers ask for:
 //
@@ -42,7 +42,7 @@ func freshnessOf(x *Exchange) (cluster.Freshness, error) {
 // maxAge returns the least max-age that Cache-Control headers ask for, 0 when they
 // ask for none or for no-cache.
 func maxAge(controls []string) time.Duration {
-	least, asked := maxAgeMost, false
+	least, asked := maxStaleness, false
 	for _, control := range controls {
 		for directive := range strings.SplitSeq(control, ",") {
 			name, value, _ := strings.Cut(strings.TrimSpace(directive), "=")
@@ -69,13 +69,13 @@ func maxAge(controls []string) time.Duration {
 type age struct {
 	// asOf is the time at which all data read was current. It is zero if all of it was confirmed during the request.
 	asOf time.Time
-	// told is set if a read was allowed to be stale, and unknown if only the position of some data is known.
-	told, unknown bool
+	// reported is set if a read was allowed to be stale, and unknown if only the position of some data is known.
+	reported, unknown bool
 }
 
-// saw records a read of data with the given age.
-func (a *age) saw(old time.Duration) {
-	a.told = true
+// observe records a read of data with the given age.
+func (a *age) observe(old time.Duration) {
+	a.reported = true
 	switch {
 	case old == cluster.AgeUnknown:
 		a.unknown = true
@@ -88,7 +88,7 @@ func (a *age) saw(old time.Duration) {
 
 // now returns the current age, and whether it can be reported.
 func (a *age) now() (old time.Duration, known bool) {
-	if !a.told || a.unknown {
+	if !a.reported || a.unknown {
 		return 0, false
 	}
 	if a.asOf.IsZero() {

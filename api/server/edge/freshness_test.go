@@ -31,7 +31,7 @@ func TestAgeGrows(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var a age
 			for _, old := range c.read {
-				a.saw(old)
+				a.observe(old)
 				time.Sleep(s)
 			}
 			if old, told := a.now(); old != c.old || told != c.told {

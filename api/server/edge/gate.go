@@ -34,8 +34,8 @@ const (
 const (
 	// gateInterval is the time between adjustments of the limit.
 	gateInterval = 250 * time.Millisecond
-	// gateLeast is the minimum limit, unless Limits.Concurrent is lower.
-	gateLeast = 64
+	// minGateLimit is the minimum limit, unless Limits.Concurrent is lower.
+	minGateLimit = 64
 )
 
 // gate limits concurrent requests. The limit falls while goroutines wait too long for a core, and recovers afterwards.
@@ -45,35 +45,35 @@ const (
 // As in CoDel, only a sustained delay counts: two consecutive intervals. Applications share the permits as described at
 // flow.
 type gate struct {
-	most     int
+	maxLimit int
 	wait     time.Duration        // the target scheduling latency
 	coreWait func() time.Duration // the latency since the previous call
 	adjusted func(limit int, wait time.Duration)
 	weightOf func(application string) float64 // nil for equal weights
 
-	mu     sync.Mutex
-	limit  int
-	writes writeBound
-	inside [3]int // by class
-	flows  map[string]*flow
-	came   uint64     // the sequence number of the last waiter
-	lines  []*flow    // flows with waiters
-	level  [3]float64 // the fair share in each pool
-	set    time.Time
-	before time.Duration // the latency at the last adjustment
+	mu       sync.Mutex
+	limit    int
+	writes   writeBound
+	inside   [3]int // by class
+	flows    map[string]*flow
+	sequence uint64     // the sequence number of the last waiter
+	queued   []*flow    // flows with waiters
+	level    [3]float64 // the fair share in each pool
+	set      time.Time
+	before   time.Duration // the latency at the last adjustment
 }
 
 // waiter is a request that waits for a permit.
 type waiter struct {
-	class class
-	came  uint64
-	in    chan struct{}
+	class    class
+	sequence uint64
+	in       chan struct{}
 }
 
 func newGate(l Limits, coreWait func() time.Duration, adjusted func(int, time.Duration)) *gate {
 	adjusted(l.Concurrent, 0)
 	return &gate{
-		most: l.Concurrent, wait: l.CoreWait, coreWait: coreWait, adjusted: adjusted, limit: l.Concurrent,
+		maxLimit: l.Concurrent, wait: l.CoreWait, coreWait: coreWait, adjusted: adjusted, limit: l.Concurrent,
 		flows: map[string]*flow{}, level: unshared(),
 	}
 }
@@ -89,7 +89,7 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 		f.refused[c]++
 		return nil, ErrTooManyCalls
 	}
-	g.let(f, c)
+	g.admit(f, c)
 	return f, nil
 }
 
@@ -121,8 +121,8 @@ func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 	return to, nil
 }
 
-// let admits a request.
-func (g *gate) let(f *flow, c class) {
+// admit admits a request.
+func (g *gate) admit(f *flow, c class) {
 	if c == classWrite {
 		g.writes.begin()
 	}
@@ -151,14 +151,14 @@ func (g *gate) queue(ctx context.Context, c class, name string) (*flow, error) {
 	g.adjust(time.Now())
 	f := g.flow(name)
 	if len(f.waiting[c]) == 0 && g.admits(c) && f.fits(c, g.level) {
-		g.let(f, c)
+		g.admit(f, c)
 		g.mu.Unlock()
 		return f, nil
 	}
-	g.came++
-	w := waiter{c, g.came, make(chan struct{})}
+	g.sequence++
+	w := waiter{c, g.sequence, make(chan struct{})}
 	if !f.waits() {
-		g.lines = append(g.lines, f)
+		g.queued = append(g.queued, f)
 	}
 	f.waiting[c] = append(f.waiting[c], w)
 	g.mu.Unlock()
@@ -190,17 +190,17 @@ func (g *gate) abandon(f *flow, w waiter) {
 	defer g.mu.Unlock()
 	if i := slices.Index(f.waiting[w.class], w); i >= 0 {
 		f.waiting[w.class] = slices.Delete(f.waiting[w.class], i, i+1)
-		g.unline(f)
+		g.dequeueFlow(f)
 	} else {
 		g.release(f, w.class, 1)
 	}
 	g.serve()
 }
 
-// unline removes a flow from the waiting list if it has no waiters.
-func (g *gate) unline(f *flow) {
+// dequeueFlow removes a flow from the waiting list if it has no waiters.
+func (g *gate) dequeueFlow(f *flow) {
 	if !f.waits() {
-		g.lines = slices.DeleteFunc(g.lines, func(other *flow) bool { return other == f })
+		g.queued = slices.DeleteFunc(g.queued, func(other *flow) bool { return other == f })
 	}
 }
 
@@ -221,7 +221,7 @@ func (g *gate) serve() {
 	for {
 		var from *flow
 		var next waiter
-		for _, f := range g.lines {
+		for _, f := range g.queued {
 			if w, ok := g.first(f); ok && (from == nil || f.load() < from.load()) {
 				from, next = f, w
 			}
@@ -229,10 +229,10 @@ func (g *gate) serve() {
 		if from == nil {
 			return
 		}
-		g.let(from, next.class)
+		g.admit(from, next.class)
 		close(next.in)
 		from.waiting[next.class] = from.waiting[next.class][1:]
-		g.unline(from)
+		g.dequeueFlow(from)
 	}
 }
 
@@ -240,7 +240,7 @@ func (g *gate) serve() {
 // the others.
 func (g *gate) first(f *flow) (next waiter, ok bool) {
 	for c, line := range f.waiting {
-		if len(line) > 0 && (!ok || line[0].came < next.came) && g.admits(class(c)) && f.fits(class(c), g.level) {
+		if len(line) > 0 && (!ok || line[0].sequence < next.sequence) && g.admits(class(c)) && f.fits(class(c), g.level) {
 			next, ok = line[0], true
 		}
 	}
@@ -285,9 +285,9 @@ func (g *gate) adjust(now time.Time) {
 	// While excess writes drain, lowering the limit would only reject reads.
 	draining := g.writes.limit > 0 && g.writes.inProgress > g.writes.limit && g.writes.inProgress > g.total()/2
 	if standing > g.wait && !draining {
-		g.limit = max(min(gateLeast, g.most), min(g.limit, g.total())*3/4)
+		g.limit = max(min(minGateLimit, g.maxLimit), min(g.limit, g.total())*3/4)
 	} else {
-		g.limit = min(g.most, g.limit+g.limit/8+1)
+		g.limit = min(g.maxLimit, g.limit+g.limit/8+1)
 	}
 	g.share()
 	g.serve()

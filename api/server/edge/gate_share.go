@@ -90,15 +90,15 @@ func (g *gate) share() {
 	}
 }
 
-// want is a flow's demand on a pool.
-type want struct {
+// demand is a flow's demand on a pool.
+type demand struct {
 	calls  int
 	weight float64
 }
 
 // levelOf returns the highest level at which the capped demands fit in the pool.
 func (g *gate) levelOf(pool int) float64 {
-	wants, all := make([]want, 0, len(g.flows)), 0
+	wants, all := make([]demand, 0, len(g.flows)), 0
 	for _, f := range g.flows {
 		// Sum the demand of the pool's classes.
 		var calls int
@@ -106,7 +106,7 @@ func (g *gate) levelOf(pool int) float64 {
 			calls += f.peak[c] + f.refused[c] + len(f.waiting[c])
 		}
 		if calls > 0 {
-			wants, all = append(wants, want{calls, f.weight}), all+calls
+			wants, all = append(wants, demand{calls, f.weight}), all+calls
 		}
 	}
 	// Linearizable reads are admitted only while the last eighth of the limit is free.
@@ -123,7 +123,7 @@ func (g *gate) levelOf(pool int) float64 {
 	for _, w := range wants {
 		weights += w.weight
 	}
-	slices.SortFunc(wants, func(a, b want) int {
+	slices.SortFunc(wants, func(a, b demand) int {
 		return int(math.Copysign(1, float64(a.calls)/a.weight-float64(b.calls)/b.weight))
 	})
 	for _, w := range wants {

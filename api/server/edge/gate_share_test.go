@@ -146,15 +146,15 @@ func TestStreamsTakeTurns(t *testing.T) {
 			synctest.Wait()
 		}
 		all.Wait()
-		if g.total() != 0 || len(g.lines) != 0 {
-			t.Errorf("%v inside, %d lines", g.inside, len(g.lines))
+		if g.total() != 0 || len(g.queued) != 0 {
+			t.Errorf("%v inside, %d lines", g.inside, len(g.queued))
 		}
 	})
 }
 
-// TestACallMovesToWhoeverMakesIt checks that an anonymous permit moves to the authenticated application, unless that
+// TestPermitMovesToTheAuthenticatedApplication checks that an anonymous permit moves to the authenticated application, unless that
 // has used up its share.
-func TestACallMovesToWhoeverMakesIt(t *testing.T) {
+func TestPermitMovesToTheAuthenticatedApplication(t *testing.T) {
 	g := newGate(Limits{Concurrent: 100, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
 	f, err := g.enter(classRead, "")
 	if err != nil {

@@ -92,7 +92,7 @@ func TestGateSheds(t *testing.T) {
 		n.offer(&tally{}, 20*time.Second, [3]int{100, 100, 100})
 		var calm tally
 		n.offer(&calm, time.Second, [3]int{200, 200, 200})
-		if calm.shed != [3]int{} || n.limit != n.most {
+		if calm.shed != [3]int{} || n.limit != n.maxLimit {
 			t.Errorf("shed afterwards: %v at a limit of %d", calm.shed, n.limit)
 		}
 	})
@@ -120,7 +120,7 @@ func TestGateBearsABurst(t *testing.T) {
 		if limit := look(time.Second); limit != 375 {
 			t.Errorf("a limit of %d with 500 inside", limit)
 		}
-		for g.inside[classRead] = 0; g.limit > gateLeast; {
+		for g.inside[classRead] = 0; g.limit > minGateLimit; {
 			if before := g.limit; look(time.Second) >= before {
 				t.Fatal("it falls no further than", before)
 			}
@@ -128,7 +128,7 @@ func TestGateBearsABurst(t *testing.T) {
 		for range 10 {
 			look(time.Second)
 		}
-		if g.limit != gateLeast {
+		if g.limit != minGateLimit {
 			t.Error("below the least:", g.limit)
 		}
 	})
@@ -201,7 +201,7 @@ func TestGateQueue(t *testing.T) {
 		// A permit granted to a waiter that has just cancelled passes to the next.
 		late := waiter{class: classBounded, in: make(chan struct{})}
 		g.mu.Lock()
-		same.waiting[classBounded], g.lines = append(same.waiting[classBounded], late), append(g.lines, same)
+		same.waiting[classBounded], g.queued = append(same.waiting[classBounded], late), append(g.queued, same)
 		g.mu.Unlock()
 		g.leave(classBounded, g.flows[""])
 		<-late.in
@@ -228,8 +228,8 @@ func TestGateQueue(t *testing.T) {
 			cancel()
 		}
 		g.leave(classBounded, g.flows[""])
-		if g.total() != 0 || len(g.lines) != 0 {
-			t.Errorf("%v inside, %d waiting", g.inside, len(g.lines))
+		if g.total() != 0 || len(g.queued) != 0 {
+			t.Errorf("%v inside, %d waiting", g.inside, len(g.queued))
 		}
 	})
 }

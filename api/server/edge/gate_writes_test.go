@@ -36,7 +36,7 @@ func TestWriteBoundAppliesOnlyToOverload(t *testing.T) {
 		{"a shard without a leader", 0, 0, 2 * time.Second, 5 * time.Second, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(DefaultLimits(), func() time.Duration { return test.coreWait }, func(int, time.Duration) {})
+			g := newGate(defaultLimits(), func() time.Duration { return test.coreWait }, func(int, time.Duration) {})
 			g.writes.roundTrip = func() time.Duration { return test.roundTrip }
 			var writes sync.WaitGroup
 			rejected := 0
@@ -60,7 +60,7 @@ func TestWriteBoundAppliesOnlyToOverload(t *testing.T) {
 }
 
 func TestGroupOfLoadsCountsAsOneWrite(t *testing.T) {
-	g := newGate(DefaultLimits(), func() time.Duration { return 0 }, func(int, time.Duration) {})
+	g := newGate(defaultLimits(), func() time.Duration { return 0 }, func(int, time.Duration) {})
 	f, places, err := g.queueSome(t.Context(), classWrite, "loader", 64)
 	if err != nil || places != 64 || g.writes.inProgress != 1 {
 		t.Fatalf("%d places count as %d writes: %v", places, g.writes.inProgress, err)

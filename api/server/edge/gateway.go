@@ -67,24 +67,24 @@ func (e *Edge) Server(handler http.Handler) *http.Server {
 		Handler:           handler,
 		ReadHeaderTimeout: e.limits.HeaderTime,
 		ReadTimeout:       e.limits.RequestTime,
-		WriteTimeout:      e.limits.answerTime(),
+		WriteTimeout:      e.limits.writeTimeout(),
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    e.limits.HeaderBytes,
-		ErrorLog:          slog.NewLogLogger(ServerLines{e.log.Handler()}, slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(ServerLogHandler{e.log.Handler()}, slog.LevelWarn),
 	}
 }
 
 // ServeHTTP implements http.Handler.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	r.URL.Path = g.edge.services.describing(r.URL.Path)
+	r.URL.Path = g.edge.services.expandPath(r.URL.Path)
 	x := &Exchange{carrier: httpCarrier{r.Header, w.Header()}, method: r.Method, path: r.URL.Path, tls: r.TLS}
 	x.remote, x.query = r.RemoteAddr, r.URL.RawQuery
 	ctx := withExchange(r.Context(), x)
 	if r.Header.Get("Origin") != "" {
-		share(w.Header())
+		setCORSHeaders(w.Header())
 	}
 	if err := g.prepare(r); err != nil {
-		g.refuse(ctx, w, x, err)
+		g.reject(ctx, w, x, err)
 		return
 	}
 	service, rest := g.edge.services.At(r.URL.Path)
@@ -93,9 +93,9 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	page := g.edge.pages[r.URL.Path]
 	if preflight(r) && (service != nil || page.Serve != nil) {
-		x.mirror()
+		x.echoIDs()
 		_, behind := g.edge.access.(access.Gateway)
-		allow(w.Header(), r.Header.Values("Access-Control-Request-Headers"), behind)
+		setPreflightHeaders(w.Header(), r.Header.Values("Access-Control-Request-Headers"), behind)
 		w.WriteHeader(http.StatusOK)
 		return
 	}
@@ -103,18 +103,18 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		page.Serve(ctx, w, r, x)
 		return
 	}
-	if g.answerDirectly(ctx, w, r, x) {
+	if g.serveDirectly(ctx, w, r, x) {
 		return
 	}
 	if service.streams != nil {
 		service.streams.ServeHTTP(w, r.WithContext(ctx))
 		return
 	}
-	arriving := &arrivingBody{r.Body, g.bodies, g.edge.known.application(x), 0, func() string { return g.edge.meet(ctx, x) }}
-	defer func() { g.bodies.leave(arriving.whose, arriving.bytes) }()
+	arriving := &arrivingBody{r.Body, g.bodies, g.edge.credentials.application(x), 0, func() string { return g.edge.identifyEarly(ctx, x) }}
+	defer func() { g.bodies.leave(arriving.application, arriving.bytes) }()
 	body, err := g.body(w, r, arriving)
 	if err != nil {
-		g.refuse(ctx, w, x, err)
+		g.reject(ctx, w, x, err)
 		return
 	}
 	if raw, ok := body.(*rawBody); ok {
@@ -125,7 +125,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead { // served as GET; net/http drops the body
 		inner.Method, x.method = http.MethodGet, http.MethodGet
 	}
-	defer func() { x.held.end() }()
+	defer func() { x.memory.end() }()
 	g.routes[cmp.Or(service.base, service.API.Prefix)].ServeHTTP(w, inner)
 }
 
@@ -146,19 +146,19 @@ func (g *gateway) prepare(r *http.Request) error {
 	return nil
 }
 
-// answerDirectly serves health checks, metadata and unknown paths, and reports whether it did.
-func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) bool {
+// serveDirectly serves health checks, metadata and unknown paths, and reports whether it did.
+func (g *gateway) serveDirectly(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) bool {
 	s, rest := g.edge.services.At(r.URL.Path)
 	of, isPing := strings.CutSuffix(r.URL.Path, "/_ping")
 	switch {
-	case isPing && g.edge.pages[of].Pinged:
+	case isPing && g.edge.pages[of].HasPing:
 		g.ping(ctx, w, r, x)
 	case s == nil:
-		g.refuse(ctx, w, x, noSuchPath())
+		g.reject(ctx, w, x, noSuchPath())
 	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.API.PlainStatus:
 		g.describeService(ctx, w, r, s, rest)
 	case rest == "/_status" && s.API.StatusNeedsKey && r.Header.Get("apikey") == "":
-		g.refuse(ctx, w, x, issues.Unauthorised("Missing apikey header"))
+		g.reject(ctx, w, x, issues.Unauthorised("Missing apikey header"))
 	case rest == "/_ping" || rest == "/_status":
 		g.ping(ctx, w, r, x)
 	default:
@@ -172,10 +172,10 @@ func (g *gateway) answerDirectly(ctx context.Context, w http.ResponseWriter, r *
 func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r *http.Request, s *Mounted, rest string) {
 	x := exchangeOf(ctx)
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		g.refuse(ctx, w, x, s.Unrouted(ctx, x, rest))
+		g.reject(ctx, w, x, s.Unrouted(ctx, x, rest))
 		return
 	}
-	x.mirror()
+	x.echoIDs()
 	w.Header().Set(headerCacheControl, "no-store")
 	if rest == metadataPath {
 		g.edge.writeStatement(w, r, x, s)
@@ -183,7 +183,7 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 	}
 	w.Header().Set(headerContentType, "text/plain")
 	fresh := cluster.Freshness{Level: cluster.Bounded, MaxAge: time.Second}
-	err := backend.People(g.edge.cluster, fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
+	err := backend.ViewFunc(g.edge.cluster, fresh)(ctx, record.ControlPrefix, func(r record.Reader) error {
 		_, _, err := r.Get(record.Key{Subject: record.ControlPrefix, Table: record.PointerPermissions})
 		return err
 	})
@@ -198,10 +198,10 @@ func (g *gateway) describeService(ctx context.Context, w http.ResponseWriter, r 
 // ping serves /_ping and /_status. The latter also has the health check that monitors of the national services read.
 func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		g.refuse(ctx, w, x, ErrUnsupportedMethod)
+		g.reject(ctx, w, x, ErrUnsupportedMethod)
 		return
 	}
-	x.mirror()
+	x.echoIDs()
 	w.Header().Set(headerCacheControl, "no-store")
 	w.Header().Set(headerContentType, "application/json")
 	b := thisBuild()
@@ -263,9 +263,9 @@ func readAnnounced(body io.Reader, length int64) ([]byte, error) {
 // arrivingBody charges a body's bytes as they arrive, so that a large Content-Length alone reserves nothing.
 type arrivingBody struct {
 	io.ReadCloser
-	all   *shares
-	whose string
-	bytes int
+	all         *shares
+	application string
+	bytes       int
 	// meet authenticates a request with unknown credentials, and returns its application.
 	meet func() string
 }
@@ -273,17 +273,17 @@ type arrivingBody struct {
 // Read implements io.Reader. It returns ErrTooManyCalls if the memory for bodies is exhausted.
 func (a *arrivingBody) Read(b []byte) (int, error) {
 	n, err := a.ReadCloser.Read(b)
-	if n > 0 && !a.all.take(a.whose, n) && !a.introduced(n) {
+	if n > 0 && !a.all.take(a.application, n) && !a.chargeApplication(n) {
 		return n, ErrTooManyCalls
 	}
 	a.bytes += n
 	return n, err
 }
 
-// introduced authenticates the request when the anonymous share is full, and charges the body to its application
+// chargeApplication authenticates the request when the anonymous share is full, and charges the body to its application
 // instead. Otherwise anonymous clients could lock out a client that only writes as soon as it renews its token.
-func (a *arrivingBody) introduced(n int) bool {
-	if a.whose != "" {
+func (a *arrivingBody) chargeApplication(n int) bool {
+	if a.application != "" {
 		return false
 	}
 	whose := a.meet()
@@ -291,19 +291,19 @@ func (a *arrivingBody) introduced(n int) bool {
 		return false
 	}
 	a.all.leave("", a.bytes)
-	a.whose = whose
+	a.application = whose
 	return true
 }
 
-// refuse rejects a request that did not reach an operation.
-func (g *gateway) refuse(ctx context.Context, w http.ResponseWriter, x *Exchange, err error) {
-	x.mirror()
+// reject rejects a request that did not reach an operation.
+func (g *gateway) reject(ctx context.Context, w http.ResponseWriter, x *Exchange, err error) {
+	x.echoIDs()
 	op := operation{"edge", "refused", reads}
 	done := g.edge.metrics.begin(op)
 	ctx, span := g.edge.tracing.start(ctx, op)
 	x.failed = g.edge.fail(ctx, x, op, err)
 	if s, _ := g.edge.services.At(x.path); s != nil {
-		if err := g.edge.accounted(x, op, x.failed); err != nil {
+		if err := g.edge.writeAudit(x, op, x.failed); err != nil {
 			x.failed = g.edge.fail(ctx, x, op, err)
 		}
 	}
@@ -319,14 +319,14 @@ func (g *gateway) writeError(ctx context.Context, _ *runtime.ServeMux, _ runtime
 		failure.write(w)
 		return
 	}
-	g.refuse(ctx, w, exchangeOf(ctx), err)
+	g.reject(ctx, w, exchangeOf(ctx), err)
 }
 
 // routingError responds in the service's format to a request that matches none of its routes.
 func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, _ int) {
 	s, rest := g.edge.services.At(r.URL.Path)
-	if s == nil { // normally handled by answerDirectly
-		g.refuse(ctx, w, exchangeOf(ctx), noSuchPath())
+	if s == nil { // normally handled by serveDirectly
+		g.reject(ctx, w, exchangeOf(ctx), noSuchPath())
 		return
 	}
 	x := exchangeOf(ctx)
@@ -335,7 +335,7 @@ func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runti
 		defer in.leave()
 		err = s.Unrouted(ctx, x, rest)
 	}
-	g.refuse(ctx, w, x, err)
+	g.reject(ctx, w, x, err)
 }
 
 // write sends the error response.
@@ -355,7 +355,7 @@ const kernelBytes = 64 << 10
 func (g *gateway) writeStatus(ctx context.Context, w http.ResponseWriter, m proto.Message) error {
 	x := exchangeOf(ctx)
 	if body, ok := m.(*httpbody.HttpBody); ok && len(body.GetData()) > kernelBytes {
-		if err := g.edge.hold(x, len(body.GetData())); err != nil {
+		if err := g.edge.reserveResponse(x, len(body.GetData())); err != nil {
 			return err
 		}
 	}

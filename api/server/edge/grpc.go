@@ -43,13 +43,13 @@ const (
 // GRPCServer returns a gRPC server with the edge's limits and the services of RegisterGRPC. If secure is nil,
 // connections are unencrypted. Its interceptors only track the memory of messages.
 func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() error) *unary.Server {
-	receipts := newReceipts(e.limits, func(header metadata.MD) string {
-		return e.known.good(metadataCarrier{in: header}, e.cluster.Now())
+	receipts := newInboundTracker(e.limits, func(header metadata.MD) string {
+		return e.credentials.validApplication(metadataCarrier{in: header}, e.cluster.Now())
 	})
-	receipts.sending = e.sending
+	receipts.sending = e.trackResponse
 	s := unary.NewServer(
 		unary.Config{
-			Credentials: secure, Codec: answerCodec{encoding.GetCodecV2(protobuf.Name)}, Interceptor: receipts.unary,
+			Credentials: secure, Codec: trackingCodec{encoding.GetCodecV2(protobuf.Name)}, Interceptor: receipts.unary,
 			MessageBytes: e.limits.MessageBytes, HeaderBytes: e.limits.HeaderBytes, Streams: 1000, WindowBytes: windowBytes,
 			// A direct call needs no tracking, because its message arrived with its headers.
 			Context: func(ctx context.Context, header metadata.MD) context.Context {

@@ -21,7 +21,7 @@ func tooManyRequests() *fhir.Issue {
 }
 
 func overRate(err error) *fhir.Issue {
-	var refusal *quota.Refusal
+	var refusal *quota.LimitError
 	errors.As(err, &refusal)
 	return issues.TooManyRequests(refusal.Text())
 }
@@ -33,7 +33,7 @@ func unsupportedPath(err error) *fhir.Issue {
 }
 
 func refused(err error) *fhir.Issue {
-	var refusal *access.Refusal
+	var refusal *access.AuthError
 	errors.As(err, &refusal)
 	return issues.Unauthorised(refusal.Reason)
 }

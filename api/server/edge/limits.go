@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Limits bounds the resources that clients can use. A zero field takes its value from DefaultLimits.
+// Limits bounds the resources that clients can use. A zero field takes its value from defaultLimits.
 type Limits struct {
 	// BodyBytes limits a request body. An operation may allow less.
 	BodyBytes int
@@ -29,11 +29,11 @@ type Limits struct {
 	StreamBatches int
 	// BatchOperations limits the operations of a batch and the numbers in GetMany.
 	BatchOperations int
-	// AnswerBytes is the response size at which a batch starts no further operations.
-	AnswerBytes int
-	// AnswersBytes limits all unread responses in memory. StreamBytes limits those of one stream, except for one that
-	// may grow to AnswerBytes.
-	AnswersBytes, StreamBytes int
+	// ResponseBytes is the response size at which a batch starts no further operations.
+	ResponseBytes int
+	// TotalResponseBytes limits all unread responses in memory. StreamBytes limits those of one stream, except for one that
+	// may grow to ResponseBytes.
+	TotalResponseBytes, StreamBytes int
 	// MessageBytes limits a gRPC message.
 	MessageBytes int
 	// StreamWorkers limits the concurrent operations of one batch. It can exceed the number of cores, because writes
@@ -41,21 +41,21 @@ type Limits struct {
 	StreamWorkers int
 }
 
-// DefaultLimits returns the default limits.
-func DefaultLimits() Limits {
+// defaultLimits returns the default limits.
+func defaultLimits() Limits {
 	return Limits{
 		BodyBytes: 1 << 20, BodiesBytes: 256 << 20, HeaderTime: 5 * time.Second, RequestTime: 30 * time.Second, HeaderBytes: 32 << 10, QueryBytes: 8 << 10, Concurrent: 4096, CoreWait: 100 * time.Millisecond, Wait: 10 * time.Second,
-		StreamBatches: 16, BatchOperations: 1000, AnswerBytes: 64 << 20, AnswersBytes: 256 << 20, StreamBytes: 8 << 20, MessageBytes: 4 << 20, StreamWorkers: 64,
+		StreamBatches: 16, BatchOperations: 1000, ResponseBytes: 64 << 20, TotalResponseBytes: 256 << 20, StreamBytes: 8 << 20, MessageBytes: 4 << 20, StreamWorkers: 64,
 	}
 }
 
 // WithDefaults fills in the fields that are zero.
 func (l Limits) WithDefaults() Limits {
-	d := DefaultLimits()
+	d := defaultLimits()
 	for _, m := range [...]struct{ have, def *int }{
 		{&l.BodyBytes, &d.BodyBytes}, {&l.BodiesBytes, &d.BodiesBytes}, {&l.HeaderBytes, &d.HeaderBytes}, {&l.QueryBytes, &d.QueryBytes},
-		{&l.Concurrent, &d.Concurrent}, {&l.StreamBatches, &d.StreamBatches}, {&l.BatchOperations, &d.BatchOperations}, {&l.AnswerBytes, &d.AnswerBytes},
-		{&l.AnswersBytes, &d.AnswersBytes}, {&l.StreamBytes, &d.StreamBytes}, {&l.MessageBytes, &d.MessageBytes}, {&l.StreamWorkers, &d.StreamWorkers},
+		{&l.Concurrent, &d.Concurrent}, {&l.StreamBatches, &d.StreamBatches}, {&l.BatchOperations, &d.BatchOperations}, {&l.ResponseBytes, &d.ResponseBytes},
+		{&l.TotalResponseBytes, &d.TotalResponseBytes}, {&l.StreamBytes, &d.StreamBytes}, {&l.MessageBytes, &d.MessageBytes}, {&l.StreamWorkers, &d.StreamWorkers},
 	} {
 		if *m.have == 0 {
 			*m.have = *m.def
@@ -71,13 +71,13 @@ func (l Limits) WithDefaults() Limits {
 	return l
 }
 
-// answerTime returns the write timeout: the time to receive a request plus the longest X-Sync-Wait.
-func (l Limits) answerTime() time.Duration { return l.RequestTime + 30*time.Second }
+// writeTimeout returns the write timeout: the time to receive a request plus the longest X-Sync-Wait.
+func (l Limits) writeTimeout() time.Duration { return l.RequestTime + 30*time.Second }
 
 // The valid range of X-Sync-Wait.
 const (
-	syncWaitLeast = 250 * time.Millisecond
-	syncWaitMost  = 29 * time.Second
+	minSyncWait = 250 * time.Millisecond
+	maxSyncWait = 29 * time.Second
 )
 
 // syncWait parses X-Sync-Wait, in seconds. It returns standard if the value is absent, invalid or out of range.
@@ -90,7 +90,7 @@ func syncWait(value string, standard time.Duration) time.Duration {
 		return standard
 	}
 	// Compare before converting, which could overflow. NaN fails both comparisons.
-	if seconds >= syncWaitLeast.Seconds() && seconds <= syncWaitMost.Seconds() {
+	if seconds >= minSyncWait.Seconds() && seconds <= maxSyncWait.Seconds() {
 		return time.Duration(seconds * float64(time.Second))
 	}
 	return standard

@@ -24,20 +24,20 @@ import (
 type limitStore struct {
 	cluster Cluster
 	// rules lists the existing services and operations.
-	rules map[string]access.Table
+	rules map[string]access.Policy
 }
 
 // limitChange is an operator's request to set one limit.
 type limitChange struct {
 	// Of is all, each, application, service or operation. The last three need a Name.
-	Of   string    `json:"of"`
-	Name string    `json:"name,omitempty"`
-	To   quota.Own `json:"to"`
+	Of   string                 `json:"of"`
+	Name string                 `json:"name,omitempty"`
+	To   quota.ApplicationLimit `json:"to"`
 }
 
 // exists rejects a limit on an unknown service or operation, which would silently have no effect. A limit can be
 // removed under any name.
-func (c limitChange) exists(tables map[string]access.Table) error {
+func (c limitChange) exists(tables map[string]access.Policy) error {
 	if c.To.IsZero() || c.Of != "service" && c.Of != "operation" {
 		return nil
 	}
@@ -93,27 +93,27 @@ func (s limitStore) write(ctx context.Context, key record.Key, to func(old []byt
 	})
 }
 
-// OperateLimits returns the admin endpoints that set and show rate limits:
+// LimitAdminCalls returns the admin endpoints that set and show rate limits:
 //
 //	POST /admin/v1/limits {"of": "each", "to": {"quota": "300/1m", "spike": 15}}
 //	GET  /admin/v1/limits?application=KEY
-func OperateLimits(e *Edge) []service.OperatorCall {
-	return []service.OperatorCall{
-		{Pattern: "POST /admin/v1/limits", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+func LimitAdminCalls(e *Edge) []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "POST /admin/v1/limits", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var change limitChange
 			if err := service.DecodeOperation(body, &change); err != nil {
 				return nil, err
 			}
-			return struct{}{}, service.RefusedBy(limitStore{e.cluster, e.rules}.change(ctx, change), quota.ErrBadRate)
+			return struct{}{}, service.AsBadOperation(limitStore{e.cluster, e.rules}.change(ctx, change), quota.ErrBadRate)
 		}},
-		{Pattern: "GET /admin/v1/limits", Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		{Pattern: "GET /admin/v1/limits", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			var shown struct {
-				Cluster     quota.Limits `json:"cluster"`
-				Application *quota.Own   `json:"application,omitempty"`
+				Cluster     quota.Limits            `json:"cluster"`
+				Application *quota.ApplicationLimit `json:"application,omitempty"`
 			}
 			err := e.rates.read(ctx, cluster.Freshness{}, limitsKey, &shown.Cluster)
 			if application := query.Get("application"); err == nil && application != "" {
-				shown.Application = &quota.Own{}
+				shown.Application = &quota.ApplicationLimit{}
 				err = e.rates.read(ctx, cluster.Freshness{}, ownLimitKey(application), shown.Application)
 			}
 			return shown, err

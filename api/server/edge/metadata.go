@@ -14,7 +14,7 @@ const metadataPath = "/metadata"
 
 // statementOf returns a function that yields the constant parts of a service's CapabilityStatement at one of its
 // prefixes, or nil if it is not a FHIR service. streams is set for a service that declares its routes in Go.
-func statementOf(s service.Module, prefix string, streams *streamed) func() capability.Statement {
+func statementOf(s service.Module, prefix string, streams *routeServer) func() capability.Statement {
 	version := capability.VersionOf(s.API.Prefix)
 	if version == "" {
 		return nil
@@ -45,7 +45,7 @@ func (e *Edge) writeStatement(w http.ResponseWriter, r *http.Request, x *Exchang
 	}
 	body, contentType := statement.JSON(), contentTypeFHIR
 	if s.API.Encode != nil {
-		if converted, convertedType := s.API.Encode(x.said(), body); convertedType != "" {
+		if converted, convertedType := s.API.Encode(x.requestInfo(), body); convertedType != "" {
 			body, contentType = converted, convertedType
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Operator returns the handler for admin requests. Serve it only on the admin port.
-func (e *Edge) Operator(calls []service.OperatorCall) http.Handler {
+func (e *Edge) Operator(calls []service.AdminCall) http.Handler {
 	mux := http.NewServeMux()
 	operator.Add(mux, operators{e}, e.limits.Wait, calls)
 	return operators{e}.accounted(mux)
@@ -21,37 +21,37 @@ func (e *Edge) Operator(calls []service.OperatorCall) http.Handler {
 // operators implements operator.Edge.
 type operators struct{ edge *Edge }
 
-// Refuse implements operator.Edge.
-func (o operators) Refuse(w http.ResponseWriter, err error) {
+// WriteError implements operator.Edge.
+func (o operators) WriteError(w http.ResponseWriter, err error) {
 	w.Header().Set(headerCacheControl, "private, no-store")
-	o.edge.logged(context.Background(), operation{"operator", "call", writes}, err).write(w)
+	o.edge.logFailure(context.Background(), operation{"operator", "call", writes}, err).write(w)
 }
 
-// Line implements operator.Edge.
-func (o operators) Line(r *http.Request) service.OperatorLine {
-	return operatorLine{o.edge.access, exchangeOf(r.Context())}
+// AuditEntry implements operator.Edge.
+func (o operators) AuditEntry(r *http.Request) service.AdminAuditEntry {
+	return adminAuditEntry{o.edge.access, exchangeOf(r.Context())}
 }
 
-// operatorLine is the audit entry of an admin request.
-type operatorLine struct {
+// adminAuditEntry is the audit entry of an admin request.
+type adminAuditEntry struct {
 	access access.Authenticator
 	x      *Exchange
 }
 
-// About implements service.OperatorLine.
-func (l operatorLine) About(subject record.Subject) { l.x.about(subject) }
+// AddPatient implements service.AdminAuditEntry.
+func (l adminAuditEntry) AddPatient(subject record.Subject) { l.x.addSubject(subject) }
 
-// Concerns implements service.OperatorLine.
-func (l operatorLine) Concerns(object ...string) {
+// SetTarget implements service.AdminAuditEntry.
+func (l adminAuditEntry) SetTarget(object ...string) {
 	text := strings.ToValidUTF8(strings.Join(object, " "), "")
 	l.x.object = strings.ToValidUTF8(text[:min(len(text), maxObject)], "")
 }
 
-// Identify implements service.OperatorLine.
-func (l operatorLine) Identify(ctx context.Context) (access.Caller, error) {
-	caller, err := whoCalls(ctx, l.access, l.x.lookup)
+// Identify implements service.AdminAuditEntry.
+func (l adminAuditEntry) Identify(ctx context.Context) (access.Caller, error) {
+	caller, err := authenticate(ctx, l.access, l.x.lookup)
 	if err == nil {
-		l.x.identified(&caller)
+		l.x.setCaller(&caller)
 	}
 	return caller, err
 }
@@ -65,20 +65,20 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &Exchange{carrier: httpCarrier{r.Header, w.Header()}, method: r.Method, path: r.URL.Path, tls: r.TLS}
 		x.remote = r.RemoteAddr
-		x.identified(&access.Caller{Mode: "operator", Application: "admin", User: OperatorName(r)})
+		x.setCaller(&access.Caller{Mode: "operator", Application: "admin", User: OperatorName(r)})
 		op := operation{"operator", r.Method + " " + r.URL.Path, reads}
 		if r.Method != http.MethodGet {
 			op.effect = writes
 		}
-		answer := &accountingWriter{ResponseWriter: w, refusal: e.refusalJSON, account: func(status int) error {
+		answer := &auditingWriter{ResponseWriter: w, refusal: e.errorJSON, account: func(status int) error {
 			x.status = status
 			if x.object != "" {
 				op.name += " " + x.object
 			}
-			return e.accounted(x, op, nil)
+			return e.writeAudit(x, op, nil)
 		}}
-		if err := e.accountable(); err != nil {
-			o.Refuse(w, err)
+		if err := e.auditReady(); err != nil {
+			o.WriteError(w, err)
 			return
 		}
 		calls.ServeHTTP(answer, r.WithContext(withExchange(r.Context(), x)))

@@ -23,23 +23,23 @@ type rates struct {
 	ledger *quota.Ledger // nil disables the limits
 	// named returns an application's display name, or "".
 	named  func(ctx context.Context, application string) (string, error)
-	limits atomic.Pointer[dated[quota.Limits]]
+	limits atomic.Pointer[cached[quota.Limits]]
 	// declared holds each service's default requests per second.
 	declared map[string]int
 
 	mu   sync.RWMutex
-	owns map[string]*dated[ownRate]
+	owns map[string]*cached[applicationLimit]
 }
 
-// ownRate is the limit of one application.
-type ownRate struct {
-	quota.Own
+// applicationLimit is the limit of one application.
+type applicationLimit struct {
+	quota.ApplicationLimit
 	// name is the application's display name.
 	name string
 }
 
-// dated is a cached value. The first request that finds it expired refreshes it.
-type dated[T any] struct {
+// cached is a cached value. The first request that finds it expired refreshes it.
+type cached[T any] struct {
 	value T
 	read  time.Time
 	again atomic.Bool
@@ -54,11 +54,11 @@ const (
 )
 
 // old reports to exactly one caller that the value has expired.
-func (d *dated[T]) old(now time.Time) bool {
+func (d *cached[T]) old(now time.Time) bool {
 	return now.Sub(d.read) > ratesAge && d.again.CompareAndSwap(false, true)
 }
 
-// take counts a request and sets the rate limit headers. It returns a *quota.Refusal if a limit is exceeded.
+// take counts a request and sets the rate limit headers. It returns a *quota.LimitError if a limit is exceeded.
 func (r *rates) take(ctx context.Context, x *Exchange, op operation, application string) error {
 	if r.ledger == nil {
 		return nil
@@ -67,25 +67,25 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 	limits := r.limits.Load()
 	if limits.old(now) {
 		// Keep the old limits if the new ones cannot be read.
-		read := &dated[quota.Limits]{read: now}
-		if r.read(ctx, asHere, limitsKey, &read.value) != nil {
+		read := &cached[quota.Limits]{read: now}
+		if r.read(ctx, localReplica, limitsKey, &read.value) != nil {
 			read.value = r.limits.Load().value
 		}
 		r.limits.Store(read)
 		limits = read
 	}
 	own := r.own(ctx, application, now)
-	v := r.ledger.Take(&limits.value, quota.Ask{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit, Spike: r.declared[op.service]})
+	v := r.ledger.Take(&limits.value, quota.Request{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit, Spike: r.declared[op.service]})
 	if v.Quota.Requests > 0 {
-		x.answer(headerRateLimit, strconv.Itoa(v.Quota.Requests))
-		x.answer(headerRateRemaining, strconv.FormatInt(v.Remaining, 10))
-		x.answer(headerRateReset, ageSeconds(v.Reset))
+		x.setHeader(headerRateLimit, strconv.Itoa(v.Quota.Requests))
+		x.setHeader(headerRateRemaining, strconv.FormatInt(v.Remaining, 10))
+		x.setHeader(headerRateReset, ageSeconds(v.Reset))
 	}
-	if v.Refused == quota.KindNone {
+	if v.Exceeded == quota.KindNone {
 		return nil
 	}
-	r.edge.metrics.limited.WithLabelValues(v.Refused.String()).Inc()
-	return &quota.Refusal{Verdict: v, Name: own.value.name, Create: op.name == "CreatePatient"}
+	r.edge.metrics.limited.WithLabelValues(v.Exceeded.String()).Inc()
+	return &quota.LimitError{Verdict: v, Name: own.value.name, Create: op.name == "CreatePatient"}
 }
 
 // The headers that report the remaining quota.
@@ -106,14 +106,14 @@ func (r *rates) weight(application string) float64 {
 }
 
 // own returns an application's cached limit, and refreshes it if necessary.
-func (r *rates) own(ctx context.Context, application string, now time.Time) *dated[ownRate] {
+func (r *rates) own(ctx context.Context, application string, now time.Time) *cached[applicationLimit] {
 	r.mu.RLock()
 	own := r.owns[application]
 	r.mu.RUnlock()
 	if own != nil && !own.old(now) {
 		return own
 	}
-	read := &dated[ownRate]{read: now}
+	read := &cached[applicationLimit]{read: now}
 	read.value.name = application
 	if err := r.readOwn(ctx, application, &read.value); err != nil && own != nil {
 		read.value = own.value
@@ -121,17 +121,17 @@ func (r *rates) own(ctx context.Context, application string, now time.Time) *dat
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.owns) >= maxOwns {
-		r.owns = map[string]*dated[ownRate]{}
+		r.owns = map[string]*cached[applicationLimit]{}
 	}
 	r.owns[application] = read
 	return read
 }
 
-func (r *rates) readOwn(ctx context.Context, application string, into *ownRate) error {
+func (r *rates) readOwn(ctx context.Context, application string, into *applicationLimit) error {
 	if len(application) > access.MaxAPIKeyBytes {
 		return nil
 	}
-	if err := r.read(ctx, asHere, ownLimitKey(application), &into.Own); err != nil || into.Limit.IsZero() {
+	if err := r.read(ctx, localReplica, ownLimitKey(application), &into.ApplicationLimit); err != nil || into.Limit.IsZero() {
 		return err // the name is needed only with an individual limit
 	}
 	name, err := r.named(ctx, application)
@@ -139,12 +139,12 @@ func (r *rates) readOwn(ctx context.Context, application string, into *ownRate) 
 	return err
 }
 
-// asHere accepts the local replica's data, however stale.
-var asHere = cluster.Freshness{Level: cluster.Positioned}
+// localReplica accepts the local replica's data, however stale.
+var localReplica = cluster.Freshness{Level: cluster.Positioned}
 
 // read decodes a record of limits. It leaves into unchanged if there is none.
 func (r *rates) read(ctx context.Context, f cluster.Freshness, key record.Key, into any) error {
-	return backend.Look(ctx, r.edge.cluster, key.Subject, f, func(v View) error {
+	return backend.WithView(ctx, r.edge.cluster, key.Subject, f, func(v View) error {
 		rec, found, err := v.Get(key)
 		if err != nil || !found {
 			return err
@@ -163,8 +163,8 @@ func ownLimitKey(application string) record.Key {
 // path returns the operation's name in rate limits.
 func (o operation) path() string { return o.service + "/" + o.name }
 
-// place is a request's permit from the gate.
-type place struct {
+// permit is a request's permit from the gate.
+type permit struct {
 	edge  *Edge
 	class class
 	flow  *flow
@@ -172,19 +172,19 @@ type place struct {
 
 // enter takes a permit for the application that last used the request's credentials. Authentication happens after
 // admission, and a flood of anonymous requests must not lock out known clients.
-func (e *Edge) enter(c class, x *Exchange) (place, error) {
+func (e *Edge) enter(c class, x *Exchange) (permit, error) {
 	e.scheduler.NoteRequest()
-	f, err := e.gate.enter(c, e.known.application(x))
+	f, err := e.gate.enter(c, e.credentials.application(x))
 	if err != nil {
 		e.metrics.shed.WithLabelValues(c.String()).Inc()
 	}
-	return place{e, c, f}, err
+	return permit{e, c, f}, err
 }
 
-func (p *place) leave() { p.edge.gate.leave(p.class, p.flow) }
+func (p *permit) leave() { p.edge.gate.leave(p.class, p.flow) }
 
 // identified charges the permit and the request to the authenticated application.
-func (p *place) identified(ctx context.Context, x *Exchange, op operation, application string) (err error) {
+func (p *permit) identified(ctx context.Context, x *Exchange, op operation, application string) (err error) {
 	if p.flow, err = p.edge.gate.move(p.class, p.flow, application); err != nil {
 		p.edge.metrics.shed.WithLabelValues(p.class.String()).Inc()
 		return err
@@ -192,9 +192,9 @@ func (p *place) identified(ctx context.Context, x *Exchange, op operation, appli
 	return p.edge.rates.take(ctx, x, op, application)
 }
 
-// known caches the application that last used each credential. It only selects the share that a request is charged to,
+// credentialCache caches the application that last used each credential. It only selects the share that a request is charged to,
 // and never grants access.
-type known struct {
+type credentialCache struct {
 	seed maphash.Seed
 	mu   sync.RWMutex
 	// When the younger generation is full, it replaces the older, so that entries in use survive.
@@ -210,12 +210,12 @@ type holder struct {
 // maxKnown limits the cache to about 6 MB.
 const maxKnown = 50_000
 
-func newKnown() *known {
-	return &known{seed: maphash.MakeSeed(), younger: map[uint64]holder{}}
+func newCredentialCache() *credentialCache {
+	return &credentialCache{seed: maphash.MakeSeed(), younger: map[uint64]holder{}}
 }
 
 // sum hashes a request's token, or the application ID that a gateway set.
-func (k *known) sum(sent carrier) (sum uint64, ok bool) {
+func (k *credentialCache) sum(sent carrier) (sum uint64, ok bool) {
 	value, _ := lookIn(sent, headerAuthorization)
 	if value == "" {
 		value, _ = lookIn(sent, headerApplication)
@@ -229,10 +229,10 @@ const (
 )
 
 // application returns the application that last used the request's credentials, or "".
-func (k *known) application(sent carrier) string { return k.holder(sent).application }
+func (k *credentialCache) application(sent carrier) string { return k.holder(sent).application }
 
-// good is like application, but returns "" for expired credentials.
-func (k *known) good(sent carrier, now time.Time) string {
+// validApplication is like application, but returns "" for expired credentials.
+func (k *credentialCache) validApplication(sent carrier, now time.Time) string {
 	h := k.holder(sent)
 	if !h.ends.IsZero() && !h.ends.After(now) {
 		return ""
@@ -240,7 +240,7 @@ func (k *known) good(sent carrier, now time.Time) string {
 	return h.application
 }
 
-func (k *known) holder(sent carrier) holder {
+func (k *credentialCache) holder(sent carrier) holder {
 	sum, ok := k.sum(sent)
 	if !ok {
 		return holder{}
@@ -253,8 +253,8 @@ func (k *known) holder(sent carrier) holder {
 	return k.older[sum]
 }
 
-// saw caches the application of a request's credentials.
-func (k *known) saw(sent carrier, caller *access.Caller) {
+// remember caches the application of a request's credentials.
+func (k *credentialCache) remember(sent carrier, caller *access.Caller) {
 	sum, ok := k.sum(sent)
 	if !ok || caller.Application == "" {
 		return
@@ -273,8 +273,8 @@ func (k *known) saw(sent carrier, caller *access.Caller) {
 	k.younger[sum] = holder{caller.Application, caller.Expires}
 }
 
-// meet authenticates a request before it is routed, and returns its application or "".
-func (e *Edge) meet(ctx context.Context, x *Exchange) string {
+// identifyEarly authenticates a request before it is routed, and returns its application or "".
+func (e *Edge) identifyEarly(ctx context.Context, x *Exchange) string {
 	if x.header(headerAuthorization) == "" && x.header(headerApplication) == "" {
 		return ""
 	}
@@ -285,10 +285,10 @@ func (e *Edge) meet(ctx context.Context, x *Exchange) string {
 	defer in.leave()
 	ctx, cancel := context.WithTimeout(ctx, e.limits.Wait)
 	defer cancel()
-	caller, err := whoCalls(ctx, e.access, x.lookup)
+	caller, err := authenticate(ctx, e.access, x.lookup)
 	if err != nil {
 		return ""
 	}
-	e.known.saw(x, &caller)
+	e.credentials.remember(x, &caller)
 	return caller.Application
 }

@@ -28,7 +28,7 @@ func (s *store) observe(p cluster.Position) {
 	if s.call != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.call.saw(p, 0)
+		s.call.observe(p, 0)
 	}
 }
 
@@ -55,7 +55,7 @@ func within(age time.Duration) cluster.Freshness {
 
 // Within implements service.Store.
 func (s *store) Within(age time.Duration) people.ViewFunc {
-	return backend.People(s.edge.cluster, within(age))
+	return backend.ViewFunc(s.edge.cluster, within(age))
 }
 
 // Since implements service.Store.
@@ -64,7 +64,7 @@ func (s *store) Since(r record.Reader) people.ViewFunc {
 	if !ok {
 		return s.Within(0)
 	}
-	return backend.People(s.edge.cluster, cluster.Freshness{Level: cluster.Positioned, Position: view.Position()})
+	return backend.ViewFunc(s.edge.cluster, cluster.Freshness{Level: cluster.Positioned, Position: view.Position()})
 }
 
 // Update implements service.Store.
@@ -76,7 +76,7 @@ func (s *store) Update(ctx context.Context, subject record.Subject, fn txn.Func)
 // UpdateOnce implements service.Store.
 func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID,
 	fn txn.Func) (*record.Outcome, error) {
-	decided, err := s.edge.cluster.Decide(ctx, subject, request, s.edge.Rule(subject, fn))
+	decided, err := s.edge.cluster.Update(ctx, subject, request, s.edge.Rule(subject, fn))
 	if err != nil {
 		return nil, err
 	}
@@ -86,11 +86,11 @@ func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request 
 
 // UpdateMany implements service.Store.
 func (s *store) UpdateMany(ctx context.Context, updates []service.Update) error {
-	asks := make([]Ask, len(updates))
+	asks := make([]Transaction, len(updates))
 	for i, u := range updates {
-		asks[i] = Ask{Subject: u.Subject, Rule: s.edge.Rule(u.Subject, u.Func)}
+		asks[i] = Transaction{Subject: u.Subject, Rule: s.edge.Rule(u.Subject, u.Func)}
 	}
-	for _, answer := range s.edge.cluster.DecideAll(ctx, asks) {
+	for _, answer := range s.edge.cluster.UpdateAll(ctx, asks) {
 		if answer.Err != nil {
 			return answer.Err
 		}
@@ -110,11 +110,11 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 				return err
 			}
 		}
-		decided, err := s.edge.cluster.Decide(ctx, step.Subject, step.Request, step.Rule)
+		decided, err := s.edge.cluster.Update(ctx, step.Subject, step.Request, step.Rule)
 		if err == nil {
 			s.observe(decided.Position)
 		}
-		p.Heard(decided.Replay, err)
+		p.OnResult(decided.Replay, err)
 	}
 }
 
@@ -133,9 +133,9 @@ func (s *store) SearchWithin(ctx context.Context, age time.Duration, q *index.Qu
 	return searchResult(found), err
 }
 
-func searchResult(found Found) service.SearchResult {
+func searchResult(found SearchResult) service.SearchResult {
 	return service.SearchResult{
-		Matches: found.Matches, TooMany: found.TooMany, Remote: found.Away, Age: found.Age,
+		Matches: found.Matches, TooMany: found.TooMany, Remote: found.Remote, Age: found.Age,
 		View: func(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error {
 			view, err := found.View(ctx, subject)
 			if err != nil {
@@ -165,7 +165,7 @@ func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (re
 // onMutation runs the OnMutation hooks of the services that every node supports.
 func (e *Edge) onMutation(tx *txn.Tx, now time.Time) error {
 	for i := range e.services {
-		if s := &e.services[i]; s.Hooks.OnMutation != nil && e.knows(s.Since) {
+		if s := &e.services[i]; s.Hooks.OnMutation != nil && e.supports(s.Since) {
 			if err := s.Hooks.OnMutation(tx, now); err != nil {
 				return err
 			}

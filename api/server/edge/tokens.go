@@ -14,7 +14,7 @@ type tokenCall struct {
 	edge      *Edge
 	x         *Exchange
 	operation operation
-	in        place
+	in        permit
 	origin    string
 }
 
@@ -39,14 +39,14 @@ func (c *tokenCall) Run(ctx context.Context, name string, changes bool, work fun
 	if failure == nil {
 		return nil
 	}
-	return &tokens.Failure{Status: failure.Status, Text: failure.Issue.Diagnostics, ID: failure.MessageID, Answer: failure.write}
+	return &tokens.Failure{Status: failure.Status, Text: failure.Issue.Diagnostics, ID: failure.MessageID, Write: failure.write}
 }
 
 // Certificate implements tokens.Call.
 func (c *tokenCall) Certificate() string { return c.x.certificate() }
 
 // Identified implements tokens.Call.
-func (c *tokenCall) Identified(caller *access.Caller) { c.x.identified(caller) }
+func (c *tokenCall) Identified(caller *access.Caller) { c.x.setCaller(caller) }
 
 // Count implements tokens.Call.
 func (c *tokenCall) Count(ctx context.Context, application string) error {
@@ -55,11 +55,11 @@ func (c *tokenCall) Count(ctx context.Context, application string) error {
 
 // Caller implements tokens.Call.
 func (c *tokenCall) Caller(ctx context.Context) (access.Caller, error) {
-	caller, err := c.edge.spineCaller(ctx, fhir.SpineWords, c.x.lookup)
+	caller, err := c.edge.spineCaller(ctx, fhir.SpineCodes, c.x.lookup)
 	if err != nil {
 		return caller, err
 	}
-	c.edge.known.saw(c.x, &caller)
+	c.edge.credentials.remember(c.x, &caller)
 	return caller, c.Count(ctx, caller.Application)
 }
 
@@ -71,8 +71,8 @@ func (c *tokenCall) Origin() string { return c.origin }
 func TokenPages(e *Edge, t *tokens.Endpoint, services Services) map[string]Page {
 	type serve func(context.Context, http.ResponseWriter, *http.Request, tokens.Call)
 	at := func(serve serve, pinged bool) Page {
-		return Page{Pinged: pinged, Serve: func(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
-			x.mirror()
+		return Page{HasPing: pinged, Serve: func(ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange) {
+			x.echoIDs()
 			serve(ctx, w, r, &tokenCall{edge: e, x: x, origin: e.origin(r)})
 		}}
 	}

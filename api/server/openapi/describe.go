@@ -42,11 +42,11 @@ type route struct {
 	method, path, id, tag string
 	// statuses lists the success statuses.
 	statuses []int
-	examples []numbered
+	examples []numberedExample
 }
 
-// numbered is an example with its position in the file, and with BodyOf resolved.
-type numbered struct {
+// numberedExample is an example with its position in the file, and with BodyOf resolved.
+type numberedExample struct {
 	example
 	step int
 }
@@ -161,7 +161,7 @@ func (d *description) add(s service) error {
 			if r.examples == nil {
 				r.statuses = slices.Clone(r.Also)
 			}
-			r.statuses, r.examples = append(r.statuses, e.Status), append(r.examples, numbered{e, step + 1})
+			r.statuses, r.examples = append(r.statuses, e.Status), append(r.examples, numberedExample{e, step + 1})
 		}
 	}
 	return nil

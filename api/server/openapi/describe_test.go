@@ -17,7 +17,7 @@ const generated = `{"tags":[{"name":"Recalls"},{"name":"Streams"}],"paths":{"/re
 		"parameters":[{"name":"id","in":"path","required":true},{"name":"body","in":"body"},{"name":"Authorization","in":"header"}]},
 	"get":{"operationId":"Recalls_Read","tags":["Recalls"],"responses":{"200":{}},"parameters":[{"name":"on","in":"query","type":"array"}]}}}}`
 
-func TestWhatAFileAdds(t *testing.T) {
+func TestServiceFileOverlay(t *testing.T) {
 	const put, get = "paths./recalls/{id}.put.", "paths./recalls/{id}.get."
 	for name, test := range map[string]struct {
 		file string
@@ -66,8 +66,8 @@ func TestWhatAFileAdds(t *testing.T) {
 	}
 }
 
-// TestDocumentsHoldTogether checks the rules that OpenAPI linters and generators enforce, without needing those tools.
-func TestDocumentsHoldTogether(t *testing.T) {
+// TestDocumentsAreConsistent checks the rules that OpenAPI linters and generators enforce, without needing those tools.
+func TestDocumentsAreConsistent(t *testing.T) {
 	d, err := Describe(vertebrav1.OpenAPI())
 	if err != nil {
 		t.Fatal(err)

@@ -20,8 +20,8 @@ const (
 	bearerText  = "A token from /oauth2/token or, in a sandbox, from /sandbox/v1/token."
 	mailboxText = "NHSMESH mailbox:nonce:count:yyyyMMddHHmm:signature. The signature is the HMAC-SHA256 of " +
 		"mailbox:nonce:count:password:yyyyMMddHHmm under the shared key, in hex. A nonce with its count is good for one request."
-	refusalText = "The request was rejected, and nothing has changed."
-	failureText = "The node is unavailable, or the outcome is unknown. Send the request again with the same X-Request-ID."
+	clientErrorText = "The request was rejected, and nothing has changed."
+	failureText     = "The node is unavailable, or the outcome is unknown. Send the request again with the same X-Request-ID."
 )
 
 func info() object {
@@ -158,16 +158,16 @@ func (d *description) openAPI3() object {
 			if len(named) > 0 {
 				types[r.Reads.Types[0]]["examples"] = named
 			}
-			o["requestBody"] = object{"required": true, "content": inOrder{r.Reads.Types, types}}
+			o["requestBody"] = object{"required": true, "content": orderedObject{r.Reads.Types, types}}
 		}
 		responses := object{
-			"4XX":     object{"description": refusalText, "content": content(r.Refuses)},
+			"4XX":     object{"description": clientErrorText, "content": content(r.Refuses)},
 			"default": object{"description": failureText, "content": content(r.Refuses)},
 		}
 		for _, status := range r.statuses {
 			success, headers := object{"description": http.StatusText(status)}, object{}
 			if r.Answers.Schema != none {
-				success["content"] = inOrder{r.Answers.Types, content(r.Answers)}
+				success["content"] = orderedObject{r.Answers.Types, content(r.Answers)}
 			}
 			for name, text := range r.Headers {
 				headers[name] = object{"description": text, "schema": object{"type": "string"}}
@@ -217,14 +217,14 @@ func (r *route) parameters3() []object {
 	return all
 }
 
-// inOrder is a JSON object with ordered fields. Code generators use the first media type.
-type inOrder struct {
+// orderedObject is a JSON object with ordered fields. Code generators use the first media type.
+type orderedObject struct {
 	names   []string
 	members map[string]object
 }
 
 // MarshalJSON implements json.Marshaler.
-func (o inOrder) MarshalJSON() ([]byte, error) {
+func (o orderedObject) MarshalJSON() ([]byte, error) {
 	var members []string
 	for _, name := range o.names {
 		members = append(members, encode(name)+":"+encode(o.members[name]))

@@ -14,30 +14,30 @@ import (
 
 // Edge is the part of the edge that operator routes use.
 type Edge interface {
-	// Line returns the request's audit entry.
-	Line(*http.Request) service.OperatorLine
-	// Refuse writes an error response.
-	Refuse(http.ResponseWriter, error)
+	// AuditEntry returns the request's audit entry.
+	AuditEntry(*http.Request) service.AdminAuditEntry
+	// WriteError writes an error response.
+	WriteError(http.ResponseWriter, error)
 }
 
-// usualBytes is the default body limit. It fits an application with twenty keys.
-const usualBytes = 64 << 10
+// defaultBodyLimit is the default body limit. It fits an application with twenty keys.
+const defaultBodyLimit = 64 << 10
 
 // Add registers routes with a mux. wait is the timeout for each handler, and for the first write of a stream that has
 // an idle timeout.
-func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.OperatorCall) {
+func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.AdminCall) {
 	for _, call := range calls {
 		to.HandleFunc(call.Pattern, func(w http.ResponseWriter, r *http.Request) {
-			r = r.WithContext(service.WithLine(r.Context(), e.Line(r)))
+			r = r.WithContext(service.WithAdminAudit(r.Context(), e.AuditEntry(r)))
 			ctx, cancel := context.WithTimeout(r.Context(), wait)
 			defer cancel()
-			value, err := call.Answer(ctx, r.URL.Query(), http.MaxBytesReader(w, r.Body, cmp.Or(call.Most, usualBytes)))
+			value, err := call.Handle(ctx, r.URL.Query(), http.MaxBytesReader(w, r.Body, cmp.Or(call.MaxBodyBytes, defaultBodyLimit)))
 			if s, endless := value.(service.Stream); endless && err == nil {
 				stream(e, s, w, r, wait)
 				return
 			}
 			if err != nil {
-				e.Refuse(w, err)
+				e.WriteError(w, err)
 				return
 			}
 			w.Header().Set("Cache-Control", "private, no-store")
@@ -47,13 +47,13 @@ func Add(to *http.ServeMux, e Edge, wait time.Duration, calls []service.Operator
 	}
 }
 
-// partWait is the deadline for each write of a stream.
-const partWait = 30 * time.Second
+// streamWriteTimeout is the deadline for each write of a stream.
+const streamWriteTimeout = 30 * time.Second
 
 func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wait time.Duration) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	out := &parts{w: w, contentType: s.ContentType}
+	out := &streamWriter{w: w, contentType: s.ContentType}
 	if s.Pause > 0 {
 		waited := time.AfterFunc(wait, cancel)
 		defer waited.Stop()
@@ -65,12 +65,12 @@ func stream(e Edge, s service.Stream, w http.ResponseWriter, r *http.Request, wa
 	case out.begun:
 		panic(http.ErrAbortHandler)
 	default:
-		e.Refuse(w, err)
+		e.WriteError(w, err)
 	}
 }
 
-// parts writes a streamed response, and sends the headers with the first write.
-type parts struct {
+// streamWriter writes a streamed response, and sends the headers with the first write.
+type streamWriter struct {
 	w           http.ResponseWriter
 	contentType string
 	begun       bool
@@ -79,7 +79,7 @@ type parts struct {
 }
 
 // Write implements io.Writer.
-func (p *parts) Write(b []byte) (int, error) {
+func (p *streamWriter) Write(b []byte) (int, error) {
 	if !p.begun {
 		p.begun = true
 		p.w.Header().Set("Content-Type", p.contentType)
@@ -89,6 +89,6 @@ func (p *parts) Write(b []byte) (int, error) {
 	if p.next != nil {
 		p.next()
 	}
-	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(partWait)) // test writers do not support deadlines
+	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // test writers do not support deadlines
 	return p.w.Write(b)
 }

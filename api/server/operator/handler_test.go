@@ -15,12 +15,12 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// refusing is an Edge that responds with an error's text.
-type refusing struct{}
+// fakeEdge is an Edge that responds with an error's text.
+type fakeEdge struct{}
 
-func (refusing) Line(*http.Request) service.OperatorLine { return nil }
+func (fakeEdge) AuditEntry(*http.Request) service.AdminAuditEntry { return nil }
 
-func (refusing) Refuse(w http.ResponseWriter, err error) {
+func (fakeEdge) WriteError(w http.ResponseWriter, err error) {
 	http.Error(w, err.Error(), http.StatusTeapot)
 }
 
@@ -43,7 +43,7 @@ func TestStreams(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mux := http.NewServeMux()
-				Add(mux, refusing{}, 10*time.Second, []service.OperatorCall{{Pattern: "POST /a", Answer: func(context.Context, url.Values, io.Reader) (any, error) {
+				Add(mux, fakeEdge{}, 10*time.Second, []service.AdminCall{{Pattern: "POST /a", Handle: func(context.Context, url.Values, io.Reader) (any, error) {
 					return service.Stream{ContentType: "text/plain", Pause: time.Minute, Write: c.write}, nil
 				}}})
 				w, began := httptest.NewRecorder(), time.Now()

@@ -31,8 +31,8 @@ type remaining struct {
 	reset time.Duration
 }
 
-// ask counts an attempt. Rejected attempts count too, because each node's share follows its demand.
-func (c *counter) ask(now time.Time) {
+// countAttempt counts an attempt. Rejected attempts count too, because each node's share follows its demand.
+func (c *counter) countAttempt(now time.Time) {
 	second := now.Unix()
 	if second != c.second {
 		c.askedBefore = 0

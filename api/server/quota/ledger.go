@@ -12,20 +12,20 @@ type name struct{ application, part string }
 // maxCounters limits a node's counters. Beyond it, new names share one overflow counter.
 const maxCounters = 50_000
 
-// Ledger counts a node's requests and tracks the counts of other nodes, which [Ledger.Told] and [Ledger.Hear] exchange.
+// Ledger counts a node's requests and tracks the counts of other nodes, which [Ledger.Report] and [Ledger.Merge] exchange.
 // Create one with NewLedger. It is safe for concurrent use.
 type Ledger struct {
 	now func() time.Time
 
 	mu       sync.RWMutex
 	counters map[name]*counter
-	heard    map[string]telling // by node
-	lost     map[name]lost
+	reports  map[string]peerReport // by node
+	lost     map[name]lostCounts
 }
 
 // NewLedger returns an empty ledger. now must be the cluster's clock, so that all nodes agree on the window.
 func NewLedger(now func() time.Time) *Ledger {
-	return &Ledger{now: now, counters: map[name]*counter{}, heard: map[string]telling{}, lost: map[name]lost{}}
+	return &Ledger{now: now, counters: map[name]*counter{}, reports: map[string]peerReport{}, lost: map[name]lostCounts{}}
 }
 
 // Kind identifies the limit that rejected a request.
@@ -47,10 +47,10 @@ const (
 
 // Verdict is the result of a rate limit check.
 type Verdict struct {
-	// Refused is the limit that was exceeded, or KindNone.
-	Refused Kind
-	// After is the retry delay for a rejected request.
-	After time.Duration
+	// Exceeded is the limit that was exceeded, or KindNone.
+	Exceeded Kind `json:"Refused"`
+	// RetryAfter is the retry delay for a rejected request.
+	RetryAfter time.Duration `json:"After"`
 	// Quota is the applicable quota with the fewest requests left, or zero if there is none. Remaining is that number,
 	// and Reset the time until its next window.
 	Quota     Rate
@@ -58,8 +58,8 @@ type Verdict struct {
 	Reset     time.Duration
 }
 
-// Ask describes a request to be checked.
-type Ask struct {
+// Request describes a request to be checked.
+type Request struct {
 	Application string
 	Service     string
 	// Operation is service/operation.
@@ -74,7 +74,7 @@ type Ask struct {
 // Take counts a request and decides whether to admit it. It checks the global, operation, application and service
 // limits in that order, and a rejection does not refund the earlier ones. Within each, the spike limit comes first, so
 // a rejected burst does not consume that quota.
-func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
+func (l *Ledger) Take(limits *Limits, a Request) (v Verdict) {
 	application := a.Own
 	if application.Quota == (Rate{}) {
 		application.Quota = limits.Application.Quota
@@ -103,7 +103,7 @@ func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
 	}
 	for i := range checks {
 		if c := &checks[i]; c.limit.Spike > 0 || c.limit.Quota.Requests > 0 {
-			if v.take(l.counter(c.name), c.limit, c.spike, c.quota, now); v.Refused != KindNone {
+			if v.take(l.counter(c.name), c.limit, c.spike, c.quota, now); v.Exceeded != KindNone {
 				return v
 			}
 		}
@@ -115,10 +115,10 @@ func (l *Ledger) Take(limits *Limits, a Ask) (v Verdict) {
 func (v *Verdict) take(c *counter, limit Limit, spike, quota Kind, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ask(now)
+	c.countAttempt(now)
 	if limit.Spike > 0 {
 		if wait, ok := c.takeSpike(limit.Spike, now); !ok {
-			v.Refused, v.After = spike, wait
+			v.Exceeded, v.RetryAfter = spike, wait
 			return
 		}
 	}
@@ -130,7 +130,7 @@ func (v *Verdict) take(c *counter, limit Limit, spike, quota Kind, now time.Time
 		v.Quota, v.Remaining, v.Reset = left.rate, left.left, left.reset
 	}
 	if !ok {
-		v.Refused, v.After = quota, left.reset
+		v.Exceeded, v.RetryAfter = quota, left.reset
 	}
 }
 

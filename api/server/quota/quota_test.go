@@ -41,7 +41,7 @@ func TestParseRate(t *testing.T) {
 			t.Errorf("%s is %v", text, got)
 		}
 	}
-	if words := rate(t, "300/60s").Words(); words != "300 requests every 1 minute(s)" {
+	if words := rate(t, "300/60s").Describe(); words != "300 requests every 1 minute(s)" {
 		t.Error(words)
 	}
 	text, err := json.Marshal(quota.Limits{Application: quota.Limit{Quota: rate(t, "300/1m"), Spike: 5}})
@@ -56,27 +56,27 @@ func TestQuota(t *testing.T) {
 	at := newClock()
 	l := quota.NewLedger(at.now)
 	limits := &quota.Limits{Application: quota.Limit{Quota: rate(t, "3/1m")}}
-	ask := quota.Ask{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
+	ask := quota.Request{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
 	at.at = at.at.Add(50 * time.Second)
 	for left := 2; left >= 0; left-- {
-		if v := l.Take(limits, ask); v.Refused != quota.KindNone || v.Remaining != int64(left) || v.Reset != 10*time.Second {
+		if v := l.Take(limits, ask); v.Exceeded != quota.KindNone || v.Remaining != int64(left) || v.Reset != 10*time.Second {
 			t.Fatalf("%+v", v)
 		}
 	}
-	if v := l.Take(limits, ask); v.Refused != quota.KindQuota || v.After != 10*time.Second || v.Quota.Requests != 3 {
+	if v := l.Take(limits, ask); v.Exceeded != quota.KindQuota || v.RetryAfter != 10*time.Second || v.Quota.Requests != 3 {
 		t.Errorf("%+v", v)
 	}
 	other := ask
-	if other.Application = "b"; l.Take(limits, other).Refused != quota.KindNone {
+	if other.Application = "b"; l.Take(limits, other).Exceeded != quota.KindNone {
 		t.Error("another application pays for it")
 	}
 	at.at = at.at.Add(10 * time.Second)
-	if v := l.Take(limits, ask); v.Refused != quota.KindNone || v.Remaining != 2 {
+	if v := l.Take(limits, ask); v.Exceeded != quota.KindNone || v.Remaining != 2 {
 		t.Errorf("in the next minute: %+v", v)
 	}
 	own := ask
 	own.Application, own.Own = "c", quota.Limit{Quota: rate(t, "1/1m")}
-	if l.Take(limits, own).Refused != quota.KindNone || l.Take(limits, own).Refused != quota.KindQuota {
+	if l.Take(limits, own).Exceeded != quota.KindNone || l.Take(limits, own).Exceeded != quota.KindQuota {
 		t.Error("an application's own quota does not count")
 	}
 }
@@ -86,31 +86,31 @@ func TestSpike(t *testing.T) {
 	at := newClock()
 	l := quota.NewLedger(at.now)
 	limits := &quota.Limits{Operations: map[string]quota.Limit{"demographics/CreatePatient": {Spike: 3}}, Services: map[string]quota.Limit{"summaries": {Spike: 5}}}
-	create := quota.Ask{Application: "a", Service: "demographics", Operation: "demographics/CreatePatient"}
+	create := quota.Request{Application: "a", Service: "demographics", Operation: "demographics/CreatePatient"}
 	for range 3 {
-		if v := l.Take(limits, create); v.Refused != quota.KindNone {
+		if v := l.Take(limits, create); v.Exceeded != quota.KindNone {
 			t.Fatalf("%+v", v)
 		}
 	}
 	create.Application = "b"
-	if v := l.Take(limits, create); v.Refused != quota.KindOperation || v.After > 334*time.Millisecond || v.After < 333*time.Millisecond {
+	if v := l.Take(limits, create); v.Exceeded != quota.KindOperation || v.RetryAfter > 334*time.Millisecond || v.RetryAfter < 333*time.Millisecond {
 		t.Errorf("a fourth in a second: %+v", v)
 	}
-	read := quota.Ask{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
+	read := quota.Request{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
 	if l.Take(limits, read) != (quota.Verdict{}) {
 		t.Error("what nobody limits")
 	}
 	at.at = at.at.Add(-time.Hour)
-	if l.Take(limits, create).Refused != quota.KindOperation {
+	if l.Take(limits, create).Exceeded != quota.KindOperation {
 		t.Error("a clock that goes back fills the bucket")
 	}
 	at.at = at.at.Add(334 * time.Millisecond)
-	if l.Take(limits, create).Refused != quota.KindNone || l.Take(limits, create).Refused != quota.KindOperation {
+	if l.Take(limits, create).Exceeded != quota.KindNone || l.Take(limits, create).Exceeded != quota.KindOperation {
 		t.Error("a third of a second brings one")
 	}
 	in := func(within time.Duration) (n int) {
 		for end := at.at.Add(within); at.at.Before(end); at.at = at.at.Add(10 * time.Millisecond) {
-			if l.Take(limits, quota.Ask{Application: "a", Service: "summaries", Operation: "summaries/Find"}).Refused == quota.KindNone {
+			if l.Take(limits, quota.Request{Application: "a", Service: "summaries", Operation: "summaries/Find"}).Exceeded == quota.KindNone {
 				n++
 			}
 		}
@@ -135,18 +135,18 @@ func newFleet(nodes int) *fleet {
 	return f
 }
 
-// tell exchanges reports between all nodes.
-func (f *fleet) tell() {
+// exchange exchanges reports between all nodes.
+func (f *fleet) exchange() {
 	for from, l := range f.ledgers {
-		told := l.Told()
+		told := l.Report()
 		for to, other := range f.ledgers {
 			if to != from {
-				other.Hear(fmt.Sprint("n", from), told)
+				other.Merge(fmt.Sprint("n", from), told)
 			}
 		}
 	}
 	for _, l := range f.ledgers {
-		l.Forget()
+		l.ExpirePeers()
 	}
 }
 
@@ -172,10 +172,10 @@ func TestQuotaHoldsOverTheCluster(t *testing.T) {
 				inSecond = 0
 			}
 			if step%25 == 0 {
-				f.tell()
+				f.exchange()
 			}
 			for range offered / 100 {
-				if f.ledgers[drawn(random, weights)].Take(limits, quota.Ask{Application: "a"}).Refused == quota.KindNone {
+				if f.ledgers[drawn(random, weights)].Take(limits, quota.Request{Application: "a"}).Exceeded == quota.KindNone {
 					used++
 					inSecond++
 				}
@@ -212,14 +212,14 @@ func drawn(random *rand.Rand, weights []float64) int {
 func TestANodeThatIsGone(t *testing.T) {
 	f := newFleet(2)
 	limits := &quota.Limits{Application: quota.Limit{Quota: rate(t, "100/1m"), Spike: 50}}
-	ask := quota.Ask{Application: "a"}
+	ask := quota.Request{Application: "a"}
 	for range 40 {
 		f.ledgers[1].Take(limits, ask)
 	}
 	f.ledgers[0].Take(limits, ask)
-	f.ledgers[0].Hear("n1", f.ledgers[1].Told())
+	f.ledgers[0].Merge("n1", f.ledgers[1].Report())
 	burst := func() (n int) {
-		for f.ledgers[0].Take(limits, ask).Refused == quota.KindNone {
+		for f.ledgers[0].Take(limits, ask).Exceeded == quota.KindNone {
 			n++
 		}
 		return n
@@ -229,7 +229,7 @@ func TestANodeThatIsGone(t *testing.T) {
 	}
 	for range 20 {
 		f.clock.at = f.clock.at.Add(250 * time.Millisecond)
-		f.ledgers[0].Forget()
+		f.ledgers[0].ExpirePeers()
 	}
 	used := burst()
 	for range 10 {
@@ -240,12 +240,12 @@ func TestANodeThatIsGone(t *testing.T) {
 		t.Errorf("%d of the 100 that 40 and the first few were taken of", used)
 	}
 	f.clock.at = f.clock.at.Add(time.Minute)
-	f.ledgers[0].Forget()
+	f.ledgers[0].ExpirePeers()
 	if n := burst(); n != 50 {
 		t.Errorf("%d in the next minute", n)
 	}
 	f.clock.at = f.clock.at.Add(2 * time.Minute)
-	if told := f.ledgers[0].Told(); string(told) != "[]" || !f.ledgers[0].Idle() {
+	if told := f.ledgers[0].Report(); string(told) != "[]" || !f.ledgers[0].Idle() {
 		t.Errorf("kept: %s", told)
 	}
 }
@@ -257,19 +257,19 @@ func TestQuotaAfterRollingRestarts(t *testing.T) {
 	in := func(most int) (n int) {
 		for _, l := range f.ledgers {
 			for range most {
-				if l.Take(limits, quota.Ask{Application: "a"}).Refused == quota.KindNone {
+				if l.Take(limits, quota.Request{Application: "a"}).Exceeded == quota.KindNone {
 					n++
 				}
 			}
 		}
-		f.tell()
+		f.exchange()
 		return n
 	}
 	restart := func() {
 		for i := range f.ledgers {
 			f.ledgers[i] = quota.NewLedger(f.clock.now)
-			f.tell()
-			f.tell()
+			f.exchange()
+			f.exchange()
 		}
 	}
 	for _, most := range []int{10, 15} {
@@ -290,14 +290,14 @@ func TestQuotaAfterRollingRestarts(t *testing.T) {
 		t.Errorf("%d on the next day", n)
 	}
 	f.clock.at = f.clock.at.Add(48 * time.Hour)
-	f.tell()
-	if told := f.ledgers[0].Told(); string(told) != "[]" {
+	f.exchange()
+	if told := f.ledgers[0].Report(); string(told) != "[]" {
 		t.Errorf("kept: %s", told)
 	}
 }
 
 // No report can crash a ledger.
-func FuzzHear(f *testing.F) {
+func FuzzMerge(f *testing.F) {
 	f.Add([]byte(`[{"a":"a","p":"summaries","w":29402000,"u":3,"i":60000000000,"d":1.5}]`))
 	f.Add([]byte(`[{"a":"a","w":29402000,"i":60000000000,"l":{"n1":3,"n2":-1}}]`))
 	f.Add([]byte(`[{"u":-1},{"d":-1},{"i":-5,"u":1},{"d":1e308},{"d":1e308,"a":"a"}]`))
@@ -306,13 +306,13 @@ func FuzzHear(f *testing.F) {
 		l := quota.NewLedger(at.now)
 		limits := &quota.Limits{Application: quota.Limit{Spike: 5, Quota: quota.Rate{Requests: 10, Interval: time.Minute}}}
 		for range 2 {
-			l.Hear("n1", told)
-			if v := l.Take(limits, quota.Ask{Application: "a"}); v.Remaining > 10 || v.After < 0 {
+			l.Merge("n1", told)
+			if v := l.Take(limits, quota.Request{Application: "a"}); v.Remaining > 10 || v.RetryAfter < 0 {
 				t.Fatalf("%+v", v)
 			}
-			l.Hear("n2", l.Told())
+			l.Merge("n2", l.Report())
 			at.at = at.at.Add(time.Hour)
-			l.Forget()
+			l.ExpirePeers()
 		}
 	})
 }
@@ -322,13 +322,13 @@ func BenchmarkTake(b *testing.B) {
 		All: quota.Limit{Spike: 1_000_000_000}, Application: quota.Limit{Quota: quota.Rate{Requests: 1_000_000_000, Interval: time.Minute}, Spike: 1_000_000_000},
 		Services: map[string]quota.Limit{"demographics": {Quota: quota.Rate{Requests: 1_000_000_000, Interval: time.Minute}}},
 	}
-	ask := quota.Ask{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
+	ask := quota.Request{Application: "a", Service: "demographics", Operation: "demographics/ReadPatient"}
 	for name, limits := range map[string]*quota.Limits{"none": {}, "application": {Application: limits.Application}, "all": &limits} {
 		b.Run(name, func(b *testing.B) {
 			l := quota.NewLedger(time.Now)
 			b.ReportAllocs()
 			for b.Loop() {
-				if l.Take(limits, ask).Refused != quota.KindNone {
+				if l.Take(limits, ask).Exceeded != quota.KindNone {
 					b.Fatal("refused")
 				}
 			}

@@ -63,8 +63,8 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d/%d%c", r.Requests, count, unit[0])
 }
 
-// Words formats the rate for error responses, as in "300 requests every 1 minute(s)".
-func (r Rate) Words() string {
+// Describe formats the rate for error responses, as in "300 requests every 1 minute(s)".
+func (r Rate) Describe() string {
 	count, unit := r.parts()
 	return fmt.Sprintf("%d requests every %d %s(s)", r.Requests, count, unit)
 }

@@ -56,7 +56,7 @@ func readAll[T any](ctx context.Context, r Registry, table record.Table, into *[
 // permissions go first, so that a call that was cut short can be repeated.
 func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	apiKey := query.Get("apiKey")
-	service.LineOf(ctx).Concerns(apiKey)
+	service.AdminAudit(ctx).SetTarget(apiKey)
 	permissions, err := r.Cluster.ControlRecords(ctx, record.PointerPermissions)
 	if err != nil {
 		return nil, err

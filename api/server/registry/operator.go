@@ -27,7 +27,7 @@ import (
 //	GET /admin/v1/registrations
 //
 // POST creates or updates a registration. Deleting an application also deletes its pointer permissions.
-func (r Registry) Operate() []service.OperatorCall {
+func (r Registry) Operate() []service.AdminCall {
 	issuers := kind[access.Issuer]{
 		path: "/admin/v1/issuers", parameter: "issuer", name: func(i access.Issuer) string { return i.Issuer }, key: IssuerKey,
 		put: func(ctx context.Context, i access.Issuer) error {
@@ -50,11 +50,11 @@ func (r Registry) Operate() []service.OperatorCall {
 			return r.changeOrganisation(ctx, access.Organisation{ODS: ods}, true)
 		},
 	}
-	calls := []service.OperatorCall{
-		{Pattern: "POST /admin/v1/applications", Answer: r.changeApplication},
-		{Pattern: "GET /admin/v1/applications", Answer: shows[access.Client](r, "apiKey", applicationKey)},
-		{Pattern: "DELETE /admin/v1/applications", Answer: r.removeApplication},
-		{Pattern: "GET /admin/v1/registrations", Answer: r.list},
+	calls := []service.AdminCall{
+		{Pattern: "POST /admin/v1/applications", Handle: r.changeApplication},
+		{Pattern: "GET /admin/v1/applications", Handle: getHandler[access.Client](r, "apiKey", applicationKey)},
+		{Pattern: "DELETE /admin/v1/applications", Handle: r.removeApplication},
+		{Pattern: "GET /admin/v1/registrations", Handle: r.list},
 	}
 	return append(append(calls, issuers.calls(r)...), organisations.calls(r)...)
 }
@@ -70,27 +70,27 @@ type kind[T any] struct {
 	remove    func(ctx context.Context, name string) error
 }
 
-func (k kind[T]) calls(r Registry) []service.OperatorCall {
-	return []service.OperatorCall{
-		{Pattern: "POST " + k.path, Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+func (k kind[T]) calls(r Registry) []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "POST " + k.path, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var thing T
 			if err := service.DecodeOperation(body, &thing); err != nil {
 				return nil, err
 			}
-			service.LineOf(ctx).Concerns(k.name(thing))
-			return thing, refused(k.put(ctx, thing))
+			service.AdminAudit(ctx).SetTarget(k.name(thing))
+			return thing, toOperatorError(k.put(ctx, thing))
 		}},
-		{Pattern: "GET " + k.path, Answer: shows[T](r, k.parameter, k.key)},
-		{Pattern: "DELETE " + k.path, Answer: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
+		{Pattern: "GET " + k.path, Handle: getHandler[T](r, k.parameter, k.key)},
+		{Pattern: "DELETE " + k.path, Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			name := query.Get(k.parameter)
-			service.LineOf(ctx).Concerns(name)
-			return struct{}{}, refused(k.remove(ctx, name))
+			service.AdminAudit(ctx).SetTarget(name)
+			return struct{}{}, toOperatorError(k.remove(ctx, name))
 		}},
 	}
 }
 
-// shows returns a handler that gets the registration named by a query parameter.
-func shows[T any](r Registry, parameter string, key func(name string) record.Key) func(context.Context, url.Values, io.Reader) (any, error) {
+// getHandler returns a handler that gets the registration named by a query parameter.
+func getHandler[T any](r Registry, parameter string, key func(name string) record.Key) func(context.Context, url.Values, io.Reader) (any, error) {
 	return func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 		thing, found, err := read[T](ctx, r.Cluster, key(query.Get(parameter)), cluster.Freshness{})
 		if err == nil && !found {
@@ -100,9 +100,9 @@ func shows[T any](r Registry, parameter string, key func(name string) record.Key
 	}
 }
 
-// refused converts validation errors to operator errors.
-func refused(err error) error {
-	return service.RefusedBy(err, access.ErrBadClient, access.ErrBadIssuer, access.ErrBadOrganisation)
+// toOperatorError converts validation errors to operator errors.
+func toOperatorError(err error) error {
+	return service.AsBadOperation(err, access.ErrBadClient, access.ErrBadIssuer, access.ErrBadOrganisation)
 }
 
 // changeApplication registers an application or changes its registration.
@@ -119,9 +119,9 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	if change.Privileged != nil {
 		says = append(says, "privileged", strconv.FormatBool(*change.Privileged))
 	}
-	service.LineOf(ctx).Concerns(says...)
+	service.AdminAudit(ctx).SetTarget(says...)
 	if change.APIKey == "" || len(change.APIKey) > access.MaxAPIKeyBytes {
-		return nil, refused(access.ErrBadClient)
+		return nil, toOperatorError(access.ErrBadClient)
 	}
 	var client access.Client
 	key := applicationKey(change.APIKey)
@@ -134,10 +134,10 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 		if version == 0 && len(change.RemoveKeys) > 0 {
 			return service.ErrNoneOfThatName
 		}
-		if client, err = old.Changed(change); err == nil {
+		if client, err = old.Apply(change); err == nil {
 			table.Put(tx, key, client)
 		}
 		return err
 	})
-	return client, refused(err)
+	return client, toOperatorError(err)
 }

@@ -42,12 +42,12 @@ func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation,
 			organisationTable.Put(tx, key, o)
 		}
 		gone := slices.DeleteFunc(old.ASIDs, func(asid string) bool { return slices.Contains(o.ASIDs, asid) })
-		return errors.Join(r.Systems.give(tx, o.ODS, o.ASIDs), r.Systems.take(tx, o.ODS, gone))
+		return errors.Join(r.Systems.assign(tx, o.ODS, o.ASIDs), r.Systems.release(tx, o.ODS, gone))
 	})
 }
 
-// give adds writes to m that assign systems to an organisation. It fails if one has another owner.
-func (s Systems) give(tx *txn.Tx, ods string, asids []string) error {
+// assign adds writes to m that assign systems to an organisation. It fails if one has another owner.
+func (s Systems) assign(tx *txn.Tx, ods string, asids []string) error {
 	for _, asid := range slices.Compact(slices.Sorted(slices.Values(asids))) {
 		owner, err := s.Organisation(tx, asid)
 		switch {
@@ -63,8 +63,8 @@ func (s Systems) give(tx *txn.Tx, ods string, asids []string) error {
 	return nil
 }
 
-// take adds writes to m that release those of the systems that the organisation owns.
-func (s Systems) take(tx *txn.Tx, ods string, asids []string) error {
+// release adds writes to m that release those of the systems that the organisation owns.
+func (s Systems) release(tx *txn.Tx, ods string, asids []string) error {
 	for _, asid := range asids {
 		owner, err := s.Organisation(tx, asid)
 		if err != nil {

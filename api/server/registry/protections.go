@@ -12,14 +12,14 @@ import (
 // Protections returns the rules that reapply, after a restore, the revocations made since the restore point.
 func (s Systems) Protections() map[record.Table]service.Protection {
 	return map[record.Table]service.Protection{
-		record.Applications:  service.Narrowed(narrowApplication),
-		record.Issuers:       service.Narrowed(narrowIssuer),
+		record.Applications:  service.NarrowAccess(narrowApplication),
+		record.Issuers:       service.NarrowAccess(narrowIssuer),
 		record.Organisations: s.narrowOrganisation,
 	}
 }
 
 func narrowApplication(a, later access.Client) (access.Client, bool) {
-	a.Keys, a.Scopes, a.Attributes = service.InBoth(a.Keys, later.Keys), service.InBoth(a.Scopes, later.Scopes), service.InBoth(a.Attributes, later.Attributes)
+	a.Keys, a.Scopes, a.Attributes = service.Intersect(a.Keys, later.Keys), service.Intersect(a.Scopes, later.Scopes), service.Intersect(a.Attributes, later.Attributes)
 	a.Privileged, a.CertificateBound = a.Privileged && later.Privileged, a.CertificateBound || later.CertificateBound
 	if a.KeysURL != later.KeysURL {
 		a.KeysURL = ""
@@ -31,7 +31,7 @@ func narrowApplication(a, later access.Client) (access.Client, bool) {
 // empty, because an empty list enables a default that trusts others.
 func narrowIssuer(was, later access.Issuer) (access.Issuer, bool) {
 	i := was
-	i.Keys, i.Audiences = service.InBoth(was.Keys, later.Keys), service.InBoth(was.Audiences, later.Audiences)
+	i.Keys, i.Audiences = service.Intersect(was.Keys, later.Keys), service.Intersect(was.Audiences, later.Audiences)
 	keys := len(i.Keys) > 0 || len(was.Keys)+len(later.Keys) == 0 && was.KeysURL == later.KeysURL
 	audiences := len(i.Audiences) > 0 || len(was.Audiences)+len(later.Audiences) == 0
 	return i, keys && audiences && was.Provider == later.Provider
@@ -43,13 +43,13 @@ func (s Systems) narrowOrganisation(tx *txn.Tx, later record.Record) error {
 		return err
 	}
 	var stay []string
-	err = service.Narrowed(func(o, later access.Organisation) (access.Organisation, bool) {
-		o.ASIDs = service.InBoth(o.ASIDs, later.ASIDs)
+	err = service.NarrowAccess(func(o, later access.Organisation) (access.Organisation, bool) {
+		o.ASIDs = service.Intersect(o.ASIDs, later.ASIDs)
 		stay = o.ASIDs
 		return o, true
 	})(tx, later)
 	if err != nil || tx.Pending().IsZero() {
 		return err
 	}
-	return s.take(tx, was.ODS, slices.DeleteFunc(was.ASIDs, func(asid string) bool { return slices.Contains(stay, asid) }))
+	return s.release(tx, was.ODS, slices.DeleteFunc(was.ASIDs, func(asid string) bool { return slices.Contains(stay, asid) }))
 }

@@ -25,8 +25,8 @@ type Registry struct {
 // followAge is the maximum staleness of a registration read from the local replica of the control group.
 const followAge = time.Second
 
-// twice tries a stale read, and repeats a miss as a linearizable read in case the record is new.
-func twice[T any](look func(cluster.Freshness) (T, bool, error)) (T, bool, error) {
+// readStaleFirst tries a stale read, and repeats a miss as a linearizable read in case the record is new.
+func readStaleFirst[T any](look func(cluster.Freshness) (T, bool, error)) (T, bool, error) {
 	thing, found, err := look(cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge})
 	if err == nil && !found {
 		thing, found, err = look(cluster.Freshness{})
@@ -43,7 +43,7 @@ func (r Registry) Application(ctx context.Context, apiKey string) (access.Client
 	if len(apiKey) > access.MaxAPIKeyBytes {
 		return access.Client{}, false, nil
 	}
-	return twice(func(f cluster.Freshness) (access.Client, bool, error) { return r.ReadApplication(ctx, apiKey, f) })
+	return readStaleFirst(func(f cluster.Freshness) (access.Client, bool, error) { return r.ReadApplication(ctx, apiKey, f) })
 }
 
 // ReadApplication reads an application with the given freshness.
@@ -68,14 +68,14 @@ func IssuerKey(name string) record.Key {
 
 // Issuer returns a registered identity provider.
 func (r Registry) Issuer(ctx context.Context, name string) (access.Issuer, bool, error) {
-	return twice(func(f cluster.Freshness) (access.Issuer, bool, error) {
+	return readStaleFirst(func(f cluster.Freshness) (access.Issuer, bool, error) {
 		return read[access.Issuer](ctx, r.Cluster, IssuerKey(name), f)
 	})
 }
 
 // read reads a value of the control group.
 func read[T any](ctx context.Context, c backend.Cluster, key record.Key, f cluster.Freshness) (value T, found bool, err error) {
-	err = backend.Look(ctx, c, key.Subject, f, func(v backend.View) error {
+	err = backend.WithView(ctx, c, key.Subject, f, func(v backend.View) error {
 		value, _, found, err = backend.Read[T](v, key)
 		return err
 	})

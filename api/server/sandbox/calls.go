@@ -25,7 +25,7 @@ func (c Config) clock(ctx context.Context, r *http.Request) (any, error) {
 		return nil, err
 	}
 	if advance := time.Duration(request.Advance); !request.Reset && c.Clock.Now().Add(advance).Year() > lastYear {
-		return nil, bad("advance", fmt.Sprintf("time ends with the year %d; reset it", lastYear))
+		return nil, fieldError("advance", fmt.Sprintf("time ends with the year %d; reset it", lastYear))
 	}
 	if request.Reset {
 		if err := c.Store.Reset(ctx); err != nil {
@@ -40,7 +40,7 @@ func (c Config) clock(ctx context.Context, r *http.Request) (any, error) {
 			return nil, err
 		}
 	}
-	if err := c.Store.Settled(ctx); err != nil {
+	if err := c.Store.WaitVisible(ctx); err != nil {
 		return nil, err
 	}
 	return map[string]string{"now": c.Clock.Now().UTC().Format(time.RFC3339)}, nil
@@ -59,7 +59,7 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 	}
 	caller, ok := access.PersonaCaller(request.Persona)
 	if !ok {
-		return nil, bad("persona", "is none of "+strings.Join(access.Personas(), ", "))
+		return nil, fieldError("persona", "is none of "+strings.Join(access.Personas(), ", "))
 	}
 	if request.Roles != nil {
 		caller.Roles = request.Roles
@@ -89,13 +89,13 @@ func (c Config) application(ctx context.Context, r *http.Request) (any, error) {
 	}
 	switch {
 	case application.APIKey == "":
-		return nil, bad("apiKey", "is required")
+		return nil, fieldError("apiKey", "is required")
 	case len(application.APIKey) > 100 || len(application.Name) > 200 || len(application.Keys) > maxKeys:
-		return nil, bad("", "apiKey, name or keys too long")
+		return nil, fieldError("", "apiKey, name or keys too long")
 	}
 	err := c.Applications.PutApplication(ctx, application)
 	if errors.Is(err, access.ErrBadClient) {
-		err = bad("keys", err.Error())
+		err = fieldError("keys", err.Error())
 	}
 	return struct{}{}, err
 }
@@ -109,7 +109,7 @@ func (c Config) patients(ctx context.Context, r *http.Request) (any, error) {
 	if text := r.URL.Query().Get("n"); text != "" {
 		var err error
 		if n, err = strconv.Atoi(text); err != nil || n < 1 || n > maxPatients {
-			return nil, bad("n", "is a number from 1 to 1000")
+			return nil, fieldError("n", "is a number from 1 to 1000")
 		}
 	}
 	people, err := c.People(ctx, n)
@@ -126,11 +126,11 @@ func (c Config) fault(ctx context.Context, r *http.Request) (any, error) {
 		return nil, err
 	}
 	if request.Node == "" {
-		return nil, bad("node", "is required")
+		return nil, fieldError("node", "is required")
 	}
 	switch request.Kind {
 	case "stop", "start", "isolate", "heal", "slow-disk":
 		return struct{}{}, c.Fault(ctx, request)
 	}
-	return nil, bad("kind", "is stop, start, isolate, heal or slow-disk")
+	return nil, fieldError("kind", "is stop, start, isolate, heal or slow-disk")
 }

@@ -17,7 +17,7 @@ import (
 // decode parses JSON, rejecting duplicate and unknown fields. field is the prefix for paths in errors.
 func decode(field string, body []byte, value any) error {
 	if _, err := fhir.ParseJSON(body); err != nil {
-		return bad(field, err.Error())
+		return fieldError(field, err.Error())
 	}
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -30,9 +30,9 @@ func decode(field string, body []byte, value any) error {
 	case errors.As(err, &own):
 		return own
 	case errors.As(err, &kind):
-		return bad(join(field, kind.Field), "cannot be a "+kind.Value)
+		return fieldError(join(field, kind.Field), "cannot be a "+kind.Value)
 	}
-	return bad(field, strings.TrimPrefix(err.Error(), "json: "))
+	return fieldError(field, strings.TrimPrefix(err.Error(), "json: "))
 }
 
 func join(field, rest string) string {
@@ -46,14 +46,14 @@ func join(field, rest string) string {
 // their length varies.
 type Duration time.Duration
 
-// longest limits a single advance of the clock.
-const longest = 100 * 365 * 24 * time.Hour
+// maxAdvance limits a single advance of the clock.
+const maxAdvance = 100 * 365 * 24 * time.Hour
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	text, err := strconv.Unquote(string(b))
 	if err != nil {
-		return bad("", "a duration is a text such as PT72H")
+		return fieldError("", "a duration is a text such as PT72H")
 	}
 	parsed, err := parseDuration(text)
 	*d = Duration(parsed)
@@ -65,7 +65,7 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 func parseDuration(text string) (time.Duration, error) {
 	form := regexp.MustCompile(`^P(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?$`)
 	parts := form.FindStringSubmatch(text)
-	malformed := bad("", fmt.Sprintf("%.40q is not an ISO 8601 duration such as PT72H", text))
+	malformed := fieldError("", fmt.Sprintf("%.40q is not an ISO 8601 duration such as PT72H", text))
 	if parts == nil || strings.HasSuffix(text, "T") || text == "P" {
 		return 0, malformed
 	}
@@ -81,8 +81,8 @@ func parseDuration(text string) (time.Duration, error) {
 		}
 		total += n * float64(unit)
 	}
-	if total > float64(longest) {
-		return 0, bad("", "a duration of over a hundred years")
+	if total > float64(maxAdvance) {
+		return 0, fieldError("", "a duration of over a hundred years")
 	}
 	return time.Duration(total), nil
 }

@@ -27,9 +27,9 @@ const maxBodyBytes = 64 << 20
 type Store interface {
 	// Reset deletes all data, including the stored outcomes for retries. It keeps applications and tokens.
 	Reset(ctx context.Context) error
-	// Settled returns when everything written before the call is readable and searchable
+	// WaitVisible returns when everything written before the call is readable and searchable
 	// on every node.
-	Settled(ctx context.Context) error
+	WaitVisible(ctx context.Context) error
 }
 
 // Clock is the cluster's clock.
@@ -105,7 +105,7 @@ func Handler(c Config) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(pattern string, present bool, answer func(context.Context, *http.Request) (any, error)) {
 		if !present {
-			answer = func(context.Context, *http.Request) (any, error) { return nil, errNotHere }
+			answer = func(context.Context, *http.Request) (any, error) { return nil, errNotImplemented }
 		}
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			value, err := answer(r.Context(), r)
@@ -123,12 +123,12 @@ func Handler(c Config) http.Handler {
 }
 
 var (
-	errNotHere    = errors.New("this sandbox does not have that")
-	errNoSuchCall = errors.New("no such call: POST seed, clock, token, applications, fault; GET patients")
+	errNotImplemented = errors.New("this sandbox does not have that")
+	errNoSuchCall     = errors.New("no such call: POST seed, clock, token, applications, fault; GET patients")
 )
 
-// bad returns the error for an invalid field.
-func bad(field, reason string) error { return &service.SeedError{Field: field, Reason: reason} }
+// fieldError returns the error for an invalid field.
+func fieldError(field, reason string) error { return &service.SeedError{Field: field, Reason: reason} }
 
 func write(w http.ResponseWriter, value any, err error) {
 	w.Header().Set("Content-Type", "application/json")
@@ -144,7 +144,7 @@ func statusOf(err error) int {
 	switch {
 	case errors.As(err, new(*service.SeedError)), errors.Is(err, ErrFault):
 		return http.StatusBadRequest
-	case errors.Is(err, errNotHere):
+	case errors.Is(err, errNotImplemented):
 		return http.StatusNotImplemented
 	case errors.Is(err, errNoSuchCall):
 		return http.StatusNotFound
@@ -165,7 +165,7 @@ func textOf(err error) string {
 func read(r *http.Request, value any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if err != nil {
-		return bad("", "the body is too large or incomplete")
+		return fieldError("", "the body is too large or incomplete")
 	}
 	return decode("", body, value)
 }

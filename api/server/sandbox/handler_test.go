@@ -34,8 +34,8 @@ type world struct {
 	made     []fhir.Number
 }
 
-func (w *world) Reset(context.Context) error   { w.steps = append(w.steps, "reset"); return nil }
-func (w *world) Settled(context.Context) error { w.steps = append(w.steps, "settled"); return nil }
+func (w *world) Reset(context.Context) error       { w.steps = append(w.steps, "reset"); return nil }
+func (w *world) WaitVisible(context.Context) error { w.steps = append(w.steps, "settled"); return nil }
 func (w *world) PutToken(_ context.Context, id string, c access.Caller) error {
 	w.tokens[id] = c
 	return nil
@@ -103,7 +103,7 @@ func TestSeed(t *testing.T) {
 	if _, ok, _ := view.Get(record.Key{Subject: "9000000009", Table: record.RelatedPersons, Rest: "R1"}); !ok {
 		t.Error("no related person")
 	}
-	if note, err := people.NoteOf(view, "9000000009"); err != nil || !slices.Equal(note.Numbers, []fhir.Number{"9000000017"}) {
+	if note, err := people.MergeListOf(view, "9000000009"); err != nil || !slices.Equal(note.Numbers, []fhir.Number{"9000000017"}) {
 		t.Error("merged into the first:", note.Numbers, err)
 	}
 	permission := pointers.PermissionKey("app", "X26.1")
@@ -119,7 +119,7 @@ func TestSeed(t *testing.T) {
 }
 
 // An invalid request changes nothing, and its error names the field.
-func TestRefusals(t *testing.T) {
+func TestInvalidRequests(t *testing.T) {
 	for _, c := range []struct {
 		call, body string
 		code       int

@@ -50,12 +50,12 @@ func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 	if err := seed.Take("relatedPersons", &related); err != nil {
 		return nil, err
 	}
-	return map[string]int{"patients": len(seed.Patients), "relatedPersons": len(related)}, c.Store.Settled(ctx)
+	return map[string]int{"patients": len(seed.Patients), "relatedPersons": len(related)}, c.Store.WaitVisible(ctx)
 }
 
 // check parses the shared fields of a seed, generates patients for bare NHS numbers, and lets each service validate its
 // own fields.
-func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, madeUp []fhir.Number, seedings []service.Seeding, err error) {
+func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, madeUp []fhir.Number, seedings []service.SeedFunc, err error) {
 	untaken := maps.Clone(members)
 	seed = service.Seed{Now: c.Clock.Now(), Take: func(member string, value any) error {
 		delete(untaken, member)
@@ -68,7 +68,7 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 		return seed, nil, nil, err
 	}
 	if len(seed.Patients) > maxPeople {
-		return seed, nil, nil, bad("seed.patients", fmt.Sprintf("more than %d", maxPeople))
+		return seed, nil, nil, fieldError("seed.patients", fmt.Sprintf("more than %d", maxPeople))
 	}
 	for i, patient := range seed.Patients {
 		var text string
@@ -84,7 +84,7 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 	}
 	for i, o := range seed.Organisations {
 		if o.ODS == "" {
-			return seed, nil, nil, bad(fmt.Sprintf("seed.organisations[%d].ods", i), "is required")
+			return seed, nil, nil, fieldError(fmt.Sprintf("seed.organisations[%d].ods", i), "is required")
 		}
 	}
 	for _, seeder := range c.Seeders {
@@ -95,7 +95,7 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 		seedings = append(seedings, store)
 	}
 	if len(untaken) > 0 {
-		return seed, nil, nil, bad("", fmt.Sprintf("unknown field %q", slices.Min(slices.Collect(maps.Keys(untaken)))))
+		return seed, nil, nil, fieldError("", fmt.Sprintf("unknown field %q", slices.Min(slices.Collect(maps.Keys(untaken)))))
 	}
 	return seed, madeUp, seedings, nil
 }
@@ -111,7 +111,7 @@ func (c Config) change(ctx context.Context, subject record.Subject, fn txn.Func)
 	if newRule == nil {
 		newRule = txn.Rule
 	}
-	_, err := c.Cluster.Decide(ctx, subject, request, newRule(subject, func(tx *txn.Tx) error {
+	_, err := c.Cluster.Update(ctx, subject, request, newRule(subject, func(tx *txn.Tx) error {
 		err := fn(tx)
 		if len(tx.Pending().Writes) > 0 {
 			tx.SetOutcome(request, record.Outcome{Status: http.StatusOK, Subject: subject})

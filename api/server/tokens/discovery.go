@@ -50,7 +50,7 @@ func (s SMART) ServeConfiguration(_ context.Context, w http.ResponseWriter, r *h
 func (e *Endpoint) serveDocument(w http.ResponseWriter, r *http.Request, document any) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", http.MethodGet)
-		write(w, http.StatusMethodNotAllowed, noToken{"invalid_request", "The method must be GET", e.messageID()})
+		write(w, http.StatusMethodNotAllowed, errorResponse{"invalid_request", "The method must be GET", e.messageID()})
 		return
 	}
 	write(w, http.StatusOK, document)

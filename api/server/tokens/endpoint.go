@@ -36,8 +36,8 @@ type Endpoint struct {
 	// audiences reports whether a URL names this endpoint.
 	audiences func(url string) bool
 	keys      published.Keys
-	// silent maps a roles URL that failed to the time at which it may be tried again.
-	silent sync.Map
+	// rolesRetryAt maps a roles URL that failed to the time at which it may be tried again.
+	rolesRetryAt sync.Map
 }
 
 // NewEndpoint returns a token endpoint. audiences reports whether an assertion's aud claim names it. random must be
@@ -68,12 +68,12 @@ type Failure struct {
 	Status int
 	// Text is the message for the client. ID identifies the error in the log, or is empty if it was not logged.
 	Text, ID string
-	// Answer writes the error in the edge's own format.
-	Answer func(http.ResponseWriter)
+	// Write writes the error in the edge's own format.
+	Write func(http.ResponseWriter)
 }
 
-// answer is the body of a successful token response.
-type answer struct {
+// tokenResponse is the body of a successful token response.
+type tokenResponse struct {
 	AccessToken string `json:"access_token"`
 	ExpiresIn   string `json:"expires_in"`
 	TokenType   string `json:"token_type"`
@@ -85,8 +85,8 @@ type answer struct {
 	RefreshExpiresIn string `json:"refresh_token_expires_in,omitempty"`
 }
 
-// noToken is the body of an OAuth error response.
-type noToken struct {
+// errorResponse is the body of an OAuth error response.
+type errorResponse struct {
 	Error       string `json:"error"`
 	Description string `json:"error_description"`
 	MessageID   string `json:"message_id"`
@@ -100,7 +100,7 @@ func (e *Endpoint) ServeToken(ctx context.Context, w http.ResponseWriter, r *htt
 // serveForm reads the form of a token request, passes it to issue, and writes the token or the OAuth error.
 func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call, issue func(context.Context, url.Values) (any, error)) {
 	var given any
-	var refusal *access.TokenRefusal
+	var refusal *access.TokenError
 	form, unread := readForm(w, r) // before admission, so that a slow client holds no slot
 	failure := c.Run(ctx, "IssueToken", true, func(ctx context.Context) (status int, err error) {
 		if err = unread; err == nil {
@@ -113,7 +113,7 @@ func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http
 	})
 	switch {
 	case failure != nil:
-		said := noToken{"temporarily_unavailable", "The request could not be processed", cmp.Or(failure.ID, e.messageID())}
+		said := errorResponse{"temporarily_unavailable", "The request could not be processed", cmp.Or(failure.ID, e.messageID())}
 		if failure.Status == http.StatusInternalServerError { // RFC 6749, section 4.1.2.1
 			said.Error = "server_error"
 		}
@@ -125,7 +125,7 @@ func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http
 		if refusal.Status == http.StatusMethodNotAllowed {
 			w.Header().Set("Allow", http.MethodPost)
 		}
-		write(w, refusal.Status, noToken{refusal.Code, refusal.Description, e.messageID()})
+		write(w, refusal.Status, errorResponse{refusal.Code, refusal.Description, e.messageID()})
 	default:
 		write(w, http.StatusOK, given)
 	}
@@ -150,7 +150,7 @@ func (e *Endpoint) messageID() string {
 // readForm reads the request's form.
 func readForm(w http.ResponseWriter, r *http.Request) (url.Values, error) {
 	refuse := func(status int, description string) (url.Values, error) {
-		return nil, &access.TokenRefusal{Status: status, Code: "invalid_request", Description: description}
+		return nil, &access.TokenError{Status: status, Code: "invalid_request", Description: description}
 	}
 	if r.Method != http.MethodPost {
 		return refuse(http.StatusMethodNotAllowed, "The method must be POST")
@@ -165,7 +165,7 @@ func readForm(w http.ResponseWriter, r *http.Request) (url.Values, error) {
 	case errors.As(err, &over):
 		return refuse(http.StatusRequestEntityTooLarge, "The request is too large")
 	case err != nil:
-		return nil, fhir.Refused(http.StatusBadRequest, "structure", "The request body is incomplete")
+		return nil, fhir.GenericError(http.StatusBadRequest, "structure", "The request body is incomplete")
 	}
 	values, err := url.ParseQuery(string(body))
 	if err != nil {
@@ -189,7 +189,7 @@ func (e *Endpoint) ServeUser(ctx context.Context, w http.ResponseWriter, r *http
 	var info userInfo
 	failure := c.Run(ctx, "UserInfo", false, func(ctx context.Context) (int, error) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			return 0, fhir.CatalogueWords.Coded(http.StatusBadRequest, "processing", "UNSUPPORTED_SERVICE", "Unsupported Service", "")
+			return 0, fhir.CatalogueCodes.Coded(http.StatusBadRequest, "processing", "UNSUPPORTED_SERVICE", "Unsupported Service", "")
 		}
 		caller, err := c.Caller(ctx)
 		if err != nil {
@@ -201,12 +201,12 @@ func (e *Endpoint) ServeUser(ctx context.Context, w http.ResponseWriter, r *http
 		case access.Patient:
 			info = userInfo{Subject: caller.Patient, Patient: caller.Patient, Proof: "P9", Trust: caller.IdentityProofing}
 		default:
-			return 0, fhir.SpineWords.Forbidden("The token is of no user")
+			return 0, fhir.SpineCodes.Forbidden("The token is of no user")
 		}
 		return 0, nil
 	})
 	if failure != nil {
-		failure.Answer(w)
+		failure.Write(w)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

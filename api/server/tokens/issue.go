@@ -20,31 +20,31 @@ import (
 
 // issue returns a token for the application that signed the assertion, or for a user of that application. The audit
 // entry names the application, and the user once the user is known.
-func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, error) {
+func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (tokenResponse, error) {
 	q, err := access.ParseTokenRequest(form)
 	if err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	now := e.cluster.Now()
 	assertion, err := access.ParseAssertion(q.Assertion, now)
 	if err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	client, err := e.authenticate(ctx, assertion, e.audiences, c)
 	if err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	caller := client.Grant(now)
 	var session access.Session
 	var stated *access.StatedRoles
 	if q.Grant == access.GrantExchange { // before consuming the assertion, so that the client can retry
 		if session, stated, err = e.identify(ctx, q.Subject, client, now); err != nil {
-			return answer{}, err
+			return tokenResponse{}, err
 		}
 		c.Identified(&session.Caller)
 	}
 	if err := e.useAssertion(ctx, assertion, now); err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	switch q.Grant {
 	case access.GrantExchange:
@@ -54,10 +54,10 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, 
 	}
 	token, err := access.NewToken(e.random)
 	if err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	err = Store{Cluster: e.cluster}.PutToken(ctx, access.TokenID(token), caller)
-	return answer{AccessToken: token, ExpiresIn: seconds(caller.Expires.Sub(now)), TokenType: "Bearer"}, err
+	return tokenResponse{AccessToken: token, ExpiresIn: seconds(caller.Expires.Sub(now)), TokenType: "Bearer"}, err
 }
 
 // authenticate verifies an assertion and returns the application that signed it. It counts the request against that
@@ -65,7 +65,7 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (answer, 
 func (e *Endpoint) authenticate(ctx context.Context, assertion access.Assertion, audiences func(string) bool, c Call) (access.Client, error) {
 	client, found, err := e.registry.Application(ctx, assertion.APIKey)
 	if err == nil && client.KeysURL != "" {
-		client.Keys, err = e.keys.Of(ctx, published.Source{URL: client.KeysURL}, assertion.KeyID())
+		client.Keys, err = e.keys.Get(ctx, published.Source{URL: client.KeysURL}, assertion.KeyID())
 	}
 	if err != nil {
 		return client, err
@@ -73,7 +73,7 @@ func (e *Endpoint) authenticate(ctx context.Context, assertion access.Assertion,
 	if err := assertion.Verify(client, found, audiences); err != nil {
 		return client, err
 	}
-	if client, err = client.Over(c.Certificate()); err != nil {
+	if client, err = client.WithCertificate(c.Certificate()); err != nil {
 		return client, err
 	}
 	caller := client.Grant(e.cluster.Now())
@@ -93,11 +93,11 @@ func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now tim
 	if _, err := io.ReadFull(e.random, request[:]); err != nil {
 		return fmt.Errorf("tokens: make a request id: %w", err)
 	}
-	_, err := e.cluster.Decide(ctx, key.Subject, request, txn.Rule(key.Subject, func(tx *txn.Tx) error {
+	_, err := e.cluster.Update(ctx, key.Subject, request, txn.Rule(key.Subject, func(tx *txn.Tx) error {
 		if tx.Version(key) != 0 {
 			return access.ReusedAssertion()
 		}
-		if err := a.TooFar(now); err != nil {
+		if err := a.CheckLifetime(now); err != nil {
 			return err
 		}
 		tx.Put(record.Write{Key: key, Postings: []record.Posting{record.Due(a.Expires.Add(time.Minute))}})
@@ -108,9 +108,9 @@ func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now tim
 }
 
 // Timers returns the timer rules that delete expired tokens, sessions and used assertions.
-func Timers() map[record.Table]cluster.TimerRule {
+func Timers() map[record.Table]cluster.TimerFunc {
 	forget := func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 	}
-	return map[record.Table]cluster.TimerRule{record.UsedAssertions: forget, record.Tokens: forget, record.Sessions: forget}
+	return map[record.Table]cluster.TimerFunc{record.UsedAssertions: forget, record.Tokens: forget, record.Sessions: forget}
 }

@@ -37,13 +37,13 @@ func (e *Endpoint) putRoles(tx *txn.Tx, key record.Key, last *access.StatedRoles
 		return
 	}
 	if last != nil {
-		stated = stated.After(*last)
+		stated = stated.Newest(*last)
 	}
 	rolesTable.Put(tx, key, &stated, record.Due(now.Add(access.SessionLife)))
 }
 
-// rolesStated stores the roles of an ID token whose exchange failed.
-func (e *Endpoint) rolesStated(ctx context.Context, issuer, user string, stated access.StatedRoles, now time.Time) error {
+// storeRoles stores the roles of an ID token whose exchange failed.
+func (e *Endpoint) storeRoles(ctx context.Context, issuer, user string, stated access.StatedRoles, now time.Time) error {
 	key := rolesKey(issuer, user)
 	return backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
 		last, _, err := rolesTable.Get(tx, key)
@@ -54,7 +54,7 @@ func (e *Endpoint) rolesStated(ctx context.Context, issuer, user string, stated 
 	})
 }
 
-// refreshRoles updates a session's roles. It returns an *access.TokenRefusal if the session must end.
+// refreshRoles updates a session's roles. It returns an *access.TokenError if the session must end.
 func (e *Endpoint) refreshRoles(tx *txn.Tx, session *access.Session, asked *access.StatedRoles, now time.Time) error {
 	if session.Caller.Mode != access.HealthcareWorker {
 		return nil
@@ -78,26 +78,26 @@ func (e *Endpoint) refreshRoles(tx *txn.Tx, session *access.Session, asked *acce
 // rolesPause is the backoff after a failed role look-up.
 const rolesPause = 10 * time.Second
 
-// askRoles fetches a user's current roles from the identity provider. It returns nil if they are unavailable.
-func (e *Endpoint) askRoles(ctx context.Context, issuer access.Issuer, user string) *access.StatedRoles {
-	silent, _ := e.silent.Load(issuer.RolesURL)
+// fetchRoles fetches a user's current roles from the identity provider. It returns nil if they are unavailable.
+func (e *Endpoint) fetchRoles(ctx context.Context, issuer access.Issuer, user string) *access.StatedRoles {
+	silent, _ := e.rolesRetryAt.Load(issuer.RolesURL)
 	if until, ok := silent.(time.Time); issuer.RolesURL == "" || ok && time.Now().Before(until) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, published.Wait)
+	ctx, cancel := context.WithTimeout(ctx, published.Timeout)
 	defer cancel()
 	listed := &access.StatedRoles{Issued: e.cluster.Now().Unix()}
-	info, err := e.keys.Fetch(ctx, issuer.RolesOf(user))
+	info, err := e.keys.Fetch(ctx, issuer.RolesURLFor(user))
 	if published.IsGone(err) {
 		return listed // the user has been removed, and so has no roles
 	}
 	if err == nil {
 		var ok bool
-		if listed.Roles, ok = access.RolesIn(info, user); ok {
+		if listed.Roles, ok = access.ParseUserInfoRoles(info, user); ok {
 			return listed
 		}
 	}
-	e.silent.Store(issuer.RolesURL, time.Now().Add(rolesPause))
+	e.rolesRetryAt.Store(issuer.RolesURL, time.Now().Add(rolesPause))
 	return nil
 }
 
@@ -106,7 +106,7 @@ func (e *Endpoint) askRoles(ctx context.Context, issuer access.Issuer, user stri
 func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey, tokenID string) (*access.StatedRoles, error) {
 	var session access.Session
 	var issuer access.Issuer
-	err := backend.Look(ctx, e.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, e.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
 		var found bool
 		if session, _, found, err = backend.Read[access.Session](v, key); found && err == nil {
 			issuer, _, _, err = backend.Read[access.Issuer](v, registry.IssuerKey(session.Issuer))
@@ -116,5 +116,5 @@ func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey, tok
 	if err != nil || session.TokenID != tokenID || session.Caller.Application != apiKey || session.Caller.Mode != access.HealthcareWorker {
 		return nil, err
 	}
-	return e.askRoles(ctx, issuer, session.Caller.User), nil
+	return e.fetchRoles(ctx, issuer, session.Caller.User), nil
 }

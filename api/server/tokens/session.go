@@ -26,10 +26,10 @@ func (e *Endpoint) identify(ctx context.Context, subject string, client access.C
 	issuer, found, err := e.registry.Issuer(ctx, identity.Issuer)
 	if err == nil && found && len(issuer.Keys) == 0 {
 		source := published.Source{URL: issuer.Source()}
-		if issuer.Discovered() {
+		if issuer.UsesDiscovery() {
 			source.Issuer = issuer.Issuer
 		}
-		issuer.Keys, err = e.keys.Of(ctx, source, identity.KeyID)
+		issuer.Keys, err = e.keys.Get(ctx, source, identity.KeyID)
 	}
 	if err != nil {
 		return access.Session{}, nil, err
@@ -40,7 +40,7 @@ func (e *Endpoint) identify(ctx context.Context, subject string, client access.C
 	caller, err := identity.Caller(issuer, client)
 	user, stated := identity.StatedRoles(issuer, now)
 	if err != nil && stated != nil { // the roles still apply to the user's other sessions
-		err = cmp.Or(e.rolesStated(ctx, issuer.Issuer, user, *stated, now), err)
+		err = cmp.Or(e.storeRoles(ctx, issuer.Issuer, user, *stated, now), err)
 	}
 	return access.Session{Caller: caller, Issuer: issuer.Issuer, Expires: now.Add(access.SessionLife)}, stated, err
 }
@@ -51,17 +51,17 @@ func sessionKey(id string) record.Key {
 }
 
 // beginSession stores a session and returns its first access token and refresh token.
-func (e *Endpoint) beginSession(ctx context.Context, session access.Session, stated *access.StatedRoles, now time.Time) (answer, error) {
+func (e *Endpoint) beginSession(ctx context.Context, session access.Session, stated *access.StatedRoles, now time.Time) (tokenResponse, error) {
 	id, errID := access.NewToken(e.random)
 	secret, errSecret := access.NewToken(e.random)
 	token, errToken := access.NewToken(e.random)
 	if err := errors.Join(errID, errSecret, errToken); err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	session.TokenID = access.TokenID(secret)
 	key := sessionKey(id)
 	err := backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
-		ends, _, err := endsTable.Get(tx, endsKey)
+		ends, _, err := endsTable.Get(tx, revocationsKey)
 		if err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 		}
 		return err
 	})
-	return sessionAnswer(session, token, id+"."+secret, now), err
+	return sessionResponse(session, token, id+"."+secret, now), err
 }
 
 var sessionTable = txn.Table[access.Session]{ID: record.Sessions}
@@ -88,9 +88,9 @@ func putSession(tx *txn.Tx, key record.Key, session access.Session, token string
 	return putToken(tx, access.TokenID(token), session.Token(now))
 }
 
-// sessionAnswer returns the token response for a session.
-func sessionAnswer(s access.Session, token, refresh string, now time.Time) answer {
-	return answer{
+// sessionResponse returns the token response for a session.
+func sessionResponse(s access.Session, token, refresh string, now time.Time) tokenResponse {
+	return tokenResponse{
 		AccessToken: token, ExpiresIn: seconds(s.Token(now).Expires.Sub(now)), TokenType: "Bearer",
 		IssuedType: access.TypeAccessToken, Refresh: refresh,
 		RefreshCount: strconv.Itoa(s.Count), RefreshExpiresIn: seconds(s.Expires.Sub(now)),
@@ -99,20 +99,20 @@ func sessionAnswer(s access.Session, token, refresh string, now time.Time) answe
 
 // renewSession exchanges a refresh token for new tokens. Reuse of a refresh token indicates theft, and ends the
 // session.
-func (e *Endpoint) renewSession(ctx context.Context, refresh string, client access.Client, now time.Time, c Call) (answer, error) {
+func (e *Endpoint) renewSession(ctx context.Context, refresh string, client access.Client, now time.Time, c Call) (tokenResponse, error) {
 	id, secret, ok := strings.Cut(refresh, ".")
 	if !ok {
-		return answer{}, access.InvalidRefresh()
+		return tokenResponse{}, access.InvalidRefresh()
 	}
 	next, errNext := access.NewToken(e.random)
 	token, errToken := access.NewToken(e.random)
 	if err := errors.Join(errNext, errToken); err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	key, nextID := sessionKey(id), access.TokenID(next)
 	asked, err := e.currentRoles(ctx, key, client.APIKey, access.TokenID(secret))
 	if err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	var session access.Session
 	var refused error
@@ -132,19 +132,19 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 		if !vouched {
 			return access.InvalidRefresh()
 		}
-		ends, _, err := endsTable.Get(tx, endsKey)
+		ends, _, err := endsTable.Get(tx, revocationsKey)
 		if err != nil {
 			return err
 		}
 		var ended bool
-		session, ended, err = session.Renewed(client, access.TokenID(secret), nextID, now)
+		session, ended, err = session.Renew(client, access.TokenID(secret), nextID, now)
 		switch {
 		case err != nil:
-		case ends.over(session.Caller):
+		case ends.revoked(session.Caller):
 			ended, err = true, access.InvalidRefresh()
 		default:
 			err = e.refreshRoles(tx, &session, asked, now)
-			var refusal *access.TokenRefusal
+			var refusal *access.TokenError
 			ended = errors.As(err, &refusal)
 		}
 		if ended {
@@ -158,8 +158,8 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 		return putSession(tx, key, session, token, now)
 	})
 	if err = errors.Join(err, refused); err != nil {
-		return answer{}, err
+		return tokenResponse{}, err
 	}
 	c.Identified(&session.Caller)
-	return sessionAnswer(session, token, id+"."+next, now), nil
+	return sessionResponse(session, token, id+"."+next, now), nil
 }

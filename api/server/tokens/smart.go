@@ -40,7 +40,7 @@ func (s SMART) ServeToken(ctx context.Context, w http.ResponseWriter, r *http.Re
 func (s SMART) issue(ctx context.Context, form url.Values, c Call) (*smartResponse, error) {
 	e := s.Endpoint
 	if grant := access.Grant(form.Get("grant_type")); grant != "" && grant != access.GrantCredentials {
-		return nil, &access.TokenRefusal{Status: http.StatusBadRequest, Code: "unsupported_grant_type", Description: "grant_type is invalid"}
+		return nil, &access.TokenError{Status: http.StatusBadRequest, Code: "unsupported_grant_type", Description: "grant_type is invalid"}
 	}
 	request, err := access.ParseTokenRequest(form)
 	if err != nil {

@@ -38,7 +38,7 @@ var tokenTable = txn.Table[access.Caller]{ID: record.Tokens}
 // putToken stores a token until it expires.
 func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 	if userOf(caller) != "" {
-		ends, _, err := endsTable.Get(tx, endsKey)
+		ends, _, err := endsTable.Get(tx, revocationsKey)
 		if err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
-		err := backend.Look(ctx, s.Cluster, tokenKey(id).Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+		err := backend.WithView(ctx, s.Cluster, tokenKey(id).Subject, cluster.Freshness{}, func(v backend.View) (err error) {
 			caller, _, found, err = backend.Read[access.Caller](v, tokenKey(id))
 			return err
 		})
@@ -69,7 +69,7 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 	if !caller.Expires.IsZero() && !caller.Expires.After(now) {
 		return access.Caller{}, false, nil
 	}
-	if revoked, err := s.ended(ctx, caller, now); revoked || err != nil {
+	if revoked, err := s.revoked(ctx, caller, now); revoked || err != nil {
 		return access.Caller{}, false, err
 	}
 	return caller, true, nil
@@ -81,7 +81,7 @@ const maxCached = 20_000
 // Cache caches tokens, which are immutable, and the list of revocations. Misses are not cached, because that could
 // reject a new token. It is safe for concurrent use. The zero value is ready to use, and a nil *Cache caches nothing.
 type Cache struct {
-	ends atomic.Pointer[endsRead]
+	ends atomic.Pointer[cachedRevocations]
 
 	mu sync.RWMutex
 	// Two generations approximate LRU: when younger is full, it replaces older.

@@ -30,7 +30,7 @@ func TestTokenNeedsTheRevocations(t *testing.T) {
 			t.Fatalf("before any revocations were read: found = %v, err = %v", found, err)
 		}
 	}
-	s.Cache.ends.Store(&endsRead{})
+	s.Cache.ends.Store(&cachedRevocations{})
 	if _, found, err := s.Token(t.Context(), "token"); !found || err != nil {
 		t.Errorf("with an earlier copy of the revocations: found = %v, err = %v", found, err)
 	}

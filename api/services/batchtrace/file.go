@@ -17,7 +17,7 @@ import (
 
 // The response codes for a whole file.
 const (
-	fileAnswered     = "00"
+	fileOK           = "00"
 	fileNoCSV        = "01"
 	fileBadReference = "02"
 	fileBadWorkflow  = "03"
@@ -57,14 +57,14 @@ func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, 
 	}
 	code, err := s.read(textlines.NewRows(file, maxFileBytes), workflow)
 	switch {
-	case err == io.EOF, errors.Is(err, textlines.ErrNotCSV), service.CannotUnpack(err):
+	case err == io.EOF, errors.Is(err, textlines.ErrNotCSV), service.IsCorruptGzip(err):
 		code = fileNoCSV
 	case errors.Is(err, textlines.ErrTooLarge):
 		code = fileTooLong
 	case err != nil:
 		return survey{}, err
 	}
-	if code != fileAnswered {
+	if code != fileOK {
 		s = survey{Reference: s.Reference}
 	}
 	s.Code, s.SkipsEmptyRows = code, true
@@ -84,7 +84,7 @@ func (s *survey) read(in *textlines.Rows, workflow string) (code string, err err
 	} else {
 		code = s.readColumnNames(header)
 	}
-	if code != fileAnswered {
+	if code != fileOK {
 		return code, nil
 	}
 	references := make([][16]byte, 0, max(declared, 0))
@@ -110,7 +110,7 @@ func (s *survey) read(in *textlines.Rows, workflow string) (code string, err err
 	case len(slices.Compact(references)) != len(references):
 		return fileRepeats, nil
 	}
-	return fileAnswered, nil
+	return fileOK, nil
 }
 
 // readHeader checks the header of the original form. It returns the declared number of rows, or -1 if that is no number.
@@ -129,18 +129,18 @@ func (s *survey) readHeader(header []string) (declared int, code string) {
 	case !isTime(strings.TrimSpace(header[2]), timeLayout):
 		return -1, fileBadTime
 	case err != nil:
-		return -1, fileAnswered
+		return -1, fileOK
 	case count > maxRows:
 		return -1, fileTooLong
 	}
-	return int(count), fileAnswered
+	return int(count), fileOK
 }
 
 // readColumnNames checks the first line of the current form.
 func (s *survey) readColumnNames(header []string) (code string) {
 	switch s.Layout = parseLayout(header); {
 	case s.Layout != nil:
-		return fileAnswered
+		return fileOK
 	case len(header) > 1 && strings.TrimSpace(header[1]) == originalWorkflow:
 		return fileBadWorkflow
 	}

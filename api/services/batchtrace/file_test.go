@@ -135,7 +135,7 @@ func TestRowFaults(t *testing.T) {
 
 func TestStoredValuesAreNoFormulas(t *testing.T) {
 	for value, want := range map[string]string{"=1+1": "'=1+1", " @SUM(A1)": "'@SUM(A1)", "-2+3": "'-2+3", "+cmd|x": "'+cmd|x", "+44 (0)113 496-0000": "+44 (0)113 496-0000", "Ó": "Ó"} {
-		if got := inert(value); got != want {
+		if got := escapeFormula(value); got != want {
 			t.Errorf("%q is written %q", value, got)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// holdTime is how long an idle checkpoint is kept. The file is then abandoned, and the mailbox's next file may start.
-const holdTime = time.Hour
+// checkpointTTL is how long an idle checkpoint is kept. The file is then abandoned, and the mailbox's next file may start.
+const checkpointTTL = time.Hour
 
 // progress is the state of a mailbox's current file.
 type progress struct {
@@ -45,7 +45,7 @@ func (p progress) dropParts(tx *txn.Tx) error {
 
 // save saves the checkpoint atomically with the results, which may be nil, and postpones its expiry.
 func (s *server) save(ctx context.Context, c *checkpoint, results txn.Func) error {
-	return c.Save(ctx, s.env.Store, results, record.Due(s.env.Now().Add(holdTime)))
+	return c.Save(ctx, s.env.Store, results, record.Due(s.env.Now().Add(checkpointTTL)))
 }
 
 // expire deletes a checkpoint and its parts.
@@ -58,22 +58,22 @@ func expire(tx *txn.Tx, key record.Key, _ time.Time) error {
 	return p.dropParts(tx)
 }
 
-// parts reads the stored parts from next up to end, one at a time.
-type parts struct {
+// partReader reads the stored parts from next up to end, one at a time.
+type partReader struct {
 	ctx       context.Context
-	look      people.ViewFunc
+	view      people.ViewFunc
 	of        checkpoint
 	next, end int
-	held      bytes.Buffer
+	buffer    bytes.Buffer
 }
 
 // Read implements io.Reader.
-func (p *parts) Read(b []byte) (int, error) {
-	if p.held.Len() == 0 {
+func (p *partReader) Read(b []byte) (int, error) {
+	if p.buffer.Len() == 0 {
 		if p.next == p.end {
 			return 0, io.EOF
 		}
-		err := p.look(p.ctx, p.of.Key.Subject, func(r record.Reader) error {
+		err := p.view(p.ctx, p.of.Key.Subject, func(r record.Reader) error {
 			now, _, err := traces.Get(r, p.of.Key)
 			if err != nil {
 				return err
@@ -82,7 +82,7 @@ func (p *parts) Read(b []byte) (int, error) {
 			if err == nil && (!found || now.Message != p.of.State.Message) {
 				return job.ErrSuperseded
 			}
-			p.held.Write(part.Body)
+			p.buffer.Write(part.Body)
 			return err
 		})
 		if err != nil {
@@ -90,5 +90,5 @@ func (p *parts) Read(b []byte) (int, error) {
 		}
 		p.next++
 	}
-	return p.held.Read(b)
+	return p.buffer.Read(b)
 }

@@ -25,7 +25,7 @@ const (
 
 // The response codes for a row.
 const (
-	rowAnswered       = "00"
+	rowOK             = "00"
 	rowNoReference    = "10"
 	rowLongField      = "11"
 	rowBadGender      = "12"
@@ -94,7 +94,7 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 	out = make([]string, outColumns, outColumns+1)
 	out[outReference], out[outNumber] = clip(r.field(inReference)), clip(r.field(inNumber))
 	out[outLocalID], out[outInternalID] = clip(r.field(inLocalID)), clip(r.field(inInternalID))
-	out[outSensitive], out[outCode], out[outIndicator] = "N", rowAnswered, strconv.Itoa(int(result.Step))
+	out[outSensitive], out[outCode], out[outIndicator] = "N", rowOK, strconv.Itoa(int(result.Step))
 	var fit matching.Fit
 	var registered string
 	switch person := result.Person; {
@@ -102,7 +102,7 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 		out[outCode] = fault
 	case result.Number == people.Invalidated:
 		out[outCode], out[outMatched], out[outIndicator] = rowInvalidated, numberOfNone, "0"
-	case result.Outcome == matching.TooLittle:
+	case result.Outcome == matching.Insufficient:
 		out[outCode] = rowTooLittle
 	case result.Outcome == matching.Several:
 		out[outCode], out[outMatched] = rowSeveral, numberOfSeveral
@@ -115,20 +115,20 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 		if result.Number == people.Superseded {
 			out[outCode] = rowSuperseded
 		}
-		p := people.ParticularsOf(person.Patient)
-		out[outFamily], out[outGiven] = inert(p.Family), inert(p.FirstGiven())
-		out[outOtherGiven] = inert(strings.Join(p.Given[min(1, len(p.Given)):], " "))
+		p := people.DemographicsOf(person.Patient)
+		out[outFamily], out[outGiven] = escapeFormula(p.Family), escapeFormula(p.FirstGiven())
+		out[outOtherGiven] = escapeFormula(strings.Join(p.Given[min(1, len(p.Given)):], " "))
 		out[outGender] = "0"
 		if code, known := map[string]string{"male": "1", "female": "2", "other": "9"}[p.Gender]; known {
 			out[outGender] = code
 		}
-		out[outBirth] = inert(strings.ReplaceAll(p.Birth, "-", ""))
-		out[outDeath] = inert(strings.ReplaceAll(people.DeathOf(person.Patient).Day(), "-", ""))
+		out[outBirth] = escapeFormula(strings.ReplaceAll(p.Birth, "-", ""))
+		out[outDeath] = escapeFormula(strings.ReplaceAll(people.DeathOf(person.Patient).Day(), "-", ""))
 		for i, line := range p.Lines[:min(len(p.Lines), outPostcode-outLines)] {
-			out[outLines+i] = inert(line)
+			out[outLines+i] = escapeFormula(line)
 		}
-		out[outPostcode], out[outPractice] = inert(p.Postcode), inert(p.Practice)
-		out[outLandline], out[outMobile], out[outEmail] = inert(p.Landline), inert(p.Mobile), inert(p.Email)
+		out[outPostcode], out[outPractice] = escapeFormula(p.Postcode), escapeFormula(p.Practice)
+		out[outLandline], out[outMobile], out[outEmail] = escapeFormula(p.Landline), escapeFormula(p.Mobile), escapeFormula(p.Email)
 		out[outMatched], fit, found = string(person.Number), person.Fit, person.Number
 		if r.layout != nil {
 			registered, _, _ = strings.Cut(gjson.GetBytes(person.Patient, "generalPractitioner.0.identifier.period.start").Str, "T")
@@ -138,14 +138,14 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 		out[outPercentages+i] = strconv.FormatFloat(100*part, 'f', 2, 64)
 	}
 	if r.layout != nil {
-		out = slices.Insert(out, outPractice+1, inert(strings.ReplaceAll(registered, "-", "")))
+		out = slices.Insert(out, outPractice+1, escapeFormula(strings.ReplaceAll(registered, "-", "")))
 	}
 	return out, found
 }
 
-// inert escapes a stored value against formula injection, because replies are opened in spreadsheets. A phone number
+// escapeFormula escapes a stored value against formula injection, because replies are opened in spreadsheets. A phone number
 // such as +44 113 496 0000 is left unchanged.
-func inert(value string) string {
+func escapeFormula(value string) string {
 	value = strings.TrimSpace(value)
 	if value != "" && strings.Contains("=+-@", value[:1]) && (value[0] != '+' || strings.Trim(value[1:], "0123456789 ()-") != "") {
 		value = "'" + value

@@ -29,13 +29,13 @@ const (
 )
 
 const (
-	// turnTime is the time slice for starting new parts. The whole turn times out after 30 seconds.
-	turnTime = 10 * time.Second
+	// timeSlice is the time slice for starting new parts. The whole turn times out after 30 seconds.
+	timeSlice = 10 * time.Second
 	// A part ends after partRows rows or on reaching partBytes. A chunk of the reply has chunkParts parts, typically 25
 	// MiB of the permitted 100 MiB.
 	partRows, partBytes, chunkParts = 500, 384 << 10, 250
-	// rowsAtOnce is the number of rows matched concurrently, to hide the latency of remote shards.
-	rowsAtOnce = 32
+	// rowConcurrency is the number of rows matched concurrently, to hide the latency of remote shards.
+	rowConcurrency = 32
 	// rowCost estimates the CPU time of a row that is only cross-checked, and searchCost that of each step that searches.
 	rowCost, searchCost = 150 * time.Microsecond, 200 * time.Microsecond
 )
@@ -68,23 +68,23 @@ type server struct {
 }
 
 // receive works on a file for one time slice. It ignores a message with another workflow, no subject or no local ID.
-func (s *server) receive(ctx context.Context, l service.Letter) error {
+func (s *server) receive(ctx context.Context, l service.InboundMessage) error {
 	if l.Workflow != originalWorkflow && l.Workflow != currentWorkflow || l.Subject == "" || l.LocalID == "" {
 		return nil
 	}
 	err := s.turn(ctx, l)
 	if errors.Is(err, job.ErrSuperseded) {
-		l.Later(time.Second / 4)
+		l.RedeliverAfter(time.Second / 4)
 		return nil
 	}
 	return err
 }
 
 // turn performs the next of the steps that the package comment lists.
-func (s *server) turn(ctx context.Context, l service.Letter) error {
+func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	delay := min(time.Second/4+s.env.Now().Sub(l.Arrived).Abs()/8, 30*time.Second)
 	if !s.env.Cluster.Enabled() {
-		l.Later(delay)
+		l.RedeliverAfter(delay)
 		return nil
 	}
 	c, err := job.Load(ctx, s.env.Store, traces, traces.Key(record.Subject("trace/"+l.From.Application), ""))
@@ -94,7 +94,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	p := &c.State
 	switch {
 	case c.Version != 0 && p.Message != l.ID && !p.Replied: // another file is in progress
-		l.Later(delay)
+		l.RedeliverAfter(delay)
 		return nil
 	case p.Message != l.ID, !p.SkipsEmptyRows && p.Answered < p.Rows: // a new file, or one that an older release has begun
 		old := *p
@@ -110,30 +110,30 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
 			return err
 		}
-		l.Later(0)
+		l.RedeliverAfter(0)
 		return s.save(ctx, c, nil)
 	case p.Answered < p.Rows:
 		in := textlines.NewRows(l.Body, maxFileBytes)
 		if err = in.Skip(p.Offset); err == nil {
-			_, err = job.Run(ctx, turnTime, func() (bool, error) {
-				err := s.answerPart(ctx, l, in, c)
+			_, err = job.Run(ctx, timeSlice, func() (bool, error) {
+				err := s.matchPart(ctx, l, in, c)
 				// If the part ended early, in has read past the next row, so the next turn must reopen the file.
 				return p.Answered >= p.Rows || in.Offset() != p.Offset, err
 			})
 		}
-		l.Later(0)
+		l.RedeliverAfter(0)
 		return err
 	}
 	chunks := max(1, (p.Parts+chunkParts-1)/chunkParts)
 	whole, err := l.ReplyInChunks(ctx, replyWorkflow, chunks, func(n int) io.Reader {
-		body := &parts{ctx: ctx, look: s.env.Store.Within(0), of: *c, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
+		body := &partReader{ctx: ctx, view: s.env.Store.Within(0), of: *c, next: (n - 1) * chunkParts, end: min(n*chunkParts, p.Parts)}
 		if n == 1 {
-			appendRow(&body.held, p.Reference, replyWorkflow, strconv.Itoa(p.Rows), p.Code)
+			appendRow(&body.buffer, p.Reference, replyWorkflow, strconv.Itoa(p.Rows), p.Code)
 		}
 		return body
 	})
 	if err != nil || !whole {
-		l.Later(0)
+		l.RedeliverAfter(0)
 		return err
 	}
 	old := *p
@@ -141,8 +141,8 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	return s.save(ctx, c, old.dropParts)
 }
 
-// answerPart matches the next rows, and stores their results as one part.
-func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines.Rows, c *checkpoint) error {
+// matchPart matches the next rows, and stores their results as one part.
+func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *textlines.Rows, c *checkpoint) error {
 	p := &c.State
 	type line struct {
 		row   []string
@@ -157,7 +157,7 @@ func (s *server) answerPart(ctx context.Context, l service.Letter, in *textlines
 		}
 		lines = append(lines, line{row: row, end: in.Offset()})
 	}
-	err := service.Parallel(ctx, len(lines), rowsAtOnce, func(ctx context.Context, i int) (err error) {
+	err := service.Parallel(ctx, len(lines), rowConcurrency, func(ctx context.Context, i int) (err error) {
 		var result matching.Result
 		sent := request{lines[i].row, p.Layout}
 		details, fault := sent.parse()

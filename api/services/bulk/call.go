@@ -28,8 +28,8 @@ type round struct {
 	Interval [3]int `json:"interval"`
 }
 
-// invitedAtOnce is the number of invitations written concurrently.
-const invitedAtOnce = 128
+// inviteConcurrency is the number of invitations written concurrently.
+const inviteConcurrency = 128
 
 var intervalForm = regexp.MustCompile(`^P(?:(\d{1,3})Y)?(?:(\d{1,4})M)?(?:(\d{1,4})W)?(?:(\d{1,5})D)?$`)
 
@@ -82,44 +82,44 @@ func (s *server) callGroup(ctx context.Context, c call) error {
 }
 
 // invitations returns the export source for the Communications that calls write.
-func invitations() service.Exported {
-	return service.Exported{Table: record.Communications, Types: []string{"Communication"},
+func invitations() service.ExportSpec {
+	return service.ExportSpec{Table: record.Communications, Types: []string{"Communication"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			if len(rec.Body) == 0 {
 				return nil, nil
 			}
-			return []service.Resource{{Type: "Communication", ID: fhir.MemberText(rec.Body, "id"), Body: rec.Body}}, nil
+			return []service.Resource{{Type: "Communication", ID: fhir.StringField(rec.Body, "id"), Body: rec.Body}}, nil
 		}}
 }
 
-// rests returns the Key.Rest prefix of the category's invitations, and the Key.Rest of this round's. An invitation's
+// keyParts returns the Key.Rest prefix of the category's invitations, and the Key.Rest of this round's. An invitation's
 // attributes name the application that created it.
-func (r *round) rests() (category, own string) {
+func (r *round) keyParts() (category, own string) {
 	of, name := sha256.Sum256([]byte(r.System+"|"+r.Code)), sha256.Sum256([]byte(r.Name))
 	return string(of[:12]), string(of[:12]) + string(name[:12])
 }
 
-// bars reports whether rec prevents a new invitation, because it is from the same round or within the interval.
-func (r *round) bars(rec record.Record, now time.Time) bool {
-	category, own := r.rests()
+// prevents reports whether rec prevents a new invitation, because it is from the same round or within the interval.
+func (r *round) prevents(rec record.Record, now time.Time) bool {
+	category, own := r.keyParts()
 	if !strings.HasPrefix(rec.Key.Rest, category) || len(rec.Body) == 0 {
 		return false
 	}
-	sent, _ := time.Parse(time.RFC3339, fhir.MemberText(rec.Body, "sent")) // this package has written it
+	sent, _ := time.Parse(time.RFC3339, fhir.StringField(rec.Body, "sent")) // this package has written it
 	return rec.Key.Rest == own || sent.After(now.AddDate(-r.Interval[0], -r.Interval[1], -r.Interval[2]))
 }
 
 // visitToCall lists a patient already invited in this round, even if no longer a member. It queues other eligible
 // members for invitation.
-func (x *extraction) visitToCall(ctx context.Context, p *person) error {
+func (x *exporter) visitToCall(ctx context.Context, p *person) error {
 	if !p.shown || !p.known {
 		return nil
 	}
-	_, own := x.Round.rests()
+	_, own := x.Round.keyParts()
 	var called []byte
 	barred := false
 	err := p.scan(ctx, record.Communications, func(_ record.Reader, rec record.Record) error {
-		if barred = barred || x.Round.bars(rec, x.Moment.Time); rec.Key.Rest == own && string(rec.Attributes) == x.job.Application {
+		if barred = barred || x.Round.prevents(rec, x.Moment.Time); rec.Key.Rest == own && string(rec.Attributes) == x.job.Application {
 			called = rec.Body
 		}
 		return nil
@@ -128,7 +128,7 @@ func (x *extraction) visitToCall(ctx context.Context, p *person) error {
 	case err != nil:
 	case called != nil:
 		var line []byte
-		if line, err = x.letter(withSurvivingNumber(called, p.numbers), p.own); err == nil {
+		if line, err = x.withContactDetails(withSurvivingNumber(called, p.numbers), p.own); err == nil {
 			x.files.add(outputList, "Communication", line)
 		}
 	case p.member && !barred:
@@ -138,12 +138,12 @@ func (x *extraction) visitToCall(ctx context.Context, p *person) error {
 }
 
 // invite writes and lists the queued invitations, once there are enough or the turn is ending.
-func (x *extraction) invite(ctx context.Context, last bool) error {
-	if len(x.invitees) == 0 || !last && len(x.invitees) < invitedAtOnce {
+func (x *exporter) invite(ctx context.Context, last bool) error {
+	if len(x.invitees) == 0 || !last && len(x.invitees) < inviteConcurrency {
 		return nil
 	}
 	lines, now := make([][]byte, len(x.invitees)), x.env.Now()
-	err := service.Parallel(ctx, len(lines), invitedAtOnce, func(ctx context.Context, i int) error {
+	err := service.Parallel(ctx, len(lines), inviteConcurrency, func(ctx context.Context, i int) error {
 		return x.env.Store.Update(ctx, record.Subject(x.invitees[i]), func(tx *txn.Tx) (err error) {
 			lines[i], err = x.invitation(tx, x.invitees[i], now)
 			return err
@@ -165,25 +165,25 @@ func (x *extraction) invite(ctx context.Context, last bool) error {
 
 // invitation invites a patient who is still eligible according to the current record. It returns the output line, or
 // nil if the patient is not invited in this round.
-func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []byte, err error) {
+func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []byte, err error) {
 	own, found, err := tx.Get(people.Key(n))
 	if !found {
 		return nil, err
 	}
-	standing, err := people.StandingOf(own)
+	standing, err := people.AccessStatusOf(own)
 	if err != nil || !x.mayShow(standing) {
 		return nil, err
 	}
-	category, rest := x.Round.rests()
+	category, rest := x.Round.keyParts()
 	barred := false
 	for rec, err := range tx.Untracked().ScanFrom(own.Key.Subject, record.Communications, category) {
 		switch {
 		case err != nil:
 			return nil, err
 		case rec.Key.Rest == rest && string(rec.Attributes) == x.job.Application: // written by an interrupted turn
-			return x.letter(rec.Body, own)
+			return x.withContactDetails(rec.Body, own)
 		}
-		barred = barred || x.Round.bars(rec, now)
+		barred = barred || x.Round.prevents(rec, now)
 	}
 	if barred || people.DeathOf(own.Body).Dead {
 		return nil, nil
@@ -199,12 +199,12 @@ func (x *extraction) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line 
 	tx.Put(record.Write{Key: key}) // this guard record makes concurrent invitations in a category conflict
 	key.Rest = rest
 	tx.BlindWrite(record.Write{Key: key, Version: 1, Attributes: []byte(x.job.Application), Body: body})
-	return x.letter(body, own)
+	return x.withContactDetails(body, own)
 }
 
-// letter adds to an invitation the contact details that the caller may see.
-func (x *extraction) letter(invitation []byte, own record.Record) ([]byte, error) {
-	source := x.sources[slices.IndexFunc(x.sources, func(s service.Exported) bool { return s.Table == record.Demographics })]
+// withContactDetails adds to an invitation the contact details that the caller may see.
+func (x *exporter) withContactDetails(invitation []byte, own record.Record) ([]byte, error) {
+	source := x.sources[slices.IndexFunc(x.sources, func(s service.ExportSpec) bool { return s.Table == record.Demographics })]
 	shown, err := source.Resources(nil, own)
 	if err != nil {
 		return nil, err

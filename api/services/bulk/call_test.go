@@ -18,9 +18,9 @@ func TestEarlierInvitationsPreventAnother(t *testing.T) {
 		{"breast", "a", "2023-01-01", false},
 		{"bowel", "b", "2025-12-31", false},
 	} {
-		_, rest := (&round{Code: c.code, Name: c.name}).rests()
+		_, rest := (&round{Code: c.code, Name: c.name}).keyParts()
 		rec := record.Record{Key: record.Key{Rest: rest}, Body: []byte(`{"sent":"` + c.sent + `T00:00:00Z"}`)}
-		if got := current.bars(rec, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)); got != c.want {
+		if got := current.prevents(rec, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

@@ -67,9 +67,9 @@ func (s *server) readJob(ctx context.Context, c call) error {
 	case err != nil:
 		return err
 	case j.Failure != "":
-		return words.Coded(500, "exception", "JOB_FAILED", "The job has failed", j.Failure)
+		return errorCodes.Coded(500, "exception", "JOB_FAILED", "The job has failed", j.Failure)
 	case j.Expires.IsZero():
-		j.answerProgress(c, s.env.Now())
+		j.sendProgress(c, s.env.Now())
 		return nil
 	}
 	type item struct {
@@ -112,9 +112,9 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	case malformed != nil || n < 0 || n >= len(files):
 		return notFound("file")
 	case !slices.Contains(c.caller.Scopes, o.scope()):
-		return words.Forbidden("This file takes the scope " + o.scope())
+		return errorCodes.Forbidden("This file takes the scope " + o.scope())
 	case !o.fileCovered(files[n], c.caller.SMART):
-		return words.Forbidden("The token's SMART scopes do not cover the resource types in this file")
+		return errorCodes.Forbidden("The token's SMART scopes do not cover the resource types in this file")
 	}
 	done, err := c.Download()
 	if err != nil {
@@ -122,8 +122,8 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	}
 	defer done()
 	f := files[n]
-	c.Audit().SetReason(fmt.Sprintf("file %d with %d %s of %s", n, f.count, f.resourceType, o.explained(j.ID)))
-	frames, err := zstd.NewReader(&pieceReader{ctx: ctx, look: s.patiently, segments: f.segments}, zstd.WithDecoderConcurrency(1))
+	c.Audit().SetReason(fmt.Sprintf("file %d with %d %s of %s", n, f.count, f.resourceType, o.auditReason(j.ID)))
+	frames, err := zstd.NewReader(&pieceReader{ctx: ctx, view: s.viewWithRetry, segments: f.segments}, zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (s *server) readFile(ctx context.Context, c call) error {
 	if _, err := lines.Peek(1); err != nil { // while an error status can still be sent
 		return err
 	}
-	out := &paced{ctx: ctx, call: c, scheduler: s.env.Scheduler, since: time.Now()}
+	out := &pacedWriter{ctx: ctx, call: c, scheduler: s.env.Scheduler, since: time.Now()}
 	if o.Parquet && f.list == outputList {
 		c.Response().SetHeader("Content-Type", parquetType)
 		out.to = c.Response().Stream(200)
@@ -167,8 +167,8 @@ func (o *order) scope() string {
 	return exportScope
 }
 
-// patiently is like Store.View, but retries temporary errors, which a response in progress cannot report.
-func (s *server) patiently(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+// viewWithRetry is like Store.View, but retries temporary errors, which a response in progress cannot report.
+func (s *server) viewWithRetry(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 	ctx, cancel := context.WithTimeout(ctx, pieceTime)
 	defer cancel()
 	for {
@@ -187,8 +187,8 @@ func acceptsGzip(header string) bool {
 	return false
 }
 
-// paced writes a response, and charges the time between writes to the background scheduler.
-type paced struct {
+// pacedWriter writes a response, and charges the time between writes to the background scheduler.
+type pacedWriter struct {
 	ctx       context.Context
 	call      call
 	scheduler *background.Scheduler
@@ -197,7 +197,7 @@ type paced struct {
 }
 
 // Write implements io.Writer.
-func (p *paced) Write(b []byte) (int, error) {
+func (p *pacedWriter) Write(b []byte) (int, error) {
 	if err := p.scheduler.Spend(p.ctx, background.Export, time.Since(p.since)); err != nil {
 		return 0, err
 	}

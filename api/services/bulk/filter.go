@@ -17,11 +17,11 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// test reports whether a resource matches at a given time.
-type test func(r service.Resource, now time.Time) bool
+// predicate reports whether a resource matches at a given time.
+type predicate func(r service.Resource, now time.Time) bool
 
 // parameter compiles one value of a filter parameter. It returns nil if the value is invalid.
-type parameter func(value string) test
+type parameter func(value string) predicate
 
 // parameters lists the filter parameters of each type. Every type also supports _content.
 var parameters = map[string]map[string]parameter{
@@ -62,7 +62,7 @@ const maxFilterBytes, maxFilterValues = 4096, 100
 type filter struct {
 	resourceType string
 	// all is a conjunction of disjunctions.
-	all [][]test
+	all [][]predicate
 	// If set, fine names a parameter that would reveal more than a pseudonymised export contains.
 	fine string
 	// statuses are the codes that status and verification-status name.
@@ -88,8 +88,8 @@ func (f filter) fits(r service.Resource, now time.Time) bool {
 	if f.view != nil && r.Type == f.resourceType {
 		r = f.view(r)
 	}
-	return r.Type == f.resourceType && !slices.ContainsFunc(f.all, func(any []test) bool {
-		return !slices.ContainsFunc(any, func(t test) bool { return t(r, now) })
+	return r.Type == f.resourceType && !slices.ContainsFunc(f.all, func(any []predicate) bool {
+		return !slices.ContainsFunc(any, func(t predicate) bool { return t(r, now) })
 	})
 }
 
@@ -110,7 +110,7 @@ func quoted(name string) string {
 			return '#'
 		}
 		return c
-	}, fhir.Shortened(name))
+	}, fhir.Truncate(name))
 }
 
 func parseFilter(text string) (f filter, err error) {
@@ -140,7 +140,7 @@ func parseFilter(text string) (f filter, err error) {
 			return f, unsupported("%s has no filter '%s': it has %s and _content", f.resourceType, quoted(name),
 				strings.Join(slices.Sorted(maps.Keys(parameters[f.resourceType])), ", "))
 		}
-		var any []test
+		var any []predicate
 		for value := range strings.SplitSeq(values, ",") {
 			value = strings.TrimSpace(value)
 			if count++; count > maxFilterValues {
@@ -177,7 +177,7 @@ func anyItem(v gjson.Result, fits func(gjson.Result) bool) bool {
 
 // token compares codings with code, system|code, |code or system|.
 func token(paths ...string) parameter {
-	return func(value string) test {
+	return func(value string) predicate {
 		system, code, both := params.Token(value)
 		system, code = strings.TrimSpace(system), strings.TrimSpace(code)
 		fits := func(coding gjson.Result) bool {
@@ -195,7 +195,7 @@ func token(paths ...string) parameter {
 
 // organisation compares references with an ODS code, optionally prefixed by its system or "Organization/".
 func organisation(path string) parameter {
-	return func(value string) test {
+	return func(value string) predicate {
 		code := value[strings.LastIndexAny(value, "|/")+1:]
 		return func(r service.Resource, _ time.Time) bool {
 			return anyItem(gjson.GetBytes(r.Body, path), func(v gjson.Result) bool { return code != "" && strings.EqualFold(v.Get("identifier.value").Str, code) })
@@ -206,7 +206,7 @@ func organisation(path string) parameter {
 // date compares the first of the fields that is present: a date, a time or a period. It matches if the field and the
 // value overlap. Two times are compared as instants; otherwise a time stands for its British day.
 func date(paths ...string) parameter {
-	return func(value string) test {
+	return func(value string) predicate {
 		bound, value := params.CutPrefixFold(strings.ReplaceAll(value, " ", "+"))
 		asked, ok := fhir.ParseDateTime(value)
 		if !ok {
@@ -246,14 +246,14 @@ func britishDay(text string, parsed fhir.Date) string {
 }
 
 // age compares the age in whole years on the British day of the export. A partial birth date counts as its first day.
-func age(value string) test {
+func age(value string) predicate {
 	bound, value := params.CutPrefixFold(value)
 	asked, err := strconv.Atoi(value)
 	if err != nil || asked < 0 {
 		return nil
 	}
 	return func(r service.Resource, now time.Time) bool {
-		born, ok := fhir.ParseDate(fhir.MemberText(r.Body, "birthDate"))
+		born, ok := fhir.ParseDate(fhir.StringField(r.Body, "birthDate"))
 		year, month, day := fhir.BritishTime(now).Date()
 		years := year - born.Time.Year()
 		if cmp.Or(cmp.Compare(month, born.Time.Month()), cmp.Compare(day, born.Time.Day())) < 0 {
@@ -263,18 +263,18 @@ func age(value string) test {
 	}
 }
 
-func deceased(value string) test {
+func deceased(value string) predicate {
 	if value = strings.ToLower(value); value != "true" && value != "false" {
 		return nil
 	}
 	return func(r service.Resource, _ time.Time) bool { return people.DeathOf(r.Body).Dead == (value == "true") }
 }
 
-func kind(value string) test {
+func kind(value string) predicate {
 	return func(r service.Resource, _ time.Time) bool { return strings.EqualFold(r.Kind, value) }
 }
 
-func content(value string) test {
+func content(value string) predicate {
 	text := fhir.ParseContent(strings.ReplaceAll(value, "+", " "))
 	if len(text) == 0 {
 		return nil

@@ -186,7 +186,7 @@ func FuzzOrders(f *testing.F) {
 		rule := Visibility()[0]
 		for resourceType := range parameters {
 			rule.Type = resourceType
-			x := &extraction{server: &server{others: Config{Policy: visibility.NewPolicy([]visibility.Rule{rule})}}, pseudonyms: numbered{}}
+			x := &exporter{server: &server{config: Config{Policy: visibility.NewPolicy([]visibility.Rule{rule})}}, pseudonyms: numbered{}}
 			if malformed != nil || v.Properties == nil {
 				return
 			}

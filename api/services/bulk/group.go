@@ -125,7 +125,7 @@ func countGroups(tx *txn.Tx, application string, delta int) error {
 	key := groupKey(application, "")
 	count, _, err := groupCounts.Get(tx, key)
 	if count+delta > maxGroups {
-		return words.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
+		return errorCodes.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
 	}
 	groupCounts.Put(tx, key, count+delta)
 	return err
@@ -138,7 +138,7 @@ func insertGroup(tx *txn.Tx, application string, g group) error {
 	case tx.Version(key) != 0:
 		return nil
 	case tx.Version(name) != 0:
-		return words.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
+		return errorCodes.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
 	case g.Name != "":
 		groupNames.Put(tx, name, g.ID)
 	}

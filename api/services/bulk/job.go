@@ -50,19 +50,19 @@ type checkpoint = job.Checkpoint[jobState]
 
 // The records of jobs, all of which are in the control group.
 var (
-	jobStates    = txn.Table[jobState]{ID: record.BulkJobs}
-	registers    = txn.Table[register]{ID: record.BulkJobs}
-	orders       = txn.Table[order]{ID: record.BulkNotes}
-	turnSegments = txn.Table[[]segment]{ID: record.BulkNotes}
-	extracts     = txn.Table[extract]{ID: record.BulkNotes}
-	snapshots    = txn.Table[record.Moment]{ID: record.KeptMoments}
+	jobStates     = txn.Table[jobState]{ID: record.BulkJobs}
+	registers     = txn.Table[register]{ID: record.BulkJobs}
+	orders        = txn.Table[order]{ID: record.BulkNotes}
+	turnSegments  = txn.Table[[]segment]{ID: record.BulkNotes}
+	exportRecords = txn.Table[exportRecord]{ID: record.BulkNotes}
+	snapshots     = txn.Table[record.Moment]{ID: record.PinnedMoments}
 )
 
 func jobKey(id string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "bulk/" + id), Table: record.BulkJobs}
 }
 
-// orderKey, turnKey and momentKey return the keys of the job's parameters, one turn's segments, and the record that
+// orderKey, turnKey and snapshotKey return the keys of the job's parameters, one turn's segments, and the record that
 // pins its snapshot.
 func (j jobState) orderKey() record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes}
@@ -72,8 +72,8 @@ func (j jobState) turnKey(n int) record.Key {
 	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.BulkNotes, Rest: fmt.Sprintf("%08d", n)}
 }
 
-func (j jobState) momentKey() record.Key {
-	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.KeptMoments}
+func (j jobState) snapshotKey() record.Key {
+	return record.Key{Subject: jobKey(j.ID).Subject, Table: record.PinnedMoments}
 }
 
 // register lists the running jobs. Last is the latest snapshot time. These times are unique, so that _since identifies
@@ -107,7 +107,7 @@ func endJob(tx *txn.Tx, c checkpoint, expires time.Time) error {
 	}
 	delete(running.Applications, c.State.ID)
 	registers.Put(tx, registerKey, running)
-	tx.BlindDelete(c.State.momentKey())
+	tx.BlindDelete(c.State.snapshotKey())
 	c.State.Expires = expires
 	return c.Put(tx, record.Due(expires))
 }
@@ -143,7 +143,7 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 		return err
 	}
 	if o.Domain != "" { // a domain created on first use must be in the snapshot
-		if _, err := s.others.Domain(ctx, s.env, o.Domain, nil); err != nil {
+		if _, err := s.config.Domain(ctx, s.env, o.Domain, nil); err != nil {
 			return err
 		}
 	}
@@ -159,7 +159,7 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 	// Check the limits first. A snapshot delays all writes by a round trip, and a rejected client may keep retrying.
 	again := false
 	err = s.env.Store.View(ctx, registerKey.Subject, func(r record.Reader) (err error) {
-		_, again, err = j.room(r)
+		_, again, err = j.checkCapacity(r)
 		return err
 	})
 	if err == nil && !again {
@@ -171,8 +171,8 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 		}
 	}
 	if err == nil && !again {
-		err = s.env.Store.Update(ctx, registerKey.Subject, func(tx *txn.Tx) error { return j.begun(tx, o, s.env.Now()) })
-		c.Audit().SetReason(o.explained(j.ID))
+		err = s.env.Store.Update(ctx, registerKey.Subject, func(tx *txn.Tx) error { return j.create(tx, o, s.env.Now()) })
+		c.Audit().SetReason(o.auditReason(j.ID))
 	}
 	if issue := (*fhir.Issue)(nil); errors.As(err, &issue) && issue.Status == 429 {
 		c.Response().SetHeader("Retry-After", "10")
@@ -184,8 +184,8 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 	return err
 }
 
-// room returns the running jobs, or an error if j would exceed a limit. again reports that j already exists.
-func (j jobState) room(r record.Reader) (running register, again bool, err error) {
+// checkCapacity returns the running jobs, or an error if j would exceed a limit. again reports that j already exists.
+func (j jobState) checkCapacity(r record.Reader) (running register, again bool, err error) {
 	if _, again, err = r.Get(jobKey(j.ID)); again || err != nil {
 		return running, again, err
 	}
@@ -194,15 +194,15 @@ func (j jobState) room(r record.Reader) (running register, again bool, err error
 	}
 	own := len(slices.DeleteFunc(slices.Collect(maps.Values(running.Applications)), func(a string) bool { return a != j.Application }))
 	if own >= maxOwnJobs || len(running.Applications) >= maxJobs {
-		err = words.Coded(429, "throttled", "TOO_MANY_REQUESTS", "Too many requests",
+		err = errorCodes.Coded(429, "throttled", "TOO_MANY_REQUESTS", "Too many requests",
 			fmt.Sprintf("An application has at most %d jobs under way, and the cluster %d", maxOwnJobs, maxJobs))
 	}
 	return running, false, err
 }
 
-// begun creates the job and pins its snapshot, unless the job exists.
-func (j jobState) begun(tx *txn.Tx, o order, now time.Time) error {
-	running, again, err := j.room(tx)
+// create creates the job and pins its snapshot, unless the job exists.
+func (j jobState) create(tx *txn.Tx, o order, now time.Time) error {
+	running, again, err := j.checkCapacity(tx)
 	if again || err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (j jobState) begun(tx *txn.Tx, o order, now time.Time) error {
 	running.Applications[j.ID], running.Last = j.Application, o.Moment.Time
 	j.Began, j.Shards = o.Moment.Time, len(o.Moment.Spans)-1
 	orders.BlindPut(tx, j.orderKey(), 1, o)
-	snapshots.BlindPut(tx, j.momentKey(), 1, o.Moment)
+	snapshots.BlindPut(tx, j.snapshotKey(), 1, o.Moment)
 	registers.Put(tx, registerKey, running)
 	jobStates.Put(tx, jobKey(j.ID), j, record.Due(now))
 	return nil
@@ -223,7 +223,7 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 	asked := o.People
 	o.Audience = o.audience(group)
 	if o.Cohort != nil && o.Cohort.People != nil {
-		if o.People, err = s.retained(ctx, o.Moment, o.Cohort.People); err != nil {
+		if o.People, err = s.survivors(ctx, o.Moment, o.Cohort.People); err != nil {
 			return err
 		}
 		// Merged numbers stay in the list, so that an export with _since deletes them.
@@ -235,19 +235,19 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 		if o.Cohort == nil || slices.Equal(listed, asked) {
 			listed = nil
 		}
-		found, err := s.retained(ctx, o.Moment, asked)
+		found, err := s.survivors(ctx, o.Moment, asked)
 		if err != nil {
 			return err
 		}
 		o.People = listed
-		x, err := s.newExtraction(ctx, jobState{}, *o)
+		x, err := s.newExporter(ctx, jobState{}, *o)
 		if err != nil {
 			return err
 		}
 		members := make([]bool, len(found))
-		err = service.Parallel(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
+		err = service.Parallel(ctx, len(found), readConcurrency, func(ctx context.Context, i int) error {
 			return x.at(ctx, record.Subject(found[i]), func(r record.Reader) error {
-				p, err := x.judge(ctx, r, found[i])
+				p, err := x.evaluate(ctx, r, found[i])
 				members[i] = p.member && p.known
 				return err
 			})
@@ -270,14 +270,14 @@ func (s *server) resolve(ctx context.Context, o *order, application, group strin
 	return err
 }
 
-// lookedAtOnce is the number of concurrent reads, to hide the latency of remote shards.
-const lookedAtOnce = 32
+// readConcurrency is the number of concurrent reads, to hide the latency of remote shards.
+const readConcurrency = 32
 
-// retained maps each NHS number to its surviving number in a snapshot.
-func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.Number) ([]fhir.Number, error) {
+// survivors maps each NHS number to its surviving number in a snapshot.
+func (s *server) survivors(ctx context.Context, m record.Moment, numbers []fhir.Number) ([]fhir.Number, error) {
 	found := slices.Clone(numbers)
-	return found, service.Parallel(ctx, len(found), lookedAtOnce, func(ctx context.Context, i int) error {
-		holder, err := s.at(m).Retained(ctx, numbers[i])
+	return found, service.Parallel(ctx, len(found), readConcurrency, func(ctx context.Context, i int) error {
+		holder, err := s.at(m).Survivor(ctx, numbers[i])
 		if err == nil {
 			found[i] = holder.Number
 		} else if !errors.Is(err, people.ErrCircle) {
@@ -290,7 +290,7 @@ func (s *server) retained(ctx context.Context, m record.Moment, numbers []fhir.N
 // at returns a function that reads from a snapshot.
 func (s *server) at(m record.Moment) people.ViewFunc {
 	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
-		return s.env.Cluster.Snapshots().LookAt(ctx, m, subject, look)
+		return s.env.Cluster.Snapshots().ViewSnapshot(ctx, m, subject, look)
 	}
 }
 
@@ -298,16 +298,16 @@ func compareCursors(a, b record.Cursor) int {
 	return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.After, b.After))
 }
 
-func behind(n fhir.Number) record.Cursor { return record.CursorBehind(record.Subject(n)) }
+func cursorAfter(n fhir.Number) record.Cursor { return record.CursorAfter(record.Subject(n)) }
 
 // inOrder sorts numbers in scan order, and removes duplicates.
 func inOrder(numbers []fhir.Number) []fhir.Number {
-	slices.SortFunc(numbers, func(a, b fhir.Number) int { return compareCursors(behind(a), behind(b)) })
+	slices.SortFunc(numbers, func(a, b fhir.Number) int { return compareCursors(cursorAfter(a), cursorAfter(b)) })
 	return slices.Compact(numbers)
 }
 
-// answerProgress sends the status of a running job.
-func (j jobState) answerProgress(c call, now time.Time) {
+// sendProgress sends the status of a running job.
+func (j jobState) sendProgress(c call, now time.Time) {
 	done, left := float64(j.Cursor.Slot)/record.Slots, time.Duration(0)
 	progress := fmt.Sprintf("%d%% of %d shards", int(100*done), j.Shards)
 	if done > 0 {
@@ -335,8 +335,8 @@ func (s *server) deleteJob(ctx context.Context, c call) error {
 	return err
 }
 
-// forget is the timer that deletes an expired record.
-func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
+// expireRecord is the timer that deletes an expired record.
+func expireRecord(tx *txn.Tx, key record.Key, _ time.Time) error {
 	tx.BlindDelete(key)
 	return nil
 }

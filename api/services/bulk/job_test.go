@@ -14,7 +14,7 @@ import (
 )
 
 // apply runs a transaction on an in-memory control group.
-func apply(shard *recordtest.Shelf, fn txn.Func) error {
+func apply(shard *recordtest.FakeShard, fn txn.Func) error {
 	shard.OneShard = true
 	_, err := shard.Decide(registerKey.Subject, record.RequestID{}, txn.Rule(registerKey.Subject, fn))
 	return err
@@ -43,7 +43,7 @@ func TestJobLimits(t *testing.T) {
 		{"4", "b", 200}, {"5", "b", 200}, {"6", "b", 200}, {"7", "c", 200}, {"8", "c", 200}, {"9", "d", 429},
 	} {
 		j := jobState{ID: c.id, Application: c.application}
-		err := apply(shard, func(tx *txn.Tx) error { return j.begun(tx, order{}, time.Unix(1e9, 0)) })
+		err := apply(shard, func(tx *txn.Tx) error { return j.create(tx, order{}, time.Unix(1e9, 0)) })
 		if got := statusOf(t, err); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
@@ -63,14 +63,14 @@ func TestFailedTurns(t *testing.T) {
 		"lost snapshot": {err: record.ErrMomentGone, ends: true},
 	} {
 		shard, j, now := recordtest.New(), jobState{ID: "1", Faults: c.faults}, time.Unix(1e9, 0)
-		created := apply(shard, func(tx *txn.Tx) error { return j.begun(tx, order{}, now) })
+		created := apply(shard, func(tx *txn.Tx) error { return j.create(tx, order{}, now) })
 		before, err := job.Read(shard, jobStates, jobKey(j.ID))
 		fail := func(tx *txn.Tx) error { return recordFailure(tx, *before, c.err, c.transient, now) }
 		if err := errors.Join(created, err, apply(shard, fail)); err != nil {
 			t.Fatal(err)
 		}
 		after, _, err := jobStates.Get(shard, jobKey(j.ID))
-		if _, pinned := shard.Records[j.momentKey()]; err != nil || pinned == c.ends || (after.Failure != "") != c.ends {
+		if _, pinned := shard.Records[j.snapshotKey()]; err != nil || pinned == c.ends || (after.Failure != "") != c.ends {
 			t.Errorf("%s: pinned %t, state %+v, %v", name, pinned, after, err)
 		}
 		if err := apply(shard, fail); !errors.Is(err, job.ErrSuperseded) {

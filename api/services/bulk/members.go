@@ -16,11 +16,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// rememberTime is the retention of an export's position and members, and of deletion records.
-const rememberTime = 400 * 24 * time.Hour
+// exportRetention is the retention of an export's position and members, and of deletion records.
+const exportRetention = 400 * 24 * time.Hour
 
-// extract records a completed export, for later exports with _since and for patients' access records.
-type extract struct {
+// exportRecord records a completed export, for later exports with _since and for patients' access records.
+type exportRecord struct {
 	ID           string        `json:"id"`
 	Application  string        `json:"application"`
 	Organisation string        `json:"organisation,omitempty"`
@@ -29,24 +29,24 @@ type extract struct {
 	Moment       record.Moment `json:"moment"`
 }
 
-func extractOf(j jobState, o order) extract {
-	return extract{j.ID, j.Application, j.Organisation, o.Audience, o.Domain != "", o.Moment}
+func exportRecordOf(j jobState, o order) exportRecord {
+	return exportRecord{j.ID, j.Application, j.Organisation, o.Audience, o.Domain != "", o.Moment}
 }
 
-// extractKey returns the key of the export with the given time. Keys sort newest first.
-func extractKey(at time.Time) record.Key {
+// exportKey returns the key of the export with the given time. Keys sort newest first.
+func exportKey(at time.Time) record.Key {
 	return record.Key{Subject: record.ControlPrefix + "bulk/extracts", Table: record.BulkNotes, Rest: fmt.Sprintf("%019d", math.MaxInt64-max(at.UnixMicro(), 0))}
 }
 
-func (e extract) put(tx *txn.Tx) {
+func (e exportRecord) put(tx *txn.Tx) {
 	// Expire a day before the members, so that a running export never finds only some of them.
-	extracts.BlindPut(tx, extractKey(e.Moment.Time), 1, e, record.Due(e.Moment.Time.Add(rememberTime-keepTime)))
+	exportRecords.BlindPut(tx, exportKey(e.Moment.Time), 1, e, record.Due(e.Moment.Time.Add(exportRetention-keepTime)))
 }
 
 // extractAt returns the application's export with the given time, or nil.
-func (s *server) extractAt(ctx context.Context, application string, at time.Time) (found *extract, err error) {
+func (s *server) extractAt(ctx context.Context, application string, at time.Time) (found *exportRecord, err error) {
 	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		e, _, err := extracts.Get(r, extractKey(at))
+		e, _, err := exportRecords.Get(r, exportKey(at))
 		if e.ID != "" && e.Application == application {
 			found = &e
 		}
@@ -64,13 +64,13 @@ func (s *server) extractAt(ctx context.Context, application string, at time.Time
 // blockBytes is the target size of a block, about 5,000 patients.
 const blockBytes = 16 << 10
 
-func (e extract) blockKey(end record.Cursor) record.Key {
+func (e exportRecord) blockKey(end record.Cursor) record.Key {
 	return record.Key{Subject: record.Subject(fmt.Sprint("bulk/members/", e.ID, "/", e.Moment.Time.UnixMilli())), Table: record.BulkMembers, Rest: fmt.Sprintf("%04d/%s", end.Slot, end.After)}
 }
 
 // memberWriter writes the blocks of members. The zero value stores nothing.
 type memberWriter struct {
-	of    extract
+	of    exportRecord
 	block []byte
 	last  int64
 }
@@ -89,7 +89,7 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 	if w.of.ID == "" || !last && len(w.block) < blockBytes {
 		return nil
 	}
-	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(rememberTime))}}
+	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(exportRetention))}}
 	w.block, w.last = nil, 0
 	return env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
 		// Keep an existing block with the same end. Its predecessors are known to exist, and this one's may not.
@@ -102,19 +102,19 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 
 // memberReader looks up patients in scan order, caching one block.
 type memberReader struct {
-	of   extract
-	look people.ViewFunc
+	of   exportRecord
+	view people.ViewFunc
 	end  string
 	// given maps each member of the block to whether any resource was exported.
 	given map[int64]bool
 }
 
 func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bool, err error) {
-	if key := m.of.blockKey(behind(n)); key.Rest > m.end {
-		err = m.look(ctx, key.Subject, func(r record.Reader) error {
+	if key := m.of.blockKey(cursorAfter(n)); key.Rest > m.end {
+		err = m.view(ctx, key.Subject, func(r record.Reader) error {
 			for rec, err := range r.ScanFrom(key.Subject, key.Table, key.Rest) {
 				m.end, m.given = rec.Key.Rest, map[int64]bool{}
-				c := record.Cutter{Rest: rec.Body}
+				c := record.Decoder{Rest: rec.Body}
 				for number := int64(0); len(c.Rest) > 0 && !c.Bad; {
 					member := c.Varint()
 					number += member >> 1
@@ -133,17 +133,17 @@ func (m *memberReader) has(ctx context.Context, n fhir.Number) (member, given bo
 	return member, given, err
 }
 
-// maxExtractsTold limits the exports examined for one access record query.
-const maxExtractsTold = 400
+// maxExportsExamined limits the exports examined for one access record query.
+const maxExportsExamined = 400
 
-// ExtractsOf implements service.Extracts.
-func ExtractsOf(ctx context.Context, env *service.Env, numbers []record.Subject, from, to time.Time) (found []service.Extracted, since time.Time, err error) {
-	var all []extract
+// ExportsOf implements service.PastExportsFunc.
+func ExportsOf(ctx context.Context, env *service.Env, numbers []record.Subject, from, to time.Time) (found []service.PastExport, since time.Time, err error) {
+	var all []exportRecord
 	err = env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		for rec, err := range r.ScanFrom(extractKey(to).Subject, record.BulkNotes, extractKey(to).Rest) {
-			var e extract
+		for rec, err := range r.ScanFrom(exportKey(to).Subject, record.BulkNotes, exportKey(to).Rest) {
+			var e exportRecord
 			if err == nil {
-				e, err = extracts.Value(rec)
+				e, err = exportRecords.Value(rec)
 			}
 			if err != nil {
 				return err
@@ -151,7 +151,7 @@ func ExtractsOf(ctx context.Context, env *service.Env, numbers []record.Subject,
 			if e.Moment.Time.Before(from) {
 				break
 			}
-			if len(all) == maxExtractsTold {
+			if len(all) == maxExportsExamined {
 				since = e.Moment.Time.Truncate(time.Second).Add(time.Second)
 				break
 			}
@@ -162,17 +162,17 @@ func ExtractsOf(ctx context.Context, env *service.Env, numbers []record.Subject,
 	if err != nil {
 		return nil, since, err
 	}
-	found = make([]service.Extracted, len(all))
-	err = service.Parallel(ctx, len(all), lookedAtOnce, func(ctx context.Context, i int) error {
+	found = make([]service.PastExport, len(all))
+	err = service.Parallel(ctx, len(all), readConcurrency, func(ctx context.Context, i int) error {
 		for _, number := range numbers {
-			reader := memberReader{of: all[i], look: env.Store.Within(0)}
+			reader := memberReader{of: all[i], view: env.Store.Within(0)}
 			if _, given, err := reader.has(ctx, fhir.Number(number)); err != nil {
 				return err
 			} else if given {
-				found[i] = service.Extracted{Time: all[i].Moment.Time, Application: all[i].Application, Organisation: all[i].Organisation, Anonymous: all[i].Anonymous}
+				found[i] = service.PastExport{Time: all[i].Moment.Time, Application: all[i].Application, Organisation: all[i].Organisation, Anonymous: all[i].Anonymous}
 			}
 		}
 		return nil
 	})
-	return slices.DeleteFunc(found, func(e service.Extracted) bool { return e.Time.IsZero() }), since, err
+	return slices.DeleteFunc(found, func(e service.PastExport) bool { return e.Time.IsZero() }), since, err
 }

@@ -49,7 +49,7 @@ func withSurvivingNumber(resource []byte, numbers []fhir.Number) []byte {
 func (p *person) numbersUnder(ctx context.Context) ([]fhir.Number, error) {
 	numbers := []fhir.Number{p.number}
 	// Each visits a merged number after the number that it was merged into.
-	err := p.look.Each(ctx, p.number, func(_ record.Reader, holder people.Holder) error {
+	err := p.view.Each(ctx, p.number, func(_ record.Reader, holder people.Holder) error {
 		if holder.Number != p.number && slices.Contains(numbers, holder.Into) {
 			numbers = append(numbers, holder.Number)
 		}

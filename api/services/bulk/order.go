@@ -44,7 +44,7 @@ type order struct {
 	// Audience is a hash of the group, the patient list and the domain.
 	Audience string `json:"audience"`
 	// Last is the application's export whose transaction time is Since, or nil.
-	Last *extract `json:"last,omitempty"`
+	Last *exportRecord `json:"last,omitempty"`
 
 	// defaultTypes is set during the kick-off if the request has no _type parameter.
 	defaultTypes bool
@@ -68,7 +68,7 @@ func parseExport(query map[string][]string, body *fhir.Value, lenient bool) (o o
 	}
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		for _, value := range given[name] {
-			err := o.take(name, strings.TrimSpace(value), len(given[name]))
+			err := o.parseParameter(name, strings.TrimSpace(value), len(given[name]))
 			if issue := (*fhir.Issue)(nil); lenient && errors.As(err, &issue) && issue.Type == "not-supported" && name != "_outputFormat" && name != "_purpose" {
 				if len(o.Warnings) < maxFilters && !slices.Contains(o.Warnings, issue.Diagnostics) {
 					o.Warnings = append(o.Warnings, issue.Diagnostics)
@@ -112,8 +112,8 @@ func numberOf(reference *fhir.Value) string {
 
 var elementName = regexp.MustCompile(`^([A-Z][A-Za-z]{1,30}\.)?[a-z][A-Za-z0-9]{0,63}(\[x\])?$`)
 
-// take parses one value of a parameter. of is the parameter's number of values.
-func (o *order) take(name, value string, of int) (err error) {
+// parseParameter parses one value of a parameter. of is the parameter's number of values.
+func (o *order) parseParameter(name, value string, of int) (err error) {
 	most := map[string]int{"_outputFormat": 1, "_since": 1, "_until": 1, "_purpose": 1, "_type": maxElements, "_typeFilter": maxFilters, "_elements": maxElements, "patient": maxPeople}[name]
 	if most == 0 {
 		return unsupported("The parameter '%s' is not supported", quoted(name))
@@ -174,7 +174,7 @@ func (o *order) permit(caller access.Caller) error {
 	case o.Purpose == "":
 		return invalid("_purpose is required for an extract without names: research or planning")
 	case len(domains) > 1:
-		return words.Forbidden("The token is for several domains of pseudonyms: ask for one that is for one")
+		return errorCodes.Forbidden("The token is for several domains of pseudonyms: ask for one that is for one")
 	}
 	o.Domain = domains[0]
 	filters := o.Filters
@@ -183,11 +183,11 @@ func (o *order) permit(caller access.Caller) error {
 	}
 	for _, text := range filters {
 		if f, _ := parseFilter(text); f.tooFine(o.Purpose) != "" { // it was parsed before
-			return words.Forbidden("The filter " + f.tooFine(o.Purpose) + " asks for more than an extract without names tells")
+			return errorCodes.Forbidden("The filter " + f.tooFine(o.Purpose) + " asks for more than an extract without names tells")
 		}
 	}
 	if o.People != nil || o.Cohort != nil && o.Cohort.People != nil {
-		return words.Forbidden("An extract without names cannot be of named people: it would tell their pseudonyms")
+		return errorCodes.Forbidden("An extract without names cannot be of named people: it would tell their pseudonyms")
 	}
 	return nil
 }
@@ -197,8 +197,8 @@ func (o *order) audience(group string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(encoded([]any{group, o.Domain, o.People})))[:16]
 }
 
-// explained returns the description of the job for the audit log.
-func (o *order) explained(id string) string {
+// auditReason returns the description of the job for the audit log.
+func (o *order) auditReason(id string) string {
 	parts := []string{"job " + id, "at " + instant(o.Moment.Time)}
 	if o.Domain != "" {
 		parts = append(parts, "without names in "+o.Domain)

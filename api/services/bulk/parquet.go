@@ -12,15 +12,15 @@ import (
 )
 
 // columns maps the paths in a table, such as name.given, to their types.
-type columns map[string]holds
+type columns map[string]valueTypes
 
-// holds is the set of JSON types seen at a path. The bits are stored.
-type holds uint8
+// valueTypes is the set of JSON types seen at a path. The bits are stored.
+type valueTypes uint8
 
 const (
-	holdsText holds = 1 << iota
+	holdsText valueTypes = 1 << iota
 	holdsNumber
-	holdsTruth
+	holdsBool
 	holdsList
 )
 
@@ -57,7 +57,7 @@ func (s *segment) addColumns(resource []byte) {
 		s.Columns = columns{}
 	}
 	leaves(gjson.ParseBytes(resource), make([]byte, 0, maxPathBytes), false, func(path []byte, listed bool, value gjson.Result) {
-		met := holdsTruth
+		met := holdsBool
 		switch value.Type {
 		case gjson.String:
 			met = holdsText
@@ -136,7 +136,7 @@ func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
 		switch h &^ holdsList {
 		case holdsNumber:
 			node = parquet.Leaf(parquet.DoubleType)
-		case holdsTruth:
+		case holdsBool:
 			node = parquet.Leaf(parquet.BooleanType)
 		}
 		if fields[path] = parquet.Optional(node); h&holdsList != 0 {
@@ -167,7 +167,7 @@ func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
 			switch h &^ holdsList {
 			case holdsNumber:
 				value = parquet.DoubleValue(v.Num)
-			case holdsTruth:
+			case holdsBool:
 				value = parquet.BooleanValue(v.Bool())
 			}
 			values[i] = append(values[i], value.Level(min(len(values[i]), 1), 1, i))

@@ -13,8 +13,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// extraction is the state of one turn of a job. Only its judge method is safe for concurrent use.
-type extraction struct {
+// exporter is the state of one turn of a job. Only its judge method is safe for concurrent use.
+type exporter struct {
 	order
 	*server
 	job jobState
@@ -32,8 +32,8 @@ type extraction struct {
 	invitees []fhir.Number
 }
 
-func (s *server) newExtraction(ctx context.Context, j jobState, o order) (x *extraction, err error) {
-	x = &extraction{order: o, server: s, job: j, at: s.at(o.Moment), tables: []record.Table{record.Demographics}}
+func (s *server) newExporter(ctx context.Context, j jobState, o order) (x *exporter, err error) {
+	x = &exporter{order: o, server: s, job: j, at: s.at(o.Moment), tables: []record.Table{record.Demographics}}
 	parse := func(texts []string) (all []filter) {
 		for _, text := range texts {
 			f, failed := parseFilter(text)
@@ -55,57 +55,57 @@ func (s *server) newExtraction(ctx context.Context, j jobState, o order) (x *ext
 			x.tables = append(x.tables, source.Table)
 		}
 	}
-	x.tables = append(x.tables, people.NotesTable)
+	x.tables = append(x.tables, people.MergeListTable)
 	if !o.Since.IsZero() {
 		x.tables = append(x.tables, record.Removals)
 	}
 	if o.Round == nil {
-		x.members = memberWriter{of: extractOf(j, o)}
+		x.members = memberWriter{of: exportRecordOf(j, o)}
 	}
 	if o.Last != nil && o.Last.Audience == o.Audience {
-		x.before = &memberReader{of: *o.Last, look: s.env.Store.Within(0)}
+		x.before = &memberReader{of: *o.Last, view: s.env.Store.Within(0)}
 	}
 	if o.Domain != "" && err == nil {
 		x.tables = append(x.tables, record.Preferences)
-		x.pseudonyms, err = s.others.Domain(ctx, s.env, o.Domain, x.at)
+		x.pseudonyms, err = s.config.Domain(ctx, s.env, o.Domain, x.at)
 	}
 	return x, err
 }
 
 // wants reports whether the client asked for a resource type and the job's path discloses it.
-func (x *extraction) wants(resourceType string) bool {
-	return slices.Contains(x.Types, resourceType) && x.others.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
+func (x *exporter) wants(resourceType string) bool {
+	return slices.Contains(x.Types, resourceType) && x.config.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
 }
 
 // person is the state of one NHS number in the snapshot.
 type person struct {
 	number fhir.Number
-	// look reads the snapshot, reusing the open view of the number's shard.
-	look people.ViewFunc
+	// view reads the snapshot, reusing the open view of the number's shard.
+	view people.ViewFunc
 	own  record.Record
 	// known means that a Patient exists. Other services may have records without one.
 	known    bool
-	standing people.Standing
+	standing people.AccessStatus
 	// numbers holds this number followed by those merged into it, and merged is the record that lists them.
 	numbers   []fhir.Number
 	merged    record.Record
-	concealed *people.Concealment
+	concealed *people.Redaction
 	// shown means that the caller may see the patient, and member that the patient is also in the group.
 	shown, member bool
 }
 
-// judge determines whether a number belongs in the export. r is a view of its shard.
-func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) (p person, err error) {
-	p = person{number: n, look: x.at.Having(r, n), numbers: []fhir.Number{n}, standing: people.Standing{Security: people.Unrestricted}}
+// evaluate determines whether a number belongs in the export. r is a view of its shard.
+func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number) (p person, err error) {
+	p = person{number: n, view: x.at.WithView(r, n), numbers: []fhir.Number{n}, standing: people.AccessStatus{Security: people.Unrestricted}}
 	if p.own, p.known, err = r.Get(people.Key(n)); p.known {
-		p.standing, err = people.StandingOf(p.own)
+		p.standing, err = people.AccessStatusOf(p.own)
 	}
 	if err != nil || p.standing.Status.State != people.Live {
 		return p, err
 	}
 	var merged bool
-	if p.merged, merged, err = r.Get(record.Key{Subject: record.Subject(n), Table: people.NotesTable}); merged {
-		if p.numbers, err = p.look.Numbers(ctx, n); errors.Is(err, people.ErrCircle) {
+	if p.merged, merged, err = r.Get(record.Key{Subject: record.Subject(n), Table: people.MergeListTable}); merged {
+		if p.numbers, err = p.view.Numbers(ctx, n); errors.Is(err, people.ErrCircle) {
 			return p, nil // a merge cycle has no identifiable patient
 		}
 	}
@@ -114,15 +114,15 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 	}
 	if p.standing.Security != people.Unrestricted {
 		holder, err := people.HolderOf(r, n)
-		if p.concealed = holder.Concealed; err != nil {
+		if p.concealed = holder.Restrictions; err != nil {
 			return p, err
 		}
 	}
 	for _, number := range p.numbers {
 		out := false
 		if x.Domain != "" {
-			err = p.look(ctx, record.Subject(number), func(r record.Reader) (err error) {
-				out, err = x.others.OptedOut(r, number)
+			err = p.view(ctx, record.Subject(number), func(r record.Reader) (err error) {
+				out, err = x.config.OptedOut(r, number)
 				return err
 			})
 		}
@@ -136,8 +136,8 @@ func (x *extraction) judge(ctx context.Context, r record.Reader, n fhir.Number) 
 }
 
 // inCohort evaluates the group's filters, using only data that the caller may see.
-func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
-	if _, listed := slices.BinarySearchFunc(x.People, behind(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(behind(n), c) }); x.People != nil && !listed {
+func (x *exporter) inCohort(ctx context.Context, p *person) (bool, error) {
+	if _, listed := slices.BinarySearchFunc(x.People, cursorAfter(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(cursorAfter(n), c) }); x.People != nil && !listed {
 		return false, nil
 	}
 	for i, f := range slices.Concat(x.include, x.exclude) {
@@ -154,8 +154,8 @@ func (x *extraction) inCohort(ctx context.Context, p *person) (bool, error) {
 
 // each visits a patient's visible resources of the wanted types under all NHS numbers, including deleted resources. If
 // only is set, it selects the records.
-func (x *extraction) each(ctx context.Context, p *person, wanted func(string) bool, only func(record.Record) bool, visit func(service.Resource, record.Record)) error {
-	take := func(source service.Exported, r record.Reader, rec record.Record) error {
+func (x *exporter) each(ctx context.Context, p *person, wanted func(string) bool, only func(record.Record) bool, visit func(service.Resource, record.Record)) error {
+	take := func(source service.ExportSpec, r record.Reader, rec record.Record) error {
 		if only != nil && !only(rec) {
 			return nil
 		}
@@ -184,7 +184,7 @@ func (x *extraction) each(ctx context.Context, p *person, wanted func(string) bo
 // scan visits a table under all of the person's numbers.
 func (p *person) scan(ctx context.Context, table record.Table, visit func(record.Reader, record.Record) error) error {
 	for _, n := range p.numbers {
-		err := p.look(ctx, record.Subject(n), func(r record.Reader) error {
+		err := p.view(ctx, record.Subject(n), func(r record.Reader) error {
 			for rec, err := range r.Scan(record.Subject(n), table) {
 				if err == nil {
 					err = visit(r, rec)
@@ -204,21 +204,21 @@ func (p *person) scan(ctx context.Context, table record.Table, visit func(record
 
 // isNew reports whether a version was written after _since. It compares log positions if _since identifies an export,
 // and otherwise times.
-func (x *extraction) isNew(rec record.Record) bool {
+func (x *exporter) isNew(rec record.Record) bool {
 	if x.Last != nil {
-		return rec.Index > x.Last.Moment.Of(rec.Key.Slot()).Index
+		return rec.Index > x.Last.Moment.SpanOf(rec.Key.Slot()).Index
 	}
 	return rec.Version != 0 && time.UnixMicro(rec.Time).After(x.Since)
 }
 
-// isDue reports whether a version was written before _until.
-func (x *extraction) isDue(rec record.Record) bool {
+// isBeforeUntil reports whether a version was written before _until.
+func (x *exporter) isBeforeUntil(rec record.Record) bool {
 	return x.Until.IsZero() || time.UnixMicro(rec.Time).Before(x.Until)
 }
 
 // visit writes one number's resources and deletions to the files.
-func (x *extraction) visit(ctx context.Context, r record.Reader, n fhir.Number) error {
-	p, err := x.judge(ctx, r, n)
+func (x *exporter) visit(ctx context.Context, r record.Reader, n fhir.Number) error {
+	p, err := x.evaluate(ctx, r, n)
 	if err != nil {
 		return err
 	}
@@ -235,20 +235,20 @@ func (x *extraction) visit(ctx context.Context, r record.Reader, n fhir.Number) 
 	case p.member:
 		return x.exportMember(ctx, r, &p, was)
 	case was:
-		return x.leave(ctx, &p)
+		return x.deletePatient(ctx, &p)
 	}
 	return nil
 }
 
-// isAsked reports whether a resource matches a _typeFilter of its type at a time, or its type has no filter.
-func (x *extraction) isAsked(one service.Resource, at time.Time) bool {
+// matchesTypeFilters reports whether a resource matches a _typeFilter of its type at a time, or its type has no filter.
+func (x *exporter) matchesTypeFilters(one service.Resource, at time.Time) bool {
 	return !slices.ContainsFunc(x.filters, func(f filter) bool { return f.resourceType == one.Type }) ||
 		slices.ContainsFunc(x.filters, func(f filter) bool { return f.fits(one, at) })
 }
 
 // wasMember reports whether the patient was in the export at _since. If that export's members are unknown, it assumes
 // that membership is unchanged, unless a change to the Patient or an opt-out shows otherwise.
-func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
+func (x *exporter) wasMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
 	switch {
 	case x.Since.IsZero():
 		return false, nil
@@ -266,7 +266,7 @@ func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) 
 			}
 		}
 	}
-	standing, err := people.StandingOf(then)
+	standing, err := people.AccessStatusOf(then)
 	if p.known && (x.isNew(then) || err != nil) { // no version from that time is available
 		return p.member, nil
 	} else if p.known && !x.mayShow(standing) {
@@ -285,16 +285,16 @@ func (x *extraction) wasMember(ctx context.Context, r record.Reader, p *person) 
 	return p.member || x.Cohort == nil && !x.mayShow(p.standing), nil
 }
 
-// leave lists the deletions for a patient who has left the export. If the number was merged into a member, only the
+// deletePatient lists the deletions for a patient who has left the export. If the number was merged into a member, only the
 // Patient is deleted.
-func (x *extraction) leave(ctx context.Context, p *person) error {
+func (x *exporter) deletePatient(ctx context.Context, p *person) error {
 	wanted := x.wants
 	if p.standing.Status.State == people.Superseded {
-		holder, err := p.look.Retained(ctx, p.number)
+		holder, err := p.view.Survivor(ctx, p.number)
 		var retained person
 		if err == nil {
 			err = x.at(ctx, record.Subject(holder.Number), func(r record.Reader) (err error) {
-				retained, err = x.judge(ctx, r, holder.Number)
+				retained, err = x.evaluate(ctx, r, holder.Number)
 				return err
 			})
 		}
@@ -326,16 +326,16 @@ func (x *extraction) leave(ctx context.Context, p *person) error {
 }
 
 // deleteRemoved lists the patient's resources that were deleted after _since, except those in but.
-func (x *extraction) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
+func (x *exporter) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
 	return p.scan(ctx, record.Removals, func(_ record.Reader, rec record.Record) error {
-		if one := removedBy(rec); x.isNew(rec) && x.isDue(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {
+		if one := removedBy(rec); x.isNew(rec) && x.isBeforeUntil(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {
 			x.delete(one)
 		}
 		return nil
 	})
 }
 
-func (x *extraction) delete(one service.Resource) {
+func (x *exporter) delete(one service.Resource) {
 	if x.pseudonyms != nil {
 		one.ID = x.pseudonyms.ID(one.Type, one.ID)
 	}
@@ -344,7 +344,7 @@ func (x *extraction) delete(one service.Resource) {
 }
 
 // shaped applies pseudonymisation and _elements to a resource.
-func (x *extraction) shaped(one service.Resource, n fhir.Number) []byte {
+func (x *exporter) shaped(one service.Resource, n fhir.Number) []byte {
 	if x.pseudonyms != nil {
 		one.Body = x.pseudonymised(one, n)
 	}

@@ -135,7 +135,7 @@ func (w *writer) store(ctx context.Context, all bool) error {
 // pieceReader reads the pieces of some segments, one at a time.
 type pieceReader struct {
 	ctx      context.Context
-	look     people.ViewFunc
+	view     people.ViewFunc
 	segments []segment
 	next     int
 	held     []byte
@@ -148,7 +148,7 @@ func (p *pieceReader) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		key := p.segments[0].pieceKey(p.next)
-		err := p.look(p.ctx, key.Subject, func(r record.Reader) error {
+		err := p.view(p.ctx, key.Subject, func(r record.Reader) error {
 			rec, found, err := r.Get(key)
 			if p.held = bytes.Clone(rec.Body); err == nil && !found {
 				return notFound("file any more")

@@ -49,7 +49,7 @@ func isFinerThanDistrict(value string) bool {
 // postcode matches the beginning of any address's postcode. Once the value has a complete district, the address must
 // be in that district: "LS16" does not match LS1 6AE, and "LS1 6" does not match LS16 5AB. "LS1" is also the beginning
 // of other districts, and matches both.
-func postcode(value string) test {
+func postcode(value string) predicate {
 	asked := parsePostcode(value)
 	if asked.compact == "" {
 		return nil

@@ -35,7 +35,7 @@ const (
 	callScope   = "bulk:call"
 )
 
-var words = fhir.SpineWords
+var errorCodes = fhir.SpineCodes
 
 // Pseudonyms derives the pseudonyms of one domain.
 type Pseudonyms interface {
@@ -49,7 +49,7 @@ type Pseudonyms interface {
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since    int
-	Exported []service.Exported
+	Exported []service.ExportSpec
 	// Policy decides what exports and their filters see of each resource type.
 	Policy visibility.Policy
 	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
@@ -60,19 +60,19 @@ type Config struct {
 }
 
 // sources returns all tables that exports read.
-func (c Config) sources() []service.Exported {
+func (c Config) sources() []service.ExportSpec {
 	return append(slices.Clip(c.Exported), invitations(), activities())
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, others: c, sources: c.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
+	s := &server{env: env, config: c, sources: c.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has written for exports and invitation rounds."})}
-	line := func(operation string, needs ...string) access.Line {
-		return access.Line{Operation: operation, Application: access.Open, Privileged: access.Open, Needs: needs}
+	line := func(operation string, needs ...string) access.Rule {
+		return access.Rule{Operation: operation, Application: access.Open, Privileged: access.Open, Scopes: needs}
 	}
 	jobs := []string{exportScope, exportScope + ":*", callScope}
-	table := access.Table{
+	table := access.Policy{
 		line("Export", jobs[:2]...), line("ExportGroup", jobs[:2]...), line("CallGroup", callScope),
 		line("ReadJob", jobs...), line("DeleteJob", jobs...), line("ReadFile", jobs...),
 		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
@@ -86,30 +86,30 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{
 			Policy: table, SMARTTypes: slices.Sorted(maps.Keys(parameters)),
 			Allow: func(operation string, caller access.Caller) error {
-				if l := table.Line(operation); !l.Admits(caller) {
-					return words.Forbidden("This takes an application with the scope " + l.Needs[0])
+				if l := table.Rule(operation); !l.Allows(caller) {
+					return errorCodes.Forbidden("This takes an application with the scope " + l.Scopes[0])
 				}
 				return allowSMART(operation, caller.SMART)
 			},
 		},
 		Errors: service.ErrorFormat{
-			Codes: words, RenderRoute: renderError,
+			Codes: errorCodes, RenderRoute: renderError,
 			Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 				if allowed == nil {
 					return notFound("path")
 				}
-				return words.MethodNotAllowed()
+				return errorCodes.MethodNotAllowed()
 			},
 			Mappings: []service.ErrorMapping{
-				service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), words.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
+				service.Contended("record.ErrMomentGone", service.Equals(record.ErrMomentGone), errorCodes.Coded(503, "transient", "SERVICE_UNAVAILABLE", "Service unavailable", "Try again")),
 			},
 		},
 		Hooks: service.Hooks{
 			Timers: map[record.Table]service.Timer{
-				record.BulkPieces: forget, record.BulkMembers: forget, record.BulkNotes: forget, record.Removals: forget,
+				record.BulkPieces: expireRecord, record.BulkMembers: expireRecord, record.BulkNotes: expireRecord, record.Removals: expireRecord,
 			},
 			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
-			OnMutation: noteRemovals(s.sources),
+			OnMutation: recordRemovals(s.sources),
 			Metrics:    []prometheus.Collector{s.written},
 		},
 	}
@@ -117,8 +117,8 @@ func (c Config) New(env *service.Env) service.Module {
 
 type server struct {
 	env     *service.Env
-	others  Config
-	sources []service.Exported
+	config  Config
+	sources []service.ExportSpec
 	written prometheus.Counter
 }
 
@@ -164,18 +164,18 @@ func renderError(f service.Failure) ([]byte, string) {
 
 // invalid, unsupported and notFound return client errors, which must not quote personal data.
 func invalid(format string, a ...any) error {
-	return words.Coded(400, "invalid", "INVALID_VALUE", "Provided value is invalid", fmt.Sprintf(format, a...))
+	return errorCodes.Coded(400, "invalid", "INVALID_VALUE", "Provided value is invalid", fmt.Sprintf(format, a...))
 }
 
 func unsupported(format string, a ...any) *fhir.Issue {
-	return words.Coded(400, "not-supported", "UNSUPPORTED_VALUE", "Unsupported value", fmt.Sprintf(format, a...))
+	return errorCodes.Coded(400, "not-supported", "UNSUPPORTED_VALUE", "Unsupported value", fmt.Sprintf(format, a...))
 }
 
-func notFound(what string) error { return words.NotFound("There is no such " + what) }
+func notFound(what string) error { return errorCodes.NotFound("There is no such " + what) }
 
 // resource parses the request body, which must have the given resource type. It also returns the raw body.
 func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
-	body, done, err := c.Upload(maxBodyBytes, words.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid", "The body is larger than 1 MiB"))
+	body, done, err := c.Upload(maxBodyBytes, errorCodes.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid", "The body is larger than 1 MiB"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -188,7 +188,7 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 		return fhir.Object(), nil, nil
 	}
 	if sent := fhir.MediaType(c.Request().Header("Content-Type")); sent != fhirJSON && sent != "application/json" {
-		return nil, nil, words.UnsupportedType(fhirJSON)
+		return nil, nil, errorCodes.UnsupportedType(fhirJSON)
 	}
 	v, err := fhir.ParseJSON(raw)
 	if err != nil {

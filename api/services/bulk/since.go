@@ -23,7 +23,7 @@ type delta struct {
 }
 
 // deltaOf compares a member with the state at _since. was is true if the surviving number was a member then.
-func (x *extraction) deltaOf(ctx context.Context, r record.Reader, p *person, was bool) (d delta, err error) {
+func (x *exporter) deltaOf(ctx context.Context, r record.Reader, p *person, was bool) (d delta, err error) {
 	d = delta{held: was, resend: !was || x.isNew(p.merged)}
 	if x.Since.IsZero() {
 		return d, nil
@@ -34,7 +34,7 @@ func (x *extraction) deltaOf(ctx context.Context, r record.Reader, p *person, wa
 			return d, err
 		}
 		security := people.Unrestricted
-		if standing, err := people.StandingOf(then); then.Version != 0 && err == nil {
+		if standing, err := people.AccessStatusOf(then); then.Version != 0 && err == nil {
 			security = standing.Security
 		}
 		d.redacted = security != p.standing.Security
@@ -42,7 +42,7 @@ func (x *extraction) deltaOf(ctx context.Context, r record.Reader, p *person, wa
 	}
 	for _, n := range p.numbers[1:] {
 		// The Patient of a merged number changes with the merge, also if it was merged into another merged number.
-		err := p.look(ctx, record.Subject(n), func(r record.Reader) error {
+		err := p.view(ctx, record.Subject(n), func(r record.Reader) error {
 			patient, found, err := r.Get(people.Key(n))
 			if !found || !x.isNew(patient) {
 				return err
@@ -60,18 +60,18 @@ func (x *extraction) deltaOf(ctx context.Context, r record.Reader, p *person, wa
 
 // mayHaveBeenMember looks up a number that is not the walk's current one. It returns true if the members at _since are
 // unknown.
-func (x *extraction) mayHaveBeenMember(ctx context.Context, n fhir.Number) (bool, error) {
+func (x *exporter) mayHaveBeenMember(ctx context.Context, n fhir.Number) (bool, error) {
 	if x.before == nil {
 		return true, nil
 	}
-	reader := memberReader{of: x.before.of, look: x.before.look}
+	reader := memberReader{of: x.before.of, view: x.before.view}
 	member, _, err := reader.has(ctx, n)
 	return member, err
 }
 
 // versionAtSince returns the version of a record that was visible at _since. Its Version is 0 if there was none. known
 // is false if that version has been garbage collected. Patients and vaccinations keep all their versions.
-func (x *extraction) versionAtSince(r record.Reader, now record.Record) (then record.Record, known bool, err error) {
+func (x *exporter) versionAtSince(r record.Reader, now record.Record) (then record.Record, known bool, err error) {
 	if !x.isNew(now) {
 		return now, true, nil
 	}
@@ -86,7 +86,7 @@ func (x *extraction) versionAtSince(r record.Reader, now record.Record) (then re
 }
 
 // exportMember writes a member's changed resources to the output, and deletes those that the client must drop.
-func (x *extraction) exportMember(ctx context.Context, r record.Reader, p *person, was bool) error {
+func (x *exporter) exportMember(ctx context.Context, r record.Reader, p *person, was bool) error {
 	d, err := x.deltaOf(ctx, r, p, was)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func (x *extraction) exportMember(ctx context.Context, r record.Reader, p *perso
 	// A Patient can start or stop matching an age filter without any write.
 	ages := was && slices.ContainsFunc(x.filters, func(f filter) bool { return f.byAge })
 	examine := func(rec record.Record) bool {
-		return x.isDue(rec) && (d.resend || x.isNew(rec) || ages && rec.Key.Table == record.Demographics)
+		return x.isBeforeUntil(rec) && (d.resend || x.isNew(rec) || ages && rec.Key.Table == record.Demographics)
 	}
 	settled, exported := map[[2]string]bool{}, false
 	var unmatched []unmatchedResource
@@ -105,12 +105,12 @@ func (x *extraction) exportMember(ctx context.Context, r record.Reader, p *perso
 				return
 			}
 			x.delete(one)
-		case !x.isAsked(one, x.Moment.Time):
+		case !x.matchesTypeFilters(one, x.Moment.Time):
 			if d.held {
 				unmatched = append(unmatched, unmatchedResource{service.Resource{Type: one.Type, ID: one.ID}, rec.Key})
 			}
 			return
-		case d.resend || x.isNew(rec) || !x.isAsked(one, x.Since):
+		case d.resend || x.isNew(rec) || !x.matchesTypeFilters(one, x.Since):
 			one.Body, exported = withSurvivingNumber(one.Body, p.numbers), true
 			x.files.add(outputList, one.Type, x.shaped(one, p.number))
 		}
@@ -143,9 +143,9 @@ type unmatchedResource struct {
 
 // matchedAtSince reports whether a resource matched a _typeFilter at _since. It returns true if the version of that time
 // is no longer readable: deleting a resource that the client never had is harmless, and leaving a stale one is not.
-func (x *extraction) matchedAtSince(ctx context.Context, p *person, one unmatchedResource) (matched bool, err error) {
-	source := x.sources[slices.IndexFunc(x.sources, func(s service.Exported) bool { return s.Table == one.key.Table })]
-	err = p.look(ctx, one.key.Subject, func(r record.Reader) error {
+func (x *exporter) matchedAtSince(ctx context.Context, p *person, one unmatchedResource) (matched bool, err error) {
+	source := x.sources[slices.IndexFunc(x.sources, func(s service.ExportSpec) bool { return s.Table == one.key.Table })]
+	err = p.view(ctx, one.key.Subject, func(r record.Reader) error {
 		now, _, err := r.Get(one.key)
 		if err != nil {
 			return err
@@ -157,7 +157,7 @@ func (x *extraction) matchedAtSince(ctx context.Context, p *person, one unmatche
 		// An old version may refer to other records that are gone.
 		all, unreadable := x.visible(source, r, then, p, x.wants)
 		matched = unreadable != nil || slices.ContainsFunc(all, func(old service.Resource) bool {
-			return old.Type == one.Type && old.ID == one.ID && old.Body != nil && x.isAsked(old, x.Since)
+			return old.Type == one.Type && old.ID == one.ID && old.Body != nil && x.matchesTypeFilters(old, x.Since)
 		})
 		return nil
 	})
@@ -165,13 +165,13 @@ func (x *extraction) matchedAtSince(ctx context.Context, p *person, one unmatche
 }
 
 // filtersContent reports whether a _typeFilter of a type searches text, which a restriction can hide.
-func (x *extraction) filtersContent(resourceType string) bool {
+func (x *exporter) filtersContent(resourceType string) bool {
 	return slices.ContainsFunc(x.filters, func(f filter) bool { return f.resourceType == resourceType && f.byContent })
 }
 
 // wasMergedIntoMember reports whether a number was merged into a member at _since, and that merge has been undone. The
 // client received the number's records as the member's.
-func (x *extraction) wasMergedIntoMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
+func (x *exporter) wasMergedIntoMember(ctx context.Context, r record.Reader, p *person) (bool, error) {
 	if x.before == nil || !p.known || !x.isNew(p.own) {
 		return false, nil
 	}
@@ -179,7 +179,7 @@ func (x *extraction) wasMergedIntoMember(ctx context.Context, r record.Reader, p
 	if err != nil || then.Version == 0 {
 		return false, err
 	}
-	standing, err := people.StandingOf(then)
+	standing, err := people.AccessStatusOf(then)
 	var merged *people.SupersededError
 	if err != nil || standing.Status == p.standing.Status || !errors.As(standing.Status.Moved(), &merged) {
 		return false, err

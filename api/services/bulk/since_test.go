@@ -27,7 +27,7 @@ func (h history) History(record.Key) iter.Seq2[record.Record, error] {
 func TestVersionAtSince(t *testing.T) {
 	t.Parallel()
 	const before, after = 10, 30
-	x := &extraction{order: order{Since: time.UnixMicro(20)}}
+	x := &exporter{order: order{Since: time.UnixMicro(20)}}
 	activity := func(version uint64, at int64) record.Record {
 		return record.Record{Key: record.Key{Table: record.Activities}, Version: version, Time: at}
 	}

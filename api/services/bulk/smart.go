@@ -19,9 +19,9 @@ func allowSMART(operation string, grant *access.SMARTGrant) error {
 		if grant.CoversType("Group") {
 			return nil
 		}
-		return words.Forbidden("Reading groups with a SMART token requires the scope system/*.read")
+		return errorCodes.Forbidden("Reading groups with a SMART token requires the scope system/*.read")
 	}
-	return words.Forbidden("A SMART token only allows reading; request a token from /oauth2/token")
+	return errorCodes.Forbidden("A SMART token only allows reading; request a token from /oauth2/token")
 }
 
 // restrictTypes limits an export without _type to the types that the grant covers. It rejects an export whose _type
@@ -32,7 +32,7 @@ func (o *order) restrictTypes(grant *access.SMARTGrant) error {
 		o.Types = slices.DeleteFunc(o.Types, uncovered)
 	}
 	if at := slices.IndexFunc(o.Types, uncovered); at >= 0 {
-		return words.Forbidden("The token's SMART scopes do not cover the type " + o.Types[at])
+		return errorCodes.Forbidden("The token's SMART scopes do not cover the type " + o.Types[at])
 	}
 	return nil
 }

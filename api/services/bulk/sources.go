@@ -13,21 +13,21 @@ import (
 )
 
 // activities returns the source of submitted activity. A record's attributes start with the resource type.
-func activities() service.Exported {
-	return service.Exported{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
+func activities() service.ExportSpec {
+	return service.ExportSpec{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
 			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: rec.Body}}, nil
 		}}
 }
 
-// noteRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
+// recordRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
 // minutes, but the next export with _since may be a year later.
-func noteRemovals(sources []service.Exported) func(*txn.Tx, time.Time) error {
+func recordRemovals(sources []service.ExportSpec) func(*txn.Tx, time.Time) error {
 	return func(tx *txn.Tx, now time.Time) error {
 		r := tx.Untracked()
 		for _, w := range tx.Pending().Writes {
-			at := slices.IndexFunc(sources, func(s service.Exported) bool { return w.Version == 0 && s.Table == w.Key.Table })
+			at := slices.IndexFunc(sources, func(s service.ExportSpec) bool { return w.Version == 0 && s.Table == w.Key.Table })
 			if at < 0 {
 				continue
 			}
@@ -43,7 +43,7 @@ func noteRemovals(sources []service.Exported) func(*txn.Tx, time.Time) error {
 				sum := sha256.Sum256([]byte(one.Type + "/" + one.ID))
 				tx.BlindWrite(record.Write{
 					Key: record.Key{Subject: w.Key.Subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
-					Body: []byte(one.Type + "/" + one.ID), Postings: []record.Posting{record.Due(now.Add(rememberTime))},
+					Body: []byte(one.Type + "/" + one.ID), Postings: []record.Posting{record.Due(now.Add(exportRetention))},
 				})
 			}
 		}

@@ -37,7 +37,7 @@ func hasCode(resource []byte, field string, match func(code string) bool) bool {
 
 // oneOf compares a field's code. If known codes are given, any other value is malformed.
 func oneOf(field string, known ...string) parameter {
-	return func(value string) test {
+	return func(value string) predicate {
 		asked := codeOf(value)
 		if known != nil && !slices.Contains(known, asked) {
 			return nil

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// A turn ends after turnTime or turnBytes of output, which limits the work lost when a node fails.
-	turnTime, turnBytes = 4 * time.Second, 256 << 20
-	// listedAtOnce is the page size for a job that lists its patients.
-	listedAtOnce = 64
+	// A turn ends after timeSlice or turnBytes of output, which limits the work lost when a node fails.
+	timeSlice, turnBytes = 4 * time.Second, 256 << 20
+	// listPageSize is the page size for a job that lists its patients.
+	listPageSize = 64
 	// maxFaults is the number of consecutive non-transient errors that fails a job.
 	maxFaults = 10
-	// sweptAtOnce is the number of turns whose files one cleanup step removes.
-	sweptAtOnce = 32
+	// cleanupBatch is the number of turns whose files one cleanup step removes.
+	cleanupBatch = 32
 )
 
 // due is the task that runs a job's next turn, or cleans up an expired job.
@@ -38,20 +38,20 @@ func (s *server) due(r record.Reader, key record.Key, now time.Time) (service.Jo
 	o, _, err := orders.Get(r, j.orderKey())
 	return func(ctx context.Context) service.Timer {
 		made, next, err := s.turn(ctx, j, o, now)
-		if err != nil && !errors.Is(err, record.ErrMomentGone) && !s.passes(err) {
+		if err != nil && !errors.Is(err, record.ErrMomentGone) && !s.isTransient(err) {
 			s.env.Log.Error("export step failed; the job fails if this keeps happening", "job", j.ID, "error", err)
 		}
 		return func(tx *txn.Tx, _ record.Key, now time.Time) error {
 			if err != nil {
-				return recordFailure(tx, *c, err, s.passes(err), now)
+				return recordFailure(tx, *c, err, s.isTransient(err), now)
 			}
 			return commitTurn(tx, *c, o, made, next, now)
 		}
 	}, err
 }
 
-// passes reports whether an error is transient, as after a node failure.
-func (s *server) passes(err error) bool {
+// isTransient reports whether an error is transient, as after a node failure.
+func (s *server) isTransient(err error) bool {
 	return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
@@ -63,7 +63,7 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 	if now.Sub(j.Began) > runTime {
 		return nil, next, errLate
 	}
-	x, err := s.newExtraction(ctx, j, o)
+	x, err := s.newExporter(ctx, j, o)
 	if err == nil {
 		x.files, err = newWriter(s.env, j, o)
 	}
@@ -76,13 +76,13 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 		}
 	}
 	next = j.Cursor
-	_, err = job.Run(ctx, turnTime, func() (_ bool, err error) {
+	_, err = job.Run(ctx, timeSlice, func() (_ bool, err error) {
 		if next, err = x.page(ctx, next); err == nil {
 			err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.env, next, false), ctx.Err())
 		}
-		return next.Ended() || x.files.bytes >= turnBytes, err
+		return next.Done() || x.files.bytes >= turnBytes, err
 	})
-	if err == nil && next.Ended() && o.Parquet {
+	if err == nil && next.Done() && o.Parquet {
 		err = x.warnOfOmittedColumns(ctx)
 	}
 	if err == nil {
@@ -97,13 +97,13 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 }
 
 // warn adds a warning to the manifest's outcome.
-func (x *extraction) warn(issueType, text string) {
+func (x *exporter) warn(issueType, text string) {
 	issue := &fhir.Issue{Severity: "warning", Type: issueType, Diagnostics: text}
 	x.files.add(outcomeList, "OperationOutcome", fhir.OutcomeJSON(issue))
 }
 
 // warnOfOmittedColumns runs in a job's last turn, because only then are all columns of a Parquet table known.
-func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
+func (x *exporter) warnOfOmittedColumns(ctx context.Context) error {
 	var segments []segment
 	err := x.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
 		segments, err = segmentsOf(r, x.job)
@@ -119,7 +119,7 @@ func (x *extraction) warnOfOmittedColumns(ctx context.Context) error {
 }
 
 // page visits the next few people.
-func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
+func (x *exporter) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
 	worker := x.env.Scheduler.Worker(background.Export)
 	if x.People == nil {
 		return x.env.Cluster.Snapshots().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
@@ -132,19 +132,19 @@ func (x *extraction) page(ctx context.Context, from record.Cursor) (next record.
 			return nil
 		})
 	}
-	at, done := slices.BinarySearchFunc(x.People, from, func(n fhir.Number, c record.Cursor) int { return compareCursors(behind(n), c) })
+	at, done := slices.BinarySearchFunc(x.People, from, func(n fhir.Number, c record.Cursor) int { return compareCursors(cursorAfter(n), c) })
 	if done {
 		at++
 	}
 	next = record.Cursor{Slot: record.Slots}
-	for _, n := range x.People[at:min(at+listedAtOnce, len(x.People))] {
+	for _, n := range x.People[at:min(at+listPageSize, len(x.People))] {
 		if err := x.at(ctx, record.Subject(n), func(r record.Reader) error { return x.visit(ctx, r, n) }); err != nil {
 			return from, err
 		}
 		if err := worker.Pace(ctx); err != nil {
 			return from, err
 		}
-		next = behind(n)
+		next = cursorAfter(n)
 	}
 	return next, nil
 }
@@ -154,11 +154,11 @@ func commitTurn(tx *txn.Tx, c checkpoint, o order, made []segment, next record.C
 	j := &c.State
 	turnSegments.BlindPut(tx, j.turnKey(j.Turns), 1, made)
 	j.Turns, j.Faults, j.Cursor = j.Turns+1, 0, next
-	if !next.Ended() {
+	if !next.Done() {
 		return c.Put(tx, record.Due(now.Add(time.Microsecond)))
 	}
 	if o.Round == nil {
-		extractOf(*j, o).put(tx)
+		exportRecordOf(*j, o).put(tx)
 	}
 	return endJob(tx, c, now.Add(keepTime))
 }
@@ -187,7 +187,7 @@ func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 	j := &c.State
 	var gone []record.Write
 	var segments []segment
-	for ; j.Turns > 0 && len(gone) < sweptAtOnce; j.Turns-- {
+	for ; j.Turns > 0 && len(gone) < cleanupBatch; j.Turns-- {
 		made, _, err := turnSegments.Get(r, j.turnKey(j.Turns-1))
 		if err != nil {
 			return nil, err

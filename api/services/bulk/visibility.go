@@ -35,20 +35,20 @@ func (o *order) path() visibility.Path {
 }
 
 // mayShow reports whether the job may include a patient.
-func (x *extraction) mayShow(s people.Standing) bool {
-	return s.Status.State == people.Live && x.others.Policy.Rule("Patient").Allows(x.path(), s.Security)
+func (x *exporter) mayShow(s people.AccessStatus) bool {
+	return s.Status.State == people.Live && x.config.Policy.Rule("Patient").Allows(x.path(), s.Security)
 }
 
 // visible returns the resources in a patient's record that have a wanted type, as their visibility rules show them. Files
 // and filters get resources only from here.
-func (x *extraction) visible(source service.Exported, r record.Reader, rec record.Record, p *person, wanted func(string) bool) ([]service.Resource, error) {
+func (x *exporter) visible(source service.ExportSpec, r record.Reader, rec record.Record, p *person, wanted func(string) bool) ([]service.Resource, error) {
 	stored, err := source.Resources(r, rec)
 	if err != nil {
 		return nil, err
 	}
 	shown := stored[:0]
 	for _, one := range stored {
-		rule := x.others.Policy.Rule(one.Type)
+		rule := x.config.Policy.Rule(one.Type)
 		if !wanted(one.Type) || !rule.Allows(x.path(), p.concealed.Security()) {
 			continue
 		}
@@ -61,8 +61,8 @@ func (x *extraction) visible(source service.Exported, r record.Reader, rec recor
 }
 
 // pseudonymised returns a resource of the patient with NHS number n as a pseudonymised export has it.
-func (x *extraction) pseudonymised(one service.Resource, n fhir.Number) []byte {
-	rule := x.others.Policy.Rule(one.Type)
+func (x *exporter) pseudonymised(one service.Resource, n fhir.Number) []byte {
+	rule := x.config.Policy.Rule(one.Type)
 	out := fhir.Object("resourceType", one.Type, "id", x.pseudonyms.ID(one.Type, one.ID))
 	if one.Type == "Patient" {
 		system := "urn:vertebra:pseudonym:" + x.pseudonyms.Name()
@@ -80,7 +80,7 @@ func (x *extraction) pseudonymised(one service.Resource, n fhir.Number) []byte {
 }
 
 // project returns the elements of a resource that a pseudonymised export keeps. It keeps the practice only for planning.
-func (x *extraction) project(rule visibility.Rule, body []byte) *fhir.Value {
+func (x *exporter) project(rule visibility.Rule, body []byte) *fhir.Value {
 	kept := rule.Pseudonymised.Of(body)
 	if x.Purpose != "planning" {
 		kept.Delete("generalPractitioner")
@@ -89,8 +89,8 @@ func (x *extraction) project(rule visibility.Rule, body []byte) *fhir.Value {
 }
 
 // filterView returns a resource as the filters of a pseudonymised export see it.
-func (x *extraction) filterView(one service.Resource) service.Resource {
-	rule := x.others.Policy.Rule(one.Type)
+func (x *exporter) filterView(one service.Resource) service.Resource {
+	rule := x.config.Policy.Rule(one.Type)
 	view := x.project(rule, one.Body)
 	for _, name := range rule.Filterable {
 		if whole := gjson.GetBytes(one.Body, name); whole.Exists() {

@@ -10,11 +10,11 @@ import (
 
 func TestExportDropsTypesWithoutARule(t *testing.T) {
 	t.Parallel()
-	source := service.Exported{Resources: func(record.Reader, record.Record) ([]service.Resource, error) {
+	source := service.ExportSpec{Resources: func(record.Reader, record.Record) ([]service.Resource, error) {
 		return []service.Resource{{Type: "Specimen", Body: []byte("{}")}, {Type: "Communication", Body: []byte("{}")}, {Type: "Specimen"}}, nil
 	}}
 	for _, domain := range []string{"", "dars-0001"} {
-		x := &extraction{order: order{Domain: domain}, server: &server{others: Config{Policy: visibility.NewPolicy(Visibility())}}}
+		x := &exporter{order: order{Domain: domain}, server: &server{config: Config{Policy: visibility.NewPolicy(Visibility())}}}
 		shown, err := x.visible(source, nil, record.Record{}, &person{}, func(string) bool { return true })
 		if err != nil || len(shown) != 1 || shown[0].Type != "Communication" {
 			t.Errorf("domain %q: got %v, error %v; want only the Communication", domain, shown, err)

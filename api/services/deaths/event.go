@@ -47,14 +47,14 @@ type event struct {
 // parseObject parses a request body that must be a JSON object.
 func parseObject(body []byte) (*fhir.Value, error) {
 	if len(body) > maxBodyBytes {
-		return nil, words.Coded(413, "too-long", "INVALID_VALUE", "Invalid value", "The body must have at most 64 KiB")
+		return nil, errorCodes.Coded(413, "too-long", "INVALID_VALUE", "Invalid value", "The body must have at most 64 KiB")
 	}
 	v, err := fhir.ParseJSON(bytes.TrimPrefix(body, []byte("\ufeff")))
 	if err != nil {
-		return nil, words.Malformed(err)
+		return nil, errorCodes.Malformed(err)
 	}
 	if v.Kind != fhir.KindObject {
-		return nil, words.BadValue("The body must be a JSON object")
+		return nil, errorCodes.BadValue("The body must be a JSON object")
 	}
 	return v, nil
 }
@@ -117,13 +117,13 @@ func isBefore(date, other string) bool {
 	return known && otherKnown && a.EndsBefore(b)
 }
 
-// isGiven reports whether a field is present and not null.
-func isGiven(v *fhir.Value) bool { return v != nil && v.Kind != fhir.KindNull }
+// isPresent reports whether a field is present and not null.
+func isPresent(v *fhir.Value) bool { return v != nil && v.Kind != fhir.KindNull }
 
 // parseDate returns the date in an object's value field, or "" if there is none.
 func parseDate(holder *fhir.Value, field string, now time.Time) (string, error) {
 	value := holder.Get("value")
-	if !isGiven(holder) || holder.Kind == fhir.KindObject && !isGiven(value) {
+	if !isPresent(holder) || holder.Kind == fhir.KindObject && !isPresent(value) {
 		return "", nil
 	}
 	date, ok := fhir.ParseDate(value.Str())
@@ -158,7 +158,7 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 	}
 	// first returns the first item of a list. For any other JSON type, it returns a value that fails every check below.
 	first := func(member string) *fhir.Value {
-		if list := subject.Get(member); isGiven(list) && list.Kind != fhir.KindArray {
+		if list := subject.Get(member); isPresent(list) && list.Kind != fhir.KindArray {
 			return fhir.NewArray()
 		}
 		return subject.Get(member).At(0)
@@ -169,16 +169,16 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 	switch sex := first("sex"); {
 	case sex.Str() == "Male", sex.Str() == "Female":
 		d.Gender = strings.ToLower(sex.Str())
-	case isGiven(sex) && sex.Str() != "Indeterminate":
+	case isPresent(sex) && sex.Str() != "Indeterminate":
 		return d, service.BadField("events.subject.sex[0]", "must be Male, Female or Indeterminate")
 	}
 	address := first("address")
 	postcode := address.Get("postalCode")
-	if isGiven(address) && address.Kind != fhir.KindObject || isGiven(postcode) && postcode.Kind != fhir.KindString {
+	if isPresent(address) && address.Kind != fhir.KindObject || isPresent(postcode) && postcode.Kind != fhir.KindString {
 		return d, service.BadField("events.subject.address[0].postalCode", "must be a string")
 	}
 	d.Postcode = postcode.Str()
-	if number := subject.Get("nhsNumber"); isGiven(number) {
+	if number := subject.Get("nhsNumber"); isPresent(number) {
 		var valid bool
 		if d.Number, valid = fhir.ReadNumber(number.Str()); !valid {
 			return d, service.BadField("events.subject.nhsNumber", notANumber)
@@ -189,8 +189,8 @@ func parseSubject(subject *fhir.Value, now time.Time) (d matching.Details, err e
 
 const notANumber = "must be a string of ten digits with the right check digit"
 
-// verdict is the back office's resolution of a registration.
-type verdict struct {
+// resolution is the back office's resolution of a registration.
+type resolution struct {
 	// Person is empty if the registration was dismissed.
 	Person       fhir.Number `json:"nhsNumber,omitempty"`
 	Note         string      `json:"note,omitempty"`
@@ -199,25 +199,25 @@ type verdict struct {
 	At           time.Time   `json:"at"`
 }
 
-// parseVerdict reads the body of a resolution.
-func parseVerdict(body []byte) (v verdict, err error) {
+// parseResolution reads the body of a resolution.
+func parseResolution(body []byte) (v resolution, err error) {
 	sent, err := parseObject(body)
 	if err != nil {
 		return v, err
 	}
 	number, dismiss, note := sent.Get("nhsNumber"), sent.Get("dismiss"), sent.Get("note")
-	if isGiven(dismiss) && dismiss.Kind != fhir.KindBool {
+	if isPresent(dismiss) && dismiss.Kind != fhir.KindBool {
 		return v, service.BadField("dismiss", "must be true or false")
 	}
-	dismissed := isGiven(dismiss) && dismiss.Text == "true"
-	if dismissed == isGiven(number) {
+	dismissed := isPresent(dismiss) && dismiss.Text == "true"
+	if dismissed == isPresent(number) {
 		return v, service.BadField("nhsNumber", `must be given, or else "dismiss":true, and not both`)
 	}
 	var valid bool
 	if v.Person, valid = fhir.ReadNumber(number.Str()); !valid && !dismissed {
 		return v, service.BadField("nhsNumber", notANumber)
 	}
-	if v.Note = note.Str(); isGiven(note) && note.Kind != fhir.KindString || utf8.RuneCountInString(v.Note) > 1000 {
+	if v.Note = note.Str(); isPresent(note) && note.Kind != fhir.KindString || utf8.RuneCountInString(v.Note) > 1000 {
 		return v, service.BadField("note", "must be a string of at most 1,000 characters")
 	}
 	return v, nil

@@ -86,7 +86,7 @@ func FuzzParseEvent(f *testing.F) {
 	f.Add([]byte(strings.Replace(sample, "MAY", `M\u2028\u0000&Y`, 1)))
 	f.Add([]byte(`{"dismiss":true,"note":"a visitor"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if _, err := parseVerdict(body); err != nil && !errors.As(err, new(*fhir.Issue)) {
+		if _, err := parseResolution(body); err != nil && !errors.As(err, new(*fhir.Issue)) {
 			t.Fatal(err)
 		}
 		e, err := parseEvent(body, noon)
@@ -113,7 +113,7 @@ func FuzzParseEvent(f *testing.F) {
 	})
 }
 
-func TestQueriesTravel(t *testing.T) {
+func TestQueryRoundTrip(t *testing.T) {
 	q := selection{unresolved, partialDate}.query(5, lastStamp)
 	if again, err := makeQuery(q.Args); err != nil || !reflect.DeepEqual(again.Any, q.Any) {
 		t.Error(again, err)

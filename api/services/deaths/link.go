@@ -60,17 +60,17 @@ const (
 	moved = "moved"
 	// taken means that the patient has another registration.
 	taken = "taken"
-	// unfit means that the number is unknown or invalidated, or that the patient was born after the date of death.
-	unfit = "unfit"
+	// ineligible means that the number is unknown or invalidated, or that the patient was born after the date of death.
+	ineligible = "unfit"
 )
 
 var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: encode[link]}
 
 func linkKey(n fhir.Number) record.Key { return links.Key(record.Subject(n), "") }
 
-// take applies the first step of a registration's plan to the patient. A repeated step returns its stored result, and a
+// applyStep applies the first step of a registration's plan to the patient. A repeated step returns its stored result, and a
 // step that arrives after a later one changes nothing.
-func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, err error) {
+func (p People) applyStep(tx *txn.Tx, g registration, now time.Time) (came result, err error) {
 	s := g.Plan[0]
 	l, _, err := links.Get(tx, linkKey(s.Person))
 	if err != nil {
@@ -101,15 +101,15 @@ func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, er
 	case holder.Into != "":
 		came.Outcome, came.Into, came.Inherited = moved, holder.Into, caused
 	case !found || holder.Invalidated:
-		came.Outcome = unfit
+		came.Outcome = ineligible
 	case l.Registration != "":
 		came.Outcome = taken
 	case s.Withdraw:
 		if came.Outcome = withdrawn; ours {
 			err = p.WithdrawDeath(tx, patient, now)
 		}
-	case caused == nil && isBefore(g.DeathDate, fhir.MemberText(patient.Body, "birthDate")):
-		came.Outcome = unfit
+	case caused == nil && isBefore(g.DeathDate, fhir.StringField(patient.Body, "birthDate")):
+		came.Outcome = ineligible
 	default:
 		next := formal(death, g.DeathDate)
 		if came.Outcome, l.Registration = recorded, g.Number; ours || !death.Dead {
@@ -124,7 +124,7 @@ func (p People) take(tx *txn.Tx, g registration, now time.Time) (came result, er
 	if err != nil {
 		return came, err
 	}
-	l.Results = remember(slices.DeleteFunc(l.Results, own), came)
+	l.Results = appendBounded(slices.DeleteFunc(l.Results, own), came)
 	links.Put(tx, linkKey(s.Person), l)
 	return came, nil
 }

@@ -24,9 +24,9 @@ func TestStepOutcomes(t *testing.T) {
 		outcome, call string
 	}{
 		"living patient":   {patient: `{}`, outcome: recorded, call: date},
-		"unknown number":   {outcome: unfit},
-		"invalidated":      {patient: `{}`, status: people.Status{State: people.Invalidated}, outcome: unfit},
-		"born later":       {patient: `{"birthDate":"2021-01-01"}`, outcome: unfit},
+		"unknown number":   {outcome: ineligible},
+		"invalidated":      {patient: `{}`, status: people.Status{State: people.Invalidated}, outcome: ineligible},
+		"born later":       {patient: `{"birthDate":"2021-01-01"}`, outcome: ineligible},
 		"merged":           {patient: `{}`, status: people.Status{State: people.Superseded, MergedInto: "9990000026"}, outcome: moved},
 		"registered twice": {patient: dead, link: link{Registration: "2"}, outcome: taken},
 		"repeated step":    {patient: `{}`, link: link{Results: []result{{Registration: "1", Outcome: taken}}}, outcome: taken},
@@ -37,7 +37,7 @@ func TestStepOutcomes(t *testing.T) {
 			withdraw: true, outcome: withdrawn},
 	} {
 		body, err := json.Marshal(c.link)
-		attributes, err2 := people.Attributes{Standing: people.Standing{Status: c.status, Security: people.Unrestricted}}.Bytes()
+		attributes, err2 := people.Attributes{AccessStatus: people.AccessStatus{Status: c.status, Security: people.Unrestricted}}.Bytes()
 		if err := errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestStepOutcomes(t *testing.T) {
 			WithdrawDeath: func(*txn.Tx, record.Record, time.Time) error { call = "withdraw"; return nil },
 		}
 		g := registration{Number: "1", DeathDate: "2020-05-01", Plan: []step{{Person: number, Withdraw: c.withdraw}}}
-		got, err := p.take(txn.Begin(recordtest.New(records...), number), g, noon)
+		got, err := p.applyStep(txn.Begin(recordtest.New(records...), number), g, noon)
 		if err != nil || got.Outcome != c.outcome || call != c.call {
 			t.Errorf("%s: got %q, %q, %v; want %q, %q", name, got.Outcome, call, err, c.outcome, c.call)
 		}

@@ -31,7 +31,7 @@ const maxAttempts = 16
 // Several procedures may work on one plan concurrently, and any of them may be interrupted.
 type procedure struct {
 	*server
-	steps service.Store
+	store service.Store
 	key   record.Key
 }
 
@@ -39,7 +39,7 @@ type procedure struct {
 // plan. If the request is a retry, first is the status of the original response, and otherwise 0.
 func (p procedure) change(ctx context.Context, request record.RequestID, next func(registration) (*registration, error)) (g registration, first int, err error) {
 	for range maxAttempts {
-		if g, err = p.settle(ctx); err != nil {
+		if g, err = p.finishPlan(ctx); err != nil {
 			return g, 0, err
 		}
 		// Even a rejection goes through UpdateOnce, so that a retry gets its original response.
@@ -51,7 +51,7 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 		if g.version == 0 {
 			status = 201
 		}
-		before, err := p.steps.UpdateOnce(ctx, p.key.Subject, request, func(tx *txn.Tx) error {
+		before, err := p.store.UpdateOnce(ctx, p.key.Subject, request, func(tx *txn.Tx) error {
 			if changed == nil {
 				return refusal
 			}
@@ -66,16 +66,16 @@ func (p procedure) change(ctx context.Context, request record.RequestID, next fu
 		case before != nil:
 			first = int(before.Status)
 		}
-		g, err = p.settle(ctx)
+		g, err = p.finishPlan(ctx)
 		return g, first, err
 	}
 	return g, 0, ErrContended
 }
 
-// settle completes the registration's plan, and returns the registration.
-func (p procedure) settle(ctx context.Context) (g registration, err error) {
+// finishPlan completes the registration's plan, and returns the registration.
+func (p procedure) finishPlan(ctx context.Context) (g registration, err error) {
 	for range maxAttempts + 2*people.MaxHops {
-		err = p.steps.View(ctx, p.key.Subject, func(r record.Reader) (err error) {
+		err = p.store.View(ctx, p.key.Subject, func(r record.Reader) (err error) {
 			g, err = readRegistration(r, p.key)
 			return err
 		})
@@ -84,8 +84,8 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 		}
 		var came result
 		now := p.env.Now()
-		err = p.steps.Update(ctx, record.Subject(g.Plan[0].Person), func(tx *txn.Tx) (err error) {
-			came, err = p.people.take(tx, g, now)
+		err = p.store.Update(ctx, record.Subject(g.Plan[0].Person), func(tx *txn.Tx) (err error) {
+			came, err = p.people.applyStep(tx, g, now)
 			return err
 		})
 		if err != nil {
@@ -93,7 +93,7 @@ func (p procedure) settle(ctx context.Context) (g registration, err error) {
 		}
 		// If the result belongs to a later step, the registration has a later version too, and this write fails.
 		g.advance(came)
-		err = p.steps.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
+		err = p.store.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
 		if g.version++; !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
 			return g, err
 		}
@@ -107,12 +107,12 @@ func (p procedure) apply(ctx context.Context, old registration, e event, now tim
 	if old.version == 0 {
 		g.Number, g.Received, way = e.number, now, atOnce
 	}
-	g.Changed, g.Newest, g.Seen, g.Subject, g.DeathDate = now, e.at, remember(g.Seen, e.id), e.subject, e.deathDate
+	g.Changed, g.Newest, g.Seen, g.Subject, g.DeathDate = now, e.at, appendBounded(g.Seen, e.id), e.subject, e.deathDate
 	_, dated := fhir.ParseDay(e.deathDate)
 	switch {
 	case old.Status == dismissed, old.Status == cancelled && e.update != updateRestored:
 	case e.update == updateCancelled:
-		g.become(cancelled, "", "")
+		g.setStatus(cancelled, "", "")
 	case old.Status == matched && old.Way == byHand && bytes.Equal(old.Subject, g.Subject) && (dated || old.DeathDate == g.DeathDate):
 		// The back office has decided whom these details describe, but it has not seen a corrected date.
 		var doubts []matching.Doubt
@@ -150,16 +150,16 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 		}
 	}
 	_, dated := fhir.ParseDay(g.DeathDate)
-	tooEarly := isBefore(g.DeathDate, fhir.MemberText(found.Person.Patient, "birthDate"))
+	tooEarly := isBefore(g.DeathDate, fhir.StringField(found.Person.Patient, "birthDate"))
 	switch {
 	case g.Person != "" && (!same || tooEarly):
-		g.become(unresolved, noLongerFits, "")
+		g.setStatus(unresolved, noLongerFits, "")
 	case found.Outcome != matching.Matched:
-		g.become(unresolved, string(found.Outcome), "")
+		g.setStatus(unresolved, string(found.Outcome), "")
 	case !dated:
-		g.become(unresolved, partialDate, "")
+		g.setStatus(unresolved, partialDate, "")
 	case other && !same:
-		g.become(unresolved, alreadyRegistered, "")
+		g.setStatus(unresolved, alreadyRegistered, "")
 	default:
 		doubts, err := p.doubts(ctx, *g, d, found.Person)
 		if err != nil {
@@ -178,7 +178,7 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 // linksOf reports whether any of a patient's NHS numbers is linked to this registration, and whether any is linked to
 // another.
 func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (same, other bool, err error) {
-	err = people.ViewFunc(p.steps.View).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+	err = people.ViewFunc(p.store.View).Each(ctx, n, func(r record.Reader, of people.Holder) error {
 		l, _, err := links.Get(r, linkKey(of.Number))
 		same, other = same || of.Number == g.Person, other || l.Registration != "" && l.Registration != g.Number
 		return err
@@ -187,29 +187,29 @@ func (p procedure) linksOf(ctx context.Context, n fhir.Number, g registration) (
 }
 
 // resolve returns the registration after a resolution by the back office.
-func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*registration, error) {
+func (p procedure) resolve(ctx context.Context, g registration, v resolution) (*registration, error) {
 	switch {
 	case g.version == 0:
 		return nil, noRegistration()
 	case g.Status != unresolved:
 		return nil, conflict("The registration is " + g.Status + ", and only an unresolved one can be resolved")
 	}
-	g.Changed, g.Way, g.Verdicts = v.At, byHand, remember(g.Verdicts, v)
+	g.Changed, g.Way, g.Verdicts = v.At, byHand, appendBounded(g.Verdicts, v)
 	if v.Person == "" {
-		g.become(dismissed, "", "")
+		g.setStatus(dismissed, "", "")
 		return &g, nil
 	}
-	person, err := people.ViewFunc(p.steps.View).Retained(ctx, v.Person)
+	person, err := people.ViewFunc(p.store.View).Survivor(ctx, v.Person)
 	if errors.Is(err, people.ErrCircle) || err == nil && (!person.Known || person.Invalidated) {
-		return nil, words.NotFound("No person has this NHS number")
+		return nil, errorCodes.NotFound("No person has this NHS number")
 	}
 	if err != nil {
 		return nil, err
 	}
 	var birth string
-	err = p.steps.View(ctx, record.Subject(person.Number), func(r record.Reader) error {
+	err = p.store.View(ctx, record.Subject(person.Number), func(r record.Reader) error {
 		patient, _, err := r.Get(people.Key(person.Number))
-		birth = fhir.MemberText(patient.Body, "birthDate")
+		birth = fhir.StringField(patient.Body, "birthDate")
 		return err
 	})
 	if err != nil {
@@ -226,7 +226,7 @@ func (p procedure) resolve(ctx context.Context, g registration, v verdict) (*reg
 	case same:
 		person.Number = g.Person
 	}
-	g.become(matched, "", person.Number)
+	g.setStatus(matched, "", person.Number)
 	return &g, nil
 }
 

@@ -66,9 +66,9 @@ type registration struct {
 	Person   fhir.Number `json:"person,omitempty"`
 	Recorded time.Time   `json:"recorded,omitzero"`
 	// Meant is the patient that the details last matched. It outlives the link.
-	Meant    fhir.Number `json:"meant,omitempty"`
-	Way      string      `json:"way,omitempty"`
-	Verdicts []verdict   `json:"verdicts,omitempty"`
+	Meant    fhir.Number  `json:"meant,omitempty"`
+	Way      string       `json:"way,omitempty"`
+	Verdicts []resolution `json:"verdicts,omitempty"`
 
 	// Plan holds the pending steps, and Done counts the completed ones.
 	Plan []step `json:"plan,omitempty"`
@@ -138,14 +138,14 @@ func (g registration) hasApplied(e event) bool {
 	return g.version != 0 && (!e.at.After(g.Newest) || slices.Contains(g.Seen, e.id))
 }
 
-// remember returns a copy of list with item appended, keeping the last maxRemembered items.
-func remember[T any](list []T, item T) []T {
+// appendBounded returns a copy of list with item appended, keeping the last maxRemembered items.
+func appendBounded[T any](list []T, item T) []T {
 	return append(slices.Clone(list[max(0, len(list)+1-maxRemembered):]), item)
 }
 
-// become sets the status and plans the steps. Unless the status is unresolved, the death is first withdrawn from any
+// setStatus sets the status and plans the steps. Unless the status is unresolved, the death is first withdrawn from any
 // other linked patient.
-func (g *registration) become(status, reason string, person fhir.Number) {
+func (g *registration) setStatus(status, reason string, person fhir.Number) {
 	g.Status, g.Reason, g.Doubts, g.Plan = status, reason, nil, nil
 	if status != unresolved && g.Person != "" && g.Person != person {
 		g.Plan = append(g.Plan, step{Person: g.Person, Withdraw: true})
@@ -159,10 +159,10 @@ func (g *registration) become(status, reason string, person fhir.Number) {
 // back office, and no record changes.
 func (g *registration) confirm(person fhir.Number, doubts []matching.Doubt) {
 	if len(doubts) == 0 {
-		g.become(matched, "", person)
+		g.setStatus(matched, "", person)
 		return
 	}
-	g.become(unresolved, doubtful, "")
+	g.setStatus(unresolved, doubtful, "")
 	g.Meant, g.Doubts = person, doubts
 }
 
@@ -185,9 +185,9 @@ func (g *registration) advance(came result) {
 	switch {
 	case first.Withdraw:
 	case came.Outcome == taken:
-		g.become(unresolved, alreadyRegistered, "")
+		g.setStatus(unresolved, alreadyRegistered, "")
 	default:
-		g.become(unresolved, string(matching.None), "")
+		g.setStatus(unresolved, string(matching.None), "")
 	}
 }
 

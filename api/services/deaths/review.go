@@ -41,8 +41,8 @@ type finding struct {
 // adminCalls returns the calls on the admin port:
 //
 //	GET /admin/v1/deaths/review?limit=&after=   recorded deaths that the current rules would doubt, oldest first
-func (s *server) adminCalls() []service.OperatorCall {
-	return []service.OperatorCall{{Pattern: "GET /admin/v1/deaths/review", Answer: s.review}}
+func (s *server) adminCalls() []service.AdminCall {
+	return []service.AdminCall{{Pattern: "GET /admin/v1/deaths/review", Handle: s.review}}
 }
 
 // review examines the next page of matched registrations against the records as they are now. It writes nothing but
@@ -59,14 +59,14 @@ func (s *server) review(ctx context.Context, parameters url.Values, _ io.Reader)
 	}
 	deadline, bounded := ctx.Deadline()
 	reserve := time.Until(deadline) / 2
-	places, err := selection{status: matched}.places(ctx, s.env, query["after"], limit+1)
+	places, err := selection{status: matched}.sortKeys(ctx, s.env, query["after"], limit+1)
 	if err != nil {
 		return nil, err
 	}
 	page := reviewPage{Deaths: []finding{}}
-	for batch := range slices.Chunk(places[:min(len(places), limit)], entriesAtOnce) {
+	for batch := range slices.Chunk(places[:min(len(places), limit)], entryConcurrency) {
 		findings := make([]finding, len(batch))
-		err := service.Parallel(ctx, len(batch), entriesAtOnce, func(ctx context.Context, i int) (err error) {
+		err := service.Parallel(ctx, len(batch), entryConcurrency, func(ctx context.Context, i int) (err error) {
 			_, number, _ := strings.Cut(batch[i], "-")
 			findings[i], err = s.examine(ctx, registrationKey(number))
 			return err

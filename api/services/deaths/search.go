@@ -18,8 +18,8 @@ import (
 
 // The fields of a registration's search document. The numbers are on disk.
 const (
-	// fieldPlace is the sort key: the time of receipt, a hyphen and the registration number.
-	fieldPlace index.Field = 1
+	// fieldSortKey is the sort key: the time of receipt, a hyphen and the registration number.
+	fieldSortKey index.Field = 1
 	// fieldStatus is absent while the registration has a plan.
 	fieldStatus index.Field = 2
 	fieldReason index.Field = 3
@@ -30,8 +30,8 @@ const (
 
 func profile() *index.Profile {
 	return &index.Profile{Number: 100, Name: "deaths", Composites: []index.Composite{
-		{Number: 10000, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldPlace}}, Covers: true}, // the work list
-		{Number: 10001, Parts: []index.Part{{Field: fieldPlace}}, Covers: true},                       // the statistics
+		{Number: 10000, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldSortKey}}, Covers: true}, // the work list
+		{Number: 10001, Parts: []index.Part{{Field: fieldSortKey}}, Covers: true},                       // the statistics
 	}}
 }
 
@@ -42,7 +42,7 @@ const lastStamp = 1e17 - 1
 func stamp(micros int64) string { return fmt.Sprintf("%017d", micros) }
 
 func (g registration) document() index.Document {
-	d := index.Document(nil).With(fieldPlace, stamp(g.Received.UnixMicro())+"-"+g.Number)
+	d := index.Document(nil).With(fieldSortKey, stamp(g.Received.UnixMicro())+"-"+g.Number)
 	if len(g.Plan) > 0 {
 		return d.With(fieldTally, unresolved)
 	}
@@ -58,26 +58,26 @@ func (g registration) document() index.Document {
 
 const (
 	queryName = "deaths/1"
-	// foundAtOnce limits one search, maxTotal a list's total, and maxFigured the registrations in the statistics.
-	foundAtOnce = 10_000
-	maxTotal    = 100_000
-	maxFigured  = 2_000_000
+	// searchLimit limits one search, maxTotal a list's total, and maxInStatistics the registrations in the statistics.
+	searchLimit     = 10_000
+	maxTotal        = 100_000
+	maxInStatistics = 2_000_000
 )
 
 // selection filters registrations by status and reason. An empty field matches all.
 type selection struct{ status, reason string }
 
-// query selects the registrations received from low to high. Each Match.Of holds fieldPlace, a space and fieldTally.
+// query selects the registrations received from low to high. Each Match.Subject holds fieldSortKey, a space and fieldTally.
 func (s selection) query(low, high int64) *index.Query {
-	all := []index.Criterion{{Fields: []index.Field{fieldPlace}, Op: index.Range, Values: []string{stamp(low), stamp(high) + "."}}}
+	all := []index.Criterion{{Fields: []index.Field{fieldSortKey}, Op: index.Range, Values: []string{stamp(low), stamp(high) + "."}}}
 	if s.status != "" {
 		all = append(all, index.Criterion{Fields: []index.Field{fieldStatus}, Op: index.Equal, Values: []string{s.status}})
 	}
 	return &index.Query{
-		Profile: profile(), Limit: foundAtOnce, Any: [][]index.Criterion{all},
+		Profile: profile(), Limit: searchLimit, Any: [][]index.Criterion{all},
 		Name: queryName, Args: fmt.Appendf(nil, "%s|%s|%d|%d", s.status, s.reason, low, high),
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Of: d.First(fieldPlace) + " " + d.First(fieldTally), Score: 1}, s.reason == "" || d.First(fieldReason) == s.reason
+			return index.Match{Subject: d.First(fieldSortKey) + " " + d.First(fieldTally), Score: 1}, s.reason == "" || d.First(fieldReason) == s.reason
 		},
 	}
 }
@@ -103,8 +103,8 @@ func (s selection) count(ctx context.Context, env *service.Env, age time.Duratio
 	return min(total, maxTotal), err
 }
 
-// places returns the sort keys of one page, starting after the given key, which may be empty.
-func (s selection) places(ctx context.Context, env *service.Env, after string, most int) (places []string, err error) {
+// sortKeys returns the sort keys of one page, starting after the given key, which may be empty.
+func (s selection) sortKeys(ctx context.Context, env *service.Env, after string, most int) (places []string, err error) {
 	var from int64
 	if after != "" {
 		received, number, _ := strings.Cut(after, "-")
@@ -114,7 +114,7 @@ func (s selection) places(ctx context.Context, env *service.Env, after string, m
 	}
 	err = service.Sweep(ctx, env.Store, 0, from, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {
-			if place, _, _ := strings.Cut(match.Of, " "); place > after {
+			if place, _, _ := strings.Cut(match.Subject, " "); place > after {
 				places = append(places, place)
 			}
 		}
@@ -124,8 +124,8 @@ func (s selection) places(ctx context.Context, env *service.Env, after string, m
 	return places[:min(len(places), most)], err
 }
 
-// figures holds the statistics for a period. A cancelled registration counts only as received.
-type figures struct {
+// statistics holds the statistics for a period. A cancelled registration counts only as received.
+type statistics struct {
 	Received      int `json:"received"`
 	MatchedAtOnce int `json:"matchedAtOnce"`
 	MatchedLater  int `json:"matchedLater"`
@@ -135,15 +135,15 @@ type figures struct {
 	MedianDays *float64 `json:"medianDaysToRecord"`
 }
 
-// figuresOf returns the statistics for an inclusive range of British days.
-func figuresOf(ctx context.Context, env *service.Env, first, last time.Time) (f figures, err error) {
+// statisticsOf returns the statistics for an inclusive range of British days.
+func statisticsOf(ctx context.Context, env *service.Env, first, last time.Time) (f statistics, err error) {
 	begins := func(date time.Time) int64 { // clocks change at one in the morning, never at midnight
 		return max(0, date.Add(date.Sub(fhir.BritishTime(date))).UnixMicro())
 	}
 	counts, byDays, dated := map[string]int{}, map[int]int{}, 0
 	err = service.Sweep(ctx, env.Store, 0, begins(first), min(begins(last.Add(day))-1, lastStamp), selection{}.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {
-			_, tally, _ := strings.Cut(match.Of, " ")
+			_, tally, _ := strings.Cut(match.Subject, " ")
 			way, text, _ := strings.Cut(tally, " ")
 			counts[way]++
 			if days, err := strconv.Atoi(text); err == nil {
@@ -152,9 +152,9 @@ func figuresOf(ctx context.Context, env *service.Env, first, last time.Time) (f 
 			}
 		}
 		f.Received += len(found)
-		return f.Received <= maxFigured
+		return f.Received <= maxInStatistics
 	})
-	if f.Received > maxFigured {
+	if f.Received > maxInStatistics {
 		return f, cmp.Or(err, error(service.BadField("to", "must be nearer to from: these days have more than 2,000,000 registrations")))
 	}
 	f.MatchedAtOnce, f.MatchedLater, f.ByHand, f.Unresolved = counts[atOnce], counts[later], counts[byHand], counts[unresolved]

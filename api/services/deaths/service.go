@@ -43,7 +43,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.DeathsServer](s, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),
 		},
 		Access: service.Access{Policy: table, Allow: allow},
-		Errors: service.ErrorFormat{Codes: words, Mappings: []service.ErrorMapping{
+		Errors: service.ErrorFormat{Codes: errorCodes, Mappings: []service.ErrorMapping{
 			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
 		}},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
@@ -55,8 +55,8 @@ func (c Config) New(env *service.Env) service.Module {
 const registrarScope = "deaths:register"
 
 // table is the access policy. Users also need the back office role.
-var table = access.Table{
-	{Operation: "RegisterDeath", Application: access.Open, Privileged: access.Open, Needs: []string{registrarScope}},
+var table = access.Policy{
+	{Operation: "RegisterDeath", Application: access.Open, Privileged: access.Open, Scopes: []string{registrarScope}},
 	{Operation: "ListDeaths", Worker: access.Open, APIs: apis},
 	{Operation: "ReadDeath", Worker: access.Open, APIs: apis},
 	{Operation: "ResolveDeath", Worker: access.Open, APIs: apis},
@@ -64,23 +64,25 @@ var table = access.Table{
 }
 
 var (
-	apis  = []string{"civil-registration"}
-	words = fhir.SpineWords
+	apis       = []string{"civil-registration"}
+	errorCodes = fhir.SpineCodes
 )
 
 func allow(operation string, caller access.Caller) error {
-	switch admitted := table.Line(operation).Admits(caller); {
+	switch admitted := table.Rule(operation).Allows(caller); {
 	case operation == "RegisterDeath" && !admitted:
-		return words.Forbidden("Only an application with the scope " + registrarScope + " may register deaths")
+		return errorCodes.Forbidden("Only an application with the scope " + registrarScope + " may register deaths")
 	case operation != "RegisterDeath" && !(admitted && slices.Contains(caller.Roles, access.BackOfficeRole)):
-		return words.Forbidden("Only a user with the role " + access.BackOfficeRole + " may use the work list")
+		return errorCodes.Forbidden("Only a user with the role " + access.BackOfficeRole + " may use the work list")
 	}
 	return nil
 }
 
-func noRegistration() error { return words.NotFound("There is no registration with this number") }
+func noRegistration() error { return errorCodes.NotFound("There is no registration with this number") }
 
-func conflict(why string) error { return words.Coded(409, "conflict", "CONFLICT", "Conflict", why) }
+func conflict(why string) error {
+	return errorCodes.Coded(409, "conflict", "CONFLICT", "Conflict", why)
+}
 
 // ignored is the metric label for a duplicate or outdated event.
 const ignored = "ignored"
@@ -117,11 +119,11 @@ func (s *server) metrics() []prometheus.Collector {
 // RegisterDeath implements vertebrav1.DeathsServer.
 func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathRequest) (*httpbody.HttpBody, error) {
 	register := service.Operation{Name: "RegisterDeath", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, register, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, register, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		now := s.env.Now().UTC()
 		e, err := parseEvent(r.GetBody().GetData(), now)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		p := procedure{s, c.Store(), registrationKey(e.number)}
 		status, applied := 200, false
@@ -135,7 +137,7 @@ func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathR
 			return p.apply(ctx, g, e, now)
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		outcome := ignored
 		if applied {
@@ -147,8 +149,8 @@ func (s *server) RegisterDeath(ctx context.Context, r *vertebrav1.RegisterDeathR
 }
 
 // receipt returns the response to an event or a resolution. It never identifies the patient.
-func (g registration) receipt(status int, applied bool) (fhir.Answer, error) {
-	return service.AnswerJSON(status, struct {
+func (g registration) receipt(status int, applied bool) (fhir.Response, error) {
+	return service.JSONResponse(status, struct {
 		Registration string `json:"registration"`
 		Status       string `json:"status"`
 		Reason       string `json:"reason,omitempty"`

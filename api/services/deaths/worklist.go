@@ -22,8 +22,8 @@ import (
 
 const (
 	shownCandidates = 5
-	// entriesAtOnce is the number of entries that are built concurrently.
-	entriesAtOnce = 8
+	// entryConcurrency is the number of entries that are built concurrently.
+	entryConcurrency = 8
 )
 
 // entry is a registration as the back office sees it.
@@ -38,9 +38,9 @@ type entry struct {
 	DeathDate *string         `json:"deathDate"`
 	Subject   json.RawMessage `json:"subject"`
 	// Person is the surviving NHS number of the linked patient.
-	Person      fhir.Number `json:"nhsNumber,omitempty"`
-	Candidates  []candidate `json:"candidates"`
-	Resolutions []verdict   `json:"resolutions,omitempty"`
+	Person      fhir.Number  `json:"nhsNumber,omitempty"`
+	Candidates  []candidate  `json:"candidates"`
+	Resolutions []resolution `json:"resolutions,omitempty"`
 }
 
 type candidate struct {
@@ -82,7 +82,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 	for _, one := range found {
 		c.Audit().AddPatient(record.Subject(one.Number))
 		shown := candidate{Number: one.Number, Score: one.Score}
-		if of, dead := people.ParticularsOf(one.Patient), people.DeathOf(one.Patient).Dead; one.Security != people.VeryRestricted {
+		if of, dead := people.DemographicsOf(one.Patient), people.DeathOf(one.Patient).Dead; one.Security != people.VeryRestricted {
 			shown.Name, shown.BirthDate, shown.Deceased = strings.TrimSpace(strings.Join(append(of.Given, of.Family), " ")), of.Birth, &dead
 			if one.Security == people.Unrestricted {
 				shown.Postcode = of.Postcode
@@ -95,7 +95,7 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 		if n == "" {
 			continue
 		}
-		person, err := s.env.Store.Within(0).Retained(ctx, n)
+		person, err := s.env.Store.Within(0).Survivor(ctx, n)
 		if err != nil && !errors.Is(err, people.ErrCircle) {
 			return e, err
 		}
@@ -121,26 +121,26 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 
 // ListDeaths implements vertebrav1.DeathsServer.
 func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ListDeaths"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ListDeaths"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		query, err := service.Query(service.Parameters(r), "status", "reason", "limit", "after")
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		asked := selection{cmp.Or(strings.ToLower(query["status"]), unresolved), strings.ToLower(query["reason"])}
 		if all := []string{unresolved, matched, cancelled, dismissed}; !slices.Contains(all, asked.status) {
-			return fhir.Answer{}, service.BadField("status", "must be one of "+strings.Join(all, ", "))
+			return fhir.Response{}, service.BadField("status", "must be one of "+strings.Join(all, ", "))
 		}
-		reasons := []string{string(matching.None), string(matching.Several), string(matching.TooLittle), doubtful, partialDate, alreadyRegistered, noLongerFits}
+		reasons := []string{string(matching.None), string(matching.Several), string(matching.Insufficient), doubtful, partialDate, alreadyRegistered, noLongerFits}
 		if asked.reason != "" && !slices.Contains(reasons, asked.reason) {
-			return fhir.Answer{}, service.BadField("reason", "must be one of "+strings.Join(reasons, ", "))
+			return fhir.Response{}, service.BadField("reason", "must be one of "+strings.Join(reasons, ", "))
 		}
 		limit, err := service.PageLimit(query["limit"], 50, 200)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		places, err := asked.places(ctx, s.env, query["after"], limit+1)
+		places, err := asked.sortKeys(ctx, s.env, query["after"], limit+1)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var page struct {
 			Total         int     `json:"total"`
@@ -152,57 +152,57 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 			places, page.Next = places[:limit], places[limit-1]
 		}
 		if page.Total, err = asked.count(ctx, s.env, 0); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		page.TotalCapped, page.Registrations = page.Total == maxTotal, make([]entry, len(places))
 		steps := c.Store()
-		err = service.Parallel(ctx, len(places), entriesAtOnce, func(ctx context.Context, i int) error {
+		err = service.Parallel(ctx, len(places), entryConcurrency, func(ctx context.Context, i int) error {
 			_, number, _ := strings.Cut(places[i], "-")
-			g, err := procedure{s, steps, registrationKey(number)}.settle(ctx)
+			g, err := procedure{s, steps, registrationKey(number)}.finishPlan(ctx)
 			if err == nil && g.Status == asked.status { // it may have changed since it was found
 				page.Registrations[i], err = s.entryOf(ctx, c, g)
 			}
 			return err
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		page.Registrations = slices.DeleteFunc(page.Registrations, func(e entry) bool { return e.Registration == "" })
-		return service.AnswerJSON(200, page)
+		return service.JSONResponse(200, page)
 	})
 }
 
 // ReadDeath implements vertebrav1.DeathsServer.
 func (s *server) ReadDeath(ctx context.Context, r *vertebrav1.ReadDeathRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeath"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeath"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		if !isNumber(r.GetRegistration()) {
-			return fhir.Answer{}, noRegistration()
+			return fhir.Response{}, noRegistration()
 		}
-		g, err := procedure{s, c.Store(), registrationKey(r.GetRegistration())}.settle(ctx)
+		g, err := procedure{s, c.Store(), registrationKey(r.GetRegistration())}.finishPlan(ctx)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if g.version == 0 {
-			return fhir.Answer{}, noRegistration()
+			return fhir.Response{}, noRegistration()
 		}
 		e, err := s.entryOf(ctx, c, g)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return service.AnswerJSON(200, e)
+		return service.JSONResponse(200, e)
 	})
 }
 
 // ResolveDeath implements vertebrav1.DeathsServer.
 func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathRequest) (*httpbody.HttpBody, error) {
 	resolve := service.Operation{Name: "ResolveDeath", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, resolve, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, resolve, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		if !isNumber(r.GetRegistration()) {
-			return fhir.Answer{}, noRegistration()
+			return fhir.Response{}, noRegistration()
 		}
-		v, err := parseVerdict(r.GetBody().GetData())
+		v, err := parseResolution(r.GetBody().GetData())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		v.User, v.Organisation, v.At = c.Caller().User, c.Caller().Organisation, s.env.Now().UTC()
 		p := procedure{s, c.Store(), registrationKey(r.GetRegistration())}
@@ -210,10 +210,10 @@ func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathReq
 			return p.resolve(ctx, g, v)
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if g.Reason == alreadyRegistered { // another registration was linked after the check
-			return fhir.Answer{}, conflict("The person has another registration")
+			return fhir.Response{}, conflict("The person has another registration")
 		}
 		return g.receipt(200, true)
 	})
@@ -221,23 +221,23 @@ func (s *server) ResolveDeath(ctx context.Context, r *vertebrav1.ResolveDeathReq
 
 // ReadDeathFigures implements vertebrav1.DeathsServer.
 func (s *server) ReadDeathFigures(ctx context.Context, r *vertebrav1.ReadDeathFiguresRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeathFigures"}, func(ctx context.Context, _ service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadDeathFigures"}, func(ctx context.Context, _ service.Call) (fhir.Response, error) {
 		query, err := service.Query(service.Parameters(r), "from", "to")
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		first, ok := fhir.ParseDay(query["from"])
 		if !ok {
-			return fhir.Answer{}, service.BadField("from", "must be a day, yyyy-mm-dd")
+			return fhir.Response{}, service.BadField("from", "must be a day, yyyy-mm-dd")
 		}
 		last, ok := fhir.ParseDay(query["to"])
 		if !ok || last.Before(first) {
-			return fhir.Answer{}, service.BadField("to", "must be a day, yyyy-mm-dd, and not before from")
+			return fhir.Response{}, service.BadField("to", "must be a day, yyyy-mm-dd, and not before from")
 		}
-		f, err := figuresOf(ctx, s.env, first, last)
+		f, err := statisticsOf(ctx, s.env, first, last)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return service.AnswerJSON(200, f)
+		return service.JSONResponse(200, f)
 	})
 }

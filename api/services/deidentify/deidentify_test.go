@@ -25,13 +25,13 @@ import (
 
 var at = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// shelf is the control group's shard.
-type shelf struct{ *recordtest.Shelf }
+// fakeShard is the control group's shard.
+type fakeShard struct{ *recordtest.FakeShard }
 
-func newShelf() shelf { return shelf{recordtest.New()} }
+func newFakeShard() fakeShard { return fakeShard{recordtest.New()} }
 
 // add gives a domain a key and returns the domain.
-func (s shelf) add(t testing.TB, domain string, seed byte, rotate bool) *deidentify.Domain {
+func (s fakeShard) add(t testing.TB, domain string, seed byte, rotate bool) *deidentify.Domain {
 	t.Helper()
 	key := make([]byte, deidentify.KeyBytes)
 	_, _ = rand.NewChaCha8([32]byte{seed}).Read(key)
@@ -42,16 +42,16 @@ func (s shelf) add(t testing.TB, domain string, seed byte, rotate bool) *deident
 	if !m.IsZero() && m.Subject.Slot() != record.ControlSlot {
 		t.Fatal("keys belong to the control group")
 	}
-	s.Put(t, m)
+	s.MustApply(t, m)
 	return s.domain(t, domain)
 }
 
-func (s shelf) addKey(domain string, key []byte, rotate bool) (record.Mutation, error) {
+func (s fakeShard) addKey(domain string, key []byte, rotate bool) (record.Mutation, error) {
 	tx := txn.Begin(s, deidentify.KeysKey(domain).Subject)
 	return tx.End(deidentify.AddKey(tx, domain, key, at, rotate))
 }
 
-func (s shelf) domain(t testing.TB, domain string) *deidentify.Domain {
+func (s fakeShard) domain(t testing.TB, domain string) *deidentify.Domain {
 	t.Helper()
 	d, err := deidentify.NewDomain(domain, s.Records[deidentify.KeysKey(domain)].Body)
 	if err != nil {
@@ -76,7 +76,7 @@ func number(i int) (string, bool) {
 
 // TestTypes checks the normalisation, validation, round trip and pseudonym length of each type.
 func TestTypes(t *testing.T) {
-	d := newShelf().add(t, "dars-0001", 1, false)
+	d := newFakeShard().add(t, "dars-0001", 1, false)
 	for _, c := range []struct {
 		kind         deidentify.Type
 		same, others []string
@@ -113,7 +113,7 @@ func TestTypes(t *testing.T) {
 
 // A pseudonym differs between domains and types, and decrypts only in its own.
 func TestUnlinkable(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	one, two := s.add(t, "dars-0001", 1, false), s.add(t, "dars-0002", 2, false)
 	// That holds even for two domains with the same key.
 	twin := s.add(t, "dars-0003", 1, false)
@@ -147,7 +147,7 @@ func TestUnlinkable(t *testing.T) {
 
 // The pseudonyms of consecutive numbers are distinct, have uniform bytes, and differ in about half their bits.
 func TestDistribution(t *testing.T) {
-	d := newShelf().add(t, "dars-0001", 7, false)
+	d := newFakeShard().add(t, "dars-0001", 7, false)
 	seen := map[string]bool{}
 	var counts [256]float64
 	var before []byte
@@ -191,7 +191,7 @@ func TestDistribution(t *testing.T) {
 
 // After a rotation, old pseudonyms still decrypt, and can be converted to the new key or another domain.
 func TestRotation(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	first := s.add(t, "dars-0001", 1, false)
 	other := s.add(t, "dars-0002", 2, false)
 	old := pseudonym(t, first, deidentify.NHSNumber, "9990000018")
@@ -221,7 +221,7 @@ func TestRotation(t *testing.T) {
 
 // Creating a domain is idempotent. Invalid keys, invalid names and unknown domains are rejected.
 func TestKeys(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	d := s.add(t, "dars-0001", 1, false)
 	if again := s.add(t, "dars-0001", 2, false); pseudonym(t, again, deidentify.NHSNumber, "9990000018") != pseudonym(t, d, deidentify.NHSNumber, "9990000018") {
 		t.Error("made again, with another key")
@@ -243,7 +243,7 @@ func TestKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Put(t, m)
+		s.MustApply(t, m)
 	}
 	if _, err := s.addKey("dars-0001", key, true); !errors.Is(err, deidentify.ErrTooManyKeys) {
 		t.Error(err)
@@ -281,7 +281,7 @@ func TestRequests(t *testing.T) {
 
 // The response keeps the order and omits opt-outs. An error gives a value's index without quoting it.
 func TestPseudonymise(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	d, other := s.add(t, "d", 1, false), s.add(t, "e", 2, false)
 	ask := func(values, purpose string) deidentify.Request {
 		q, err := deidentify.ParseRequest(deidentify.OpPseudonymise, []byte(`{"domain":"d","type":"nhs-number","values":`+values+`,"purpose":`+purpose+`}`))
@@ -329,7 +329,7 @@ func TestPseudonymise(t *testing.T) {
 // The record has the caller, purpose and pseudonyms, but not their values.
 func TestAudit(t *testing.T) {
 	q := deidentify.Request{Domain: "d", Type: deidentify.NHSNumber, Values: []string{"p1", "p2"}, Purpose: "safety recall"}
-	m, err := txn.Run(newShelf(), deidentify.AuditSubject("d"), func(tx *txn.Tx) error {
+	m, err := txn.Run(newFakeShard(), deidentify.AuditSubject("d"), func(tx *txn.Tx) error {
 		return deidentify.Audit(tx, q, access.Caller{Application: "app", User: "u", Organisation: "X26"}, record.RequestID{1}, at)
 	})
 	if err != nil || len(m.Appends) != 1 || m.Appends[0].Key.Table != record.Reidentifications || m.Appends[0].Key.Slot() != m.Subject.Slot() {
@@ -359,7 +359,7 @@ func TestAllow(t *testing.T) {
 
 // FuzzReidentify checks that a forged pseudonym neither decrypts nor causes a panic.
 func FuzzReidentify(f *testing.F) {
-	d := newShelf().add(f, "d", 1, false)
+	d := newFakeShard().add(f, "d", 1, false)
 	f.Add(pseudonym(f, d, deidentify.NHSNumber, "9990000018"))
 	f.Add("")
 	f.Add("AQ")
@@ -373,12 +373,12 @@ func FuzzReidentify(f *testing.F) {
 
 // FuzzRequest checks that any body gets a response or an issue.
 func FuzzRequest(f *testing.F) {
-	d := newShelf().add(f, "d", 1, false)
+	d := newFakeShard().add(f, "d", 1, false)
 	f.Add([]byte(`{"domain":"d","type":"postcode","values":["LS1 6AE"],"purpose":"x"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		q, err := deidentify.ParseRequest(deidentify.OpPseudonymise, body)
 		if err == nil {
-			var a fhir.Answer
+			var a fhir.Response
 			if a, err = deidentify.Pseudonymise(d, q); err == nil && !json.Valid(a.Body) {
 				t.Fatal(string(a.Body))
 			}
@@ -391,7 +391,7 @@ func FuzzRequest(f *testing.F) {
 }
 
 func BenchmarkPseudonymise(b *testing.B) {
-	d := newShelf().add(b, "d", 1, false)
+	d := newFakeShard().add(b, "d", 1, false)
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		dst := make([]byte, 0, 64)
@@ -402,7 +402,7 @@ func BenchmarkPseudonymise(b *testing.B) {
 }
 
 func BenchmarkReidentify(b *testing.B) {
-	d := newShelf().add(b, "d", 1, false)
+	d := newFakeShard().add(b, "d", 1, false)
 	made := pseudonym(b, d, deidentify.NHSNumber, "9990000018")
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
@@ -414,7 +414,7 @@ func BenchmarkReidentify(b *testing.B) {
 
 // BenchmarkRequest measures a request with 10,000 NHS numbers, including its JSON.
 func BenchmarkRequest(b *testing.B) {
-	d := newShelf().add(b, "d", 1, false)
+	d := newFakeShard().add(b, "d", 1, false)
 	body := []byte(`{"domain":"d","type":"nhs-number","values":[` + strings.TrimSuffix(strings.Repeat(`"9990000018",`, 10_000), ",") + `]}`)
 	b.ReportAllocs()
 	for b.Loop() {

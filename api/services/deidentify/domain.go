@@ -29,8 +29,8 @@ var (
 	ErrTooManyKeys = errors.New("deidentify: the domain has had 255 keys")
 )
 
-// IsDomain reports whether s can name a domain.
-func IsDomain(s string) bool {
+// isDomain reports whether s can name a domain.
+func isDomain(s string) bool {
 	ok := func(c rune) bool {
 		return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '.'
 	}
@@ -51,7 +51,7 @@ type storedKey struct {
 // AddKey creates a domain, or with rotate adds a key to an existing one. Creating an existing domain does nothing, so
 // concurrent attempts are safe. key must be KeyBytes random bytes.
 func AddKey(tx *txn.Tx, domain string, key []byte, now time.Time, rotate bool) error {
-	if !IsDomain(domain) || len(key) != KeyBytes {
+	if !isDomain(domain) || len(key) != KeyBytes {
 		return ErrBadDomain
 	}
 	if !rotate && tx.Version(KeysKey(domain)) != 0 {

@@ -23,10 +23,10 @@ type domains struct {
 	// named lists the domains that are created on first use.
 	named []string
 	mu    sync.Mutex
-	read  map[string]versioned // bounded, because only operators define domains
+	cache map[string]cachedDomain // bounded, because only operators define domains
 }
 
-type versioned struct {
+type cachedDomain struct {
 	version uint64
 	domain  *Domain
 }
@@ -40,7 +40,7 @@ func (d *domains) domain(ctx context.Context, name string) (*Domain, error) {
 		}
 	}
 	if err == nil && domain == nil {
-		return nil, UnknownDomain()
+		return nil, unknownDomain()
 	}
 	return domain, err
 }
@@ -71,17 +71,17 @@ func (d *domains) readWithin(ctx context.Context, name string, age time.Duration
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if held, ok := d.read[name]; ok && held.version == rec.Version {
+		if held, ok := d.cache[name]; ok && held.version == rec.Version {
 			domain = held.domain
 			return nil
 		}
 		if domain, err = NewDomain(name, rec.Body); err != nil {
 			return err
 		}
-		if d.read == nil {
-			d.read = map[string]versioned{}
+		if d.cache == nil {
+			d.cache = map[string]cachedDomain{}
 		}
-		d.read[name] = versioned{rec.Version, domain}
+		d.cache[name] = cachedDomain{rec.Version, domain}
 		return nil
 	})
 	return domain, err

@@ -18,5 +18,5 @@ func (s *server) addKey(ctx context.Context, _ url.Values, body io.Reader) (any,
 		return nil, err
 	}
 	err := makeKey(ctx, s.env, request.Domain, request.Rotate)
-	return struct{}{}, service.RefusedBy(err, ErrBadDomain, ErrUnknownDomain, ErrTooManyKeys)
+	return struct{}{}, service.AsBadOperation(err, ErrBadDomain, ErrUnknownDomain, ErrTooManyKeys)
 }

@@ -34,8 +34,8 @@ const (
 	maxPurposeBytes  = 500
 )
 
-// words holds the error codes of the R4 services.
-var words = fhir.SpineWords
+// errorCodes holds the error codes of the R4 services.
+var errorCodes = fhir.SpineCodes
 
 // scope returns the scope that the operation requires in a domain.
 func (op Operation) scope(domain string) string {
@@ -51,7 +51,7 @@ func Allow(op Operation, domain string, caller access.Caller) error {
 	if known && caller.Mode != "" && caller.Mode != access.Patient && slices.Contains(caller.Scopes, op.scope(domain)) {
 		return nil
 	}
-	return words.Forbidden("The permission " + op.scope(domain) + " is required")
+	return errorCodes.Forbidden("The permission " + op.scope(domain) + " is required")
 }
 
 // Request is the body of either operation.
@@ -66,21 +66,21 @@ type Request struct {
 func ParseRequest(op Operation, body []byte) (Request, error) {
 	sent, err := fhir.ParseJSON(body)
 	if err != nil {
-		return Request{}, words.Malformed(err)
+		return Request{}, errorCodes.Malformed(err)
 	}
 	q := Request{Domain: sent.Get("domain").Str(), Type: Type(sent.Get("type").Str()), Purpose: sent.Get("purpose").Str()}
 	if purpose := sent.Get("purpose"); purpose != nil && (purpose.Kind != fhir.KindString || len(q.Purpose) > maxPurposeBytes) {
-		return Request{}, words.BadValue("The purpose is a text of at most 500 bytes")
+		return Request{}, errorCodes.BadValue("The purpose is a text of at most 500 bytes")
 	}
-	if !IsDomain(q.Domain) {
-		return Request{}, UnknownDomain()
+	if !isDomain(q.Domain) {
+		return Request{}, unknownDomain()
 	}
 	if !slices.Contains(types(), q.Type) {
 		var names []string
 		for _, t := range types() {
 			names = append(names, string(t))
 		}
-		return Request{}, words.BadValue("The type must be one of " + strings.Join(names, ", "))
+		return Request{}, errorCodes.BadValue("The type must be one of " + strings.Join(names, ", "))
 	}
 	most := maxPseudonymised
 	if op == OpReidentify {
@@ -88,20 +88,20 @@ func ParseRequest(op Operation, body []byte) (Request, error) {
 	}
 	values := sent.Get("values")
 	if values == nil || values.Kind != fhir.KindArray || len(values.Items) > most {
-		return Request{}, words.BadValue(fmt.Sprintf("The values are a list of at most %d texts", most))
+		return Request{}, errorCodes.BadValue(fmt.Sprintf("The values are a list of at most %d texts", most))
 	}
 	q.Values = make([]string, len(values.Items))
 	for i, v := range values.Items {
 		if v.Kind != fhir.KindString {
-			return Request{}, words.BadValue(fmt.Sprintf("Value %d is no text", i))
+			return Request{}, errorCodes.BadValue(fmt.Sprintf("Value %d is no text", i))
 		}
 		q.Values[i] = v.Text
 	}
 	return q, nil
 }
 
-// UnknownDomain returns the 400 error for a domain that does not exist.
-func UnknownDomain() *fhir.Issue { return words.BadValue("The domain is unknown") }
+// unknownDomain returns the 400 error for a domain that does not exist.
+func unknownDomain() *fhir.Issue { return errorCodes.BadValue("The domain is unknown") }
 
 // IsRelease reports whether the purpose is research or planning, to which opt-outs apply.
 func (q Request) IsRelease() bool {
@@ -140,15 +140,15 @@ func (q Request) Without(optedOut []bool) Request {
 // invalid returns the 400 error for the value at index i. It does not quote the value, which is personal data.
 func (q Request) invalid(i int) *fhir.Issue {
 	if q.Type == NHSNumber {
-		issue := words.InvalidNumber()
+		issue := errorCodes.InvalidNumber()
 		issue.Diagnostics = fmt.Sprintf("Value %d is no valid NHS number", i)
 		return issue
 	}
-	return words.BadValue(fmt.Sprintf("Value %d is no %s", i, q.Type))
+	return errorCodes.BadValue(fmt.Sprintf("Value %d is no %s", i, q.Type))
 }
 
 // Pseudonymise returns the response to POST /pseudonymise, in the order of the values.
-func Pseudonymise(d *Domain, q Request) (fhir.Answer, error) {
+func Pseudonymise(d *Domain, q Request) (fhir.Response, error) {
 	body := append(make([]byte, 0, 16+64*len(q.Values)), `{"values":[`...)
 	for i, value := range q.Values {
 		if i > 0 {
@@ -156,32 +156,32 @@ func Pseudonymise(d *Domain, q Request) (fhir.Answer, error) {
 		}
 		made, ok := d.AppendPseudonym(append(body, '"'), q.Type, value)
 		if !ok {
-			return fhir.Answer{}, q.invalid(i)
+			return fhir.Response{}, q.invalid(i)
 		}
 		body = append(made, '"')
 	}
-	return fhir.Answer{Status: 200, ContentType: contentType, Body: append(body, ']', '}')}, nil
+	return fhir.Response{Status: 200, ContentType: contentType, Body: append(body, ']', '}')}, nil
 }
 
 // Reidentify returns the response to POST /reidentify. It must not be sent until [Audit] has been committed.
-func Reidentify(d *Domain, q Request) (fhir.Answer, error) {
+func Reidentify(d *Domain, q Request) (fhir.Response, error) {
 	values := make([]string, len(q.Values))
 	for i, pseudonym := range q.Values {
 		value, ok := d.Reidentify(q.Type, pseudonym)
 		if !ok {
-			return fhir.Answer{}, words.BadValue(fmt.Sprintf("Value %d is no pseudonym of this domain and type", i))
+			return fhir.Response{}, errorCodes.BadValue(fmt.Sprintf("Value %d is no pseudonym of this domain and type", i))
 		}
 		values[i] = value
 	}
 	body, err := json.Marshal(map[string][]string{"values": values})
-	return fhir.Answer{Status: 200, ContentType: contentType, Body: body}, err
+	return fhir.Response{Status: 200, ContentType: contentType, Body: body}, err
 }
 
 // AuditSubject returns the subject that stores a domain's re-identifications.
 func AuditSubject(domain string) record.Subject { return record.Subject("pseudonyms/" + domain) }
 
-// audited is the stored record of a re-identification. It has the pseudonyms, but never their values.
-type audited struct {
+// auditRecord is the stored record of a re-identification. It has the pseudonyms, but never their values.
+type auditRecord struct {
 	Time         time.Time `json:"time"`
 	Application  string    `json:"application"`
 	User         string    `json:"user,omitempty"`
@@ -193,7 +193,7 @@ type audited struct {
 
 // Audit records a re-identification.
 func Audit(tx *txn.Tx, q Request, caller access.Caller, request record.RequestID, now time.Time) error {
-	body, err := json.Marshal(audited{now.UTC(), caller.Application, caller.User, caller.Organisation, q.Type, q.Purpose, q.Values})
+	body, err := json.Marshal(auditRecord{now.UTC(), caller.Application, caller.User, caller.Organisation, q.Type, q.Purpose, q.Values})
 	subject := AuditSubject(q.Domain)
 	tx.Append(record.Key{Subject: subject, Table: record.Reidentifications}, body)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject})

@@ -30,13 +30,13 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.DeidentifyServer](s,
 				vertebrav1.RegisterDeidentifyServer, vertebrav1.RegisterDeidentifyHandlerServer),
 		},
-		Access: service.Access{Policy: table},
-		Errors: service.ErrorFormat{Codes: words, Mappings: []service.ErrorMapping{
+		Access: service.Access{Policy: policy},
+		Errors: service.ErrorFormat{Codes: errorCodes, Mappings: []service.ErrorMapping{
 			service.Fault("deidentify.ErrBadDomain", ErrBadDomain),
 			service.Fault("deidentify.ErrUnknownDomain", ErrUnknownDomain),
 			service.Fault("deidentify.ErrTooManyKeys", ErrTooManyKeys),
 		}},
-		Hooks: service.Hooks{Admin: []service.OperatorCall{{Pattern: "POST /admin/v1/domains", Answer: s.addKey}}},
+		Hooks: service.Hooks{Admin: []service.AdminCall{{Pattern: "POST /admin/v1/domains", Handle: s.addKey}}},
 	}
 }
 
@@ -67,14 +67,14 @@ func (s *server) parse(ctx context.Context, op Operation, body []byte, c service
 // Pseudonymise implements vertebrav1.DeidentifyServer.
 func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseRequest) (*httpbody.HttpBody, error) {
 	pseudonymise := service.Operation{Name: "Pseudonymise", Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, pseudonymise, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, pseudonymise, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, domain, err := s.parse(ctx, OpPseudonymise, r.GetBody().GetData(), c)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		numbers, err := q.Numbers()
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for _, number := range numbers {
 			c.Audit().AddPatient(record.Subject(number))
@@ -82,7 +82,7 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 		if q.IsRelease() && numbers != nil {
 			gone, err := s.optedOut(ctx, s.env, s.env.Now(), numbers)
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 			q = q.Without(gone)
 		}
@@ -93,21 +93,21 @@ func (s *server) Pseudonymise(ctx context.Context, r *vertebrav1.PseudonymiseReq
 // Reidentify implements vertebrav1.DeidentifyServer. It records the request before it responds.
 func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest) (*httpbody.HttpBody, error) {
 	reidentify := service.Operation{Name: "Reidentify", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, reidentify, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, reidentify, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, domain, err := s.parse(ctx, OpReidentify, r.GetBody().GetData(), c)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		answer, err := Reidentify(domain, q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for _, number := range domain.People(q) {
 			c.Audit().AddPatient(record.Subject(number))
 		}
 		request := c.Request().ID(r.GetBody().GetData())
 		return c.Write(ctx, AuditSubject(q.Domain), request,
-			func(tx *txn.Tx) (fhir.Answer, error) { return answer, Audit(tx, q, c.Caller(), request, s.env.Now()) },
-			func(record.Reader, record.Outcome) (fhir.Answer, error) { return answer, nil })
+			func(tx *txn.Tx) (fhir.Response, error) { return answer, Audit(tx, q, c.Caller(), request, s.env.Now()) },
+			func(record.Reader, record.Outcome) (fhir.Response, error) { return answer, nil })
 	})
 }

@@ -44,39 +44,39 @@ func (op Operation) name() string {
 	return ""
 }
 
-// amends is the RBAC activity that permits changing a patient's demographics.
-const amends = "B0825"
+// amendActivity is the RBAC activity that permits changing a patient's demographics.
+const amendActivity = "B0825"
 
 // apis lists the names by which token scopes refer to the service.
 var apis = []string{"personal-demographics-service", "personal-demographics"}
 
 // table is the access policy.
-var table = access.Table{
+var table = access.Policy{
 	{Operation: "SearchPatients", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
-	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
-	{Operation: "ReadRelatedPersons", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
-	{Operation: "PatchPatient", Worker: access.Open, Patient: access.Own, APIs: apis, Activities: []string{amends}},
+	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReadRelatedPersons", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "PatchPatient", Worker: access.Open, Patient: access.OwnRecord, APIs: apis, Activities: []string{amendActivity}},
 	{Operation: "CreatePatient", Worker: access.Open, APIs: apis},
 	{Operation: "ProcessBirthDetails", Worker: access.Open, APIs: apis},
-	{Operation: "ReadCoverage", Patient: access.Own, APIs: apis},
-	{Operation: "ReplaceCoverage", Patient: access.Own, APIs: apis},
+	{Operation: "ReadCoverage", Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReplaceCoverage", Patient: access.OwnRecord, APIs: apis},
 }
 
 // Rules returns the access policy.
-func Rules() access.Table { return table }
+func Rules() access.Policy { return table }
 
-// Allow returns an error if the caller may not use the operation at all. [Asked] also checks that a patient accesses
+// Allow returns an error if the caller may not use the operation at all. [AuthoriseNumber] also checks that a patient accesses
 // only their own record.
 func Allow(op Operation, caller access.Caller) error {
-	line := table.Line(op.name())
+	line := table.Rule(op.name())
 	switch line.Verdict(caller.Mode) {
 	case access.Open:
-		if !line.Admits(caller) {
-			return methodRefused(op, caller.Mode)
+		if !line.Allows(caller) {
+			return methodDenied(op, caller.Mode)
 		}
 		return nil
-	case access.Own:
-		if !caller.Proved() {
+	case access.OwnRecord:
+		if !caller.IdentityVerified() {
 			return issuePatientDenied()
 		}
 		return nil
@@ -89,19 +89,19 @@ func Allow(op Operation, caller access.Caller) error {
 			if op == OpReplaceCoverage {
 				method = "POST"
 			}
-			return refused("Cannot "+method+" resource with "+string(mode)+" access token",
+			return accessDenied("Cannot "+method+" resource with "+string(mode)+" access token",
 				"Your app has insufficient permissions to use this operation. Please contact support.")
 		}
 	case OpUpdate, OpCreate, OpCreateAtBirth:
 		if mode.Known() {
-			return methodRefused(op, mode)
+			return methodDenied(op, mode)
 		}
 	}
 	return issuePatientDenied()
 }
 
-// Asked parses the NHS number of a request, and checks that the caller may use the operation on it.
-func Asked(op Operation, caller access.Caller, number string) (fhir.Number, error) {
+// AuthoriseNumber parses the NHS number of a request, and checks that the caller may use the operation on it.
+func AuthoriseNumber(op Operation, caller access.Caller, number string) (fhir.Number, error) {
 	if err := Allow(op, caller); err != nil {
 		return "", err
 	}
@@ -109,25 +109,25 @@ func Asked(op Operation, caller access.Caller, number string) (fhir.Number, erro
 	if !ok {
 		return "", issues.InvalidResourceID()
 	}
-	if table.Line(op.name()).Verdict(caller.Mode) == access.Own && caller.Patient != number {
+	if table.Rule(op.name()).Verdict(caller.Mode) == access.OwnRecord && caller.Patient != number {
 		return "", issuePatientDenied()
 	}
 	return n, nil
 }
 
-func refused(display, diagnostics string) *fhir.Issue {
+func accessDenied(display, diagnostics string) *fhir.Issue {
 	i := issues.NewIssue(issues.CodeUnauthorised, diagnostics)
 	i.Status, i.Coding.Display = 403, display
 	return i
 }
 
 func issuePatientDenied() *fhir.Issue {
-	return refused("Patient cannot perform this action",
+	return accessDenied("Patient cannot perform this action",
 		"Your access token has insufficient permissions. See documentation regarding Patient access restrictions "+
 			"https://digital.nhs.uk/developer/api-catalogue/personal-demographics-service-fhir")
 }
 
-func methodRefused(op Operation, mode access.Mode) *fhir.Issue {
+func methodDenied(op Operation, mode access.Mode) *fhir.Issue {
 	verb := "create"
 	if op == OpUpdate {
 		verb = "update"

@@ -41,8 +41,8 @@ func TestAccessTable(t *testing.T) {
 				want = as(row[i], mode)
 			}
 			caller := access.Caller{Mode: mode, Patient: fullNumber, IdentityProofing: "P9.Cm"}
-			_, own := demographics.Asked(op, caller, fullNumber)
-			_, others := demographics.Asked(op, caller, deceasedNumber)
+			_, own := demographics.AuthoriseNumber(op, caller, fullNumber)
+			_, others := demographics.AuthoriseNumber(op, caller, deceasedNumber)
 			allow := demographics.Allow(op, caller)
 			if want == "own" {
 				if own != nil || allow != nil || refusal(others) != patientCannot {
@@ -77,7 +77,7 @@ func TestIdentityProofing(t *testing.T) {
 	}
 }
 
-func TestAdmitChecksInTheOrderOfTheContract(t *testing.T) {
+func TestAdmitOrder(t *testing.T) {
 	const (
 		uuid     = "60E0B220-8136-4CA5-AE46-1D97EF59D068"
 		badID    = "400 INVALID_VALUE Invalid value - '1234' in header 'X-Request-ID'"

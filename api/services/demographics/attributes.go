@@ -26,7 +26,7 @@ func (a *attributes) whole() bool { return a.Flags&flagWhole != 0 }
 // Attributes encodes the metadata stored with a Patient: its status, its confidentiality, and the outline from which
 // redacted views are spliced. body must be valid JSON.
 func Attributes(body []byte, status people.Status) ([]byte, error) {
-	a := people.Attributes{Standing: people.Standing{Status: status}, Flags: flagWhole}
+	a := people.Attributes{AccessStatus: people.AccessStatus{Status: status}, Flags: flagWhole}
 	var err error
 	a.Outline, err = fhir.AppendOutline(make([]byte, 0, 128), body, func(member, item []byte) (fhir.Class, bool) {
 		class, itemised := classify(member, item)
@@ -41,7 +41,7 @@ func Attributes(body []byte, status people.Status) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("demographics: outline of a Patient: %w", err)
 	}
-	switch gjson.GetBytes(fhir.MemberOf(body, a.Outline, "meta"), "security.0.code").Str {
+	switch gjson.GetBytes(fhir.RawField(body, a.Outline, "meta"), "security.0.code").Str {
 	case "U", "":
 		a.Security = people.Unrestricted
 	case "R":

@@ -19,24 +19,24 @@ func (c Config) backfills() []service.Backfill {
 			if !merged {
 				return "", nil
 			}
-			return record.Subject(retained), func(tx *txn.Tx) error { return NoteMerge(tx, old, retained) }
+			return record.Subject(retained), func(tx *txn.Tx) error { return RecordMerge(tx, old, retained) }
 		}},
 		{Name: "restrictions", Since: c.RestrictionsSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			retained, merged := people.SupersededBy(rec)
-			standing, err := people.StandingOf(rec)
+			standing, err := people.AccessStatusOf(rec)
 			if !merged || err != nil || standing.Security == people.Unrestricted {
 				return "", nil
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return Restrict(tx, retained, standing.Security) }
 		}},
 		{Name: "people", Since: c.NormalisedSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
-			if IsWhole(rec) {
+			if IsNormalised(rec) {
 				return "", nil
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return Repair(tx, fhir.Number(rec.Key.Subject)) }
 		}},
 		{Name: people.UnusualBackfill, Since: c.UnusualSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
-			if standing, err := people.StandingOf(rec); err != nil || !standing.IsUnusual() {
+			if standing, err := people.AccessStatusOf(rec); err != nil || !standing.IsUnusual() {
 				return "", nil
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return reindex(tx, rec.Key) }
@@ -52,7 +52,7 @@ func reindex(tx *txn.Tx, key record.Key) error {
 	}
 	w := record.Write{Key: key, Version: rec.Version, Reindexes: rec.Index, Attributes: rec.Attributes, Body: rec.Body}
 	if w.Document, err = StoredDocument(tx.Untracked(), rec, time.UnixMicro(rec.Time)); err == nil {
-		err = post(&w)
+		err = addPostings(&w)
 	}
 	tx.Put(w)
 	return err

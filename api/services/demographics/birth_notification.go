@@ -33,8 +33,8 @@ const (
 // tooLong replaces a large value in an error message.
 const tooLong = "<json too long to display>"
 
-// IgnoresPotential parses the ignore_potential_matches parameter of a birth notification.
-func IgnoresPotential(text string) (bool, error) {
+// ParseIgnorePotential parses the ignore_potential_matches parameter of a birth notification.
+func ParseIgnorePotential(text string) (bool, error) {
 	const name = "ignore_potential_matches"
 	return queryValues{map[string][]string{name: {text}}}.boolean(name)
 }
@@ -44,21 +44,21 @@ func IgnoresPotential(text string) (bool, error) {
 //
 // The newborn is stored as a Patient with a place of birth, and the mother as a related person. The observations and
 // carers are validated and published in the birth event, but are not stored with the patient.
-func ParseBirth(body []byte, ignorePotential bool, now time.Time) (Newcomer, error) {
+func ParseBirth(body []byte, ignorePotential bool, now time.Time) (NewPatient, error) {
 	v, err := parseCreateBody(body)
 	if err != nil {
-		return Newcomer{}, err
+		return NewPatient{}, err
 	}
 	b := &birth{}
 	for i, e := range v.Get("entry").List() {
 		resource := e.Get("resource")
-		if place, ok := b.placeOf(resource); ok {
+		if place, ok := b.roleOf(resource); ok {
 			b.entries[place] = birthEntry{resource, "entry/" + strconv.Itoa(i) + "/resource/"}
 		}
 	}
 	for _, e := range b.entries {
 		if e.resource == nil {
-			return Newcomer{}, issues.TooFewValues(tooLong, "entry")
+			return NewPatient{}, issues.TooFewValues(tooLong, "entry")
 		}
 	}
 	b.baby = form{
@@ -67,13 +67,13 @@ func ParseBirth(body []byte, ignorePotential bool, now time.Time) (Newcomer, err
 	}
 	for _, rule := range []func() error{b.checkNameUse, b.baby.check, b.checkObservations, b.checkMother, b.checkDeath} {
 		if err := rule(); err != nil {
-			return Newcomer{}, err
+			return NewPatient{}, err
 		}
 	}
-	n := newNewcomer(b.baby)
+	n := newPatientFrom(b.baby)
 	n.newborn, n.ignorePotential = true, ignorePotential
 	n.mother, _ = fhir.ParseNumber(b.motherNumber().Str())
-	n.notification = b.told()
+	n.notification = b.eventDetails()
 	return n, nil
 }
 
@@ -89,9 +89,9 @@ type birthEntry struct {
 	at       string
 }
 
-// placeOf returns the role of a resource in the notification. The first Patient is the baby, and the second is the
+// roleOf returns the role of a resource in the notification. The first Patient is the baby, and the second is the
 // mother.
-func (b *birth) placeOf(resource *fhir.Value) (int, bool) {
+func (b *birth) roleOf(resource *fhir.Value) (int, bool) {
 	switch resource.Get("resourceType").Str() {
 	case "Patient":
 		if b.entries[entryBaby].resource == nil {
@@ -135,7 +135,7 @@ func (b *birth) checkNameUse() error {
 	return nil
 }
 
-func wholeBetween(v *fhir.Value, low, high int) bool {
+func isIntBetween(v *fhir.Value, low, high int) bool {
 	n, err := strconv.Atoi(v.Text)
 	return v.Kind == fhir.KindNumber && err == nil && low <= n && n <= high
 }
@@ -149,7 +149,7 @@ func (b *birth) checkObservations() error {
 		if absent(value) {
 			return issues.MissingValue(e.at + "valueQuantity/value")
 		}
-		if !wholeBetween(value, rule.low, rule.high) {
+		if !isIntBetween(value, rule.low, rule.high) {
 			return issues.InvalidValue(valueText(value), e.at+"valueQuantity/value")
 		}
 	}
@@ -208,7 +208,7 @@ func (b *birth) checkDeath() error {
 
 // motherWrite returns the write of a RelatedPerson that refers to the mother's record, effective from the date of
 // birth.
-func (n Newcomer) motherWrite(c Creation) record.Write {
+func (n NewPatient) motherWrite(c Creation) record.Write {
 	id := c.NewID()
 	coding := fhir.Object("system", "http://hl7.org/fhir/ValueSet/relatedperson-relationshiptype",
 		"code", "MTH", "display", "mother")

@@ -27,26 +27,26 @@ func CoverageNumber(parameters map[string][]string) (string, error) {
 // As in the public API, coverage that has never been written reports the Patient's version. After the first write it is
 // versioned independently.
 //
-// The errors are those of Read. After a *people.SupersededError, call RetainedCoverage with the surviving number.
-func ReadCoverage(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Answer, error) {
-	n, err := Asked(OpReadCoverage, caller, number)
+// The errors are those of Read. After a *people.SupersededError, call SurvivorCoverage with the surviving number.
+func ReadCoverage(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Response, error) {
+	n, err := AuthoriseNumber(OpReadCoverage, caller, number)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return RetainedCoverage(r, n, links, now)
+	return SurvivorCoverage(r, n, links, now)
 }
 
-// RetainedCoverage is like ReadCoverage, but does not check access.
-func RetainedCoverage(r record.Reader, n fhir.Number, links string, now time.Time) (fhir.Answer, error) {
+// SurvivorCoverage is like ReadCoverage, but does not check access.
+func SurvivorCoverage(r record.Reader, n fhir.Number, links string, now time.Time) (fhir.Response, error) {
 	c, err := coverage(r, n)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return c.answer(200, links, now), nil
 }
 
-// covered is one version of a patient's EHIC data.
-type covered struct {
+// coverageVersion is one version of a patient's EHIC data.
+type coverageVersion struct {
 	number  fhir.Number
 	version uint64
 	// body is nil if no coverage has been written.
@@ -57,27 +57,27 @@ func coverageKey(n fhir.Number) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.Coverages}
 }
 
-func coverage(r record.Reader, n fhir.Number) (covered, error) {
+func coverage(r record.Reader, n fhir.Number) (coverageVersion, error) {
 	owner, _, err := person(r.Get(people.Key(n)))
 	if err != nil {
-		return covered{}, err
+		return coverageVersion{}, err
 	}
 	rec, found, err := r.Get(coverageKey(n))
-	c := covered{number: n, version: owner.Version}
+	c := coverageVersion{number: n, version: owner.Version}
 	if found {
 		c.version, c.body = rec.Version, rec.Body
 	}
 	return c, err
 }
 
-// WrittenCoverage rebuilds the response to the request that wrote rec. The client supplied this data, so the patient's
+// replayCoverage rebuilds the response to the request that wrote rec. The client supplied this data, so the patient's
 // current status is not checked.
-func WrittenCoverage(rec record.Record, status int, links string, now time.Time) fhir.Answer {
-	c := covered{number: fhir.Number(rec.Key.Subject), version: rec.Version, body: rec.Body}
+func replayCoverage(rec record.Record, status int, links string, now time.Time) fhir.Response {
+	c := coverageVersion{number: fhir.Number(rec.Key.Subject), version: rec.Version, body: rec.Body}
 	return c.answer(status, links, now)
 }
 
-func (c *covered) answer(status int, links string, now time.Time) fhir.Answer {
+func (c *coverageVersion) answer(status int, links string, now time.Time) fhir.Response {
 	set := fhir.Bundle{Timestamp: now, VersionID: c.version}
 	if c.body != nil {
 		set.Total, set.Entries = 1, []fhir.Entry{{
@@ -85,14 +85,14 @@ func (c *covered) answer(status int, links string, now time.Time) fhir.Answer {
 			Resource: c.body,
 		}}
 	}
-	return fhir.Answer{Status: status, Version: c.version, Body: set.JSON()}
+	return fhir.Response{Status: status, Version: c.version, Body: set.JSON()}
 }
 
 // CoverageRequest is a POST /Coverage.
 type CoverageRequest struct {
 	Caller access.Caller
-	// If set, Retained is the surviving NHS number of the subscriber.
-	Retained  fhir.Number
+	// If set, Survivor is the surviving NHS number of the subscriber.
+	Survivor  fhir.Number
 	IfMatch   string
 	Body      []byte
 	Links     string
@@ -112,35 +112,35 @@ func CoverageSubscriber(body []byte) (string, error) {
 
 // ReplaceCoverage is the transaction of POST /Coverage. After a *people.SupersededError, run it again with req.Retained
 // set.
-func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Answer, error) {
+func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 	if err := Allow(OpReplaceCoverage, req.Caller); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if err := checkIfMatch(req.IfMatch); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	resource, err := parseCoverage(req.Body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	subscriber := resource.Get("subscriber").Get("identifier").Get("value")
-	n, err := Asked(OpReplaceCoverage, req.Caller, subscriber.Str())
+	n, err := AuthoriseNumber(OpReplaceCoverage, req.Caller, subscriber.Str())
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	if req.Retained != "" {
-		n = req.Retained
+	if req.Survivor != "" {
+		n = req.Survivor
 		subscriber.Text = string(n)
 	}
 	c, err := coverage(tx, n)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if err := checkVersion(req.IfMatch, c.version); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	c.version++
-	c.body = asKept(resource).JSON()
+	c.body = storedCoverage(resource).JSON()
 	tx.Put(record.Write{Key: coverageKey(n), Version: c.version, KeepHistory: true, Body: c.body})
 	tx.SetOutcome(req.RequestID, record.Outcome{Status: 201, Version: c.version, Subject: record.Subject(n)})
 	return c.answer(201, req.Links, req.Now), nil
@@ -164,7 +164,7 @@ func parseCoverage(body []byte) (*fhir.Value, error) {
 	if err != nil {
 		var syntax *fhir.SyntaxError
 		errors.As(err, &syntax)
-		return nil, issues.InvalidValue("<not JSON>", cmp.Or(fhir.Shortened(syntax.Path), "Coverage"))
+		return nil, issues.InvalidValue("<not JSON>", cmp.Or(fhir.Truncate(syntax.Path), "Coverage"))
 	}
 	resource = cleanValue(resource)
 	if kind := resource.Get("resourceType"); kind.Str() != "Coverage" {
@@ -206,7 +206,7 @@ func checkCoverageMembers(resource *fhir.Value) error {
 		case "identifier", "payor":
 			right = all(p.Value, wellFormed)
 		default:
-			return issues.AdditionalProperties(fhir.Shortened(p.Name))
+			return issues.AdditionalProperties(fhir.Truncate(p.Name))
 		}
 		if !right {
 			return issues.InvalidValue(pythonValue(p.Value), p.Name)

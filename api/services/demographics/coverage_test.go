@@ -38,7 +38,7 @@ func TestCoverage(t *testing.T) {
 	if d.Answer.Status != 201 || d.Answer.Version != 5 || d.Mutation.Request != (record.RequestID{2}) || d.Mutation.Outcome.Status != 201 {
 		t.Errorf("%d, version %d", d.Answer.Status, d.Answer.Version)
 	}
-	s.Put(t, d.Mutation)
+	s.MustApply(t, d.Mutation)
 	answer, err = demographics.ReadCoverage(s, patient(fullNumber), fullNumber, publicBase, now())
 	if err != nil || answer.Version != 5 {
 		t.Fatal(err, answer.Version)
@@ -59,7 +59,7 @@ func TestCoverage(t *testing.T) {
 	}
 }
 
-func TestCoverageRefusals(t *testing.T) {
+func TestCoverageErrors(t *testing.T) {
 	s := shelfWith(t)
 	replace := func(old, new string) string { return strings.Replace(coverageBody, old, new, 1) }
 	for _, c := range []struct {
@@ -122,7 +122,7 @@ func TestCoverageOfASupersededNumber(t *testing.T) {
 	if !errors.As(err, &superseded) {
 		t.Fatal(err)
 	}
-	if answer, err := demographics.RetainedCoverage(s, superseded.By, publicBase, now()); err != nil || answer.Version != 4 {
+	if answer, err := demographics.SurvivorCoverage(s, superseded.By, publicBase, now()); err != nil || answer.Version != 4 {
 		t.Errorf("%v, version %d", err, answer.Version)
 	}
 	req := coverageRequest(strings.Replace(coverageBody, fullNumber, deceasedNumber, 1), 4)
@@ -130,7 +130,7 @@ func TestCoverageOfASupersededNumber(t *testing.T) {
 	if _, err := runReplaceCoverage(s, req); !errors.As(err, &superseded) {
 		t.Fatal(err)
 	}
-	req.Retained = superseded.By
+	req.Survivor = superseded.By
 	d, err := runReplaceCoverage(s, req)
 	if err != nil || d.Mutation.Subject != fullNumber || get(t, d.Answer.Body, "entry.0.resource.subscriber.identifier.value") != fullNumber {
 		t.Errorf("%v: %s", err, d.Answer.Body)

@@ -85,7 +85,7 @@ func linesComplete(lines *fhir.Value) bool {
 // addressedByKey reports whether an address needs no lines, because it has a postcode with a PAF key or a pseudo
 // postcode such as that for no fixed abode.
 func addressedByKey(address *fhir.Value) bool {
-	code := plainPostcode(address.Get("postalCode").Str())
+	code := normalisePostcode(address.Get("postalCode").Str())
 	if strings.HasPrefix(code, "zz99") {
 		return true
 	}
@@ -174,7 +174,7 @@ func (f form) checkMembers() error {
 			"multipleBirthInteger", "photo", "contact", "communication", "generalPractitioner",
 			"managingOrganization", "link": // the fields of a FHIR Patient
 		default:
-			unknown = append(unknown, fhir.Shortened(p.Name))
+			unknown = append(unknown, fhir.Truncate(p.Name))
 		}
 	}
 	if len(unknown) > 0 {

@@ -17,8 +17,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// ClaimHold is how long a claim prevents other requests from creating the same patient.
-const ClaimHold = 60 * time.Second
+// ClaimDuration is how long a claim prevents other requests from creating the same patient.
+const ClaimDuration = 60 * time.Second
 
 // ErrNumberTaken means that the allocated NHS number is in use or has been blocked. The caller must allocate another
 // and take the claim again.
@@ -28,7 +28,7 @@ var ErrNumberTaken = errors.New("demographics: number is taken")
 type ClaimHeldError struct {
 	Until time.Time
 	// Expired is the claim's NHS number if the claim has expired. Its creation may still be in flight, so call
-	// RefuseNumber and then pass the number to TakeClaim as taken.
+	// BlockNumber and then pass the number to TakeClaim as taken.
 	Expired fhir.Number
 }
 
@@ -49,9 +49,9 @@ type Claim struct {
 	Repeated bool
 }
 
-// Claim returns the subject of the patient's claim. It hashes the family name, gender, birth date and postcode, so that
+// ClaimSubject returns the subject of the patient's claim. It hashes the family name, gender, birth date and postcode, so that
 // concurrent requests for one patient conflict in one shard.
-func (n Newcomer) Claim() record.Subject {
+func (n NewPatient) ClaimSubject() record.Subject {
 	h := sha256.New()
 	for _, part := range []string{n.family, n.gender, n.birth, n.postcode} {
 		io.WriteString(h, part)
@@ -64,14 +64,14 @@ func (n Newcomer) Claim() record.Subject {
 // the earlier number, unless that is in taken. Another request's claim causes a *ClaimHeldError, unless it was
 // released, or has expired and its number is in taken.
 //
-// taken lists the numbers that Create has rejected or RefuseNumber has blocked. See "Creating a patient" in DESIGN.md.
-func TakeClaim(tx *txn.Tx, n Newcomer, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, error) {
-	key := claims.Key(n.Claim(), "")
+// taken lists the numbers that Create has rejected or BlockNumber has blocked. See "Creating a patient" in DESIGN.md.
+func TakeClaim(tx *txn.Tx, n NewPatient, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, error) {
+	key := claims.Key(n.ClaimSubject(), "")
 	old, version, err := claims.Get(tx, key)
 	if err != nil {
 		return Claim{}, err
 	}
-	next := Claim{Number: number, Request: request, Until: now.Add(ClaimHold)}
+	next := Claim{Number: number, Request: request, Until: now.Add(ClaimDuration)}
 	switch {
 	case version == 0:
 	case old.Request == request:
@@ -89,8 +89,8 @@ func TakeClaim(tx *txn.Tx, n Newcomer, number fhir.Number, request record.Reques
 
 // Release ends a claim, unless another request has taken it over. The record remains, so that a retry finds the number
 // that it used.
-func Release(tx *txn.Tx, n Newcomer, c Claim) error {
-	key := claims.Key(n.Claim(), "")
+func Release(tx *txn.Tx, n NewPatient, c Claim) error {
+	key := claims.Key(n.ClaimSubject(), "")
 	held, version, err := claims.Get(tx, key)
 	if err == nil && version != 0 && held.Request == c.Request {
 		held.Until = time.Time{}
@@ -99,9 +99,9 @@ func Release(tx *txn.Tx, n Newcomer, c Claim) error {
 	return err
 }
 
-// RefuseNumber blocks the number of an expired claim, so that a Create still in flight fails. If the patient already
+// BlockNumber blocks the number of an expired claim, so that a Create still in flight fails. If the patient already
 // exists it does nothing, and the duplicate search that follows finds them.
-func RefuseNumber(tx *txn.Tx, number fhir.Number) error {
+func BlockNumber(tx *txn.Tx, number fhir.Number) error {
 	if tx.Version(people.Key(number)) == 0 && tx.Version(originKey(number)) == 0 {
 		tx.Put(record.Write{Key: originKey(number)})
 	}

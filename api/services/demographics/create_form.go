@@ -36,7 +36,7 @@ type form struct {
 // and then other values.
 func (f form) check() error {
 	for _, name := range f.patient.Get("name").List() {
-		typedName(name)
+		normaliseName(name)
 	}
 	for _, rule := range []func() error{
 		f.checkShapes, f.checkGender, f.checkBirthDate,
@@ -69,11 +69,11 @@ func absent(v *fhir.Value) bool {
 		(v.Kind == fhir.KindString && strings.TrimSpace(v.Text) == "") || (v.Kind == fhir.KindArray && len(v.Items) == 0)
 }
 
-// strayMember returns the name of the first field of v that is not listed, or "".
-func strayMember(v *fhir.Value, members ...string) string {
+// unknownField returns the name of the first field of v that is not listed, or "".
+func unknownField(v *fhir.Value, members ...string) string {
 	for _, p := range v.Properties {
 		if !slices.Contains(members, p.Name) {
-			return fhir.Shortened(p.Name)
+			return fhir.Truncate(p.Name)
 		}
 	}
 	return ""
@@ -212,7 +212,7 @@ func (f form) checkPeriod(period *fhir.Value, path string, begun bool) error {
 	if !isObject(period) {
 		return f.invalid(period, path)
 	}
-	if stray := strayMember(period, "start", "end"); stray != "" {
+	if stray := unknownField(period, "start", "end"); stray != "" {
 		return issues.AdditionalProperties(stray)
 	}
 	start, end := period.Get("start"), period.Get("end")
@@ -261,7 +261,7 @@ func (f form) checkLists() error {
 // checkOrder validates the birth order: 1 to 7, 8 (not applicable) or 9 (unknown).
 func (f form) checkOrder() error {
 	order := f.patient.Get("multipleBirthInteger")
-	if order == nil || wholeBetween(order, 1, 9) {
+	if order == nil || isIntBetween(order, 1, 9) {
 		return nil
 	}
 	return f.invalid(order, "multipleBirthInteger")
@@ -277,4 +277,4 @@ func isEmail(s string) bool {
 }
 
 // pythonValue formats a value in Python syntax, as the public API's errors do, and truncates it.
-func pythonValue(v *fhir.Value) string { return fhir.Shortened(fhir.Python(v)) }
+func pythonValue(v *fhir.Value) string { return fhir.Truncate(fhir.PythonRepr(v)) }

@@ -20,8 +20,8 @@ import (
 // MaxCreateBytes bounds the body of a create and of a birth notification.
 const MaxCreateBytes = 256 << 10
 
-// Newcomer is a validated patient who has no NHS number yet.
-type Newcomer struct {
+// NewPatient is a validated patient who has no NHS number yet.
+type NewPatient struct {
 	// patient is the resource to store, without id, identifier, meta and object IDs.
 	patient *fhir.Value
 	// The identity, normalised as in search documents. given holds all given names.
@@ -36,16 +36,16 @@ type Newcomer struct {
 }
 
 // ParseCreate parses and validates the body of POST /Patient. The birth date must not be after now.
-func ParseCreate(body []byte, now time.Time) (Newcomer, error) {
+func ParseCreate(body []byte, now time.Time) (NewPatient, error) {
 	v, err := parseCreateBody(body)
 	if err != nil {
-		return Newcomer{}, err
+		return NewPatient{}, err
 	}
 	f := form{patient: v, now: now, extensions: []string{extensionNHSLanguage, extensionPreference}}
 	if err := f.check(); err != nil {
-		return Newcomer{}, err
+		return NewPatient{}, err
 	}
-	return newNewcomer(f), nil
+	return newPatientFrom(f), nil
 }
 
 // parseCreateBody parses a JSON object and canonicalises its extension URLs.
@@ -64,24 +64,24 @@ func parseCreateBody(body []byte) (*fhir.Value, error) {
 	return v, nil
 }
 
-// newNewcomer extracts the stored fields and the identity from a validated form.
-func newNewcomer(f form) Newcomer {
+// newPatientFrom extracts the stored fields and the identity from a validated form.
+func newPatientFrom(f form) NewPatient {
 	name := f.patient.Get("name").At(0)
 	addresses := f.patient.Get("address").List()
 	home := ofUse(addresses, "home")
 	if home == nil {
 		home = addresses[0]
 	}
-	n := Newcomer{
+	n := NewPatient{
 		patient:  storedForm(f),
-		family:   plain(name.Get("family").Str()),
+		family:   normalise(name.Get("family").Str()),
 		gender:   genderLetter(f.patient.Get("gender").Str()),
 		birth:    compactDate(f.patient.Get("birthDate").Str()),
-		postcode: plainPostcode(home.Get("postalCode").Str()),
+		postcode: normalisePostcode(home.Get("postalCode").Str()),
 	}
 	var given []string
 	for _, g := range name.Get("given").List() {
-		if g := plain(g.Str()); g != "" {
+		if g := normalise(g.Str()); g != "" {
 			given = append(given, g)
 		}
 	}
@@ -95,11 +95,11 @@ func newNewcomer(f form) Newcomer {
 	return n
 }
 
-// Mother returns the NHS number of a newborn's mother. Pass her confidentiality to [Newcomer.As].
-func (n Newcomer) Mother() (fhir.Number, bool) { return n.mother, n.mother != "" }
+// Mother returns the NHS number of a newborn's mother. Pass her confidentiality to [NewPatient.WithSecurity].
+func (n NewPatient) Mother() (fhir.Number, bool) { return n.mother, n.mother != "" }
 
-// As returns a copy of n that has at least the given confidentiality.
-func (n Newcomer) As(security people.Security) Newcomer {
+// WithSecurity returns a copy of n that has at least the given confidentiality.
+func (n NewPatient) WithSecurity(security people.Security) NewPatient {
 	n.security = n.security.Stricter(security)
 	return n
 }
@@ -107,7 +107,7 @@ func (n Newcomer) As(security people.Security) Newcomer {
 func storedForm(f form) *fhir.Value {
 	stored := fhir.NewObject()
 	today := fhir.BritishTime(f.now).Format(time.DateOnly)
-	tidyPrefixes(f.patient.Get("name").At(0).Get("prefix"))
+	normalisePrefixes(f.patient.Get("name").At(0).Get("prefix"))
 	stored.Set("name", cleanList(f.patient.Get("name"), today, "use", "period", "given", "family", "prefix", "suffix"))
 	stored.Set("gender", f.patient.Get("gender"))
 	stored.Set("birthDate", f.patient.Get("birthDate"))
@@ -201,10 +201,10 @@ const maxDuplicates = 20
 // DuplicateQuery returns the query for existing records of the new patient. A match with score 1 has the same family
 // name, gender, birth date and postcode, and given names that are not clearly different, which separates twins. For a
 // birth it also finds weaker matches; see potentialFit.
-func (n Newcomer) DuplicateQuery() index.Query {
+func (n NewPatient) DuplicateQuery() index.Query {
 	s := Search{family: n.family, birth: dateRange{n.birth, n.birth}}
 	any := s.exactCandidates()
-	if sounds := index.Sound(n.family); len(sounds) > 0 { // ignores apostrophes and hyphens
+	if sounds := index.PhoneticCodes(n.family); len(sounds) > 0 { // ignores apostrophes and hyphens
 		any = append(any, []index.Criterion{equals(fieldFamilySound, sounds...), s.bornIn()})
 	}
 	if n.newborn {
@@ -212,31 +212,31 @@ func (n Newcomer) DuplicateQuery() index.Query {
 		any = newMatcher(s).fuzzyCandidates()
 	}
 	// The identity is all that another node needs to rebuild the query.
-	args := index.Document{}.With(argAsks, asksDuplicates).With(argFamily, n.family).With(argGiven, n.given).
+	args := index.Document{}.With(argKind, kindDuplicates).With(argFamily, n.family).With(argGiven, n.given).
 		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
 		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
 	return index.Query{Profile: Profile(), Any: any, Check: n.duplicateCheck(), Limit: maxDuplicates, Name: QueryName, Args: args}
 }
 
-func (n Newcomer) duplicateCheck() func(index.Document) (index.Match, bool) {
-	asked := newSounded(n.family)
+func (n NewPatient) duplicateCheck() func(index.Document) (index.Match, bool) {
+	asked := newFuzzyName(n.family)
 	called := newMatcher(Search{given: []string{n.given}, fuzzy: true})
 	return func(d index.Document) (index.Match, bool) {
-		if d.First(fieldBirth) != n.birth || !hasValue(d, fieldGender, n.gender) || !n.livesWhere(d, called) {
+		if d.First(fieldBirth) != n.birth || !hasValue(d, fieldGender, n.gender) || !n.matchesPostcodeAndGiven(d, called) {
 			return index.Match{}, false
 		}
 		fit := 0.0
 		for family := range d.Values(fieldFamily) {
 			fit = max(fit, n.potentialFit(d, family, &asked))
 		}
-		return index.Match{Of: d.First(fieldOf), Score: fit}, fit > 0
+		return index.Match{Subject: d.First(fieldOf), Score: fit}, fit > 0
 	}
 }
 
 // potentialFit returns 1 for the same family name. A newborn must also have the same non-empty given names, because
 // twins share all other details. Otherwise, a newborn with a similar family name is a potential match, which the client
 // may choose to ignore.
-func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) float64 {
+func (n NewPatient) potentialFit(d index.Document, family string, asked *fuzzyName) float64 {
 	calledSo := false // compared after truncation, as on a remote node
 	for given := range d.Values(fieldGiven) {
 		calledSo = calledSo || n.given != "" && clip(given) == n.given
@@ -250,7 +250,7 @@ func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) 
 	return min(asked.fits(family, index.Fold(family)), fitFolded)
 }
 
-// livesWhere reports whether a document's postcode and given names are compatible with the new patient's.
+// matchesPostcodeAndGiven reports whether a document's postcode and given names are compatible with the new patient's.
 //
 // A restricted patient's postcode is not compared, because a client could discover it by trial and error. Such a
 // patient matches at any address unless the given names differ. Ignoring those too would prevent every namesake with
@@ -258,9 +258,9 @@ func (n Newcomer) potentialFit(d index.Document, family string, asked *sounded) 
 //
 // A very restricted patient's name is also hidden, so the first given name must match exactly. Accepting an initial
 // would let a client guess it letter by letter.
-func (n Newcomer) livesWhere(d index.Document, called *matcher) bool {
+func (n NewPatient) matchesPostcodeAndGiven(d index.Document, called *matcher) bool {
 	if d.First(fieldSecurity) == "" {
-		return hasValue(d, fieldPostcode, n.postcode) && (n.newborn || n.mayBeCalled(d, called))
+		return hasValue(d, fieldPostcode, n.postcode) && (n.newborn || n.matchesGivenNames(d, called))
 	}
 	if n.newborn || n.given == "" || d.First(fieldGiven) == "" {
 		return true
@@ -278,18 +278,18 @@ func (n Newcomer) livesWhere(d index.Document, called *matcher) bool {
 	return false
 }
 
-// MayBe rechecks a result of DuplicateQuery against the surviving record. The hit may come from an unrestricted record
+// ConfirmDuplicate rechecks a result of DuplicateQuery against the surviving record. The hit may come from an unrestricted record
 // that was merged into a restricted one, and matching its postcode would disclose where the patient lives. An
 // invalidated patient never matches.
-func (n Newcomer) MayBe(h Hit) (bool, error) {
-	standing, err := people.StandingOf(h.Record)
+func (n NewPatient) ConfirmDuplicate(h Hit) (bool, error) {
+	standing, err := people.AccessStatusOf(h.Record)
 	if err != nil || standing.Status.State == people.Invalidated {
 		return false, err
 	}
 	if standing.Security == people.Unrestricted {
 		return true, nil
 	}
-	_, may := n.duplicateCheck()(PersonDocument(Person{Number: fhir.Number(h.Match.Of), Body: h.Record.Body}))
+	_, may := n.duplicateCheck()(PersonDocument(Person{Number: fhir.Number(h.Match.Subject), Body: h.Record.Body}))
 	return may, nil
 }
 
@@ -311,8 +311,8 @@ func hasValue(d index.Document, f index.Field, value string) bool {
 func Duplicates(hits []index.Match, claim Claim) error {
 	others := map[string]bool{}
 	for _, h := range hits {
-		if h.Of != string(claim.Number) {
-			others[h.Of] = true
+		if h.Subject != string(claim.Number) {
+			others[h.Subject] = true
 		}
 	}
 	switch len(others) {
@@ -346,7 +346,7 @@ type Creation struct {
 
 // createBefore is the time that a claim must have left when Create runs, so that the write is applied before the claim
 // expires.
-const createBefore = ClaimHold / 2
+const createBefore = ClaimDuration / 2
 
 // Create stores a new patient under the claim's number, and returns the 201 response. The caller must have searched for
 // duplicates first. If an earlier attempt of the same request created the patient, Create returns that patient and
@@ -354,30 +354,30 @@ const createBefore = ClaimHold / 2
 //
 // It returns ErrNumberTaken if the number is in use or blocked, and a *ClaimHeldError if the claim must be renewed
 // first.
-func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
+func Create(tx *txn.Tx, n NewPatient, c Creation) (fhir.Response, error) {
 	if c.Claim.Until.Sub(c.Now) < createBefore {
-		return fhir.Answer{}, &ClaimHeldError{Until: c.Claim.Until}
+		return fhir.Response{}, &ClaimHeldError{Until: c.Claim.Until}
 	}
 	subject := record.Subject(c.Claim.Number)
 	patient := record.Key{Subject: subject, Table: record.Demographics}
 	mark, marked, err := tx.Get(originKey(c.Claim.Number))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	_, found, err := tx.Get(patient)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if made, ok := decodeOrigin(mark.Body); found && ok && made.request == c.Request {
-		return n.createdBefore(tx, made, c)
+		return n.replayCreation(tx, made, c)
 	}
 	if found || marked {
-		return fhir.Answer{}, ErrNumberTaken
+		return fhir.Response{}, ErrNumberTaken
 	}
 	body := n.body(c)
 	writes, err := PersonWrites(Person{Number: c.Claim.Number, Version: 1, Body: body})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	writes = append(writes, record.Write{Key: originKey(c.Claim.Number), Version: 1, Body: n.origin(c).encode()})
 	if n.mother != "" {
@@ -385,12 +385,12 @@ func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 	}
 	events, err := n.facts(c.Claim.Number)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	stored := record.Record{Key: patient, Version: 1, Attributes: writes[0].Attributes, Body: body}
-	shown, err := View(c.Caller, stored, stored) // redacted as for a retry
+	shown, err := view(c.Caller, stored, stored) // redacted as for a retry
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx.BlindWrite(writes...)
 	tx.Emit(events...)
@@ -398,16 +398,16 @@ func Create(tx *txn.Tx, n Newcomer, c Creation) (fhir.Answer, error) {
 	return n.answer(c, shown), nil
 }
 
-// createdBefore returns the response to a retry. The patient may have been restricted or merged since, so it reads the
+// replayCreation returns the response to a retry. The patient may have been restricted or merged since, so it reads the
 // current record normally.
-func (n Newcomer) createdBefore(r record.Reader, made origin, c Creation) (fhir.Answer, error) {
-	now, err := ReadRetained(r, c.Caller, c.Claim.Number)
+func (n NewPatient) replayCreation(r record.Reader, made origin, c Creation) (fhir.Response, error) {
+	now, err := ReadSurvivor(r, c.Caller, c.Claim.Number)
 	var merged *people.SupersededError
 	if errors.As(err, &merged) {
 		err = singleMatch(string(merged.By))
 	}
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	c.NotificationID = made.notification
 	answer := n.answer(c, now.Body)
@@ -415,7 +415,7 @@ func (n Newcomer) createdBefore(r record.Reader, made origin, c Creation) (fhir.
 	return answer, nil
 }
 
-func (n Newcomer) origin(c Creation) origin {
+func (n NewPatient) origin(c Creation) origin {
 	o := origin{request: c.Request}
 	if n.newborn {
 		o.notification = c.NotificationID
@@ -423,8 +423,8 @@ func (n Newcomer) origin(c Creation) origin {
 	return o
 }
 
-func (n Newcomer) answer(c Creation, body []byte) fhir.Answer {
-	a := fhir.Answer{Status: 201, Version: 1, Body: body}
+func (n NewPatient) answer(c Creation, body []byte) fhir.Response {
+	a := fhir.Response{Status: 201, Version: 1, Body: body}
 	if n.newborn {
 		a.Header = map[string]string{NotificationHeader: c.NotificationID}
 	}
@@ -432,7 +432,7 @@ func (n Newcomer) answer(c Creation, body []byte) fhir.Answer {
 }
 
 // body returns the Patient to store, with its NHS number and object IDs.
-func (n Newcomer) body(c Creation) []byte {
+func (n NewPatient) body(c Creation) []byte {
 	ids := objectIDs{next: c.NewID, used: map[string]bool{}}
 	const status = "UKCore-NHSNumberVerificationStatus"
 	verified := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/"+status,

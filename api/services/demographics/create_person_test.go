@@ -112,8 +112,8 @@ func TestDuplicates(t *testing.T) {
 	}
 }
 
-// TestCreateRefusals checks the order and the texts of validation errors.
-func TestCreateRefusals(t *testing.T) {
+// TestCreateErrors checks the order and the texts of validation errors.
+func TestCreateErrors(t *testing.T) {
 	set := func(path string, value any) string {
 		text, err := sjson.Set(newcomer, path, value)
 		if err != nil {
@@ -389,7 +389,7 @@ func TestClaimIsTheIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		return n.Claim()
+		return n.ClaimSubject()
 	}
 	same := claim("", "")
 	for _, c := range []struct {
@@ -543,14 +543,14 @@ func TestIgnoresPotential(t *testing.T) {
 		"": "false no issue: nil", "false": "false no issue: nil", "true": "true no issue: nil", "True": "true no issue: nil",
 		"yes": "false INVALID_VALUE: Invalid value - 'yes' in field 'ignore_potential_matches'",
 	} {
-		ignore, err := demographics.IgnoresPotential(text)
+		ignore, err := demographics.ParseIgnorePotential(text)
 		if got := fmt.Sprint(ignore, " ", diagnostics(err)); got != want {
 			t.Errorf("%q: %s", text, got)
 		}
 	}
 }
 
-func TestBirthRefusals(t *testing.T) {
+func TestBirthErrors(t *testing.T) {
 	set := func(path string, value any) string { text, _ := sjson.Set(birthBundle(), path, value); return text }
 	without := func(path string) string { text, _ := sjson.Delete(birthBundle(), path); return text }
 	tooFew := "TOO_FEW_VALUES_SUBMITTED: Too few values submitted - <json too long to display> in field 'entry'"

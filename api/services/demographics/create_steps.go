@@ -29,21 +29,21 @@ const (
 type creation struct {
 	*server
 	call     service.Call
-	newcomer Newcomer
+	newcomer NewPatient
 	request  record.RequestID
 	// taken lists the numbers found to be in use or blocked.
 	taken []fhir.Number
 }
 
 // create creates a patient, unless a duplicate exists.
-func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, body []byte) (fhir.Answer, error) {
+func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient, body []byte) (fhir.Response, error) {
 	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request().ID(body)}
 	// Claim the identity, search for duplicates, create the patient and release the claim. The claim prevents two
 	// requests from creating the same patient.
 	for range createTries {
 		claim, err := n.claim(ctx)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		answer, err := n.createUnder(ctx, claim)
 		var held *ClaimHeldError
@@ -60,29 +60,29 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer Newcomer, 
 		}
 		return answer, err
 	}
-	return fhir.Answer{}, ErrContended
+	return fhir.Response{}, ErrContended
 }
 
 // createUnder searches for duplicates and creates the patient, while holding the claim.
-func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Answer, error) {
+func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Response, error) {
 	if err := n.unique(ctx, claim); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	notification, err := service.NewUUID(n.env.Random)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if mother, born := n.newcomer.Mother(); born {
-		holder, err := n.env.Store.Within(0).Retained(ctx, mother)
+		holder, err := n.env.Store.Within(0).Survivor(ctx, mother)
 		if err != nil && !errors.Is(err, people.ErrCircle) { // a merge cycle resolves to no patient
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		n.newcomer = n.newcomer.As(holder.Security)
+		n.newcomer = n.newcomer.WithSecurity(holder.Security)
 	}
-	return n.call.Write(ctx, record.Subject(claim.Number), n.request, func(tx *txn.Tx) (fhir.Answer, error) {
+	return n.call.Write(ctx, record.Subject(claim.Number), n.request, func(tx *txn.Tx) (fhir.Response, error) {
 		return Create(tx, n.newcomer, Creation{Claim: claim, Request: n.request, Caller: n.call.Caller(),
 			Now: n.env.Now(), NewID: newIDs(n.env.Random), NotificationID: notification})
-	}, ReplayPatient(n.call.Caller()))
+	}, replayPatient(n.call.Caller()))
 }
 
 // claim acquires the claim on the identity, waiting while another request holds it. It takes over an expired claim
@@ -95,7 +95,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 	wait := claimWaitFirst
 	for {
 		var claim Claim
-		err := n.env.Store.Update(ctx, n.newcomer.Claim(), func(tx *txn.Tx) (err error) {
+		err := n.env.Store.Update(ctx, n.newcomer.ClaimSubject(), func(tx *txn.Tx) (err error) {
 			claim, err = TakeClaim(tx, n.newcomer, number, n.request, n.env.Now(), n.taken...)
 			return err
 		})
@@ -105,7 +105,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 		}
 		if held.Expired != "" {
 			err := n.env.Store.Update(ctx, record.Subject(held.Expired), func(tx *txn.Tx) error {
-				return RefuseNumber(tx, held.Expired) // fences off the previous holder
+				return BlockNumber(tx, held.Expired) // fences off the previous holder
 			})
 			if err != nil {
 				return Claim{}, err
@@ -141,7 +141,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 			matches = append(matches, found.Matches[i])
 			continue
 		}
-		may, err := n.newcomer.MayBe(hit)
+		may, err := n.newcomer.ConfirmDuplicate(hit)
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 		}
 	}
 	for _, match := range matches {
-		n.call.Audit().AddPatient(record.Subject(match.Of)) // the response may disclose them
+		n.call.Audit().AddPatient(record.Subject(match.Subject)) // the response may disclose them
 	}
 	return Duplicates(matches, claim)
 }
@@ -159,7 +159,7 @@ func (n *creation) unique(ctx context.Context, claim Claim) error {
 func (n *creation) release(ctx context.Context, claim Claim) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = n.env.Store.Update(ctx, n.newcomer.Claim(), func(tx *txn.Tx) error {
+	_ = n.env.Store.Update(ctx, n.newcomer.ClaimSubject(), func(tx *txn.Tx) error {
 		return Release(tx, n.newcomer, claim)
 	})
 }

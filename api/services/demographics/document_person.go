@@ -30,7 +30,7 @@ func PersonDocument(p Person) index.Document {
 	if p.Status.State == people.Invalidated {
 		return nil
 	}
-	p = p.searched()
+	p = p.forIndexing()
 	d := documentBuilder{document: make(index.Document, 0, 256)}
 	of := p.Number
 	if p.Status.State == people.Superseded {
@@ -47,7 +47,7 @@ func PersonDocument(p Person) index.Document {
 		d.names(gjson.ParseBytes(raw), fieldPastFamily, fieldPastGiven)
 	}
 	for _, raw := range h.Address {
-		d.add(fieldPastPostcode, plainPostcode(gjson.GetBytes(raw, "postalCode").String()))
+		d.add(fieldPastPostcode, normalisePostcode(gjson.GetBytes(raw, "postalCode").String()))
 	}
 	for _, raw := range h.Telecom {
 		d.telecom(gjson.ParseBytes(raw), fieldPastPhone, fieldPastEmail)
@@ -58,37 +58,37 @@ func PersonDocument(p Person) index.Document {
 	return d.document
 }
 
-// foundAsBefore reports whether p can reuse the search document of its previous version. stored and register are p's
+// canReuseDocument reports whether p can reuse the search document of its previous version. stored and register are p's
 // encoded attributes and register.
 //
 // Most updates qualify, and save about a tenth of the cost of a streamed write. In return, a release that changes the
 // format of documents cannot rely on updates to rebuild them.
-func (p Person) foundAsBefore(stored, register []byte) bool {
+func (p Person) canReuseDocument(stored, register []byte) bool {
 	if p.Before.SameDocument == 0 || !bytes.Equal(register, p.RegisterBefore.Body) || p.isOutdated() {
 		return false
 	}
 	was, err := attributesOf(p.Before)
 	is, err2 := attributesOf(record.Record{Attributes: stored})
-	return err == nil && err2 == nil && was.Standing == is.Standing &&
-		fhir.SameBut(p.Before.Body, was.Outline, p.Body, is.Outline, searchedAlike)
+	return err == nil && err2 == nil && was.AccessStatus == is.AccessStatus &&
+		fhir.EqualFieldsFunc(p.Before.Body, was.Outline, p.Body, is.Outline, indexedEqually)
 }
 
-// searchedAlike reports whether two values of a top-level field are indexed identically.
-func searchedAlike(name, before, after []byte) bool {
+// indexedEqually reports whether two values of a top-level field are indexed identically.
+func indexedEqually(name, before, after []byte) bool {
 	var was, is documentBuilder
 	was.member(string(name), gjson.ParseBytes(before))
 	is.member(string(name), gjson.ParseBytes(after))
 	return bytes.Equal(was.document, is.document)
 }
 
-// post adds the postings for a Patient's search document and status to its write.
-func post(w *record.Write) error {
+// addPostings adds the postings for a Patient's search document and status to its write.
+func addPostings(w *record.Write) error {
 	made := Profile().Postings(w.Document)
 	w.Postings = slices.Grow(w.Postings, len(made))
 	for _, p := range made {
 		w.Postings = append(w.Postings, record.Posting(p))
 	}
-	standing, err := people.StandingOf(record.Record{Attributes: w.Attributes})
+	standing, err := people.AccessStatusOf(record.Record{Attributes: w.Attributes})
 	if standing.IsUnusual() {
 		w.Postings = append(w.Postings, people.UnusualPosting(w.Key.Subject))
 	}
@@ -119,16 +119,16 @@ func (d *documentBuilder) member(name string, value gjson.Result) {
 	case "name":
 		each(value, d.name)
 	case "address":
-		each(value, func(a gjson.Result) { d.add(fieldPostcode, plainPostcode(a.Get("postalCode").String())) })
+		each(value, func(a gjson.Result) { d.add(fieldPostcode, normalisePostcode(a.Get("postalCode").String())) })
 	case "telecom":
 		each(value, func(t gjson.Result) { d.telecom(t, fieldPhone, fieldEmail) })
 	case "generalPractitioner":
-		d.add(fieldPractice, plain(value.Get("0.identifier.value").String()))
+		d.add(fieldPractice, normalise(value.Get("0.identifier.value").String()))
 	case "managingOrganization":
-		d.add(fieldOrganisation, plain(value.Get("identifier.value").String()))
+		d.add(fieldOrganisation, normalise(value.Get("identifier.value").String()))
 	case "meta":
 		if code := value.Get("security.0.code").String(); code != "U" {
-			d.add(fieldSecurity, plain(code))
+			d.add(fieldSecurity, normalise(code))
 		}
 	case "extension":
 		each(value, d.extension)
@@ -147,7 +147,7 @@ func isRareGender(letter string) bool { return letter != "" && letter != "m" && 
 
 func (d *documentBuilder) extension(e gjson.Result) {
 	if strings.HasSuffix(e.Get("url").String(), "/Extension-UKCore-NominatedPharmacy") {
-		d.add(fieldPharmacy, plain(e.Get("valueReference.identifier.value").String()))
+		d.add(fieldPharmacy, normalise(e.Get("valueReference.identifier.value").String()))
 	}
 }
 
@@ -162,14 +162,14 @@ func (d *documentBuilder) name(n gjson.Result) {
 }
 
 func (d *documentBuilder) names(n gjson.Result, familyField, givenField index.Field) {
-	family := plain(n.Get("family").String())
+	family := normalise(n.Get("family").String())
 	d.add(familyField, family)
-	d.add(familyField, index.Spell(family))
+	d.add(familyField, index.NormalisePunctuation(family))
 	d.sounds(fieldFamilySound, family)
 	d.words(fieldFamilyWord, family)
 	var names []string
 	each(n.Get("given"), func(g gjson.Result) {
-		if name := plain(g.String()); name != "" {
+		if name := normalise(g.String()); name != "" {
 			names = append(names, name)
 		}
 	})
@@ -178,7 +178,7 @@ func (d *documentBuilder) names(n gjson.Result, familyField, givenField index.Fi
 		return
 	}
 	d.add(givenField, given)
-	d.add(givenField, clipTo(maxGivenBytes, strings.Join(spelled(names), givenSeparator)))
+	d.add(givenField, clipTo(maxGivenBytes, strings.Join(normaliseNames(names), givenSeparator)))
 	first, _, _ := strings.Cut(given, givenSeparator)
 	called := first
 	if i := strings.IndexAny(first, " -"); i > 0 {
@@ -200,7 +200,7 @@ func (d *documentBuilder) names(n gjson.Result, familyField, givenField index.Fi
 
 // sounds adds the phonetic codes of a name. fieldMoreGivenSound omits those already in fieldGivenSound.
 func (d *documentBuilder) sounds(f index.Field, name string) {
-	for _, code := range index.Sound(name) {
+	for _, code := range index.PhoneticCodes(name) {
 		if f != fieldMoreGivenSound || !hasValue(d.document, fieldGivenSound, code) {
 			d.add(f, code)
 		}
@@ -209,11 +209,11 @@ func (d *documentBuilder) sounds(f index.Field, name string) {
 
 // words adds the folded forms of a name and of its words, where they differ from the original.
 func (d *documentBuilder) words(f index.Field, name string) {
-	if word := together(index.Fold(name)); word != name {
+	if word := withoutSpaces(index.Fold(name)); word != name {
 		d.add(f, word)
 	}
 	for word := range strings.FieldsFuncSeq(name, betweenWords) {
-		if folded := together(index.Fold(word)); folded != word {
+		if folded := withoutSpaces(index.Fold(word)); folded != word {
 			d.add(f, folded)
 		}
 	}
@@ -222,19 +222,19 @@ func (d *documentBuilder) words(f index.Field, name string) {
 func (d *documentBuilder) telecom(t gjson.Result, phone, email index.Field) {
 	switch t.Get("system").String() {
 	case "phone":
-		number := plain(t.Get("value").String())
+		number := normalise(t.Get("value").String())
 		d.add(phone, number)
-		d.add(phone, dialled(number))
+		d.add(phone, normalisePhone(number))
 	case "email":
-		d.add(email, plain(t.Get("value").String()))
+		d.add(email, normalise(t.Get("value").String()))
 	}
 }
 
-// spelled normalises the apostrophes, dashes and spaces in names.
-func spelled(names []string) []string {
+// normaliseNames normalises the apostrophes, dashes and spaces in names.
+func normaliseNames(names []string) []string {
 	all := make([]string, 0, len(names))
 	for _, name := range names {
-		if name = index.Spell(name); name != "" {
+		if name = index.NormalisePunctuation(name); name != "" {
 			all = append(all, name)
 		}
 	}
@@ -252,11 +252,11 @@ func each(list gjson.Result, f func(gjson.Result)) {
 	})
 }
 
-// plain normalises a value for comparison: lower case, NFC, and no control characters or surrounding spaces. It keeps
+// normalise normalises a value for comparison: lower case, NFC, and no control characters or surrounding spaces. It keeps
 // diacritics, which only a fuzzy search ignores.
 //
 // It also composes before lowering, because İ loses its dot only in the composed form.
-func plain(s string) string {
+func normalise(s string) string {
 	if ascii(s) {
 		return clip(strings.ToLower(strings.TrimSpace(s)))
 	}
@@ -293,19 +293,19 @@ func clipTo(most int, s string) string {
 	return s[:end]
 }
 
-// plainPostcode is like [plain], but removes all spaces.
-func plainPostcode(s string) string {
-	return strings.Join(strings.Fields(plain(s)), "")
+// normalisePostcode is like [normalise], but removes all spaces.
+func normalisePostcode(s string) string {
+	return strings.Join(strings.Fields(normalise(s)), "")
 }
 
 // compactDate converts a FHIR date or dateTime to YYYYMMDD, or to a prefix of that for a partial date.
 func compactDate(s string) string {
 	date, _, _ := strings.Cut(s, "T")
-	return clip(strings.ReplaceAll(plain(date), "-", ""))
+	return clip(strings.ReplaceAll(normalise(date), "-", ""))
 }
 
 // genderLetter is the first letter of a gender code: m, f, o or u.
 func genderLetter(code string) string {
-	code = plain(code)
+	code = normalise(code)
 	return code[:min(1, len(code))]
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // The fields of a patient's search document. The numbers are stored, and must never change or be reused. Values are
-// normalised by [plain] unless noted.
+// normalised by [normalise] unless noted.
 const (
 	// fieldOf is the NHS number that a match returns. For a superseded record it is the number that replaced it.
 	fieldOf index.Field = 1
@@ -28,7 +28,7 @@ const (
 	// fieldPostcode holds the postcodes of all current addresses, without spaces.
 	fieldPostcode     index.Field = 10
 	fieldPastPostcode index.Field = 11
-	// fieldPhone holds each phone number both as written and as [dialled] normalises it.
+	// fieldPhone holds each phone number both as written and as [normalisePhone] normalises it.
 	fieldPhone     index.Field = 12
 	fieldPastPhone index.Field = 13
 	fieldEmail     index.Field = 14
@@ -58,8 +58,8 @@ const (
 // givenSeparator joins given names. No normalised name contains it.
 const givenSeparator = "\x1f"
 
-// start is the length of the family name prefix in postings. A search may not have a wildcard within it.
-const start = 2
+// familyPrefixLength is the length of the family name prefix in postings. A search may not have a wildcard within it.
+const familyPrefixLength = 2
 
 // sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go.
 const sinceNarrowed = 8
@@ -79,9 +79,9 @@ func Profile() *index.Profile { return profile() }
 
 var profile = sync.OnceValue(func() *index.Profile {
 	return &index.Profile{
-		Number: 1,
-		Name:   "people",
-		Made:   sinceDialled,
+		Number:          1,
+		Name:            "people",
+		DocumentVersion: sinceDialled,
 		Composites: []index.Composite{
 			// Searches without a wildcard, and the duplicate search.
 			covering(1, whole(fieldFamily), whole(fieldBirth)),
@@ -89,8 +89,8 @@ var profile = sync.OnceValue(func() *index.Profile {
 			covering(2, whole(fieldPastFamily), whole(fieldBirth)),
 			// Wildcards and mistyped names. The full name follows the date, so that a pattern such as Sm*t* is tested
 			// on the key without reading a document.
-			covering(3, index.Part{Field: fieldFamily, First: start}, whole(fieldBirth), whole(fieldFamily)),
-			covering(4, index.Part{Field: fieldPastFamily, First: start}, whole(fieldBirth), whole(fieldPastFamily)),
+			covering(3, index.Part{Field: fieldFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldFamily)),
+			covering(4, index.Part{Field: fieldPastFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldPastFamily)),
 			// Fuzzy without a given name: homophones, diacritics.
 			named(5, whole(fieldFamilySound), whole(fieldBirth)),
 			// Fuzzy searches that lack a family or given name, and date ranges with a postcode, which about 40 people
@@ -139,7 +139,7 @@ func narrowing(f, as index.Field, kind index.TermKind) index.Term {
 // distinct values instead of 1,700,000.
 func district(f index.Field) index.Term {
 	t := narrowing(f, fieldPostcode, index.TermExact)
-	t.First = 4
+	t.PrefixLen = 4
 	return t
 }
 
@@ -148,7 +148,7 @@ func named(number uint16, parts ...index.Part) index.Composite {
 }
 
 func few(c index.Composite) index.Composite {
-	c.Few = true
+	c.Selective = true
 	return c
 }
 

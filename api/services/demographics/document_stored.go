@@ -27,9 +27,9 @@ func StoredDocument(r record.Reader, stored record.Record, now time.Time) (index
 	return PersonDocument(p), err
 }
 
-// searched returns p normalised as a load would store it today, for indexing only. An address that has ended becomes
+// forIndexing returns p normalised as a load would store it today, for indexing only. An address that has ended becomes
 // history, and a replaced-by link becomes a merge. Invalid values are left unchanged.
-func (p Person) searched() Person {
+func (p Person) forIndexing() Person {
 	if !p.isOutdated() {
 		return p
 	}
@@ -38,7 +38,7 @@ func (p Person) searched() Person {
 		return p
 	}
 	f := seedForm{Seed: &Seed{number: p.Number, register: p.Register, status: p.Status}, patient: patient, now: p.Now}
-	for _, step := range append(tidySteps[:], seedForm.readLinks) {
+	for _, step := range append(normaliseSteps[:], seedForm.readLinks) {
 		_ = step(f)
 	}
 	p.Body, p.Register, p.Status = patient.JSON(), f.register, f.status

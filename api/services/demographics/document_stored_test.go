@@ -121,7 +121,7 @@ func TestRepair(t *testing.T) {
 	} {
 		s := newShelf()
 		before := s.keep(t, `"id":"`+jane+`",`+c.patient)
-		if whole := demographics.IsWhole(before); whole != (c.path == "") {
+		if whole := demographics.IsNormalised(before); whole != (c.path == "") {
 			t.Errorf("%s: whole %v", c.patient, whole)
 		}
 		for range 2 {
@@ -166,7 +166,7 @@ func TestPhonesByTheirDigits(t *testing.T) {
 	}
 }
 
-// TestSearchRecordsAreOnDisk pins the format of search documents. If it changes, set Profile.Made to a new cluster
+// TestSearchRecordsAreOnDisk pins the format of search documents. If it changes, set Profile.DocumentVersion to a new cluster
 // version, so that stored documents are rebuilt, and update the checksum.
 func TestSearchRecordsAreOnDisk(t *testing.T) {
 	const made, sum = 19, "6babdf37026e3d7c"
@@ -186,7 +186,7 @@ func TestSearchRecordsAreOnDisk(t *testing.T) {
 			fmt.Fprintf(h, "%d %q\n", p.Field, p.Value)
 		}
 	}
-	if is := demographics.Profile().Made; is != made || fmt.Sprintf("%x", h.Sum(nil)[:8]) != sum {
+	if is := demographics.Profile().DocumentVersion; is != made || fmt.Sprintf("%x", h.Sum(nil)[:8]) != sum {
 		t.Errorf("since cluster version %d search records are made as %x", is, h.Sum(nil)[:8])
 	}
 }
@@ -216,7 +216,7 @@ func FuzzStored(f *testing.F) {
 			t.Fatal(err)
 		}
 		rec := s.Records[patientKey(jane)]
-		if !demographics.IsWhole(rec) {
+		if !demographics.IsNormalised(rec) {
 			t.Fatalf("it can be repaired again: %s", rec.Body)
 		}
 		d, err := demographics.StoredDocument(s, rec, noon())

@@ -8,11 +8,11 @@ import (
 )
 
 // Exported describes the export of Patients, which are redacted as for an application-restricted caller.
-func Exported() service.Exported {
-	return service.Exported{Table: record.Demographics, Types: []string{"Patient"},
+func Exported() service.ExportSpec {
+	return service.ExportSpec{Table: record.Demographics, Types: []string{"Patient"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			patient := service.Resource{Type: "Patient", ID: string(rec.Key.Subject)}
-			standing, err := people.StandingOf(rec)
+			standing, err := people.AccessStatusOf(rec)
 			if err != nil || standing.Status.State != people.Live {
 				return []service.Resource{patient}, err
 			}

@@ -21,19 +21,19 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 	var events []record.Event
 	tell := func(kind string, changed bool) {
 		if changed {
-			events = append(events, fact.Fact{Kind: kind, Of: of, Version: version}.Event())
+			events = append(events, fact.Fact{Kind: kind, Subject: of, Version: version}.Event())
 		}
 	}
 	left, home := homeOf(before), homeOf(after)
-	tell(fact.AddressChange, plainPostcode(left.Get("postalCode").Str()) != plainPostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
+	tell(fact.AddressChange, normalisePostcode(left.Get("postalCode").Str()) != normalisePostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
 	tell(fact.GPChange, practiceOf(before) != practiceOf(after))
 	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	tell(fact.FlagsChange, securityOf(before) != securityOf(after))
 	if is.State != people.Live && was != is {
-		events = append(events, fact.Fact{Kind: fact.NumberChange, Of: of, Version: version, Related: string(is.MergedInto)}.Event())
+		events = append(events, fact.Fact{Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto)}.Event())
 	}
-	return append(events, fact.Fact{Kind: fact.RecordChange, Of: of, Version: version}.Event())
+	return append(events, fact.Fact{Kind: fact.RecordChange, Subject: of, Version: version}.Event())
 }
 
 // homeOf returns the home address, or else the first address, or nil.
@@ -78,7 +78,7 @@ func (p Person) emitFacts(tx *txn.Tx) error {
 }
 
 // facts returns the birth event of a newborn. Other new patients cause no event.
-func (n Newcomer) facts(number fhir.Number) ([]record.Event, error) {
+func (n NewPatient) facts(number fhir.Number) ([]record.Event, error) {
 	if !n.newborn {
 		return nil, nil
 	}
@@ -86,12 +86,12 @@ func (n Newcomer) facts(number fhir.Number) ([]record.Event, error) {
 	if err != nil {
 		return nil, fmt.Errorf("demographics: birth notification: %w", err)
 	}
-	birth := fact.Fact{Kind: fact.Birth, Of: record.Subject(number), Version: 1, Related: string(n.mother), Detail: detail}
+	birth := fact.Fact{Kind: fact.Birth, Subject: record.Subject(number), Version: 1, Related: string(n.mother), Detail: detail}
 	return []record.Event{birth.Event()}, nil
 }
 
-// told returns the details of the notification that the birth event publishes.
-func (b *birth) told() fact.Notification {
+// eventDetails returns the details of the notification that the birth event publishes.
+func (b *birth) eventDetails() fact.Notification {
 	resource := func(place int) *fhir.Value { return b.entries[place].resource }
 	number := func(place int) string { return short(resource(place).Get("valueQuantity").Get("value")) }
 	code := func(place int) string {

@@ -14,7 +14,7 @@ func kinds(t *testing.T, m record.Mutation) string {
 	var all []string
 	for _, e := range m.Events {
 		f, err := fact.Parse(e)
-		if err != nil || f.Of != m.Subject || f.Version == 0 {
+		if err != nil || f.Subject != m.Subject || f.Version == 0 {
 			t.Fatal(f.Version, err)
 		}
 		all = append(all, e.Type)
@@ -22,8 +22,8 @@ func kinds(t *testing.T, m record.Mutation) string {
 	return strings.Join(all, " ")
 }
 
-// TestPatchTells checks the events that each kind of change emits.
-func TestPatchTells(t *testing.T) {
+// TestPatchEvents checks the events that each kind of change emits.
+func TestPatchEvents(t *testing.T) {
 	s := shelfWith(t)
 	for _, c := range []struct{ patches, want string }{
 		{`{"op":"replace","path":"/gender","value":"male"}`, "pds-record-change"},
@@ -40,8 +40,8 @@ func TestPatchTells(t *testing.T) {
 	}
 }
 
-// TestLoadTells checks that a load emits events only on request, and never for a new patient.
-func TestLoadTells(t *testing.T) {
+// TestLoadEvents checks that a load emits events only on request, and never for a new patient.
+func TestLoadEvents(t *testing.T) {
 	const line = `{"resource":{"resourceType":"Patient","id":"9000000009","meta":{"security":[{"code":"%S"}]},"gender":"male","generalPractitioner":[{"identifier":{"value":"%G"}}]},"pds":{"announce":%A%P}}`
 	person := func(security, practice, announce, pds string) string {
 		return strings.NewReplacer("%S", security, "%G", practice, "%A", announce, "%P", pds).Replace(line)

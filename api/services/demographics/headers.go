@@ -53,7 +53,7 @@ func Admit(op Operation, h Headers, number string, identify Identify) (access.Ca
 	}
 	switch op {
 	case OpRetrieve, OpUpdate, OpRelatedPersons:
-		_, err = Asked(op, caller, number)
+		_, err = AuthoriseNumber(op, caller, number)
 	case OpCreate, OpCreateAtBirth:
 		err = checkCreateType(h.ContentType)
 	case OpReplaceCoverage:

@@ -19,22 +19,22 @@ import (
 // The Patient and its register are written atomically. Events are emitted only if the seed sets pds.announce, because
 // filling a cluster is not news to subscribers.
 //
-// It returns an *UnaskedError if the load could lower the confidentiality of a patient with merged numbers, and an
+// It returns an *MergedSecurityError if the load could lower the confidentiality of a patient with merged numbers, and an
 // *fhir.Issue if a test number collides.
-func Load(tx *txn.Tx, s Seed) (fhir.Answer, error) {
+func Load(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	patient := record.Key{Subject: s.Subject(), Table: record.Demographics}
 	register := record.Key{Subject: s.Subject(), Table: record.Register}
 	old, found, err := tx.Get(patient)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if s, err = s.secure(tx, old); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	var oldRegister record.Record
 	if found { // a register is only ever written with its Patient
 		if oldRegister, _, err = tx.Get(register); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 	}
 	p := Person{
@@ -44,24 +44,24 @@ func Load(tx *txn.Tx, s Seed) (fhir.Answer, error) {
 	status := 201
 	if found {
 		if err := s.checkOwner(old.Body); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		status, p.Version = 200, old.Version
 		if same, err := s.isStored(p); same || err != nil {
-			return fhir.Answer{Status: status, Version: p.Version, Body: s.body(p.Version)}, err
+			return fhir.Response{Status: status, Version: p.Version, Body: s.body(p.Version)}, err
 		}
 		p.Version++
 	}
 	p.Body = s.body(p.Version)
 	writes, err := PersonWrites(p)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx.BlindWrite(writes...)
 	if s.announce && found {
 		err = p.emitFacts(tx)
 	}
-	return fhir.Answer{Status: status, Version: p.Version, Body: p.Body}, err
+	return fhir.Response{Status: status, Version: p.Version, Body: p.Body}, err
 }
 
 // Put is Load without the response. Use Store for a seed that may merge NHS numbers.
@@ -110,7 +110,7 @@ func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
 		}
 		id := v.Get("id").Str()
 		if id == "" || len(id) > maxListItems*4 || keep[id] {
-			return seedFault(v.Get("id"), path+"/id")
+			return seedError(v.Get("id"), path+"/id")
 		}
 		keep[id] = true
 		key := record.Key{Subject: subject, Table: record.RelatedPersons, Rest: id}

@@ -98,8 +98,8 @@ func TestLoadStates(t *testing.T) {
 	}
 }
 
-// TestSeedRefusals checks that every error names the field.
-func TestSeedRefusals(t *testing.T) {
+// TestSeedErrors checks that every error names the field.
+func TestSeedErrors(t *testing.T) {
 	wrap := func(resource, pds string) string {
 		return `{"resource":{"resourceType":"Patient","id":"9990000018"` + resource + `},"pds":` + pds + `}`
 	}

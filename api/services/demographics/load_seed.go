@@ -34,11 +34,11 @@ type Seed struct {
 	// security is the confidentiality that the input specifies, or 0.
 	security people.Security
 	// If set, noted is the state of the seed's number before its merge was recorded along the chain.
-	noted *UnnotedError
+	noted *UnrecordedMergeError
 	// ownID is the source ID of a patient with a derived test number.
 	ownID string
 	// If set, asked holds the strictest confidentiality of the numbers merged into this one.
-	asked *UnaskedError
+	mergedSecurity *MergedSecurityError
 }
 
 // Subject returns the patient's NHS number.
@@ -64,7 +64,7 @@ func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
 	patient, path := v, ""
 	if resource := v.Get("resource"); resource != nil {
 		patient, path = resource, "resource/"
-		if err := s.readBeside(v); err != nil {
+		if err := s.parsePDS(v); err != nil {
 			return Seed{}, err
 		}
 	}
@@ -76,7 +76,7 @@ func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
 func (f seedForm) readPatient() error {
 	s, p, at := f.Seed, f.patient, f.at
 	if p.Get("resourceType").Str() != "Patient" {
-		return seedFault(p.Get("resourceType"), at+"resourceType")
+		return seedError(p.Get("resourceType"), at+"resourceType")
 	}
 	// These fields must be arrays of objects.
 	for _, name := range []string{"identifier", "name", "address", "telecom", "contact", "generalPractitioner", "extension"} {
@@ -98,14 +98,14 @@ func (f seedForm) readPatient() error {
 	if v := p.Get("meta").Get("versionId"); v != nil {
 		n, err := strconv.ParseUint(v.Str(), 10, 64)
 		if err != nil || n == 0 || n > math.MaxInt64 {
-			return seedFault(v, at+"meta/versionId")
+			return seedError(v, at+"meta/versionId")
 		}
 		s.version = n
 	}
 	if err := checkSimple(p, at); err != nil {
 		return err
 	}
-	if err := f.tidy(); err != nil {
+	if err := f.normalise(); err != nil {
 		return err
 	}
 	// Drop empty address lines now, as POST and PATCH do, because a read returns the stored bytes.
@@ -117,7 +117,7 @@ func (f seedForm) readPatient() error {
 			}
 		}
 	}
-	nameItems(p)
+	assignItemIDs(p)
 	if code := p.Get("meta").Get("security").At(0).Get("code").Str(); code != "" {
 		s.security = people.Security(code[0])
 	}
@@ -139,9 +139,9 @@ func (s *Seed) write(p *fhir.Value) {
 	s.before, s.after = body[:at:at], body[at+1:]
 }
 
-// nameItems assigns deterministic IDs to list items that have none. A PATCH needs the ID to change an item, and a usual
+// assignItemIDs assigns deterministic IDs to list items that have none. A PATCH needs the ID to change an item, and a usual
 // name cannot be corrected in any other way.
-func nameItems(p *fhir.Value) {
+func assignItemIDs(p *fhir.Value) {
 	var nameless []*fhir.Value
 	each := func(yield func(item *fhir.Value, id string)) {
 		for _, list := range baseLists() {
@@ -167,8 +167,8 @@ func nameItems(p *fhir.Value) {
 	}
 }
 
-// seedFault returns the error for a missing or invalid value.
-func seedFault(v *fhir.Value, path string) error {
+// seedError returns the error for a missing or invalid value.
+func seedError(v *fhir.Value, path string) error {
 	if v == nil {
 		return issues.MissingValue(path)
 	}
@@ -186,7 +186,7 @@ func checkSimple(p *fhir.Value, at string) error {
 		{"gender", isGender},
 	} {
 		if v := p.Get(m.name); v != nil && !m.ok(v.Str()) {
-			return seedFault(v, at+m.name)
+			return seedError(v, at+m.name)
 		}
 	}
 	// Reject a malformed confidentiality, because ignoring it would leave the patient unrestricted. Reject several,
@@ -196,7 +196,7 @@ func checkSimple(p *fhir.Value, at string) error {
 		return nil
 	}
 	if !isObject(meta) {
-		return seedFault(meta, at+"meta")
+		return seedError(meta, at+"meta")
 	}
 	security := meta.Get("security")
 	if absent(security) {
@@ -209,7 +209,7 @@ func checkSimple(p *fhir.Value, at string) error {
 	case "U", "R", "V":
 		return nil
 	default:
-		return seedFault(v, at+"meta/security/0/code")
+		return seedError(v, at+"meta/security/0/code")
 	}
 }
 
@@ -223,21 +223,21 @@ func isGender(text string) bool {
 
 func checkObjects(list *fhir.Value, path string) error {
 	if !isArray(list) {
-		return seedFault(list, path)
+		return seedError(list, path)
 	}
 	if len(list.Items) > maxSeedItems {
 		return issues.TooManyValues(tooLong, path)
 	}
 	for i, item := range list.Items {
 		if !isObject(item) {
-			return seedFault(item, path+"/"+strconv.Itoa(i))
+			return seedError(item, path+"/"+strconv.Itoa(i))
 		}
 	}
 	return nil
 }
 
-// readBeside parses the pds object. It rejects unknown fields, so that a misspelling does not lose data silently.
-func (s *Seed) readBeside(v *fhir.Value) error {
+// parsePDS parses the pds object. It rejects unknown fields, so that a misspelling does not lose data silently.
+func (s *Seed) parsePDS(v *fhir.Value) error {
 	if err := onlyMembers(v, "resource", "pds"); err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (s *Seed) readBeside(v *fhir.Value) error {
 		return nil
 	}
 	if !isObject(pds) {
-		return seedFault(pds, "pds")
+		return seedError(pds, "pds")
 	}
 	if err := onlyMembers(pds, "history", "hidden", "supersededBy", "invalidated", "announce"); err != nil {
 		return err
@@ -255,7 +255,7 @@ func (s *Seed) readBeside(v *fhir.Value) error {
 		return err
 	}
 	if announce := pds.Get("announce"); announce != nil && announce.Kind != fhir.KindBool {
-		return seedFault(announce, "pds/announce")
+		return seedError(announce, "pds/announce")
 	}
 	s.announce = pds.Get("announce") != nil && pds.Get("announce").Text == "true"
 	var err error
@@ -274,7 +274,7 @@ next:
 				continue next
 			}
 		}
-		return issues.AdditionalProperties(fhir.Shortened(p.Name))
+		return issues.AdditionalProperties(fhir.Truncate(p.Name))
 	}
 	return nil
 }
@@ -284,7 +284,7 @@ func (s *Seed) readStatus(pds *fhir.Value) error {
 	switch v := pds.Get("invalidated"); {
 	case absent(v):
 	case v.Kind != fhir.KindBool:
-		return seedFault(v, "pds/invalidated")
+		return seedError(v, "pds/invalidated")
 	case v.Text == "true":
 		s.status = people.Status{State: people.Invalidated}
 	}
@@ -294,7 +294,7 @@ func (s *Seed) readStatus(pds *fhir.Value) error {
 	}
 	number, ok := fhir.ReadNumber(by.Str())
 	if !ok {
-		return seedFault(by, "pds/supersededBy")
+		return seedError(by, "pds/supersededBy")
 	}
 	s.status = people.Status{State: people.Superseded, MergedInto: number}
 	return nil
@@ -306,7 +306,7 @@ func readValues(v *fhir.Value, path string) (Values, error) {
 		return out, nil
 	}
 	if !isObject(v) {
-		return out, seedFault(v, path)
+		return out, seedError(v, path)
 	}
 	if err := onlyMembers(v, "name", "address", "telecom", "gender", "birthDate"); err != nil {
 		return out, err
@@ -341,12 +341,12 @@ func readTexts(list *fhir.Value, path string) ([]string, error) {
 		return nil, nil
 	}
 	if !isArray(list) || len(list.Items) > maxSeedItems {
-		return nil, seedFault(list, path)
+		return nil, seedError(list, path)
 	}
 	var out []string
 	for i, item := range list.Items {
 		if !isString(item) {
-			return nil, seedFault(item, path+"/"+strconv.Itoa(i))
+			return nil, seedError(item, path+"/"+strconv.Itoa(i))
 		}
 		out = append(out, item.Text)
 	}

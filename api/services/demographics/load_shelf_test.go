@@ -15,7 +15,7 @@ import (
 )
 
 // shelf is an in-memory shard of patients.
-type shelf struct{ *recordtest.Shelf }
+type shelf struct{ *recordtest.FakeShard }
 
 func newShelf() *shelf { return &shelf{recordtest.New()} }
 
@@ -49,8 +49,8 @@ func (s *shelf) find(q index.Query) []index.Match {
 		if !q.Matches(d) {
 			continue
 		}
-		if m, ok := q.Check(d); ok && m.Score > best[m.Of].Score {
-			best[m.Of] = m
+		if m, ok := q.Check(d); ok && m.Score > best[m.Subject].Score {
+			best[m.Subject] = m
 		}
 	}
 	var all []index.Match
@@ -61,7 +61,7 @@ func (s *shelf) find(q index.Query) []index.Match {
 }
 
 // trace returns the response to a search.
-func (s *shelf) trace(t testing.TB, query string, mode access.Mode) (fhir.Answer, error) {
+func (s *shelf) trace(t testing.TB, query string, mode access.Mode) (fhir.Response, error) {
 	t.Helper()
 	values, err := url.ParseQuery(query)
 	if err != nil {
@@ -69,11 +69,11 @@ func (s *shelf) trace(t testing.TB, query string, mode access.Mode) (fhir.Answer
 	}
 	search, err := demographics.ParseSearch(values, access.Caller{Mode: mode})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	var hits []demographics.Hit
 	for _, m := range s.find(search.Query()) {
-		if rec, ok, _ := s.Get(record.Key{Subject: record.Subject(m.Of), Table: record.Demographics}); ok {
+		if rec, ok, _ := s.Get(record.Key{Subject: record.Subject(m.Subject), Table: record.Demographics}); ok {
 			hits = append(hits, demographics.Hit{Match: m, Record: rec})
 		}
 	}

@@ -21,10 +21,10 @@ const maxMatchLimit = 10_000
 func probeSearch(p matching.Probe, limit int) Search {
 	day := compactDate(p.Birth)
 	s := Search{
-		family: plain(p.Family), gender: genderLetter(p.Gender), birth: dateRange{day, day}, postcode: plainPostcode(p.Postcode),
+		family: normalise(p.Family), gender: genderLetter(p.Gender), birth: dateRange{day, day}, postcode: normalisePostcode(p.Postcode),
 		fuzzy: true, history: true, limit: limit,
 	}
-	if given := plain(p.Given); given != "" {
+	if given := normalise(p.Given); given != "" {
 		s.given = []string{given}
 	}
 	return s
@@ -46,13 +46,13 @@ func (Index) Fuzzy(p matching.Probe, limit int) *index.Query {
 // apostrophes, hyphens and spaces.
 func (s Search) matchQuery() *index.Query {
 	placed := newMatcher(s)
-	q := &index.Query{Profile: Profile(), Limit: s.limit, Name: QueryName, Args: s.args(asksMatch)}
+	q := &index.Query{Profile: Profile(), Limit: s.limit, Name: QueryName, Args: s.args(kindMatch)}
 	if s.exact {
 		placed.findSounding(func(c index.Criterion) { q.Any = append(q.Any, []index.Criterion{c, s.bornIn()}) })
 		q.Check = func(d index.Document) (index.Match, bool) {
 			same := d.First(fieldOf) != "" && placed.filters(d, new(score)) && placed.sameNames(d) &&
 				(s.postcode == "" || documentSecurity(d) != people.Unrestricted || placed.postcodeFit(d) == 1)
-			return index.Match{Of: d.First(fieldOf), Score: 1}, same
+			return index.Match{Subject: d.First(fieldOf), Score: 1}, same
 		}
 		return q
 	}
@@ -132,6 +132,6 @@ func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Id
 
 // SoundsAlike implements matching.Index.
 func (Index) SoundsAlike(a, b string) bool {
-	asked := newSounded(plain(a))
+	asked := newFuzzyName(normalise(a))
 	return asked.fold != "" && asked.soundsLike(b, index.Fold(b))
 }

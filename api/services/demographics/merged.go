@@ -19,9 +19,9 @@ func (s Seed) Merges() (into record.Subject, merged bool) {
 	return record.Subject(s.status.MergedInto), s.status.State == people.Superseded
 }
 
-// UnnotedError means that a merge has not yet been recorded along its chain, or must be recorded again. The caller must
-// run Seed.NoteMerge for each number in the chain and then Merge, using the result of [Seed.Noted].
-type UnnotedError struct {
+// UnrecordedMergeError means that a merge has not yet been recorded along its chain, or must be recorded again. The caller must
+// run Seed.RecordMerge for each number in the chain and then Merge, using the result of [Seed.WithRecordedMerge].
+type UnrecordedMergeError struct {
 	since uint64 // the version of the number's list of merged numbers
 	read  uint64 // the highest version of the Patient that clients may have read
 	// security is the seed's confidentiality, which the records in the chain inherit.
@@ -29,25 +29,25 @@ type UnnotedError struct {
 }
 
 // Error implements error.
-func (*UnnotedError) Error() string {
+func (*UnrecordedMergeError) Error() string {
 	return "demographics: the merge is not yet recorded along its chain"
 }
 
-// Noted returns the seed to use after Merge has returned e.
-func (s Seed) Noted(e *UnnotedError) Seed {
+// WithRecordedMerge returns the seed to use after Merge has returned e.
+func (s Seed) WithRecordedMerge(e *UnrecordedMergeError) Seed {
 	s.noted = e
 	return s
 }
 
-// NoteMerge records the seed's merge at one number in the chain from its target to the surviving number. It returns the
+// RecordMerge records the seed's merge at one number in the chain from its target to the surviving number. It returns the
 // next number, or "" at the end.
 //
 // The target adds the seed's number to its list, up to people.MaxMerged. Every list in the chain gets a new version,
 // which makes a concurrent merge of that number restart and see this one. Every record becomes at least as restricted
 // as the seed. A chain that reaches the seed's own number is a cycle, and is rejected.
-func (s Seed) NoteMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err error) {
+func (s Seed) RecordMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err error) {
 	n := fhir.Number(at)
-	note, err := people.NoteOf(tx, n)
+	note, err := people.MergeListOf(tx, n)
 	if err != nil {
 		return "", err
 	}
@@ -74,7 +74,7 @@ func (s Seed) NoteMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err
 // its version above that of the merged record. Otherwise a client that read the merged record could pass the If-Match
 // check, and update a record that it has never seen.
 func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
-	standing, err := people.StandingOf(rec)
+	standing, err := people.AccessStatusOf(rec)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 	if err != nil {
 		return p, err
 	}
-	standing, err := people.StandingOf(rec)
+	standing, err := people.AccessStatusOf(rec)
 	if err != nil {
 		return p, err
 	}
@@ -130,37 +130,37 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 //
 // Reloading an existing merge is an ordinary load, unless it raises the confidentiality, which must then propagate
 // along the chain.
-func Merge(tx *txn.Tx, s Seed) (fhir.Answer, error) {
+func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if s.status.State != people.Superseded {
 		return Load(tx, s)
 	}
 	old, _, err := tx.Get(people.Key(s.number))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if s, err = s.secure(tx, old); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	standing, unread := people.StandingOf(old)
+	standing, unread := people.AccessStatusOf(old)
 	restricts := unread == nil && standing.Security.Stricter(s.security) != standing.Security
 	if by, is := people.SupersededBy(old); is && by == s.status.MergedInto && !restricts {
 		return Load(tx, s)
 	}
-	note, err := people.NoteOf(tx, s.number)
+	note, err := people.MergeListOf(tx, s.number)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	way := UnnotedError{since: note.Version, read: old.Version, security: s.security}
+	way := UnrecordedMergeError{since: note.Version, read: old.Version, security: s.security}
 	if s.noted == nil || *s.noted != way {
-		return fhir.Answer{}, &way
+		return fhir.Response{}, &way
 	}
 	return Load(tx, s)
 }
 
-// NoteMerge adds old to the list of numbers merged into retained, for a merge made by an earlier release. Such merges
+// RecordMerge adds old to the list of numbers merged into retained, for a merge made by an earlier release. Such merges
 // may exceed people.MaxMerged; the list stops one above the limit, which lets readers detect that.
-func NoteMerge(tx *txn.Tx, old, retained fhir.Number) error {
-	note, err := people.NoteOf(tx, retained)
+func RecordMerge(tx *txn.Tx, old, retained fhir.Number) error {
+	note, err := people.MergeListOf(tx, retained)
 	if err != nil || len(note.Numbers) > people.MaxMerged || slices.Contains(note.Numbers, old) {
 		return err
 	}

@@ -21,14 +21,14 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 	}
 	for range tries {
 		err := load()
-		var unasked *UnaskedError
+		var unasked *MergedSecurityError
 		if errors.As(err, &unasked) {
 			// Find the strictest confidentiality of the numbers merged into this one.
 			var strictest people.Security
 			for _, number := range unasked.Numbers {
 				var security people.Security
 				err := update(record.Subject(number), func(tx *txn.Tx) (err error) {
-					security, err = s.AskMerged(tx, number)
+					security, err = s.ReadMergedSecurity(tx, number)
 					return err
 				})
 				if err != nil {
@@ -36,14 +36,14 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 				}
 				strictest = strictest.Stricter(security)
 			}
-			*s = s.Asked(unasked, strictest)
+			*s = s.WithMergedSecurity(unasked, strictest)
 			continue
 		}
-		var unnoted *UnnotedError
+		var unnoted *UnrecordedMergeError
 		if !errors.As(err, &unnoted) {
 			return err
 		}
-		*s = s.Noted(unnoted)
+		*s = s.WithRecordedMerge(unnoted)
 		at, _ := s.Merges()
 		for hops := 1; at != ""; hops++ {
 			if hops == people.MaxHops {
@@ -51,7 +51,7 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 			}
 			var next record.Subject
 			err := update(at, func(tx *txn.Tx) (err error) {
-				next, err = s.NoteMerge(tx, at)
+				next, err = s.RecordMerge(tx, at)
 				return err
 			})
 			if err != nil {

@@ -44,11 +44,11 @@ func TestNoteMerge(t *testing.T) {
 			t.Errorf("load %d, again: %v", i, diagnostics(err))
 		}
 	}
-	noted, err := people.NoteOf(s, retained)
+	noted, err := people.MergeListOf(s, retained)
 	if err != nil || !slices.Equal(noted.Numbers, numbers[:people.MaxMerged+1]) {
 		t.Errorf("%d are noted, want %d: %v", len(noted.Numbers), people.MaxMerged+1, err)
 	}
-	if noted, err := people.NoteOf(s, jane); err != nil || len(noted.Numbers) != 0 {
+	if noted, err := people.MergeListOf(s, jane); err != nil || len(noted.Numbers) != 0 {
 		t.Error("of whom nobody was merged into:", noted.Numbers, err)
 	}
 }

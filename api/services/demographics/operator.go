@@ -21,8 +21,8 @@ const versionPause = time.Minute
 //	POST /admin/v1/history {"nhsNumber": "..."}   all retained versions, as a history Bundle
 //
 // The NHS number is in the body because servers and proxies log paths.
-func (s *server) adminCalls() []service.OperatorCall {
-	return []service.OperatorCall{{Pattern: "POST /admin/v1/history", Most: 4 << 10, Answer: s.history}}
+func (s *server) adminCalls() []service.AdminCall {
+	return []service.AdminCall{{Pattern: "POST /admin/v1/history", MaxBodyBytes: 4 << 10, Handle: s.history}}
 }
 
 // history streams all retained versions of a Patient.

@@ -37,40 +37,40 @@ type PatchRequest struct {
 //
 // After a *people.SupersededError it runs again for the surviving number. If-Match must then name the surviving
 // record's version, which is what a read of the old number returns.
-func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Answer, error) {
+func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Response, error) {
 	req.Number = string(tx.Subject())
 	n, err := req.admit()
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	rec, a, err := person(tx.Get(people.Key(n)))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	patches, err := parsePatches(req.Body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if err := checkVersion(req.IfMatch, rec.Version); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if a.Security != people.Unrestricted && !req.Caller.Privileged {
-		return fhir.Answer{}, issues.ForbiddenUpdate("updates to a restricted patient are not permitted")
+		return fhir.Response{}, issues.ForbiddenUpdate("updates to a restricted patient are not permitted")
 	}
 	before, after, err := patched(rec, a.Security, patches, req)
 	if a.Security != people.Unrestricted {
-		err = untold(err)
+		err = withoutDiagnostics(err)
 	}
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx.Emit(facts(n, rec.Version+1, before, after, people.Status{}, people.Status{})...)
 	return req.decide(tx, n, rec, after.JSON())
 }
 
-// untold removes the diagnostics from an error, because they may quote stored data. A caller who may update a
+// withoutDiagnostics removes the diagnostics from an error, because they may quote stored data. A caller who may update a
 // restricted patient may still not see the whole record. FORBIDDEN_UPDATE errors are returned unchanged.
-func untold(err error) error {
+func withoutDiagnostics(err error) error {
 	var refusal *fhir.Issue
 	if !errors.As(err, &refusal) || refusal.Coding.Code == string(issues.CodeForbiddenUpdate) {
 		return err
@@ -92,7 +92,7 @@ func (req *PatchRequest) admit() (fhir.Number, error) {
 	if requested == "" {
 		requested = req.Number
 	}
-	_, err := Asked(OpUpdate, req.Caller, requested)
+	_, err := AuthoriseNumber(OpUpdate, req.Caller, requested)
 	return n, err
 }
 
@@ -117,9 +117,9 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 		return nil, nil, fmt.Errorf("demographics: stored Patient: %w", err)
 	}
 	canonicalURLs(tree)
-	rest := conceal(tree, req.Caller.Attributes)
+	rest := removeHidden(tree, req.Caller.Attributes)
 	if of != people.Unrestricted {
-		countedFirst(tree, viewOf(req.Caller, of))
+		visibleFirst(tree, viewOf(req.Caller, of))
 	}
 	u := &update{
 		req: req, today: fhir.BritishTime(req.Now).Truncate(24 * time.Hour), operations: operations,
@@ -137,7 +137,7 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 	if err := u.run(); err != nil {
 		return nil, nil, err
 	}
-	rest.reveal(tree)
+	rest.restore(tree)
 	meta := tree.Get("meta")
 	if meta == nil {
 		meta = fhir.NewObject()
@@ -148,15 +148,15 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 }
 
 // decide writes the patched body and the register, and returns the response.
-func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, body []byte) (fhir.Answer, error) {
+func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, body []byte) (fhir.Response, error) {
 	registerKey := record.Key{Subject: rec.Key.Subject, Table: record.Register}
 	stored, _, err := tx.Get(registerKey)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	register, err := DecodeRegister(stored.Body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	next := Person{
 		Number: n, Version: rec.Version + 1, Body: body, Now: req.Now,
@@ -164,11 +164,11 @@ func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, bo
 	}
 	writes, err := PersonWrites(next)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	made := record.Record{Attributes: writes[0].Attributes, Body: body}
-	view, err := View(req.Caller, made, made)
+	view, err := view(req.Caller, made, made)
 	tx.BlindWrite(writes...)
 	tx.SetOutcome(req.RequestID, record.Outcome{Status: 200, Version: next.Version, Subject: rec.Key.Subject})
-	return fhir.Answer{Status: 200, Version: next.Version, Body: view}, err
+	return fhir.Response{Status: 200, Version: next.Version, Body: view}, err
 }

@@ -71,7 +71,7 @@ func (u *update) checkLines(c *change) error {
 	}
 	_, stored := u.origins[lines]
 	complete := linesComplete(lines)
-	tidyTexts(c.after, "line")
+	dropBlankStrings(c.after, "line")
 	if stored {
 		complete = c.after.Get("line") != nil
 	}

@@ -53,7 +53,7 @@ func runUpdateOrRead(t *testing.T, c gjson.Result) {
 		answer, err := serve(s, c.Get("mode").String(), request)
 		var issue *fhir.Issue
 		if errors.As(err, &issue) {
-			answer = fhir.Answer{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
+			answer = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func runUpdateOrRead(t *testing.T, c gjson.Result) {
 }
 
 // serve handles a request about one patient, as the server would.
-func serve(s *shelf, mode string, request gjson.Result) (fhir.Answer, error) {
+func serve(s *shelf, mode string, request gjson.Result) (fhir.Response, error) {
 	caller := access.Caller{Mode: access.Mode(mode)}
 	switch name, of, _ := strings.Cut(mode, ":"); name {
 	case "healthcare-worker":
@@ -93,7 +93,7 @@ func serve(s *shelf, mode string, request gjson.Result) (fhir.Answer, error) {
 	}
 	caller, err := demographics.Admit(op, h, number, func() (access.Caller, error) { return caller, nil })
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	switch {
 	case op == demographics.OpUpdate:
@@ -111,7 +111,7 @@ func serve(s *shelf, mode string, request gjson.Result) (fhir.Answer, error) {
 	answer, err := demographics.Read(s, caller, number)
 	var superseded *people.SupersededError
 	if errors.As(err, &superseded) {
-		return demographics.ReadRetained(s, caller, superseded.By)
+		return demographics.ReadSurvivor(s, caller, superseded.By)
 	}
 	return answer, err
 }

@@ -48,7 +48,7 @@ func (u *update) checkContact(c *change) error {
 	if c.touched("telecom") {
 		for i, point := range c.after.Get("telecom").List() {
 			at := c.at(indexed("telecom", i))
-			if stray := strayMember(point, "system", "value", "extension"); stray != "" {
+			if stray := unknownField(point, "system", "value", "extension"); stray != "" {
 				return additionalMember(stray)
 			}
 			switch system := point.Get("system"); system.Str() {

@@ -27,7 +27,7 @@ func parsePatches(body []byte) ([]*fhir.Value, error) {
 	if err != nil {
 		var syntax *fhir.SyntaxError
 		errors.As(err, &syntax)
-		return nil, issues.InvalidUpdate("the request is not valid JSON - " + fhir.Shortened(syntax.Error()))
+		return nil, issues.InvalidUpdate("the request is not valid JSON - " + fhir.Truncate(syntax.Error()))
 	}
 	patches := envelope.Get("patches").List()
 	switch {

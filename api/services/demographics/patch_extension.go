@@ -59,7 +59,7 @@ func (c *change) checkParts() error {
 		}
 		url, coding := part.Get("url"), part.Get("valueCodeableConcept").Get("coding")
 		if slices.ContainsFunc(parts, func(other *fhir.Value) bool { return other != part && fhir.Equal(other.Get("url"), url) }) {
-			return issues.InvalidUpdate("multiple extensions with url '" + fhir.Shortened(url.Str()) + "' cannot be added")
+			return issues.InvalidUpdate("multiple extensions with url '" + fhir.Truncate(url.Str()) + "' cannot be added")
 		}
 		if len(coding.List()) > 1 {
 			return issues.TooManyValues(pythonValue(coding), c.at(indexed("extension", i)+"/valueCodeableConcept/coding"))
@@ -77,7 +77,7 @@ func (c *change) checkBirthPlace() error {
 	for _, p := range place.Properties {
 		known := p.Name == "city" || p.Name == "district" || p.Name == "country"
 		if !known || !isText(p.Value) || p.Value.Text == "" {
-			return issues.InvalidValue(valueText(p.Value), c.at("valueAddress/"+fhir.Shortened(p.Name)))
+			return issues.InvalidValue(valueText(p.Value), c.at("valueAddress/"+fhir.Truncate(p.Name)))
 		}
 	}
 	if country := place.Get("country"); country != nil && !isCountry(country.Text) {

@@ -18,13 +18,13 @@ func (u *update) checkName(c *change) error {
 	if err := c.checkCode("use", "usual", "temp", "nickname", "old", "maiden"); err != nil {
 		return err
 	}
-	typedName(c.after)
+	normaliseName(c.after)
 	if c.touched("prefix") {
-		tidyPrefixes(c.after.Get("prefix"))
+		normalisePrefixes(c.after.Get("prefix"))
 	}
 	for _, member := range [...]string{"given", "prefix", "suffix"} {
 		if c.touched(member) {
-			tidyTexts(c.after, member)
+			dropBlankStrings(c.after, member)
 		}
 	}
 	if given := c.after.Get("given"); c.touched("given") && len(given.List()) > maxGivenNames {
@@ -44,21 +44,21 @@ func (u *update) checkName(c *change) error {
 	return u.checkPeriod(c, true)
 }
 
-// typedName normalises the apostrophes, dashes and spaces in a name. It skips text with a backtick, which validation
+// normaliseName normalises the apostrophes, dashes and spaces in a name. It skips text with a backtick, which validation
 // must reject.
-func typedName(name *fhir.Value) {
+func normaliseName(name *fhir.Value) {
 	for _, member := range [...]string{"family", "given", "prefix", "suffix"} {
 		v := name.Get(member)
 		for _, text := range append(v.List(), v) {
 			if isString(text) && !strings.Contains(text.Text, "`") {
-				text.Text = index.Typed(text.Text)
+				text.Text = index.NormaliseInput(text.Text)
 			}
 		}
 	}
 }
 
-// tidyTexts removes blank strings from a list, and removes the list if it becomes empty.
-func tidyTexts(item *fhir.Value, member string) {
+// dropBlankStrings removes blank strings from a list, and removes the list if it becomes empty.
+func dropBlankStrings(item *fhir.Value, member string) {
 	list := item.Get(member)
 	if list == nil {
 		return
@@ -74,8 +74,8 @@ func tidyTexts(item *fhir.Value, member string) {
 	}
 }
 
-// tidyPrefixes drops a trailing full stop from each title, and normalises the case of common ones.
-func tidyPrefixes(list *fhir.Value) {
+// normalisePrefixes drops a trailing full stop from each title, and normalises the case of common ones.
+func normalisePrefixes(list *fhir.Value) {
 	for _, prefix := range list.List() {
 		title := strings.TrimSuffix(prefix.Text, ".")
 		for _, known := range [...]string{"Mr", "Mrs", "Ms", "Dr", "Rev", "Sir", "Lady", "Lord"} {

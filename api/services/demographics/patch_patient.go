@@ -14,9 +14,9 @@ func notPermitted() error {
 	return issues.InvalidUpdate("This user does not have permission to update the fields in the patches provided.")
 }
 
-// checkPatientMay checks the paths in a patient's request. Extensions and contact points must be written whole, so that
+// checkPatientPaths checks the paths in a patient's request. Extensions and contact points must be written whole, so that
 // one kind cannot be turned into another field by field. Removing a field is allowed.
-func (u *update) checkPatientMay() error {
+func (u *update) checkPatientPaths() error {
 	if u.req.Caller.Mode != access.Patient {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (u *update) checkPatientChanges() error {
 	}
 	for _, c := range u.changes {
 		for _, item := range [...]*fhir.Value{c.before, c.after} {
-			if item != nil && !patientsOwn(c.list, item) {
+			if item != nil && !patientMayChange(c.list, item) {
 				return notPermitted()
 			}
 		}
@@ -53,7 +53,7 @@ func (u *update) checkPatientChanges() error {
 	return nil
 }
 
-func patientsOwn(list string, item *fhir.Value) bool {
+func patientMayChange(list string, item *fhir.Value) bool {
 	switch list {
 	case "address", "contact":
 		return true

@@ -61,7 +61,7 @@ func TestPatchProperties(t *testing.T) {
 			return
 		}
 		accepted++
-		s.Put(t, d.Mutation)
+		s.MustApply(t, d.Mutation)
 		after, err := fhir.ParseJSON(s.patient(fullNumber))
 		if err != nil || after.Get("meta").Get("versionId").Str() != "5" || after.Get("id").Str() != fullNumber {
 			rt.Fatalf("%v: %s", err, d.Answer.Body)

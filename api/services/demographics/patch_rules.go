@@ -31,7 +31,7 @@ func (u *update) checkItems() error {
 			}
 		case "address":
 			if u.repeats(c, "use") {
-				return issues.InvalidUpdate("multiple " + fhir.Shortened(use) + " addresses cannot be added")
+				return issues.InvalidUpdate("multiple " + fhir.Truncate(use) + " addresses cannot be added")
 			}
 		case "telecom":
 			if u.repeats(c, "system", "use") {
@@ -43,7 +43,7 @@ func (u *update) checkItems() error {
 			}
 		case "extension":
 			if u.repeats(c, "url") {
-				return issues.InvalidUpdate("multiple extensions with url '" + fhir.Shortened(c.after.Get("url").Str()) + "' cannot be added")
+				return issues.InvalidUpdate("multiple extensions with url '" + fhir.Truncate(c.after.Get("url").Str()) + "' cannot be added")
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func (u *update) checkItem(c *change) error {
 				extensionBirthPlace, extensionNHSLanguage, extensionPreference:
 				return nil
 			}
-			return issues.ForbiddenUpdate("source not permitted to remove '" + fhir.Shortened(c.before.Get("url").Str()) + "'")
+			return issues.ForbiddenUpdate("source not permitted to remove '" + fhir.Truncate(c.before.Get("url").Str()) + "'")
 		}
 		return nil
 	}
@@ -88,7 +88,7 @@ func (u *update) checkItem(c *change) error {
 		}
 		form := shapeOf(c.list, p.Name)
 		if form == noShape {
-			return additionalMember(fhir.Shortened(p.Name))
+			return additionalMember(fhir.Truncate(p.Name))
 		}
 		if !form.fits(p.Value) {
 			return issues.InvalidValue(valueText(p.Value), c.at(p.Name))
@@ -268,7 +268,7 @@ func (u *update) checkPeriod(c *change, begun bool) error {
 	if period == nil {
 		return issues.MissingValue(c.at("period"))
 	}
-	if stray := strayMember(period, "start", "end"); stray != "" {
+	if stray := unknownField(period, "start", "end"); stray != "" {
 		return additionalMember(stray)
 	}
 	start, end := period.Get("start"), period.Get("end")

@@ -35,7 +35,7 @@ func checkRoots(_ *fhir.Value, operations []fhir.PatchOperation) error {
 			}
 		}
 		if listKey(root) == "" {
-			return issues.InvalidUpdate("Update unsupported for resource - '" + fhir.Shortened(root) + "'")
+			return issues.InvalidUpdate("Update unsupported for resource - '" + fhir.Truncate(root) + "'")
 		}
 		if len(o.Path) == 1 && o.Op != fhir.PatchTest {
 			return issues.InvalidUpdate("the list '" + root + "' cannot be changed as a whole")
@@ -50,12 +50,12 @@ func checkRemovals(_ *fhir.Value, operations []fhir.PatchOperation) error {
 		if o.Op != fhir.PatchRemove || !isListItem(o.Path) {
 			continue
 		}
-		removal := "removal '" + fhir.Shortened(o.Path.String()) + "' is not immediately preceded by equivalent test - instead it is "
+		removal := "removal '" + fhir.Truncate(o.Path.String()) + "' is not immediately preceded by equivalent test - instead it is "
 		if i == 0 {
 			return issues.InvalidUpdate(removal + "the first item")
 		}
 		if before := operations[i-1]; !testsItem(before, o.Path) {
-			return issues.InvalidUpdate(removal + "preceded by '" + string(before.Op) + " " + fhir.Shortened(before.Path.String()) + "'")
+			return issues.InvalidUpdate(removal + "preceded by '" + string(before.Op) + " " + fhir.Truncate(before.Path.String()) + "'")
 		}
 	}
 	return nil
@@ -123,7 +123,7 @@ func checkIdentified(_ *fhir.Value, operations []fhir.PatchOperation) error {
 }
 
 func unnamedItem(o fhir.PatchOperation) error {
-	return issues.InvalidUpdate("no id or url found for path with root " + fhir.Shortened(o.Path[:2].String()))
+	return issues.InvalidUpdate("no id or url found for path with root " + fhir.Truncate(o.Path[:2].String()))
 }
 
 // changesItem reports whether o modifies or replaces an item of a top-level list. checkRemovals covers removals.
@@ -173,7 +173,7 @@ func checkBounds(tree *fhir.Value, operations []fhir.PatchOperation) error {
 		case o.Path[1] == "-" && o.Op == fhir.PatchAdd && len(o.Path) == 2:
 			length++
 		case !ok:
-			return invalidPatch("'" + fhir.Shortened(o.Path[1]) + "' is not a valid sequence index")
+			return invalidPatch("'" + fhir.Truncate(o.Path[1]) + "' is not a valid sequence index")
 		case n >= length:
 			return invalidPatch("index '" + strconv.Itoa(n) + "' is out of bounds")
 		case o.Op == fhir.PatchRemove && len(o.Path) == 2:
@@ -193,7 +193,7 @@ func checkSuppliedIDs(tree *fhir.Value, operations []fhir.PatchOperation) error 
 			continue
 		}
 		if member := replacedArray(operations, o.Path); member != "" {
-			return invalidPatch("can't replace non-existent object '" + fhir.Shortened(member) + "'")
+			return invalidPatch("can't replace non-existent object '" + fhir.Truncate(member) + "'")
 		}
 		return unknownItem(list, valueText(id))
 	}
@@ -226,7 +226,7 @@ func unknownItem(list, id string) error {
 	if list == "extension" {
 		what = "url"
 	}
-	return issues.InvalidUpdate("no '" + list + "' resources with " + what + " '" + fhir.Shortened(id) + "'")
+	return issues.InvalidUpdate("no '" + list + "' resources with " + what + " '" + fhir.Truncate(id) + "'")
 }
 
 func invalidPatch(reason string) error {

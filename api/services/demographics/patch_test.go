@@ -166,7 +166,7 @@ func runPatchRows(t *testing.T, rows []patchRow) {
 				}
 				return
 			}
-			s.Put(t, d.Mutation)
+			s.MustApply(t, d.Mutation)
 			if got := get(t, d.Answer.Body, "meta.versionId"); d.Answer.Version != version+1 || got != fmt.Sprint(version+1) {
 				t.Errorf("version %d, meta.versionId %s after %d", d.Answer.Version, got, version)
 			}
@@ -384,7 +384,7 @@ func TestPatchMutation(t *testing.T) {
 	if w := m.Writes[0]; !w.KeepHistory || w.Version != 5 || len(w.Document) == 0 || len(w.Postings) == 0 {
 		t.Error("the patient's write keeps history and is searchable")
 	}
-	s.Put(t, m)
+	s.MustApply(t, m)
 	register, err := demographics.DecodeRegister(s.Records[record.Key{Subject: fullNumber, Table: record.Register}].Body)
 	if err != nil || len(register.History.Name) != 1 || !strings.Contains(string(register.History.Name[0]), "Fernsby") {
 		t.Errorf("the former name is not in the register: %v", err)

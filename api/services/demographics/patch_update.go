@@ -47,7 +47,7 @@ func baseLists() [6]string {
 
 // run checks and applies the operations, validates the result and normalises it.
 func (u *update) run() error {
-	if err := u.checkPatientMay(); err != nil {
+	if err := u.checkPatientPaths(); err != nil {
 		return err
 	}
 	for _, rule := range [...]func(*fhir.Value, []fhir.PatchOperation) error{
@@ -75,7 +75,7 @@ func (u *update) run() error {
 	if err := u.checkDeath(); err != nil {
 		return err
 	}
-	if err := u.nameItems(); err != nil {
+	if err := u.assignItemIDs(); err != nil {
 		return err
 	}
 	// FHIR forbids empty arrays, objects and strings.
@@ -194,8 +194,8 @@ func (u *update) findChanges() {
 // maxNewIDs limits the attempts to generate an unused ID.
 const maxNewIDs = 100
 
-// nameItems gives added items an id that no other item of the patient has.
-func (u *update) nameItems() error {
+// assignItemIDs gives added items an id that no other item of the patient has.
+func (u *update) assignItemIDs() error {
 	taken := map[string]bool{}
 	for _, list := range baseLists() {
 		for _, item := range u.tree.Get(list).List() {

@@ -22,7 +22,7 @@ var ErrBadQuery = errors.New("demographics: bad query arguments")
 // A query's arguments are encoded as an index.Document with these fields in order, omitting empty ones. JSON escaping
 // could exceed MaxQueryArgs. Changing the numbers requires a new QueryName.
 const (
-	argAsks index.Field = iota + 1
+	argKind index.Field = iota + 1
 	argFamily
 	argGiven // repeated; the duplicate search joins them into one
 	argGender
@@ -43,11 +43,11 @@ const (
 	argLimit
 )
 
-// The values of argAsks, and the value of an enabled flag.
+// The values of argKind, and the value of an enabled flag.
 const (
-	asksSearch     = "search"
-	asksMatch      = "match"
-	asksDuplicates = "duplicates"
+	kindSearch     = "search"
+	kindMatch      = "match"
+	kindDuplicates = "duplicates"
 	argOn          = "1"
 )
 
@@ -63,16 +63,16 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 		}
 	}
 	var q index.Query
-	switch d.First(argAsks) {
-	case asksSearch:
+	switch d.First(argKind) {
+	case kindSearch:
 		q = searchFrom(d).query() // an older release sends the search's own limit
-	case asksMatch:
+	case kindMatch:
 		s := searchFrom(d)
 		limit, _ := strconv.Atoi(d.First(argLimit))
 		s.limit, s.fuzzy = min(limit, maxMatchLimit), true
 		q = *s.matchQuery()
-	case asksDuplicates:
-		q = Newcomer{
+	case kindDuplicates:
+		q = NewPatient{
 			family: d.First(argFamily), given: d.First(argGiven), gender: d.First(argGender),
 			birth: d.First(argBirthLow), postcode: d.First(argPostcode),
 			newborn: d.First(argNewborn) == argOn, ignorePotential: d.First(argIgnorePotential) == argOn,
@@ -89,7 +89,7 @@ func DecodeQuery(args []byte) (*index.Query, error) {
 
 // args encodes the search for other nodes. It omits the caller, on whom only the response depends.
 func (s Search) args(asks string) []byte {
-	d := index.Document{}.With(argAsks, asks).With(argFamily, s.family)
+	d := index.Document{}.With(argKind, asks).With(argFamily, s.family)
 	for _, name := range s.given {
 		d = d.With(argGiven, name)
 	}

@@ -57,8 +57,8 @@ func traced(t *rapid.T) url.Values {
 	return v
 }
 
-// TestSearchTravels checks that any search survives encoding.
-func TestSearchTravels(t *testing.T) {
+// TestSearchRoundTrip checks that any search survives encoding.
+func TestSearchRoundTrip(t *testing.T) {
 	documents := documentsOf(t, 60)
 	rapid.Check(t, func(t *rapid.T) {
 		var village []index.Document
@@ -74,9 +74,9 @@ func TestSearchTravels(t *testing.T) {
 	})
 }
 
-// TestEveryParameterTravels checks that each parameter still affects the result after decoding, which a random search
+// TestEveryParameterIsEncoded checks that each parameter still affects the result after decoding, which a random search
 // without results would not show.
-func TestEveryParameterTravels(t *testing.T) {
+func TestEveryParameterIsEncoded(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "Smith", "Jane", "Ann"), birth: "2010-10-22", postcode: "LS1 6AE",
 		more: `,"deceasedDateTime":"2011-02-03","telecom":[{"system":"phone","value":"01"},{"system":"email","value":"j@example.com"}],"generalPractitioner":[{"identifier":{"value":"Y1"}}],"managingOrganization":{"identifier":{"value":"Z1"}}`,
@@ -130,8 +130,8 @@ func documentOf(t *rapid.T, line string) index.Document {
 	return d.Mutation.Writes[0].Document
 }
 
-// TestDuplicatesTravel checks that duplicate searches survive encoding.
-func TestDuplicatesTravel(t *testing.T) {
+// TestDuplicateQueryRoundTrip checks that duplicate searches survive encoding.
+func TestDuplicateQueryRoundTrip(t *testing.T) {
 	s := newShelf()
 	created, err := demographics.ParseCreate([]byte(newcomer), noon())
 	if err != nil {
@@ -159,8 +159,8 @@ func TestDuplicatesTravel(t *testing.T) {
 	}
 }
 
-// TestLongestSearchTravels checks that the largest valid search fits in MaxQueryArgs.
-func TestLongestSearchTravels(t *testing.T) {
+// TestLongestSearchFits checks that the largest valid search fits in MaxQueryArgs.
+func TestLongestSearchFits(t *testing.T) {
 	long := func(n int) string { return strings.Repeat("阿\u2028", n/2) + "阿" }
 	values := url.Values{"birthdate": {"ge2000-01-01", "le2000-01-02"}, "death-date": {"ge2001-01-01", "le2001-01-02"}, "gender": {"male"},
 		"_fuzzy-match": {"true"}, "_exact-match": {"true"}, "family": {long(33)}}

@@ -81,7 +81,7 @@ func TestReadOfASupersededNumberLeadsToTheRetainedOne(t *testing.T) {
 		if strings.ContainsAny(err.Error(), "0123456789") {
 			t.Errorf("%q names somebody", err)
 		}
-		answer, err := demographics.ReadRetained(s, caller, superseded.By)
+		answer, err := demographics.ReadSurvivor(s, caller, superseded.By)
 		if err != nil || answer.Version != 4 || get(t, answer.Body, "id") != fullNumber {
 			t.Errorf("%s: version %d, %v", caller.Mode, answer.Version, err)
 		}

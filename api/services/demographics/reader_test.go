@@ -49,7 +49,7 @@ func (s *shelf) store(t testing.TB, p demographics.Person) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Put(t, record.Mutation{Time: now().UnixMicro(), Writes: writes})
+	s.MustApply(t, record.Mutation{Time: now().UnixMicro(), Writes: writes})
 }
 
 func (s *shelf) patient(number string) []byte {

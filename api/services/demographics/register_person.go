@@ -109,11 +109,11 @@ func PersonWrites(p Person) ([]record.Write, error) {
 		Attributes:  attributes,
 		Body:        p.Body,
 	}
-	if p.foundAsBefore(attributes, register.Body) {
+	if p.canReuseDocument(attributes, register.Body) {
 		writes[0].SameDocument = p.Before.SameDocument
 	} else {
 		writes[0].Document = PersonDocument(p)
-		err = post(&writes[0])
+		err = addPostings(&writes[0])
 	}
 	if !p.Register.IsZero() || p.RegisterBefore.Version != 0 {
 		writes = append(writes, register)

@@ -16,28 +16,28 @@ const basePath = "/personal-demographics/FHIR/R4"
 // RelatedPersons returns the response to GET /Patient/{number}/RelatedPerson. It is empty if the caller may not see the
 // patient's address, which a relative often shares.
 //
-// The errors are those of Read. After a *people.SupersededError, call RetainedRelatedPersons.
-func RelatedPersons(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Answer, error) {
-	n, err := Asked(OpRelatedPersons, caller, number)
+// The errors are those of Read. After a *people.SupersededError, call survivorRelatedPersons.
+func RelatedPersons(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Response, error) {
+	n, err := AuthoriseNumber(OpRelatedPersons, caller, number)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return RetainedRelatedPersons(r, caller, n, links, now)
+	return survivorRelatedPersons(r, caller, n, links, now)
 }
 
-// RetainedRelatedPersons is like RelatedPersons, but does not authorise the request.
-func RetainedRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time) (fhir.Answer, error) {
+// survivorRelatedPersons is like RelatedPersons, but does not authorise the request.
+func survivorRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time) (fhir.Response, error) {
 	_, a, err := person(r.Get(people.Key(n)))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	set := fhir.Bundle{Timestamp: now}
 	if !viewOf(caller, a.Security).Has(classHomeAddress) {
-		return fhir.Answer{Status: 200, Body: set.JSON()}, nil
+		return fhir.Response{Status: 200, Body: set.JSON()}, nil
 	}
 	for rec, err := range r.Scan(record.Subject(n), record.RelatedPersons) {
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		set.Total++
 		set.Entries = append(set.Entries, fhir.Entry{
@@ -45,5 +45,5 @@ func RetainedRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number
 			Resource: rec.Body,
 		})
 	}
-	return fhir.Answer{Status: 200, Body: set.JSON()}, nil
+	return fhir.Response{Status: 200, Body: set.JSON()}, nil
 }

@@ -24,7 +24,7 @@ func RestrictionEnded(versions iter.Seq2[record.Record, error]) (end Restriction
 		if err != nil || len(rec.Body) == 0 {
 			return end, false, err
 		}
-		standing, err := people.StandingOf(rec)
+		standing, err := people.AccessStatusOf(rec)
 		if err != nil {
 			return end, false, err
 		}

@@ -11,16 +11,16 @@ import (
 
 // sameFamily reports whether two family names differ at most in accents, apostrophes, hyphens and spaces.
 func sameFamily(a, b string) bool {
-	if index.Spell(a) == index.Spell(b) {
+	if index.NormalisePunctuation(a) == index.NormalisePunctuation(b) {
 		return true
 	}
-	folded := together(index.Fold(a))
-	return folded != "" && folded == together(index.Fold(b))
+	folded := withoutSpaces(index.Fold(a))
+	return folded != "" && folded == withoutSpaces(index.Fold(b))
 }
 
-// mayBeCalled reports whether the new patient's given names are compatible with a document's: equal, shortened, an
+// matchesGivenNames reports whether the new patient's given names are compatible with a document's: equal, shortened, an
 // initial, or similar in sound or spelling. Missing names are compatible.
-func (n Newcomer) mayBeCalled(d index.Document, called *matcher) bool {
+func (n NewPatient) matchesGivenNames(d index.Document, called *matcher) bool {
 	if n.given == "" || d.First(fieldGiven) == "" {
 		return true
 	}

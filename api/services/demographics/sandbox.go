@@ -18,7 +18,7 @@ import (
 const seedsAtATime = 64
 
 // seedPeople is the service.Seeder for patients and for relatedPersons, which are keyed by the patient's NHS number.
-func seedPeople(seed service.Seed) (service.Seeding, error) {
+func seedPeople(seed service.Seed) (service.SeedFunc, error) {
 	persons := make([]Seed, len(seed.Patients))
 	for i, patient := range seed.Patients {
 		var err error
@@ -36,7 +36,7 @@ func seedPeople(seed service.Seed) (service.Seeding, error) {
 	}
 	relate := func(tx *txn.Tx) error { return LoadRelatedPersons(tx, related[string(tx.Subject())]) }
 	for number, resources := range related {
-		if _, ok := fhir.ParseNumber(number); !ok || len(resources) > service.MaxSeeded {
+		if _, ok := fhir.ParseNumber(number); !ok || len(resources) > service.MaxSeedItems {
 			return nil, &service.SeedError{Field: "seed.relatedPersons", Reason: "is keyed by NHS numbers, with at most 10000 people each"}
 		}
 		if _, err := txn.Run(service.Empty{}, record.Subject(number), relate); err != nil {

@@ -21,40 +21,40 @@ type Hit struct {
 // Bundle returns the response to the search: the best score first and equal scores by NHS number, or TOO_MANY_MATCHES
 // without any result. A patient with several hits counts once, with the best score. Hits are checked again on the
 // patient's record, which may be invalidated or more restricted than the document that matched.
-func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Answer, error) {
+func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Response, error) {
 	ordered := make([]Hit, 0, len(hits))
 	for _, h := range hits {
 		a, err := attributesOf(h.Record)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if h, found := s.recheck(h, a.Security); found && a.Status.State == people.Live {
 			ordered = append(ordered, h)
 		}
 	}
 	slices.SortFunc(ordered, func(a, b Hit) int {
-		return cmp.Or(cmp.Compare(b.Match.Score, a.Match.Score), cmp.Compare(a.Match.Of, b.Match.Of))
+		return cmp.Or(cmp.Compare(b.Match.Score, a.Match.Score), cmp.Compare(a.Match.Subject, b.Match.Subject))
 	})
 	var shown []Hit
 	seen := map[string]bool{}
 	for _, h := range ordered {
-		if !seen[h.Match.Of] {
-			seen[h.Match.Of] = true
+		if !seen[h.Match.Subject] {
+			seen[h.Match.Subject] = true
 			shown = append(shown, h)
 		}
 	}
 	if len(shown) > s.limit {
-		return fhir.Answer{}, issues.TooManyMatches()
+		return fhir.Response{}, issues.TooManyMatches()
 	}
 	set := fhir.Bundle{Timestamp: now, Total: len(shown), SearchFirst: true}
 	for _, h := range shown {
 		view, err := SearchView(s.caller, h.Record)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		set.Entries = append(set.Entries, fhir.Entry{
-			FullURL: links + basePath + "/Patient/" + h.Match.Of, Score: h.Match.Score, Resource: view,
+			FullURL: links + basePath + "/Patient/" + h.Match.Subject, Score: h.Match.Score, Resource: view,
 		})
 	}
-	return fhir.Answer{Status: 200, Body: set.JSON()}, nil
+	return fhir.Response{Status: 200, Body: set.JSON()}, nil
 }

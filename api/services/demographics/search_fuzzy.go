@@ -27,8 +27,8 @@ const (
 // soundsAlikeFrom is the minimum index.Similarity for a phonetic match. Soundex alone would match Robert with Rupert.
 const soundsAlikeFrom = 0.65
 
-// sounded is a name in a fuzzy search, with its precomputed forms.
-type sounded struct {
+// fuzzyName is a name in a fuzzy search, with its precomputed forms.
+type fuzzyName struct {
 	plain, fold string
 	sounds      []string
 	// nicknames are folded; only given names have them.
@@ -37,9 +37,9 @@ type sounded struct {
 	parts []string
 }
 
-func newSounded(name string) sounded {
+func newFuzzyName(name string) fuzzyName {
 	fold := index.Fold(name)
-	return sounded{plain: name, fold: fold, sounds: index.Sound(name), parts: partsOf(fold)}
+	return fuzzyName{plain: name, fold: fold, sounds: index.PhoneticCodes(name), parts: partsOf(fold)}
 }
 
 // maxGivenWords limits the given names that a fuzzy search compares with each candidate. A request could contain five
@@ -48,14 +48,14 @@ const maxGivenWords = 16
 
 // givenWords splits given names at spaces and dashes, so that "Anne Marie J" equals ["Anne", "Marie", "J"]. It returns
 // at most maxGivenWords.
-func givenWords(given []string) []sounded {
-	var words []sounded
+func givenWords(given []string) []fuzzyName {
+	var words []fuzzyName
 	for _, name := range given {
-		for word := range strings.FieldsFuncSeq(index.Spell(name), betweenWords) {
+		for word := range strings.FieldsFuncSeq(index.NormalisePunctuation(name), betweenWords) {
 			if len(words) == maxGivenWords {
 				return words
 			}
-			one := newSounded(word)
+			one := newFuzzyName(word)
 			one.nicknames = index.Nicknames(word)
 			words = append(words, one)
 		}
@@ -67,13 +67,13 @@ func givenWords(given []string) []sounded {
 func betweenWords(r rune) bool { return r == ' ' || r == '-' || r == '\x1f' }
 
 // fits scores a recorded name against a. folded is index.Fold(name).
-func (a *sounded) fits(name, folded string) float64 {
+func (a *fuzzyName) fits(name, folded string) float64 {
 	switch {
 	case a.plain == name:
 		return 1
 	case a.fold == "" || folded == "":
 		return 0
-	case a.fold == folded, together(a.fold) == together(folded):
+	case a.fold == folded, withoutSpaces(a.fold) == withoutSpaces(folded):
 		return fitFolded
 	case slices.Contains(a.nicknames, folded):
 		return fitNickname
@@ -85,18 +85,18 @@ func (a *sounded) fits(name, folded string) float64 {
 	return 0
 }
 
-func (a *sounded) soundsLike(name, folded string) bool {
+func (a *fuzzyName) soundsLike(name, folded string) bool {
 	if index.Similarity(a.fold, folded) < soundsAlikeFrom {
 		return false
 	}
-	return slices.ContainsFunc(index.Sound(name), func(code string) bool { return slices.Contains(a.sounds, code) })
+	return slices.ContainsFunc(index.PhoneticCodes(name), func(code string) bool { return slices.Contains(a.sounds, code) })
 }
 
 // mistyped allows one edit in names of at least four letters, and two from eight. More would match Jan with Dan, and
 // Harris with Ferris.
 func mistyped(a, b string) bool {
 	allowed := mistakesIn(min(len(a), len(b)))
-	return allowed > 0 && index.Edits(a, b) <= allowed
+	return allowed > 0 && index.EditDistance(a, b) <= allowed
 }
 
 // mistakesIn returns the number of edits allowed in a name of the given length.
@@ -110,11 +110,11 @@ func mistakesIn(length int) int {
 	return 0
 }
 
-// together removes the spaces from a folded name.
-func together(folded string) string { return strings.ReplaceAll(folded, " ", "") }
+// withoutSpaces removes the spaces from a folded name.
+func withoutSpaces(folded string) string { return strings.ReplaceAll(folded, " ", "") }
 
 // fitsInitial is like fits, but also matches an initial.
-func (a *sounded) fitsInitial(name, folded string) float64 {
+func (a *fuzzyName) fitsInitial(name, folded string) float64 {
 	if fit := a.fits(name, folded); fit > 0 {
 		return fit
 	}
@@ -152,7 +152,7 @@ func (m *matcher) fuzzyNames(d index.Document, total *score) (penalty float64, o
 		total.add(weightGiven, given)
 		ok = given > 0 && (ok || m.family == "")
 	}
-	return unaskedGiven * float64(extra), ok
+	return extraGivenPenalty * float64(extra), ok
 }
 
 // namesFit scores the names without transposing them. It starts with the given names, because most candidates share the
@@ -183,12 +183,12 @@ func (m *matcher) familyNear(name string) float64 {
 	}
 	folded := index.Fold(name)
 	fit := max(m.fuzzyFamily.fits(name, folded), m.fuzzyFamily.partFit(folded))
-	m.lastFamily.Store(&fitted{strings.Clone(name), fit})
+	m.lastFamily.Store(&scoredName{strings.Clone(name), fit})
 	return fit
 }
 
-// fitted is a recorded name and its score.
-type fitted struct {
+// scoredName is a recorded name and its score.
+type scoredName struct {
 	name string
 	fit  float64
 }
@@ -203,7 +203,7 @@ func (m *matcher) givenFit(names string) (fit float64, extra int) {
 	}
 	var recorded []recordedWord
 	for word := range strings.FieldsFuncSeq(names, betweenWords) {
-		recorded = append(recorded, recordedWord{word, together(index.Fold(word))})
+		recorded = append(recorded, recordedWord{word, withoutSpaces(index.Fold(word))})
 	}
 	first := m.firstGivenFit(recorded)
 	if first == 0 {

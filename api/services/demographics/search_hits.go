@@ -21,31 +21,31 @@ const searchReads = 16
 // SearchPatients implements vertebrav1.DemographicsServer. It omits a match whose record is missing, which can happen
 // when the surviving number is in another shard with its own visible index.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
-	op := service.Operation{Name: "SearchPatients", Admit: admitting(OpSearch, "", nil)}
-	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	op := service.Operation{Name: "SearchPatients", Admit: admission(OpSearch, "", nil)}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		search, err := ParseSearch(service.Parameters(r), c.Caller())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		query := search.Query()
 		found, err := c.Search(ctx, &query)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if found.TooMany {
-			return fhir.Answer{}, issues.TooManyMatches()
+			return fhir.Response{}, issues.TooManyMatches()
 		}
 		hits, err := s.hits(ctx, found)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 })
 		answer, err := search.Bundle(hits, s.env.Server.BaseURL(), s.env.Now())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for _, h := range hits {
-			c.Audit().AddPatient(record.Subject(h.Match.Of))
+			c.Audit().AddPatient(record.Subject(h.Match.Subject))
 		}
 		return answer, nil
 	})
@@ -55,7 +55,7 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []Hit, err error) {
 	hits = make([]Hit, len(found.Matches))
 	read := func(ctx context.Context, i int) (err error) {
-		hits[i], err = matched(ctx, found, found.Matches[i])
+		hits[i], err = resolveHit(ctx, found, found.Matches[i])
 		return err
 	}
 	if found.Remote {
@@ -69,13 +69,13 @@ func (s *server) hits(ctx context.Context, found service.SearchResult) (hits []H
 	return hits, nil
 }
 
-// matched follows merges from a match to the surviving record, whose bytes outlive the view. It returns a zero Hit if
+// resolveHit follows merges from a match to the surviving record, whose bytes outlive the view. It returns a zero Hit if
 // there is none.
-func matched(ctx context.Context, found service.SearchResult, match index.Match) (Hit, error) {
+func resolveHit(ctx context.Context, found service.SearchResult, match index.Match) (Hit, error) {
 	for range people.MaxHops {
 		var rec record.Record
-		err := found.View(ctx, record.Subject(match.Of), func(r record.Reader) (err error) {
-			rec, _, err = r.Get(people.Key(fhir.Number(match.Of)))
+		err := found.View(ctx, record.Subject(match.Subject), func(r record.Reader) (err error) {
+			rec, _, err = r.Get(people.Key(fhir.Number(match.Subject)))
 			return err
 		})
 		if err != nil || rec.Version == 0 {
@@ -85,7 +85,7 @@ func matched(ctx context.Context, found service.SearchResult, match index.Match)
 		if !superseded {
 			return Hit{Match: match, Record: rec}, nil
 		}
-		match.Of = string(by)
+		match.Subject = string(by)
 	}
 	return Hit{}, nil // a merge cycle must not fail the whole search
 }

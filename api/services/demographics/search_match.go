@@ -24,8 +24,8 @@ const (
 	weightDeath    = 1.0
 )
 
-// unaskedGiven is subtracted from an inexact fuzzy score for each recorded given name that the search omits.
-const unaskedGiven = 0.024
+// extraGivenPenalty is subtracted from an inexact fuzzy score for each recorded given name that the search omits.
+const extraGivenPenalty = 0.024
 
 // scoreDecimals is the reciprocal of the smallest step of a score.
 const scoreDecimals = 10000
@@ -63,24 +63,24 @@ type matcher struct {
 	asFamily    []string
 	asPhone     []string
 	asGiven     [][]string
-	fuzzyFamily sounded
-	fuzzyGiven  []sounded
+	fuzzyFamily fuzzyName
+	fuzzyGiven  []fuzzyName
 	// fuzzyFirst is the whole first given name, which may be a transposed family name such as Jones-Hill.
-	fuzzyFirst sounded
+	fuzzyFirst fuzzyName
 	// lastFamily is the cache of familyNear.
-	lastFamily atomic.Pointer[fitted]
+	lastFamily atomic.Pointer[scoredName]
 }
 
 func newMatcher(s Search) *matcher {
 	m := &matcher{Search: s, asFamily: s.families(), asPhone: s.phones(), asGiven: [][]string{s.given}}
-	if typed := spelled(s.given); !slices.Equal(typed, s.given) && len(typed) == len(s.given) {
+	if typed := normaliseNames(s.given); !slices.Equal(typed, s.given) && len(typed) == len(s.given) {
 		m.asGiven = append(m.asGiven, typed)
 	}
 	if s.fuzzy {
-		m.fuzzyFamily = newSounded(s.family)
+		m.fuzzyFamily = newFuzzyName(s.family)
 		m.fuzzyGiven = givenWords(s.given)
 		if len(s.given) > 0 {
-			m.fuzzyFirst = newSounded(s.given[0])
+			m.fuzzyFirst = newFuzzyName(s.given[0])
 		}
 	}
 	return m
@@ -118,7 +118,7 @@ func (m *matcher) scored(d index.Document) (index.Match, bool) {
 	if m.exact && value < 1 {
 		return index.Match{}, false
 	}
-	return index.Match{Of: d.First(fieldOf), Score: value}, true
+	return index.Match{Subject: d.First(fieldOf), Score: value}, true
 }
 
 // documentSecurity returns the confidentiality in a document.

@@ -27,7 +27,7 @@ func (s Search) exactNarrow() [][]index.Criterion {
 	narrows := len(all)
 	for _, given := range s.given {
 		in := fields(fieldGiven, fieldPastGiven)
-		as, typed := givenLike(given, in), givenLike(index.Spell(given), in)
+		as, typed := givenLike(given, in), givenLike(index.NormalisePunctuation(given), in)
 		if len(as.Values) > 0 && len(typed.Values) > 0 {
 			all = append(all, index.Criterion{Or: []index.Criterion{as, typed}})
 		}
@@ -69,7 +69,7 @@ func givenLike(pattern string, in []index.Field) index.Criterion {
 	case more:
 		return index.Criterion{Fields: in, Op: index.Words, Values: []string{start}}
 	}
-	return index.Criterion{Fields: in, Op: index.Start, Values: []string{start}}
+	return index.Criterion{Fields: in, Op: index.WordPrefix, Values: []string{start}}
 }
 
 // fuzzyNarrow returns the narrow conjunctions of a fuzzy search: both names, as supplied and transposed, or one name
@@ -81,20 +81,20 @@ func (m *matcher) fuzzyNarrow() [][]index.Criterion {
 	case (m.family == "" || len(m.given) == 0) && m.postcode == "":
 		return nil
 	case m.family == "" && len(m.fuzzyGiven) > 0:
-		return looked([]index.Criterion{m.givenNear(), at, born})
+		return ifSearchable([]index.Criterion{m.givenNear(), at, born})
 	case m.family != "" && len(m.given) == 0:
-		return looked([]index.Criterion{nameNear(familyFields(), m.fuzzyFamily), at, born})
+		return ifSearchable([]index.Criterion{nameNear(familyFields(), m.fuzzyFamily), at, born})
 	case m.family == "" || len(m.fuzzyGiven) == 0:
 		return nil
 	}
-	return looked(
+	return ifSearchable(
 		[]index.Criterion{nameNear(familyFields(), m.fuzzyFamily), m.givenNear(), born},
 		[]index.Criterion{nameNear(familyFields(), m.fuzzyGiven[0], m.fuzzyFirst), nameNear(givenFields(), m.fuzzyFamily), born},
 	)
 }
 
-// looked returns the conjunctions, or nil if any criterion is empty.
-func looked(any ...[]index.Criterion) [][]index.Criterion {
+// ifSearchable returns the conjunctions, or nil if any criterion is empty.
+func ifSearchable(any ...[]index.Criterion) [][]index.Criterion {
 	for _, all := range any {
 		for _, c := range all {
 			if len(c.Or) == 0 && len(c.Values) == 0 {
@@ -117,11 +117,11 @@ func givenFields() nameFields {
 }
 
 // nameNear returns a criterion that covers every name that sounded.fits accepts for one of the given names.
-func nameNear(in nameFields, asked ...sounded) index.Criterion {
+func nameNear(in nameFields, asked ...fuzzyName) index.Criterion {
 	var same, sounds []string
 	var or []index.Criterion
 	for _, a := range asked {
-		word := together(a.fold)
+		word := withoutSpaces(a.fold)
 		same = append(same, a.nicknames...)
 		for _, w := range []string{word, a.plain} {
 			if w != "" && strings.IndexFunc(w, betweenWords) < 0 {
@@ -157,7 +157,7 @@ func (m *matcher) givenNear() index.Criterion {
 	}
 	words := givenFields().words
 	if utf8.RuneCountInString(first.fold) == 1 {
-		c.Or = append(c.Or, index.Criterion{Fields: words, Op: index.Start, Values: []string{first.fold}})
+		c.Or = append(c.Or, index.Criterion{Fields: words, Op: index.WordPrefix, Values: []string{first.fold}})
 	}
 	var parts []string // prefixes, so that Annemarie finds Anne Marie
 	for i := range first.fold {
@@ -166,7 +166,7 @@ func (m *matcher) givenNear() index.Criterion {
 		}
 	}
 	if len(m.fuzzyGiven) > 1 {
-		parts = append(parts, together(first.fold+m.fuzzyGiven[1].fold))
+		parts = append(parts, withoutSpaces(first.fold+m.fuzzyGiven[1].fold))
 	}
 	if len(parts) > 0 {
 		c.Or = append(c.Or, index.Criterion{Fields: words, Op: index.Near, Values: parts})

@@ -33,8 +33,8 @@ var calledFuzzily = struct{ families, given []string }{
 		"Christopher", "Chrsitophre", "Smith", "Smyth", "Li", "Ли", "Л", "Jones Hill", "-", "!", "O.", "D'Arcy", "D’Arcy", "Darcy", "Γιώργος", "Anne\u00a0Marie"},
 }
 
-// TestNarrowSearchesMissNobody checks that narrowing loses no result of an exact or fuzzy search.
-func TestNarrowSearchesMissNobody(t *testing.T) {
+// TestNarrowingLosesNoResult checks that narrowing loses no result of an exact or fuzzy search.
+func TestNarrowingLosesNoResult(t *testing.T) {
 	found := 0
 	rapid.Check(t, func(t *rapid.T) {
 		family, given := rapid.SampledFrom(calledFuzzily.families), rapid.SampledFrom(calledFuzzily.given)

@@ -54,7 +54,7 @@ const (
 type Search struct {
 	caller access.Caller
 
-	// Strings are normalised by [plain].
+	// Strings are normalised by [normalise].
 	family       string
 	given        []string
 	gender       string
@@ -96,7 +96,7 @@ func (p queryValues) first(name string) string {
 }
 
 // plain returns the parameter's first value, normalised.
-func (p queryValues) plain(name string) string { return plain(p.first(name)) }
+func (p queryValues) plain(name string) string { return normalise(p.first(name)) }
 
 // parseAccess rejects patients, and applications that request more than one result.
 func (s *Search) parseAccess(p queryValues) error {
@@ -222,12 +222,12 @@ func (s *Search) parseText(p queryValues) error {
 		return issues.InvalidSearchData(reasonPostcodes)
 	}
 	s.family = p.plain(paramFamily)
-	s.postcode = plainPostcode(p.first(paramPostcode) + p.first(paramPostcodeOld))
+	s.postcode = normalisePostcode(p.first(paramPostcode) + p.first(paramPostcodeOld))
 	s.practice, s.organisation = p.plain(paramPractice), p.plain(paramOrganisation)
 	s.email, s.phone = p.plain(paramEmail), p.plain(paramPhone)
 	s.gender = genderLetter(p.first(paramGender))
 	for _, v := range p.values[paramGiven] {
-		if name := plain(v); name != "" {
+		if name := normalise(v); name != "" {
 			s.given = append(s.given, name)
 		}
 	}
@@ -260,7 +260,7 @@ func isWildcard(s string) bool { return strings.Contains(s, "*") }
 // wildcardTooEarly reports whether a wildcard is among the first two characters.
 func wildcardTooEarly(s string) bool {
 	before, _, found := strings.Cut(s, "*")
-	return found && utf8.RuneCountInString(before) < start
+	return found && utf8.RuneCountInString(before) < familyPrefixLength
 }
 
 // checkGender runs last, as in the public API.

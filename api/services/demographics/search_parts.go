@@ -34,7 +34,7 @@ func partsOf(folded string) []string {
 }
 
 // partFit scores two family names if the words of one are a subset of the other's.
-func (a *sounded) partFit(folded string) float64 {
+func (a *fuzzyName) partFit(folded string) float64 {
 	recorded := partsOf(folded)
 	if len(a.parts)+len(recorded) == 0 {
 		return 0

@@ -8,7 +8,7 @@ import (
 // phones returns the phone number as supplied and, if different, normalised. Documents have both forms, but those from
 // earlier releases have only the first.
 func (s Search) phones() []string {
-	if number := dialled(s.phone); number != "" && number != s.phone {
+	if number := normalisePhone(s.phone); number != "" && number != s.phone {
 		return []string{s.phone, number}
 	}
 	return []string{s.phone}
@@ -17,10 +17,10 @@ func (s Search) phones() []string {
 // fewestDigits is the minimum length of a normalised phone number. Shorter ones are compared as written.
 const fewestDigits = 6
 
-// dialled returns the digits to dial from the United Kingdom: 07700900123 for +44 (0)7700 900-123, or 0033... for a
+// normalisePhone returns the digits to dial from the United Kingdom: 07700900123 for +44 (0)7700 900-123, or 0033... for a
 // French number. It drops an extension or a second number, and returns "" if there are too few digits. It is
 // idempotent.
-func dialled(written string) string {
+func normalisePhone(written string) string {
 	number, abroad := digitsOf(written)
 	if abroad = abroad || strings.HasPrefix(number, "00"); abroad {
 		number = strings.TrimLeft(number, "0")

@@ -10,8 +10,8 @@ import (
 func TestDialledIsStable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		written := rapid.StringMatching(`[+0-9 ().x-]{0,24}`).Draw(t, "number")
-		once := dialled(written)
-		if again := dialled(once); again != once {
+		once := normalisePhone(written)
+		if again := normalisePhone(once); again != once {
 			t.Fatalf("%q is dialled %q, and that %q", written, once, again)
 		}
 	})

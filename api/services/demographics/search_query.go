@@ -23,7 +23,7 @@ func (s Search) Query() index.Query {
 // query builds the query with the search's own limit.
 func (s Search) query() index.Query {
 	m := newMatcher(s)
-	q := index.Query{Profile: Profile(), Check: m.check, Limit: s.limit, Name: QueryName, Args: s.args(asksSearch)}
+	q := index.Query{Profile: Profile(), Check: m.check, Limit: s.limit, Name: QueryName, Args: s.args(kindSearch)}
 	if s.limit == MaxResults {
 		q.Limit += spareMatches
 	}
@@ -96,13 +96,13 @@ func (m *matcher) fuzzyCandidates() [][]index.Criterion {
 		// all patients with the birth date costs twenty times as much.
 		var starts []string
 		for _, name := range append(m.families(), m.fuzzyFamily.fold) {
-			if letters := firstCharacters(name, start); !slices.Contains(starts, letters) {
+			if letters := firstCharacters(name, familyPrefixLength); !slices.Contains(starts, letters) {
 				starts = append(starts, letters)
 			}
 		}
 		for _, f := range []index.Field{fieldFamily, fieldPastFamily} {
 			for _, letters := range starts {
-				if utf8.RuneCountInString(letters) == start {
+				if utf8.RuneCountInString(letters) == familyPrefixLength {
 					find(index.Criterion{Fields: []index.Field{f}, Op: index.Prefix, Values: []string{letters}})
 				}
 			}
@@ -134,7 +134,7 @@ func (m *matcher) findSounding(find func(index.Criterion)) {
 // families returns the family name as supplied and, if different, with normalised punctuation. Documents have both
 // forms, but those from earlier releases have only the first.
 func (s Search) families() []string {
-	if typed := index.Spell(s.family); typed != s.family && typed != "" {
+	if typed := index.NormalisePunctuation(s.family); typed != s.family && typed != "" {
 		return []string{s.family, typed}
 	}
 	return []string{s.family}
@@ -145,7 +145,7 @@ func soundsOf(names []string) []string {
 	var codes []string
 	seen := map[string]bool{}
 	for _, name := range names {
-		for _, code := range index.Sound(name) {
+		for _, code := range index.PhoneticCodes(name) {
 			if !seen[code] && len(codes) < maxSounds {
 				seen[code] = true
 				codes = append(codes, code)
@@ -178,7 +178,7 @@ func fitsOrEquals(f index.Field, patterns []string) index.Criterion {
 	case !wild:
 		return equals(f, patterns...)
 	case strings.Contains(patterns[0], "?"):
-		return index.Criterion{Fields: []index.Field{f}, Op: index.Prefix, Values: []string{start, index.Spell(start)}}
+		return index.Criterion{Fields: []index.Field{f}, Op: index.Prefix, Values: []string{start, index.NormalisePunctuation(start)}}
 	}
 	return index.Criterion{Fields: []index.Field{f}, Op: index.Wildcard, Values: patterns}
 }

@@ -28,13 +28,15 @@ func (s Search) discloses(security people.Security) bool {
 	case people.Unrestricted:
 		return true
 	case people.Restricted:
-		return !s.placed() && (!s.namesContact() || s.fuzzy || s.namesFamilyAndDay())
+		return !s.hasLocation() && (!s.namesContact() || s.fuzzy || s.namesFamilyAndDay())
 	}
 	return s.namesFamilyAndDay()
 }
 
-// placed reports whether the search names a postcode, a practice or a managing organisation.
-func (s Search) placed() bool { return s.postcode != "" || s.practice != "" || s.organisation != "" }
+// hasLocation reports whether the search names a postcode, a practice or a managing organisation.
+func (s Search) hasLocation() bool {
+	return s.postcode != "" || s.practice != "" || s.organisation != ""
+}
 
 func (s Search) namesContact() bool { return s.phone != "" || s.email != "" }
 
@@ -74,7 +76,7 @@ func (s Search) matchVeryRestricted(d index.Document) (index.Match, bool) {
 			total.add(c.weight, 0)
 		}
 	}
-	return index.Match{Of: d.First(fieldOf), Score: total.value(0)}, true
+	return index.Match{Subject: d.First(fieldOf), Score: total.value(0)}, true
 }
 
 // recheck returns a hit as the surviving record's confidentiality allows it. The hit may come from the record of a merged

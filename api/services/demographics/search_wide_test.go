@@ -60,7 +60,7 @@ func TestADefaultDate(t *testing.T) {
 			consider := func(into map[string]float64, d index.Document) {
 				if matcher.Matches(d) {
 					if m, ok := q.Check(d); ok {
-						into[strings.Clone(m.Of)] = max(into[m.Of], m.Score)
+						into[strings.Clone(m.Subject)] = max(into[m.Subject], m.Score)
 					}
 				}
 			}

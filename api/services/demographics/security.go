@@ -14,9 +14,9 @@ import (
 // only when a client ends it explicitly:
 //
 //   - A load that specifies no confidentiality keeps the stored one (Seed.secure).
-//   - A surviving record is at least as strict as the records merged into it. NoteMerge raises it before the merge, and
-//     a load that would lower it reads the others first (UnaskedError).
-//   - A newborn inherits the mother's confidentiality ([Newcomer.As]).
+//   - A surviving record is at least as strict as the records merged into it. RecordMerge raises it before the merge, and
+//     a load that would lower it reads the others first (MergedSecurityError).
+//   - A newborn inherits the mother's confidentiality ([NewPatient.WithSecurity]).
 //
 // Raising the stored value keeps a read to one lookup. Computing it on demand would require reading the merged numbers,
 // which may be in other shards.
@@ -49,7 +49,7 @@ func securityLabel(s people.Security) *fhir.Value {
 func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 	var stored people.Security
 	if old.Version != 0 {
-		standing, err := people.StandingOf(old)
+		standing, err := people.AccessStatusOf(old)
 		if err != nil {
 			return s, err
 		}
@@ -60,15 +60,15 @@ func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 		wanted = stored
 	}
 	if stored == 0 || stored.Stricter(wanted) != wanted {
-		note, err := people.NoteOf(tx, s.number)
+		note, err := people.MergeListOf(tx, s.number)
 		if err != nil {
 			return s, err
 		}
 		if len(note.Numbers) > 0 {
-			if s.asked == nil || s.asked.since != note.Version {
-				return s, &UnaskedError{Numbers: note.Numbers, since: note.Version}
+			if s.mergedSecurity == nil || s.mergedSecurity.since != note.Version {
+				return s, &MergedSecurityError{Numbers: note.Numbers, since: note.Version}
 			}
-			wanted = wanted.Stricter(s.asked.security)
+			wanted = wanted.Stricter(s.mergedSecurity.security)
 		}
 	}
 	if s.security.Stricter(people.Unrestricted) != wanted.Stricter(people.Unrestricted) {
@@ -89,37 +89,37 @@ func (s *Seed) restrict(as people.Security) error {
 	return nil
 }
 
-// UnaskedError means that Load needs the confidentiality of the numbers merged into the patient. The caller must run
-// AskMerged for each of Numbers, and then load the result of [Seed.Asked].
-type UnaskedError struct {
+// MergedSecurityError means that Load needs the confidentiality of the numbers merged into the patient. The caller must run
+// ReadMergedSecurity for each of Numbers, and then load the result of [Seed.WithMergedSecurity].
+type MergedSecurityError struct {
 	Numbers  []fhir.Number
 	since    uint64 // the version of the list of merged numbers
 	security people.Security
 }
 
 // Error implements error.
-func (*UnaskedError) Error() string {
+func (*MergedSecurityError) Error() string {
 	return "demographics: the confidentiality of merged numbers must be read first"
 }
 
-// Is reports whether target is service.ErrAlone.
-func (*UnaskedError) Is(target error) bool { return target == service.ErrAlone }
+// Is reports whether target is service.ErrNotBatchable.
+func (*MergedSecurityError) Is(target error) bool { return target == service.ErrNotBatchable }
 
-// Asked returns the seed to load after e. security is the strictest result of AskMerged.
-func (s Seed) Asked(e *UnaskedError, security people.Security) Seed {
-	s.asked = &UnaskedError{since: e.since, security: security}
+// WithMergedSecurity returns the seed to load after e. security is the strictest result of ReadMergedSecurity.
+func (s Seed) WithMergedSecurity(e *MergedSecurityError, security people.Security) Seed {
+	s.mergedSecurity = &MergedSecurityError{since: e.since, security: security}
 	return s
 }
 
-// AskMerged returns the confidentiality of n if it is merged into the seed's patient, and otherwise 0. It also rewrites
+// ReadMergedSecurity returns the confidentiality of n if it is merged into the seed's patient, and otherwise 0. It also rewrites
 // n's list of merged numbers, which restarts any merge of n in progress. That merge could otherwise raise the patient's
 // confidentiality before the load lowers it, and commit afterwards.
-func (s Seed) AskMerged(tx *txn.Tx, n fhir.Number) (people.Security, error) {
+func (s Seed) ReadMergedSecurity(tx *txn.Tx, n fhir.Number) (people.Security, error) {
 	rec, _, err := tx.Get(people.Key(n))
 	if err != nil {
 		return 0, err
 	}
-	note, err := people.NoteOf(tx, n)
+	note, err := people.MergeListOf(tx, n)
 	if err != nil {
 		return 0, err
 	}
@@ -127,13 +127,13 @@ func (s Seed) AskMerged(tx *txn.Tx, n fhir.Number) (people.Security, error) {
 	if into, is := people.SupersededBy(rec); !is || into != s.number {
 		return 0, nil
 	}
-	standing, err := people.StandingOf(rec)
+	standing, err := people.AccessStatusOf(rec)
 	return standing.Security, err
 }
 
 // restrictAgain is the service.Protection of a Patient.
 func restrictAgain(tx *txn.Tx, later record.Record) error {
-	standing, err := people.StandingOf(later)
+	standing, err := people.AccessStatusOf(later)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func Restrict(tx *txn.Tx, n fhir.Number, as people.Security) error {
 	if err != nil || !found {
 		return err
 	}
-	standing, err := people.StandingOf(rec)
+	standing, err := people.AccessStatusOf(rec)
 	if err != nil || standing.Security.Stricter(as) == standing.Security {
 		return err
 	}

@@ -50,7 +50,7 @@ func TestLoadKeepsARestriction(t *testing.T) {
 				want = says
 			}
 			rec := s.Records[patientKey(jane)]
-			standing, err := people.StandingOf(rec)
+			standing, err := people.AccessStatusOf(rec)
 			if err != nil || string(rune(standing.Security)) != want || want != "U" && gjson.GetBytes(rec.Body, "meta.security.0.code").String() != want {
 				t.Errorf("%s over %s: %c, %s, %v", what, stored, standing.Security, gjson.GetBytes(rec.Body, "meta"), err)
 			}
@@ -83,7 +83,7 @@ func TestNewcomerBeginsRestricted(t *testing.T) {
 			if mother, born := n.Mother(); mother != anne || !born {
 				t.Errorf("the mother is %q", mother)
 			}
-			n = n.As(people.Security(c.mother[0]))
+			n = n.WithSecurity(people.Security(c.mother[0]))
 		}
 		if err != nil {
 			t.Fatal(diagnostics(err))
@@ -107,9 +107,9 @@ func TestNewcomerBeginsRestricted(t *testing.T) {
 	}
 }
 
-// TestMergeBesideALoad checks that a load conflicts with a concurrent merge of a restricted number, whose restriction
+// TestMergeDuringLoad checks that a load conflicts with a concurrent merge of a restricted number, whose restriction
 // it would otherwise end.
-func TestMergeBesideALoad(t *testing.T) {
+func TestMergeDuringLoad(t *testing.T) {
 	parse := func(p resident) demographics.Seed {
 		p.names, p.birth = named("usual", "Smith", "Jane"), "1984-03-02"
 		seed, err := demographics.ParseSeed([]byte(p.seed()))
@@ -129,11 +129,11 @@ func TestMergeBesideALoad(t *testing.T) {
 		}
 		merge := parse(resident{number: merged, security: "R", pds: `{"supersededBy":"` + retained + `"}`})
 		_, err = runMerge(s, merge)
-		var unnoted *demographics.UnnotedError
+		var unnoted *demographics.UnrecordedMergeError
 		if !errors.As(err, &unnoted) {
 			t.Fatal(err)
 		}
-		note, err := runSeedNote(s, merge.Noted(unnoted), retained)
+		note, err := runSeedNote(s, merge.WithRecordedMerge(unnoted), retained)
 		if err != nil || !s.apply(note) || s.apply(load.Mutation) {
 			t.Errorf("over %q: the load is made: %v", before, err)
 		}

@@ -50,8 +50,8 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
-			{Name: "demographics.UnnotedError", Is: service.Is[*UnnotedError], Fault: true}, // LoadMerged handles it
-			{Name: "demographics.UnaskedError", Is: service.Is[*UnaskedError], Fault: true}, // LoadMerged handles it
+			{Name: "demographics.UnnotedError", Is: service.Is[*UnrecordedMergeError], Fault: true}, // LoadMerged handles it
+			{Name: "demographics.UnaskedError", Is: service.Is[*MergedSecurityError], Fault: true},  // LoadMerged handles it
 			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
 			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
 		}},
@@ -65,8 +65,8 @@ type server struct {
 	sandbox bool
 }
 
-// admitting returns the admission check for an operation. number is the NHS number in the path, or "".
-func admitting(op Operation, number string, body *httpbody.HttpBody) service.Admission {
+// admission returns the admission check for an operation. number is the NHS number in the path, or "".
+func admission(op Operation, number string, body *httpbody.HttpBody) service.Admission {
 	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		return Admit(op, Headers{
 			RequestID: header.Get("X-Request-Id"), SessionRole: header.Get("Nhsd-Session-Urid"),
@@ -85,26 +85,26 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 
 // ReadPatient implements vertebrav1.DemographicsServer.
 func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientRequest) (*httpbody.HttpBody, error) {
-	read := service.Operation{Name: "ReadPatient", Admit: admitting(OpRetrieve, r.GetNhsNumber(), nil)}
-	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), ReadRetained)
+	read := service.Operation{Name: "ReadPatient", Admit: admission(OpRetrieve, r.GetNhsNumber(), nil)}
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), ReadSurvivor)
 	})
 }
 
 // ReadRelatedPersons implements vertebrav1.DemographicsServer.
 func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelatedPersonsRequest) (*httpbody.HttpBody, error) {
-	read := service.Operation{Name: "ReadRelatedPersons", Admit: admitting(OpRelatedPersons, r.GetNhsNumber(), nil)}
-	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	read := service.Operation{Name: "ReadRelatedPersons", Admit: admission(OpRelatedPersons, r.GetNhsNumber(), nil)}
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		now := s.env.Now()
-		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
-			return RetainedRelatedPersons(r, caller, n, s.env.Server.BaseURL(), now)
+		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+			return survivorRelatedPersons(r, caller, n, s.env.Server.BaseURL(), now)
 		})
 	})
 }
 
-// asCovered wraps an admission check so that the sandbox treats a request without a token as coming from the patient
+// withSandboxPatient wraps an admission check so that the sandbox treats a request without a token as coming from the patient
 // that it names.
-func (s *server) asCovered(admit service.Admission, about func() (string, error)) service.Admission {
+func (s *server) withSandboxPatient(admit service.Admission, about func() (string, error)) service.Admission {
 	if !s.sandbox {
 		return admit
 	}
@@ -126,19 +126,19 @@ func (s *server) asCovered(admit service.Admission, about func() (string, error)
 // ReadCoverage implements vertebrav1.DemographicsServer.
 func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageRequest) (*httpbody.HttpBody, error) {
 	about := func() (string, error) { return CoverageNumber(service.Parameters(r)) }
-	read := service.Operation{Name: "ReadCoverage", Admit: s.asCovered(admitting(OpReadCoverage, "", nil), about)}
-	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	read := service.Operation{Name: "ReadCoverage", Admit: s.withSandboxPatient(admission(OpReadCoverage, "", nil), about)}
+	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := about()
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		n, err := Asked(OpReadCoverage, c.Caller(), number)
+		n, err := AuthoriseNumber(OpReadCoverage, c.Caller(), number)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		now := s.env.Now()
-		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
-			return RetainedCoverage(r, n, s.env.Server.BaseURL(), now)
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
+			return SurvivorCoverage(r, n, s.env.Server.BaseURL(), now)
 		})
 	})
 }
@@ -147,30 +147,30 @@ func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageReq
 func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCoverageRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	about := func() (string, error) { return CoverageSubscriber(body.GetData()) }
-	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.asCovered(admitting(OpReplaceCoverage, "", body), about)}
-	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.withSandboxPatient(admission(OpReplaceCoverage, "", body), about)}
+	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := about()
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		asked, err := Asked(OpReplaceCoverage, c.Caller(), number)
+		asked, err := AuthoriseNumber(OpReplaceCoverage, c.Caller(), number)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
 			Now: s.env.Now(), RequestID: c.Request().ID(body.GetData())}
 		return c.Write(ctx, record.Subject(asked), request.RequestID,
-			func(tx *txn.Tx) (fhir.Answer, error) {
+			func(tx *txn.Tx) (fhir.Response, error) {
 				request := request
-				request.Retained = fhir.Number(tx.Subject())
+				request.Survivor = fhir.Number(tx.Subject())
 				return ReplaceCoverage(tx, request)
 			},
-			func(r record.Reader, o record.Outcome) (fhir.Answer, error) { // even if merged since
+			func(r record.Reader, o record.Outcome) (fhir.Response, error) { // even if merged since
 				rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)
 				if err != nil {
-					return fhir.Answer{}, err
+					return fhir.Response{}, err
 				}
-				return WrittenCoverage(rec, int(o.Status), request.Links, request.Now), nil
+				return replayCoverage(rec, int(o.Status), request.Links, request.Now), nil
 			})
 	})
 }

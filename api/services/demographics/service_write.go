@@ -19,22 +19,22 @@ import (
 // PatchPatient implements vertebrav1.DemographicsServer.
 func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientRequest) (*httpbody.HttpBody, error) {
 	number, body := r.GetNhsNumber(), r.GetBody()
-	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: admitting(OpUpdate, number, body)}
-	return s.env.Server.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: admission(OpUpdate, number, body)}
+	return s.env.Server.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		r, asked, err := PatchRequest{
 			Caller: c.Caller(), Number: number, IfMatch: c.Request().Header("If-Match"), ContentType: typeOf(body, c.Request().Header), Body: body.GetData(),
 			RequestID: c.Request().ID(body.GetData()),
 		}.Begin(s.env)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, ReplayPatient(r.Caller))
+		return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, replayPatient(r.Caller))
 	})
 }
 
 // Begin authorises the request, supplies its time and ID source, and returns the parsed NHS number.
 func (req PatchRequest) Begin(env *service.Env) (PatchRequest, fhir.Number, error) {
-	asked, err := Asked(OpUpdate, req.Caller, req.Number)
+	asked, err := AuthoriseNumber(OpUpdate, req.Caller, req.Number)
 	req.Requested, req.Now, req.NewID = req.Number, env.Now(), newIDs(env.Random)
 	return req, asked, err
 }
@@ -52,11 +52,11 @@ func newIDs(random io.Reader) func() string {
 // CreatePatient implements vertebrav1.DemographicsServer.
 func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
-	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: admitting(OpCreate, "", body)}
-	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: admission(OpCreate, "", body)}
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		newcomer, err := ParseCreate(body.GetData(), s.env.Now())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return s.create(ctx, c, newcomer, body.GetData())
 	})
@@ -65,36 +65,36 @@ func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientR
 // ProcessBirthDetails implements vertebrav1.DemographicsServer.
 func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessBirthDetailsRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
-	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: admitting(OpCreateAtBirth, "", body)}
-	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		ignore, err := IgnoresPotential(r.GetIgnorePotentialMatches())
+	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: admission(OpCreateAtBirth, "", body)}
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		ignore, err := ParseIgnorePotential(r.GetIgnorePotentialMatches())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		newcomer, err := ParseBirth(body.GetData(), ignore, s.env.Now())
 		c.Audit().AddNamedPatients() // includes the mother, whose record may not be read
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return s.create(ctx, c, newcomer, body.GetData())
 	})
 }
 
-// ReplayPatient returns the service.ReplayFunc for writes to a Patient. It responds with the version that the original
+// replayPatient returns the service.ReplayFunc for writes to a Patient. It responds with the version that the original
 // request wrote, redacted according to the current confidentiality.
-func ReplayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fhir.Answer, error) {
-	return func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+func replayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fhir.Response, error) {
+	return func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 		key := people.Key(fhir.Number(o.Subject))
 		rec, err := versionOf(r, key, o.Version)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		now, _, err := r.Get(key)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		body, err := View(caller, rec, now)
-		answer := fhir.Answer{Status: int(o.Status), Version: rec.Version, Body: body}
+		body, err := view(caller, rec, now)
+		answer := fhir.Response{Status: int(o.Status), Version: rec.Version, Body: body}
 		if len(o.Note) > 0 {
 			answer.Header = map[string]string{NotificationHeader: string(o.Note)}
 		}

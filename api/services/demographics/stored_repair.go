@@ -13,8 +13,8 @@ import (
 // changing the Patient. But search results omit names without a suitable use, addresses without a use, and deaths
 // without a date, so Repair normalises those.
 
-// IsWhole reports whether Repair would leave a Patient unchanged.
-func IsWhole(rec record.Record) bool {
+// IsNormalised reports whether Repair would leave a Patient unchanged.
+func IsNormalised(rec record.Record) bool {
 	patient, err := fhir.ParseJSON(rec.Body)
 	if err != nil {
 		return true // it cannot be repaired
@@ -28,7 +28,7 @@ func IsWhole(rec record.Record) bool {
 // not changed.
 func Repair(tx *txn.Tx, n fhir.Number) error {
 	rec, found, err := tx.Get(people.Key(n))
-	if err != nil || !found || IsWhole(rec) {
+	if err != nil || !found || IsNormalised(rec) {
 		return err
 	}
 	_, err = rewrite(tx, rec, rec.Version+1, repair)

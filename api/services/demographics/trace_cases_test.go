@@ -51,7 +51,7 @@ func runCase(t *testing.T, c gjson.Result, path string, search bool) {
 	if mode == "healthcare-worker" {
 		mode = access.HealthcareWorker
 	}
-	var answer fhir.Answer
+	var answer fhir.Response
 	var err error
 	if search {
 		answer, err = s.trace(t, strings.TrimPrefix(path, "/Patient?"), mode)
@@ -60,7 +60,7 @@ func runCase(t *testing.T, c gjson.Result, path string, search bool) {
 	}
 	var issue *fhir.Issue
 	if errors.As(err, &issue) {
-		answer = fhir.Answer{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
+		answer = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -112,23 +112,23 @@ func fits(got, want gjson.Result) bool {
 }
 
 // create runs the whole flow of a create, as DESIGN.md lists it.
-func (s *shelf) create(t testing.TB, body string, mode access.Mode) (fhir.Answer, error) {
+func (s *shelf) create(t testing.TB, body string, mode access.Mode) (fhir.Response, error) {
 	t.Helper()
 	if err := demographics.Allow(demographics.OpCreate, access.Caller{Mode: mode}); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	n, err := demographics.ParseCreate([]byte(body), noon())
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return s.createAs(t, n, record.RequestID{1}, "9990000085")
 }
 
-func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.RequestID, number fhir.Number) (fhir.Answer, error) {
+func (s *shelf) createAs(t testing.TB, n demographics.NewPatient, request record.RequestID, number fhir.Number) (fhir.Response, error) {
 	t.Helper()
 	claim, taken, err := runTakeClaim(s, n, number, request, noon())
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if !s.apply(taken.Mutation) {
 		t.Fatal("the claim met a conflict")
@@ -140,7 +140,7 @@ func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.R
 		}
 	}()
 	if err := demographics.Duplicates(s.find(n.DuplicateQuery()), claim); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	ids := 0
 	d, err := runCreate(s, n, demographics.Creation{
@@ -149,7 +149,7 @@ func (s *shelf) createAs(t testing.TB, n demographics.Newcomer, request record.R
 		NotificationID: "0f3c3d9e-0000-4000-8000-000000000001",
 	})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if !s.apply(d.Mutation) {
 		t.Fatal("the create met a conflict")

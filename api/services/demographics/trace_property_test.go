@@ -15,8 +15,8 @@ import (
 	"vertebra/index"
 )
 
-// villager is a patient in a model that shares no code with the search.
-type villager struct {
+// modelPatient is a patient in a model that shares no code with the search.
+type modelPatient struct {
 	number   string
 	families []string // the current name, then former ones
 	given    []string
@@ -28,7 +28,7 @@ type villager struct {
 	state    string // U, R, or gone
 }
 
-func (v villager) seed() string {
+func (v modelPatient) seed() string {
 	p := resident{number: v.number, names: named("usual", v.families[0], v.given...), birth: v.born, gender: v.genders[0],
 		postcode: v.places[0], security: "U"}
 	if v.state == "R" {
@@ -81,7 +81,7 @@ func (r request) values() url.Values {
 }
 
 // matches is the reference implementation of a non-fuzzy search.
-func (r request) matches(v villager) bool {
+func (r request) matches(v modelPatient) bool {
 	known := func(all []string) []string {
 		if r.history {
 			return all
@@ -123,11 +123,11 @@ func glob(pattern, s string) bool {
 	return s != "" && s[0] == pattern[0] && glob(pattern[1:], s[1:])
 }
 
-func drawVillager(t *rapid.T, number string) villager {
+func drawVillager(t *rapid.T, number string) modelPatient {
 	names := rapid.SampledFrom([]string{"Smith", "smyth", "Sm?th", "S?ith", "Smithson", "Jones", "O'Neill", "Sm"})
 	given := rapid.SampledFrom([]string{"Alan", "Alan Michael", "Michael", "Ann"})
 	places := rapid.SampledFrom([]string{"LS16AE", "LS16AF", "DN174AA"})
-	return villager{
+	return modelPatient{
 		number: number, families: rapid.SliceOfN(names, 1, 3).Draw(t, "families"), given: rapid.SliceOfN(given, 1, 3).Draw(t, "given"),
 		born:    rapid.SampledFrom([]string{"1999-12-31", "2000-01-01", "2000-06-15", "2001-01-01", "2000", "2000-06"}).Draw(t, "born"),
 		genders: rapid.SliceOfN(rapid.SampledFrom([]string{"male", "female"}), 1, 2).Draw(t, "genders"),
@@ -155,7 +155,7 @@ func drawRequest(t *rapid.T) request {
 func TestSearchEqualsRule(t *testing.T) {
 	numbers := []string{jane, jayne, merged, retained, hidden, joseph, anne, moved}
 	rapid.Check(t, func(t *rapid.T) {
-		s, village := newShelf(), make([]villager, len(numbers))
+		s, village := newShelf(), make([]modelPatient, len(numbers))
 		for i, number := range numbers {
 			village[i] = drawVillager(t, number)
 			seed, err := demographics.ParseSeed([]byte(village[i].seed()))
@@ -175,7 +175,7 @@ func TestSearchEqualsRule(t *testing.T) {
 		q := search.Query()
 		scores := map[string]float64{}
 		for _, m := range s.find(q) {
-			scores[m.Of] = m.Score
+			scores[m.Subject] = m.Score
 		}
 		wild := strings.Contains(r.values().Encode(), "%2A")
 		for _, v := range village {
@@ -253,7 +253,7 @@ func TestFuzzyRecall(t *testing.T) {
 			if err != nil {
 				t.Fatal(diagnostics(err))
 			}
-			if slices.ContainsFunc(s.find(search.Query()), func(m index.Match) bool { return m.Of == string(p.Number) }) {
+			if slices.ContainsFunc(s.find(search.Query()), func(m index.Match) bool { return m.Subject == string(p.Number) }) {
 				found++
 			}
 		}
@@ -296,7 +296,7 @@ func TestFuzzyPrecision(t *testing.T) {
 		q := search.Query()
 		for _, d := range documents {
 			pairs++
-			if m, ok := q.Check(d); ok && m.Of != string(p.Number) {
+			if m, ok := q.Check(d); ok && m.Subject != string(p.Number) {
 				wrong++
 			}
 		}
@@ -336,7 +336,7 @@ func FuzzParseSearch(f *testing.F) {
 		sameElsewhere(t, q, documents)
 		for _, d := range documents {
 			heldNarrowly(t, query, q, d)
-			if m, ok := q.Check(d); ok && (m.Score <= 0 || m.Score > 1 || m.Of == "") {
+			if m, ok := q.Check(d); ok && (m.Score <= 0 || m.Score > 1 || m.Subject == "") {
 				t.Fatalf("match %v", m.Score)
 			}
 		}

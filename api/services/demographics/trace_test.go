@@ -227,8 +227,8 @@ func ids(bundle []byte) []string {
 	return all
 }
 
-// TestRefusals checks the texts and the order of search errors.
-func TestRefusals(t *testing.T) {
+// TestSearchErrors checks the texts and the order of search errors.
+func TestSearchErrors(t *testing.T) {
 	const (
 		minimum = "INVALID_SEARCH_DATA: Invalid search data provided - 'No searches were performed as the search criteria did not meet the minimum requirements'"
 		fuzzy   = "INVALID_SEARCH_DATA: Invalid search data provided - 'A fuzzy search was requested however the data given did not meet the fuzzy search criteria'"

@@ -17,7 +17,7 @@ import (
 // result is the mutation and the response of a transaction that has not been applied.
 type result struct {
 	Mutation record.Mutation
-	Answer   fhir.Answer
+	Answer   fhir.Response
 }
 
 func runWrite(r record.Reader, subject record.Subject, fn service.WriteFunc) (result, error) {
@@ -33,27 +33,27 @@ func runUpdate(r record.Reader, subject record.Subject, fn txn.Func) (result, er
 }
 
 func runLoad(r record.Reader, s demographics.Seed) (result, error) {
-	return runWrite(r, s.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return demographics.Load(tx, s) })
+	return runWrite(r, s.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return demographics.Load(tx, s) })
 }
 
 func runMerge(r record.Reader, s demographics.Seed) (result, error) {
-	return runWrite(r, s.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return demographics.Merge(tx, s) })
+	return runWrite(r, s.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return demographics.Merge(tx, s) })
 }
 
-func runCreate(r record.Reader, n demographics.Newcomer, c demographics.Creation) (result, error) {
-	return runWrite(r, record.Subject(c.Claim.Number), func(tx *txn.Tx) (fhir.Answer, error) { return demographics.Create(tx, n, c) })
+func runCreate(r record.Reader, n demographics.NewPatient, c demographics.Creation) (result, error) {
+	return runWrite(r, record.Subject(c.Claim.Number), func(tx *txn.Tx) (fhir.Response, error) { return demographics.Create(tx, n, c) })
 }
 
 func runReplaceCoverage(r record.Reader, req demographics.CoverageRequest) (result, error) {
-	return runWrite(r, record.Subject(cmp.Or(req.Retained, fullNumber)), func(tx *txn.Tx) (fhir.Answer, error) { return demographics.ReplaceCoverage(tx, req) })
+	return runWrite(r, record.Subject(cmp.Or(req.Survivor, fullNumber)), func(tx *txn.Tx) (fhir.Response, error) { return demographics.ReplaceCoverage(tx, req) })
 }
 
-func runRelease(r record.Reader, n demographics.Newcomer, c demographics.Claim) (result, error) {
-	return runUpdate(r, n.Claim(), func(tx *txn.Tx) error { return demographics.Release(tx, n, c) })
+func runRelease(r record.Reader, n demographics.NewPatient, c demographics.Claim) (result, error) {
+	return runUpdate(r, n.ClaimSubject(), func(tx *txn.Tx) error { return demographics.Release(tx, n, c) })
 }
 
 func runRefuseNumber(r record.Reader, n fhir.Number) (result, error) {
-	return runUpdate(r, record.Subject(n), func(tx *txn.Tx) error { return demographics.RefuseNumber(tx, n) })
+	return runUpdate(r, record.Subject(n), func(tx *txn.Tx) error { return demographics.BlockNumber(tx, n) })
 }
 
 func runLoadRelatedPersons(r record.Reader, of record.Subject, all []json.RawMessage) (result, error) {
@@ -61,7 +61,7 @@ func runLoadRelatedPersons(r record.Reader, of record.Subject, all []json.RawMes
 }
 
 func runNoteMerge(r record.Reader, old, into fhir.Number) (record.Mutation, error) {
-	return txn.Run(r, record.Subject(into), func(tx *txn.Tx) error { return demographics.NoteMerge(tx, old, into) })
+	return txn.Run(r, record.Subject(into), func(tx *txn.Tx) error { return demographics.RecordMerge(tx, old, into) })
 }
 
 func runRepair(r record.Reader, n fhir.Number) (record.Mutation, error) {
@@ -70,13 +70,13 @@ func runRepair(r record.Reader, n fhir.Number) (record.Mutation, error) {
 
 func runSeedNote(r record.Reader, s demographics.Seed, at record.Subject) (record.Mutation, error) {
 	tx := txn.Begin(r, at)
-	_, err := s.NoteMerge(tx, at)
+	_, err := s.RecordMerge(tx, at)
 	return tx.End(err)
 }
 
-func runTakeClaim(r record.Reader, n demographics.Newcomer, number fhir.Number, request record.RequestID, now time.Time,
+func runTakeClaim(r record.Reader, n demographics.NewPatient, number fhir.Number, request record.RequestID, now time.Time,
 	taken ...fhir.Number) (demographics.Claim, result, error) {
-	tx := txn.Begin(r, n.Claim())
+	tx := txn.Begin(r, n.ClaimSubject())
 	claim, err := demographics.TakeClaim(tx, n, number, request, now, taken...)
 	m, err := tx.End(err)
 	return claim, result{Mutation: m}, err

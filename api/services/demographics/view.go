@@ -68,18 +68,18 @@ func classify(member, item []byte) (class fhir.Class, itemised bool) {
 func classifyItem(member string, item []byte) fhir.Class {
 	switch member {
 	case "name":
-		switch fhir.MemberText(item, "use") {
+		switch fhir.StringField(item, "use") {
 		case "usual", "nickname", "temp":
 			return className
 		}
 		return classFormerName
 	case "address":
-		if fhir.MemberText(item, "use") == "home" {
+		if fhir.StringField(item, "use") == "home" {
 			return classHomeAddress
 		}
 		return classOtherAddress
 	}
-	url := fhir.MemberText(item, "url")
+	url := fhir.StringField(item, "url")
 	switch url[strings.LastIndexByte(url, '/')+1:] {
 	case "Extension-UKCore-DeathNotificationStatus":
 		return classDeathNotification
@@ -132,15 +132,15 @@ func viewOf(caller access.Caller, s people.Security) fhir.Classes {
 	return veryRestrictedView()
 }
 
-// View redacts a version of a Patient for the caller, using the stricter of its own confidentiality and that of the
+// view redacts a version of a Patient for the caller, using the stricter of its own confidentiality and that of the
 // current version, now. If the number has since been superseded or invalidated, only the identifiers and meta remain.
 // The result may alias the stored bytes, and must not be modified.
-func View(caller access.Caller, rec, now record.Record) ([]byte, error) {
+func view(caller access.Caller, rec, now record.Record) ([]byte, error) {
 	a, err := attributesOf(rec)
 	if err != nil {
 		return nil, err
 	}
-	standing, err := people.StandingOf(now)
+	standing, err := people.AccessStatusOf(now)
 	if err != nil {
 		return nil, err
 	}

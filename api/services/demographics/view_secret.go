@@ -18,7 +18,7 @@ func isRemoval(url string) bool { return strings.HasSuffix(url, extensionRemoval
 
 // isInternalRemoval reports whether an extension has a confidential reason for removal from registration.
 func isInternalRemoval(extension []byte) bool {
-	if !isRemoval(fhir.MemberText(extension, "url")) {
+	if !isRemoval(fhir.StringField(extension, "url")) {
 		return false
 	}
 	internal := false
@@ -50,7 +50,7 @@ func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte
 	}
 	if list := tree.Get("extension"); list != nil {
 		list.Items = slices.DeleteFunc(list.Items, func(e *fhir.Value) bool {
-			return untoldConsent(e) || placeless && isRemoval(e.Get("url").Str())
+			return isHiddenConsent(e) || placeless && isRemoval(e.Get("url").Str())
 		})
 		if len(list.Items) == 0 {
 			tree.Delete("extension")
@@ -59,8 +59,8 @@ func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte
 	return tree.JSON(), nil
 }
 
-// untoldConsent reports whether e is a consent other than yes or no, which no caller may see.
-func untoldConsent(e *fhir.Value) bool {
+// isHiddenConsent reports whether e is a consent other than yes or no, which no caller may see.
+func isHiddenConsent(e *fhir.Value) bool {
 	if !strings.HasSuffix(e.Get("url").Str(), "/consent.html") {
 		return false
 	}

@@ -35,8 +35,8 @@ func asked(consent, removal string) func(*fhir.Value) {
 	}
 }
 
-// TestAttributesTellMore checks that an application sees exactly what its attributes allow.
-func TestAttributesTellMore(t *testing.T) {
+// TestAttributesRevealExtensions checks that an application sees exactly what its attributes allow.
+func TestAttributesRevealExtensions(t *testing.T) {
 	removals, consents := access.ConfidentialRemovals, access.SharingConsent
 	for _, c := range []struct {
 		consent    string
@@ -69,9 +69,9 @@ func TestAttributesTellMore(t *testing.T) {
 	}
 }
 
-// TestAttributesOfWhoPatches checks that indexes include the extensions that attributes reveal, and that those cannot
+// TestPatchWithAttributes checks that indexes include the extensions that attributes reveal, and that those cannot
 // be removed.
-func TestAttributesOfWhoPatches(t *testing.T) {
+func TestPatchWithAttributes(t *testing.T) {
 	s := shelfWith(t, asked("1", "AFN"))
 	patch := func(operations string) (result, error) {
 		request := patchRequest(fullNumber, 4, operations)

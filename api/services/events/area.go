@@ -20,12 +20,12 @@ type Area struct {
 
 // The ONS country codes.
 const (
-	england        = "E92000001"
-	wales          = "W92000004"
-	scotland       = "S92000003"
-	ulster         = "N92000002"
-	channelIslands = "L93000001"
-	isleOfMan      = "M83000003"
+	england         = "E92000001"
+	wales           = "W92000004"
+	scotland        = "S92000003"
+	northernIreland = "N92000002"
+	channelIslands  = "L93000001"
+	isleOfMan       = "M83000003"
 )
 
 // countryOf infers the country from a postcode's leading letters, or returns "". Postcodes near a border need areas
@@ -44,7 +44,7 @@ func countryOf(p postcode) string {
 		case "ZZ991WZ":
 			return scotland
 		case "ZZ992WZ":
-			return ulster
+			return northernIreland
 		case "ZZ993HZ":
 			return channelIslands
 		case "ZZ993BZ":
@@ -56,7 +56,7 @@ func countryOf(p postcode) string {
 	case "AB", "DD", "DG", "EH", "FK", "G", "HS", "IV", "KA", "KW", "KY", "ML", "PA", "PH", "TD", "ZE":
 		return scotland
 	case "BT":
-		return ulster
+		return northernIreland
 	case "GY", "JE":
 		return channelIslands
 	case "IM":

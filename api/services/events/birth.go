@@ -21,7 +21,7 @@ type birthDetail struct {
 	Notification fact.Notification `json:"notification"`
 }
 
-func (o *occasion) describeBirth() bool {
+func (o *eventContext) describeBirth() bool {
 	if o.fact.Kind == fact.BirthToMother {
 		return o.describeRelayed()
 	}
@@ -37,12 +37,12 @@ func (o *occasion) describeBirth() bool {
 	if err != nil {
 		return false
 	}
-	o.relay = &fact.Fact{Kind: fact.BirthToMother, Of: record.Subject(o.fact.Related), Related: baby.number, Detail: detail}
+	o.relay = &fact.Fact{Kind: fact.BirthToMother, Subject: record.Subject(o.fact.Related), Related: baby.number, Detail: detail}
 	return true
 }
 
 // describeRelayed decodes a birth in the mother's shard.
-func (o *occasion) describeRelayed() bool {
+func (o *eventContext) describeRelayed() bool {
 	var d birthDetail
 	if err := json.Unmarshal(o.fact.Detail, &d); err != nil {
 		return false

@@ -24,7 +24,7 @@ const (
 
 // bundle builds a message Bundle.
 type bundle struct {
-	o       *occasion
+	o       *eventContext
 	event   string
 	made    int
 	entries []*fhir.Value
@@ -32,7 +32,7 @@ type bundle struct {
 
 // bundle renders a demographic event as a message, with the resources of the published examples. All IDs derive from
 // the event's ID, so rendering it again gives the same bytes.
-func (o *occasion) bundle(event string) *fhir.Value {
+func (o *eventContext) bundle(event string) *fhir.Value {
 	b := &bundle{o: o, event: event}
 	id := b.uuid()
 	header := b.uuid()

@@ -80,31 +80,31 @@ func (b *bundle) episode(child, code, display, organisation, ods, name string) {
 	b.organisation(organisation, ods, name)
 }
 
-// measured is the value[x] field of an Observation.
-type measured struct {
+// observationValue is the value[x] field of an Observation.
+type observationValue struct {
 	member string
 	value  *fhir.Value
 }
 
-func quantity(value, unit, code string) measured {
+func quantity(value, unit, code string) observationValue {
 	if v, err := fhir.ParseJSON([]byte(value)); err != nil || v.Kind != fhir.KindNumber {
-		return measured{}
+		return observationValue{}
 	}
 	v := fhir.Object("value", &fhir.Value{Kind: fhir.KindNumber, Text: value})
 	if unit != "" {
 		v.Properties = append(v.Properties, fhir.Object("unit", unit, "system", "http://unitsofmeasure.org", "code", code).Properties...)
 	}
-	return measured{"valueQuantity", v}
+	return observationValue{"valueQuantity", v}
 }
 
-func coded(system, code string) measured {
+func coded(system, code string) observationValue {
 	if code == "" {
-		return measured{}
+		return observationValue{}
 	}
-	return measured{"valueCodeableConcept", concept(coding(spineCodes+system, code, ""))}
+	return observationValue{"valueCodeableConcept", concept(coding(spineCodes+system, code, ""))}
 }
 
-func (b *bundle) observation(subject, snomed, display string, m measured) {
+func (b *bundle) observation(subject, snomed, display string, m observationValue) {
 	if m.value == nil {
 		return
 	}

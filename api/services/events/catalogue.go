@@ -73,8 +73,8 @@ func messageType(event string) (MessageType, bool) {
 	return MessageType{}, false
 }
 
-// IsMessage reports whether an event is in the catalogue of messages.
-func IsMessage(event string) bool {
+// isMessage reports whether an event is in the catalogue of messages.
+func isMessage(event string) bool {
 	_, ok := messageType(event)
 	return ok
 }
@@ -101,7 +101,7 @@ func digits(s string) bool {
 
 // signalNames returns the built-in signal types. Operators can add others; see Stages.
 func signalNames() []string {
-	return append(firstSignals(),
+	return append(v1Signals(),
 		"pds-change-of-gp-2", "pds-death-notification-2", "pds-record-change-2", "nhs-number-change-2", "patientflags-change-1", "data-quality-change-1",
 		"imms-vaccination-record-change-1", "gpreg-change-gp-req-1", "nhshco-hc-complete-1",
 		"vrs-proxy-role-created-1", "vrs-proxy-role-changed-1", "vrs-proxy-role-deleted-1",

@@ -22,6 +22,6 @@ func (p Publication) CheckContent() error { return checkContent(p.Bundle, nil) }
 // checkContent returns the error for a message whose own checks returned own, which takes precedence.
 func checkContent(message *fhir.Value, own error) error {
 	return contentRules.Check(message).Reject(own, func(faults validate.Faults) *fhir.Issue {
-		return words().Coded(400, "value", "INVALID_RESOURCE", "Resource is invalid", faults.Error())
+		return errorCodes().Coded(400, "value", "INVALID_RESOURCE", "Resource is invalid", faults.Error())
 	})
 }

@@ -89,7 +89,7 @@ func ParseCriteria(s string) (Criteria, error) {
 		name, value, ok := strings.Cut(part, "=")
 		value, malformed := url.PathUnescape(value) // values may be percent-encoded
 		if !ok || value == "" || malformed != nil {
-			return Criteria{}, badCriteria("criteria parameter without a value: " + fhir.Shortened(name))
+			return Criteria{}, badCriteria("criteria parameter without a value: " + fhir.Truncate(name))
 		}
 		if err := p.parameter(name, value); err != nil {
 			return Criteria{}, err
@@ -165,7 +165,7 @@ func (p *criteriaParser) parameter(name, value string) error {
 		}
 		return nil
 	}
-	return badCriteria("criteria parameter is not supported: " + fhir.Shortened(name))
+	return badCriteria("criteria parameter is not supported: " + fhir.Truncate(name))
 }
 
 func (p *criteriaParser) person(value string) error {
@@ -257,7 +257,7 @@ func (p *criteriaParser) whole() error {
 		return badCriteria("Organization.identifier must come exactly once")
 	case len(p.criteria.Events) != 1:
 		return badCriteria("MessageHeader.event must come exactly once in a generic subscription")
-	case p.criteria.Rule == ByCountry && !slices.Contains([]string{england, wales, scotland, ulster, channelIslands, isleOfMan}, p.criteria.Organisation):
+	case p.criteria.Rule == ByCountry && !slices.Contains([]string{england, wales, scotland, northernIreland, channelIslands, isleOfMan}, p.criteria.Organisation):
 		return badCriteria("Organization.identifier is not the code of a country")
 	}
 	return nil

@@ -13,60 +13,60 @@ import (
 
 // The content types of the two formats.
 const (
-	FormJSON = payloadBundle
-	FormXML  = "application/fhir+xml"
+	FormatJSON = payloadBundle
+	FormatXML  = "application/fhir+xml"
 )
 
-// FormNamed returns the format of a content type, or "". It ignores parameters, and accepts the legacy FHIR types.
-func FormNamed(contentType string) string {
+// FormatOfContentType returns the format of a content type, or "". It ignores parameters, and accepts the legacy FHIR types.
+func FormatOfContentType(contentType string) string {
 	kind, _, _ := strings.Cut(contentType, ";")
 	switch strings.ToLower(strings.TrimSpace(kind)) {
 	case "application/fhir+json", "application/json+fhir":
-		return FormJSON
+		return FormatJSON
 	case "application/fhir+xml", "application/xml+fhir":
-		return FormXML
+		return FormatXML
 	}
 	return ""
 }
 
-// FormOf detects the format of a body, because some clients send XML without a content type.
-func FormOf(body []byte) string {
+// DetectFormat detects the format of a body, because some clients send XML without a content type.
+func DetectFormat(body []byte) string {
 	if body = bytes.TrimLeft(body, " \t\r\n"); len(body) > 0 && body[0] == '{' {
-		return FormJSON
+		return FormatJSON
 	}
-	return FormXML
+	return FormatXML
 }
 
-// InForm converts a JSON resource to a format, and returns the format that it used. It falls back to JSON for a
+// Convert converts a JSON resource to a format, and returns the format that it used. It falls back to JSON for a
 // resource that XML cannot represent, which older releases may have stored.
-func InForm(form string, json []byte) (body []byte, in string) {
-	if form != FormXML {
-		return json, FormJSON
+func Convert(form string, json []byte) (body []byte, in string) {
+	if form != FormatXML {
+		return json, FormatJSON
 	}
 	resource, err := fhir.ParseJSON(json)
 	if err != nil {
-		return json, FormJSON
+		return json, FormatJSON
 	}
-	return inForm(form, resource)
+	return encodeAs(form, resource)
 }
 
-// inForm encodes a resource in the requested form. In XML, U+FFFD replaces characters that XML cannot contain.
-func inForm(form string, resource *fhir.Value) (body []byte, in string) {
-	if form == FormXML {
+// encodeAs encodes a resource in the requested form. In XML, U+FFFD replaces characters that XML cannot contain.
+func encodeAs(form string, resource *fhir.Value) (body []byte, in string) {
+	if form == FormatXML {
 		body, err := xml.STU3.Write(resource)
 		if err != nil {
 			body, err = xml.STU3.Write(xml.Representable(resource))
 		}
 		if err == nil {
-			return body, FormXML
+			return body, FormatXML
 		}
 	}
-	return resource.JSON(), FormJSON
+	return resource.JSON(), FormatJSON
 }
 
-// readForm parses a resource in either format.
-func readForm(body []byte) (*fhir.Value, error) {
-	if FormOf(body) == FormXML {
+// parseResource parses a resource in either format.
+func parseResource(body []byte) (*fhir.Value, error) {
+	if DetectFormat(body) == FormatXML {
 		v, err := xml.STU3.Parse(body)
 		if err != nil {
 			return nil, invalid("The body is not a resource in XML: " + err.Error())

@@ -11,8 +11,8 @@ func TestXMLIsSentDespiteControlCharacters(t *testing.T) {
 	t.Parallel()
 	for _, escape := range []string{`\u0000`, `\u0008`, `\u000b`, `\u001a`, `\ufffe`, `\uffff`} {
 		patient := `{"resourceType":"Patient","text":{"status":"generated","div":"<div>a` + escape + `</div>"},"name":[{"family":"Bront` + escape + `"}]}`
-		body, form := events.InForm(events.FormXML, []byte(patient))
-		if form != events.FormXML || !strings.Contains(string(body), "<family value=\"Bront\ufffd\"/>") {
+		body, form := events.Convert(events.FormatXML, []byte(patient))
+		if form != events.FormatXML || !strings.Contains(string(body), "<family value=\"Bront\ufffd\"/>") {
 			t.Errorf("%s: got %s: %s", escape, form, body)
 		}
 	}

@@ -80,8 +80,8 @@ func TestFormOfMessages(t *testing.T) {
 	}
 	for _, message := range []string{json, large} {
 		for payload, want := range map[string]string{
-			"": events.FormXML, `,"payload":"application/fhir+xml"`: events.FormXML,
-			`,"payload":"application/fhir+json"`: events.FormJSON, `,"payload":"application/json+fhir;charset=utf-8"`: events.FormJSON,
+			"": events.FormatXML, `,"payload":"application/fhir+xml"`: events.FormatXML,
+			`,"payload":"application/fhir+json"`: events.FormatJSON, `,"payload":"application/json+fhir;charset=utf-8"`: events.FormatJSON,
 		} {
 			for _, sent := range [][]byte{[]byte(message), asXML(t, message)} {
 				s := newShelf()
@@ -91,7 +91,7 @@ func TestFormOfMessages(t *testing.T) {
 					t.Fatalf("%+v", told)
 				}
 				body, kind := arrived(t, s, told[0])
-				if expected := map[string]string{events.FormXML: string(asXML(t, message)), events.FormJSON: message}[want]; body != expected || kind != want {
+				if expected := map[string]string{events.FormatXML: string(asXML(t, message)), events.FormatJSON: message}[want]; body != expected || kind != want {
 					t.Errorf("payload %q: %s: %.300s\nwant %.300s", payload, kind, body, expected)
 				}
 			}
@@ -111,13 +111,13 @@ func TestOlderSubscriptionsGetJSON(t *testing.T) {
 		}
 	}
 	s.load(t, "", patient(number, "LS1 6AE", "Y2", "U"))
-	if body, kind := arrived(t, s, s.told(t, 2)[0]); kind != events.FormJSON || gjson.Get(body, "type").Str != "message" {
+	if body, kind := arrived(t, s, s.told(t, 2)[0]); kind != events.FormatJSON || gjson.Get(body, "type").Str != "message" {
 		t.Error(kind, body)
 	}
 	s.time = s.time.Add(1e9)
 	s.subscribe(t, explicit+"pds-change-of-gp-1", "M")
 	s.load(t, "", patient(number, "LS1 6AE", "Y3", "U"))
-	if told := s.told(t, 2); len(told) != 1 || told[0].ContentType != events.FormXML {
+	if told := s.told(t, 2); len(told) != 1 || told[0].ContentType != events.FormatXML {
 		t.Errorf("%+v", told)
 	}
 }
@@ -151,7 +151,7 @@ func TestSubscriptionInXML(t *testing.T) {
 	if err != nil || gjson.GetBytes(a.Body, "meta.profile.0").Str != "p" || gjson.GetBytes(a.Body, "meta.versionId").Str != "1" || gjson.GetBytes(a.Body, "contact.#").Int() != 1 {
 		t.Errorf("%s, %v", a.Body, err)
 	}
-	if body, form := events.InForm(events.FormXML, a.Body); form != events.FormXML || !strings.HasPrefix(string(body), `<Subscription xmlns="http://hl7.org/fhir"><id value="`+id) {
+	if body, form := events.Convert(events.FormatXML, a.Body); form != events.FormatXML || !strings.HasPrefix(string(body), `<Subscription xmlns="http://hl7.org/fhir"><id value="`+id) {
 		t.Errorf("%s", body)
 	}
 	for _, meta := range []string{`"versionId":"1"`, `"lastUpdated":"2025-01-01T00:00:00Z"`} {

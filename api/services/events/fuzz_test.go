@@ -17,7 +17,7 @@ import (
 func known(t *testing.T, err error) {
 	t.Helper()
 	var issue *fhir.Issue
-	var refusal *events.Refusal
+	var refusal *events.SignalError
 	if err != nil && !errors.As(err, &issue) && !errors.As(err, &refusal) {
 		t.Fatalf("%T: %v", err, err)
 	}
@@ -58,7 +58,7 @@ func FuzzBodies(f *testing.F) {
 		known(t, err)
 		_, err = events.ParseMessage(body, access.Caller{Organisation: "A"})
 		known(t, err)
-		_, err = events.ParseFirstSignal(body)
+		_, err = events.ParseV1Signal(body)
 		known(t, err)
 		e, err := events.ParseCloudEvent(body)
 		known(t, err)
@@ -81,7 +81,7 @@ func FuzzFact(f *testing.F) {
 		if again, err := fact.Parse(e.Event()); err != nil || again.Version != e.Version || string(again.Detail) != string(e.Detail) {
 			t.Fatal(again, err)
 		}
-		if m, err := events.OpenMessage(e.Detail); err == nil {
+		if m, err := events.DecodeMessage(e.Detail); err == nil {
 			_, _ = events.Unpack(m.Packed) // must not panic
 		}
 	})

@@ -19,16 +19,16 @@ import (
 // national API, and only operators can create them. Each has an ordered queue, with one request in flight at a time.
 
 const (
-	// hookFirst and hookMost bound the backoff after a failure. A signal is dead-lettered after hookPatience, in
-	// batches of givenUpBytes. A gap of hookPause between attempts means that delivery itself was stopped. hookCount
+	// hookMinBackoff and hookMaxBackoff bound the backoff after a failure. A signal is dead-lettered after hookMaxAge, in
+	// batches of deadLetterBatchBytes. A gap of hookPause between attempts means that delivery itself was stopped. hookCount
 	// and hookBytes limit the signals sent before progress is stored.
-	hookFirst    = time.Second
-	hookMost     = time.Hour
-	hookPatience = 3 * 24 * time.Hour
-	hookPause    = 2 * hookMost
-	givenUpBytes = 256 << 10
-	hookCount    = 64
-	hookBytes    = 256 << 10
+	hookMinBackoff       = time.Second
+	hookMaxBackoff       = time.Hour
+	hookMaxAge           = 3 * 24 * time.Hour
+	hookPause            = 2 * hookMaxBackoff
+	deadLetterBatchBytes = 256 << 10
+	hookCount            = 64
+	hookBytes            = 256 << 10
 	// The length of a signing key, and the prefix of its text form.
 	secretBytes  = 24
 	secretPrefix = "whsec_"
@@ -67,8 +67,8 @@ func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time)
 // ErrBadHook means that a webhook is invalid or does not exist.
 var ErrBadHook = errors.New("events: bad webhook")
 
-// EndHook deletes a webhook.
-func EndHook(tx *txn.Tx, id string) error {
+// DeleteHook deletes a webhook.
+func DeleteHook(tx *txn.Tx, id string) error {
 	h, found, err := findHook(tx, id)
 	if err != nil {
 		return err
@@ -87,9 +87,9 @@ func FindHook(r record.Reader, id string) (Subscription, bool, error) {
 }
 
 // findHook is like find, for webhooks. It does not look up a patient's subscription, which is in another shard.
-func findHook(r record.Reader, id string) (h held, found bool, err error) {
-	if Personal(id) {
-		return held{}, false, nil
+func findHook(r record.Reader, id string) (h storedSubscription, found bool, err error) {
+	if IsExplicitID(id) {
+		return storedSubscription{}, false, nil
 	}
 	h, found, err = find(r, id)
 	return h, found && h.Service == Hooks, err
@@ -153,20 +153,20 @@ func QueueHook(tx *txn.Tx, n Notice, encoded []byte, now time.Time) error {
 	return nil
 }
 
-// hookWait returns the backoff after a number of failures.
-func hookWait(failures int) time.Duration {
-	wait := hookFirst
+// hookBackoff returns the backoff after a number of failures.
+func hookBackoff(failures int) time.Duration {
+	wait := hookMinBackoff
 	for range min(failures-1, 20) {
-		if wait *= 2; wait >= hookMost {
-			return hookMost
+		if wait *= 2; wait >= hookMaxBackoff {
+			return hookMaxBackoff
 		}
 	}
 	return wait
 }
 
-// FirstOfHook returns the next batch to send, in which a corrupt entry is a zero Notice. The batch is empty while
+// NextHookBatch returns the next batch to send, in which a corrupt entry is a zero Notice. The batch is empty while
 // expired signals are being removed.
-func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
+func NextHookBatch(r record.Reader, key record.Key) (first []Notice, err error) {
 	s, _, err := hookTable.Get(r, key)
 	if err != nil || s.Over {
 		return nil, err
@@ -188,8 +188,8 @@ func FirstOfHook(r record.Reader, key record.Key) (first []Notice, err error) {
 	return first, nil
 }
 
-// HookWaits returns a queue's webhook, and the time of its oldest signal, which is zero for an idle queue.
-func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, err error) {
+// HookBacklog returns a queue's webhook, and the time of its oldest signal, which is zero for an idle queue.
+func HookBacklog(r record.Reader, key record.Key) (hook string, since time.Time, err error) {
 	s, _, err := hookTable.Get(r, key)
 	if err != nil || !s.Waiting {
 		return s.Hook, time.Time{}, err
@@ -197,8 +197,8 @@ func HookWaits(r record.Reader, key record.Key) (hook string, since time.Time, e
 	return s.Hook, time.UnixMicro(s.Since), nil
 }
 
-// HookFails returns when a webhook started failing, and the last reason. The time is zero if no failure is recorded.
-func HookFails(r record.Reader, id string) (since time.Time, why string, err error) {
+// HookFailure returns when a webhook started failing, and the last reason. The time is zero if no failure is recorded.
+func HookFailure(r record.Reader, id string) (since time.Time, why string, err error) {
 	s, _, err := hookTable.Get(r, hookKey(HookSubject(id)))
 	if err != nil || s.Failing == 0 {
 		return time.Time{}, "", err
@@ -206,33 +206,33 @@ func HookFails(r record.Reader, id string) (since time.Time, why string, err err
 	return time.UnixMicro(s.Failing), s.Why, nil
 }
 
-// Sent is the result of sending a batch.
-type Sent struct {
-	// Taken counts the accepted signals. Failed reports that the next one failed.
-	Taken  int
-	Failed bool
-	// If set, Why is the failure reason to store.
-	Why string
-	// Rest is the delay before the next batch for a slow endpoint.
-	Rest time.Duration
+// SendResult is the result of sending a batch.
+type SendResult struct {
+	// Accepted counts the accepted signals. Failed reports that the next one failed.
+	Accepted int
+	Failed   bool
+	// If set, Reason is the failure reason to store.
+	Reason string
+	// Delay is the delay before the next batch for a slow endpoint.
+	Delay time.Duration
 }
 
-// HookSent stores the result of a batch. It removes the accepted signals, dead-letters the expired ones, and schedules
+// RecordHookResult stores the result of a batch. It removes the accepted signals, dead-letters the expired ones, and schedules
 // the next attempt.
-func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
+func RecordHookResult(tx *txn.Tx, key record.Key, sent SendResult, now time.Time) error {
 	s, _, err := hookTable.Get(tx, key)
 	if err != nil {
 		return err
 	}
 	if !s.Over { // otherwise nothing was sent
-		if sent.Taken > 0 || !sent.Failed {
+		if sent.Accepted > 0 || !sent.Failed {
 			s.Failures, s.Failing, s.Why = 0, 0, ""
 		}
 		if sent.Failed {
 			s.Failures++
 		}
-		if sent.Why != "" {
-			s.Failing, s.Why = cmp.Or(s.Failing, now.UnixMicro()), sent.Why
+		if sent.Reason != "" {
+			s.Failing, s.Why = cmp.Or(s.Failing, now.UnixMicro()), sent.Reason
 		}
 	}
 	if now.UnixMicro()-s.Tried > hookPause.Microseconds() {
@@ -244,14 +244,14 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if removed >= sent.Taken {
+		if removed >= sent.Accepted {
 			size += len(rec.Body)
-			s.Over = now.UnixMicro()-max(rec.Time, s.Resumed) > hookPatience.Microseconds()
-			if !s.Over || size > givenUpBytes {
+			s.Over = now.UnixMicro()-max(rec.Time, s.Resumed) > hookMaxAge.Microseconds()
+			if !s.Over || size > deadLetterBatchBytes {
 				s.Waiting, s.Since = true, rec.Time
 				break
 			}
-			tx.Emit(givenUp(key.Subject, rec.Body, "the webhook did not accept it within three days")...)
+			tx.Emit(deadLetterEvents(key.Subject, rec.Body, "the webhook did not accept it within three days")...)
 		}
 		tx.BlindDelete(rec.Key)
 		removed++
@@ -259,9 +259,9 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 	s.Over = s.Over && s.Waiting
 	due := now
 	if !s.Over {
-		due = now.Add(sent.Rest)
+		due = now.Add(sent.Delay)
 		if s.Failures > 0 {
-			due = now.Add(max(hookWait(s.Failures), sent.Rest))
+			due = now.Add(max(hookBackoff(s.Failures), sent.Delay))
 		}
 	}
 	// Check a newly emptied queue once more: a concurrent QueueHook still saw Waiting, and scheduled nothing.
@@ -273,20 +273,20 @@ func HookSent(tx *txn.Tx, key record.Key, sent Sent, now time.Time) error {
 	return nil
 }
 
-// GivenUp is the type of the event that dead-letters a notification that failed after it left the outbox.
-const GivenUp = "given-up"
+// DeadLetterEvent is the type of the event that dead-letters a notification that failed after it left the outbox.
+const DeadLetterEvent = "given-up"
 
-// givenUp returns the dead-letter event for a notification, or nothing if it is corrupt.
-func givenUp(to record.Subject, encoded []byte, reason string) []record.Event {
+// deadLetterEvents returns the dead-letter event for a notification, or nothing if it is corrupt.
+func deadLetterEvents(to record.Subject, encoded []byte, reason string) []record.Event {
 	n, err := DecodeNotice(encoded)
 	if err != nil {
 		return nil
 	}
-	n.GivenUp = reason
+	n.FailureReason = reason
 	if encoded, err = n.Encode(); err != nil {
 		return nil
 	}
-	return []record.Event{{Type: GivenUp, Subject: to, Body: encoded}}
+	return []record.Event{{Type: DeadLetterEvent, Subject: to, Body: encoded}}
 }
 
 // A transfer copies a message that is too large for the outbox into a mailbox. Its record is in the mailbox's shard,
@@ -300,12 +300,12 @@ func IsTransfer(key record.Key) bool { return len(key.Rest) > len(transferPrefix
 
 // transferKey returns the key of a notification's transfer. Each ordering group has one transfer at a time.
 func transferKey(to record.Subject, n Notice) record.Key {
-	return record.Key{Subject: to, Table: record.Hooks, Rest: transferPrefix + cmp.Or(n.Line, n.ID)}
+	return record.Key{Subject: to, Table: record.Hooks, Rest: transferPrefix + cmp.Or(n.OrderingGroup, n.ID)}
 }
 
 // Overtakes reports whether a notification must wait for a transfer in its ordering group.
 func Overtakes(r record.Reader, to record.Subject, n Notice) (bool, error) {
-	if n.Line == "" {
+	if n.OrderingGroup == "" {
 		return false, nil
 	}
 	_, found, err := r.Get(transferKey(to, n))
@@ -341,6 +341,6 @@ func EndTransfer(tx *txn.Tx, key record.Key, lost bool) error {
 		return nil
 	}
 	rec, _, err := tx.Get(key)
-	tx.Emit(givenUp(key.Subject, rec.Body, "the message expired after thirty days")...)
+	tx.Emit(deadLetterEvents(key.Subject, rec.Body, "the message expired after thirty days")...)
 	return err
 }

@@ -36,12 +36,12 @@ func TestHook(t *testing.T) {
 	state := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for _, want := range []string{"0 0", "0 1", "1 0", "1 1"} {
 		for taken := range 2 {
-			first, err := events.FirstOfHook(s, state)
+			first, err := events.NextHookBatch(s, state)
 			if err != nil || len(first) == 0 || first[0].ID != want {
 				t.Fatalf("%+v %v, want %q", first, err, want)
 			}
 			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-				return events.HookSent(tx, state, events.Sent{Taken: taken, Failed: taken == 0}, s.time)
+				return events.RecordHookResult(tx, state, events.SendResult{Accepted: taken, Failed: taken == 0}, s.time)
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -60,7 +60,7 @@ func TestHook(t *testing.T) {
 		}
 	}
 	last, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.HookSent(tx, state, events.Sent{Taken: 0, Failed: false}, s.time)
+		return events.RecordHookResult(tx, state, events.SendResult{Accepted: 0, Failed: false}, s.time)
 	})
 	if err != nil || len(last.Writes[0].Postings) > 0 {
 		t.Error("it comes due although nothing waits:", err)
@@ -70,7 +70,7 @@ func TestHook(t *testing.T) {
 	if err := events.QueueHook(more, events.Notice{Hook: "h"}, nil, s.time); err != nil || len(more.Pending().Writes) != 1 {
 		t.Error("what comes after a rest wakes it:", err)
 	}
-	if first, _ := events.FirstOfHook(s, state); len(first) > 0 {
+	if first, _ := events.NextHookBatch(s, state); len(first) > 0 {
 		t.Error("nothing waits any more")
 	}
 }
@@ -79,18 +79,18 @@ func TestHook(t *testing.T) {
 type controlGroup struct{ *shelf }
 
 func (c controlGroup) Get(k record.Key) (record.Record, bool, error) {
-	if k.Slot() != events.Register.Slot() {
+	if k.Slot() != events.RegistrySubject.Slot() {
 		return record.Record{}, false, errors.New("another shard")
 	}
 	return c.shelf.Get(k)
 }
 
-// EndHook rejects the IDs of other subscriptions.
+// DeleteHook rejects the IDs of other subscriptions.
 func TestEndOfNoHook(t *testing.T) {
 	s := newShelf()
 	about, of := s.subscribe(t, explicit+"pds-change-of-gp-1", "A"), s.subscribe(t, generic("COUNTRYCODE", "E92000001", "pds-change-of-gp-1"), "A")
 	for _, id := range []string{"", about, of} {
-		if _, err := txn.Run(controlGroup{s}, "", func(tx *txn.Tx) error { return events.EndHook(tx, id) }); !errors.Is(err, events.ErrBadHook) {
+		if _, err := txn.Run(controlGroup{s}, "", func(tx *txn.Tx) error { return events.DeleteHook(tx, id) }); !errors.Is(err, events.ErrBadHook) {
 			t.Errorf("%q: %v", id, err)
 		}
 	}
@@ -115,7 +115,7 @@ func TestHooksAreListed(t *testing.T) {
 }
 
 // Queueing a signal does not change the time of the next attempt.
-func TestHookIsNotPutOff(t *testing.T) {
+func TestQueueingKeepsBackoff(t *testing.T) {
 	s := newShelf()
 	queue := func() record.Mutation {
 		tx := txn.Begin(s, events.HookSubject("h"))
@@ -127,7 +127,7 @@ func TestHookIsNotPutOff(t *testing.T) {
 	}
 	queue()
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.HookSent(tx, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.Sent{Taken: 0, Failed: true}, s.time)
+		return events.RecordHookResult(tx, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.SendResult{Accepted: 0, Failed: true}, s.time)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestHookIsNotPutOff(t *testing.T) {
 }
 
 // A signal is sent even if it is queued concurrently with the transaction that empties the queue.
-func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
+func TestConcurrentlyQueuedSignalIsSent(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	queue := func() {
@@ -153,7 +153,9 @@ func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
 		s.apply(t, *tx.Pending())
 	}
 	queue()
-	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 1, Failed: false}, s.time) })
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return events.RecordHookResult(tx, key, events.SendResult{Accepted: 1, Failed: false}, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +167,7 @@ func TestHookIsToldOfWhatComesMeanwhile(t *testing.T) {
 }
 
 // A partial success removes the accepted signals and resets the backoff.
-func TestHookTakesSome(t *testing.T) {
+func TestHookPartialSuccess(t *testing.T) {
 	s := newShelf()
 	key := record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
 	for i := range 100 {
@@ -178,17 +180,21 @@ func TestHookTakesSome(t *testing.T) {
 		s.apply(t, *tx.Pending())
 	}
 	for range 3 {
-		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 0, Failed: true}, s.time) })
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+			return events.RecordHookResult(tx, key, events.SendResult{Accepted: 0, Failed: true}, s.time)
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.apply(t, m)
 	}
-	first, err := events.FirstOfHook(s, key)
+	first, err := events.NextHookBatch(s, key)
 	if err != nil || len(first) != 31 { // limited to 256 KiB
 		t.Fatal(len(first), err)
 	}
-	m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 30, Failed: true}, s.time) })
+	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+		return events.RecordHookResult(tx, key, events.SendResult{Accepted: 30, Failed: true}, s.time)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +203,7 @@ func TestHookTakesSome(t *testing.T) {
 		t.Errorf("due at %d", at)
 	}
 	s.apply(t, m)
-	if next, err := events.FirstOfHook(s, key); err != nil || next[0].ID != "30" {
+	if next, err := events.NextHookBatch(s, key); err != nil || next[0].ID != "30" {
 		t.Error(next[0].ID, err)
 	}
 }
@@ -207,7 +213,9 @@ func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
 	t.Helper()
 	for range hours {
 		s.time = s.time.Add(time.Hour)
-		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.HookSent(tx, key, events.Sent{Taken: 0, Failed: true}, s.time) })
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
+			return events.RecordHookResult(tx, key, events.SendResult{Accepted: 0, Failed: true}, s.time)
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -230,18 +238,18 @@ func TestHookAfterAPause(t *testing.T) {
 	}
 	refuse(t, s, key, 1)
 	s.time = s.time.Add(10 * 24 * time.Hour)
-	first, err := events.FirstOfHook(s, key)
+	first, err := events.NextHookBatch(s, key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.HookSent(tx, key, events.Sent{Taken: len(first), Failed: false}, s.time)
+		return events.RecordHookResult(tx, key, events.SendResult{Accepted: len(first), Failed: false}, s.time)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.apply(t, m)
-	if rest, err := events.FirstOfHook(s, key); err != nil || len(first)+len(rest) != 100 || len(s.events) > 0 {
+	if rest, err := events.NextHookBatch(s, key); err != nil || len(first)+len(rest) != 100 || len(s.events) > 0 {
 		t.Errorf("%d were sent, %d are next, %d were given up, %v", len(first), len(rest), len(s.events), err)
 	}
 	refuse(t, s, key, 72)
@@ -271,12 +279,12 @@ func TestHookGivesUp(t *testing.T) {
 	var lost []string
 	for _, e := range s.events {
 		n, err := events.DecodeNotice(e.Body)
-		if err != nil || e.Type != events.GivenUp || e.Subject != key.Subject || n.GivenUp == "" {
+		if err != nil || e.Type != events.DeadLetterEvent || e.Subject != key.Subject || n.FailureReason == "" {
 			t.Errorf("%s %+v %v", e.Type, n, err)
 		}
 		lost = append(lost, n.ID)
 	}
-	if first, _ := events.FirstOfHook(s, key); len(first) != 2 || first[0].ID != "3" || !slices.Equal(lost, []string{"0", "1", "2"}) {
+	if first, _ := events.NextHookBatch(s, key); len(first) != 2 || first[0].ID != "3" || !slices.Equal(lost, []string{"0", "1", "2"}) {
 		t.Errorf("given up %q, next are %+v", lost, first)
 	}
 }
@@ -301,12 +309,12 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 		refuse(t, s, key, 72)
 		s.time = s.time.Add(time.Hour)
 		queue(10)
-		if hook, since, err := events.HookWaits(s, key); err != nil || hook != "h" || s.time.Sub(since) != 73*time.Hour {
+		if hook, since, err := events.HookBacklog(s, key); err != nil || hook != "h" || s.time.Sub(since) != 73*time.Hour {
 			t.Errorf("%s waits since %v, %v", hook, since, err)
 		}
 		tries := 0
 		for round := range 5 {
-			first, err := events.FirstOfHook(s, key)
+			first, err := events.NextHookBatch(s, key)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -315,7 +323,7 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 				tries++
 			}
 			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-				return events.HookSent(tx, key, events.Sent{Taken: took, Failed: len(first) > 0 && taken == 0}, s.time)
+				return events.RecordHookResult(tx, key, events.SendResult{Accepted: took, Failed: len(first) > 0 && taken == 0}, s.time)
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -326,7 +334,7 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 				t.Errorf("round %d: rests %v", round, rests)
 			}
 		}
-		if first, err := events.FirstOfHook(s, key); err != nil || len(first) != 10-taken || len(s.events) != 100-taken || tries != 2 {
+		if first, err := events.NextHookBatch(s, key); err != nil || len(first) != 10-taken || len(s.events) != 100-taken || tries != 2 {
 			t.Errorf("%d taken: %d wait, %d given up, %d tries, %v", taken, len(first), len(s.events), tries, err)
 		}
 	}
@@ -347,7 +355,7 @@ func TestTransferIsGivenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.apply(t, m)
-		if given := len(s.events) == 1 && s.events[0].Type == events.GivenUp; given != lost {
+		if given := len(s.events) == 1 && s.events[0].Type == events.DeadLetterEvent; given != lost {
 			t.Errorf("lost %v: %+v", lost, s.events)
 		}
 	}

@@ -47,7 +47,7 @@ func (x *Index) Reset() {
 
 // Put applies a write to the table. A nil or corrupt body removes the subscription.
 func (x *Index) Put(key record.Key, body []byte) {
-	if key.Table != record.Subscriptions || key.Subject != Register {
+	if key.Table != record.Subscriptions || key.Subject != RegistrySubject {
 		return
 	}
 	c, ok := (*compiled)(nil), false

@@ -12,13 +12,13 @@ import (
 	"vertebra/storage/record"
 )
 
-// Book holds the mirrors of the control group that matching needs.
-type Book struct {
-	Index *Index
-	Areas *Areas
-	Lives *Lives
-	// Links is the cluster's base URL, such as https://spine.example.
-	Links string
+// Registry holds the mirrors of the control group that matching needs.
+type Registry struct {
+	Index  *Index
+	Areas  *Areas
+	Stages *StageCache
+	// BaseURL is the cluster's base URL, such as https://spine.example.
+	BaseURL string
 }
 
 // createdSlack allows for clock skew. A subscription that was acknowledged before a change must receive it, even if its
@@ -36,8 +36,8 @@ type Notice struct {
 	// LocalID and Subject set the message headers of the same names.
 	LocalID string `json:"localId,omitempty"`
 	Subject string `json:"subject,omitempty"`
-	// If set, [Line] names an ordering group: messages to a mailbox that stay in order even if some need a transfer.
-	Line string `json:"line,omitempty"`
+	// If set, [OrderingGroup] names an ordering group: messages to a mailbox that stay in order even if some need a transfer.
+	OrderingGroup string `json:"line,omitempty"`
 	// Hook is the ID of a webhook.
 	Hook string `json:"hook,omitempty"`
 	// Queue is an SQS queue's ARN.
@@ -50,21 +50,21 @@ type Notice struct {
 	Packed bool   `json:"packed,omitempty"`
 	Parts  *Parts `json:"parts,omitempty"`
 	Body   []byte `json:"-"`
-	// GivenUp is the reason why the notification failed after it left the outbox.
-	GivenUp string `json:"givenUp,omitempty"`
-	// About lists the patients that [Hidden] checks.
-	About []string `json:"about,omitempty"`
-	// Of lists the patients for the audit entry of a download.
-	Of []string `json:"of,omitempty"`
-	// Elsewhere reports that Match could not check the restriction, because the surviving record is in another shard.
-	Elsewhere bool `json:"-"`
+	// FailureReason is the reason why the notification failed after it left the outbox.
+	FailureReason string `json:"givenUp,omitempty"`
+	// RecheckPatients lists the patients that [ShouldWithhold] checks.
+	RecheckPatients []string `json:"about,omitempty"`
+	// AuditPatients lists the patients for the audit entry of a download.
+	AuditPatients []string `json:"of,omitempty"`
+	// NeedsRecheck reports that Match could not check the restriction, because the surviving record is in another shard.
+	NeedsRecheck bool `json:"-"`
 	// Relay is the fact for another shard.
 	Relay *fact.Fact `json:"-"`
 }
 
 // Match returns the notifications for an event, given a view of its shard. It fails only if a read fails.
-func (b *Book) Match(r record.Reader, e Event) ([]Notice, error) {
-	merged, err := people.NoteOf(r, fhir.Number(e.Subject))
+func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
+	merged, err := people.MergeListOf(r, fhir.Number(e.Subject))
 	if err != nil {
 		return nil, err
 	}
@@ -74,27 +74,27 @@ func (b *Book) Match(r record.Reader, e Event) ([]Notice, error) {
 			return nil, err
 		}
 	}
-	o, ok, err := newOccasion(r, e, b.Links)
-	if err != nil || !ok || o.silent() {
+	o, ok, err := newEventContext(r, e, b.BaseURL)
+	if err != nil || !ok || o.suppressed() {
 		return nil, err
 	}
-	if tell, err := o.follow(r); err != nil || !tell {
+	if tell, err := o.followMerge(r); err != nil || !tell {
 		return nil, err
 	}
 	if o.relay != nil {
-		return o.judgedAgain([]Notice{{ID: o.event.ID, Relay: o.relay}}), nil
+		return o.markForRecheck([]Notice{{ID: o.event.ID, Relay: o.relay}}), nil
 	}
 	messages, err := b.messages(r, &o)
 	if err != nil {
 		return nil, err
 	}
 	further, err := o.forMerged(merged.Numbers)
-	return o.judgedAgain(slices.Concat(messages, b.signals(&o), further)), err
+	return o.markForRecheck(slices.Concat(messages, b.signals(&o), further)), err
 }
 
 // relevant reports whether anything but an explicit subscription may match. It lets Match skip most events without
 // reading the patient.
-func (b *Book) relevant(e Event) bool {
+func (b *Registry) relevant(e Event) bool {
 	switch e.Type {
 	case fact.Birth, fact.BirthToMother, fact.Message, fact.Signal:
 		return isFact(e.Type)
@@ -116,11 +116,11 @@ func anyPersonal(r record.Reader, subject record.Subject) (bool, error) {
 func messageEvent(family string) string { return "message:" + family }
 
 // messages returns one notification for each mailbox and event version that has a matching subscription.
-func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
+func (b *Registry) messages(r record.Reader, o *eventContext) ([]Notice, error) {
 	if o.family == "" {
 		return nil, nil
 	}
-	matching, err := o.personal(r)
+	matching, err := o.explicitMatches(r)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
 		return b.copies(o, matching), nil
 	}
 	for c := range b.Index.candidates(messageEvent(o.family), func(by string) []string { return b.values(o, Rule(by)) }) {
-		if c.Service == Messages && o.since(c.Created) && !c.over(o.event.Time) && o.meets(c.criteria) {
+		if c.Service == Messages && o.existedAtEvent(c.Created) && !c.endedAt(o.event.Time) && o.meets(c.criteria) {
 			matching = append(matching, c)
 		}
 	}
@@ -136,7 +136,7 @@ func (b *Book) messages(r record.Reader, o *occasion) ([]Notice, error) {
 }
 
 // values returns the codes that an event matches under a rule.
-func (b *Book) values(o *occasion, rule Rule) []string {
+func (b *Registry) values(o *eventContext, rule Rule) []string {
 	var values []string
 	add := func(v string) {
 		if v != "" && !slices.Contains(values, v) {
@@ -173,19 +173,19 @@ func (a Area) by(rule Rule) string {
 	return a.Country
 }
 
-// personal returns the matching explicit subscriptions, which are in the event's shard. For a birth, they are the
+// explicitMatches returns the matching explicit subscriptions, which are in the event's shard. For a birth, they are the
 // mother's.
-func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
+func (o *eventContext) explicitMatches(r record.Reader) ([]*compiled, error) {
 	if o.fact.Kind == fact.Birth {
 		return nil, nil
 	}
 	var matching []*compiled
-	for rec, err := range r.Scan(o.fact.Of, record.Subscriptions) {
+	for rec, err := range r.Scan(o.fact.Subject, record.Subscriptions) {
 		if err != nil {
 			return nil, err
 		}
 		s, err := subscriptionTable.Value(rec)
-		if err != nil || rec.Index > o.event.Index || s.over(o.event.Time) {
+		if err != nil || rec.Index > o.event.Index || s.endedAt(o.event.Time) {
 			continue // unreadable, newer than the event, or ended
 		}
 		if c, ok := compile(s); ok && o.meets(c.criteria) {
@@ -195,13 +195,13 @@ func (o *occasion) personal(r record.Reader) ([]*compiled, error) {
 	return matching, nil
 }
 
-// since reports whether a subscription existed when the event happened.
-func (o *occasion) since(created int64) bool {
+// existedAtEvent reports whether a subscription existed when the event happened.
+func (o *eventContext) existedAtEvent(created int64) bool {
 	return created <= o.event.Time+createdSlack.Microseconds()
 }
 
 // meets reports whether the event satisfies the criteria, apart from the Rule, which the Index applies.
-func (o *occasion) meets(c Criteria) bool {
+func (o *eventContext) meets(c Criteria) bool {
 	if !slices.ContainsFunc(c.Events, o.named) {
 		return false
 	}
@@ -216,7 +216,7 @@ func (o *occasion) meets(c Criteria) bool {
 }
 
 // named reports whether the event is delivered under a name.
-func (o *occasion) named(name string) bool {
+func (o *eventContext) named(name string) bool {
 	if o.published != "" {
 		return name == o.published
 	}
@@ -226,13 +226,13 @@ func (o *occasion) named(name string) bool {
 
 // copies groups the subscriptions by mailbox and event, and renders a message for each group. It skips withdrawn
 // events.
-func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
+func (b *Registry) copies(o *eventContext, matching []*compiled) []Notice {
 	type copyOf struct{ mailbox, event string }
 	subscriptions := map[copyOf][]*compiled{}
 	var order []copyOf
 	for _, c := range matching {
 		for _, event := range c.criteria.Events {
-			if !o.named(event) || b.Lives.withdrawn(event) {
+			if !o.named(event) || b.Stages.withdrawn(event) {
 				continue
 			}
 			of := copyOf{c.Endpoint, event}
@@ -249,10 +249,10 @@ func (b *Book) copies(o *occasion, matching []*compiled) []Notice {
 		t, _ := messageType(of.event)
 		workflow := t.Workflow + "_" + of.event[strings.LastIndexByte(of.event, '-')+1:] // CHANGEOFGP_1
 		n := Notice{ID: uuidOf(o.event.ID, of.mailbox, of.event), Mailbox: of.mailbox, Workflow: workflow,
-			Partner: partner(subscriptions[of]), ContentType: FormJSON}
+			Partner: partner(subscriptions[of]), ContentType: FormatJSON}
 		// The newest subscription determines the format.
 		newest := slices.MaxFunc(subscriptions[of], func(a, b *compiled) int { return cmp.Compare(a.Created, b.Created) })
-		o.tell(&n, of.event, newest.Payload)
+		o.setContent(&n, of.event, newest.Payload)
 		notices = append(notices, n)
 	}
 	return notices
@@ -265,10 +265,10 @@ type rendering struct {
 	packed bool
 }
 
-// tell sets the content of a notification.
-func (o *occasion) tell(n *Notice, event, form string) {
+// setContent sets the content of a notification.
+func (o *eventContext) setContent(n *Notice, event, form string) {
 	if o.message != nil && o.message.Parts != nil {
-		if n.Parts = o.message.Parts; form == FormXML {
+		if n.Parts = o.message.Parts; form == FormatXML {
 			n.Form = form
 		}
 		return
@@ -286,19 +286,19 @@ func (o *occasion) tell(n *Notice, event, form string) {
 }
 
 // render encodes the event's message, and compresses it if it is large.
-func (o *occasion) render(event, form string) rendering {
+func (o *eventContext) render(event, form string) rendering {
 	if o.message != nil {
-		published := rendering{o.message.Packed, FormJSON, true}
-		if form != FormXML {
+		published := rendering{o.message.Packed, FormatJSON, true}
+		if form != FormatXML {
 			return published
 		}
 		json, err := Unpack(o.message.Packed)
 		if err != nil {
 			return published
 		}
-		return compressed(InForm(form, json))
+		return compressed(Convert(form, json))
 	}
-	body, in := inForm(form, o.bundle(event))
+	body, in := encodeAs(form, o.bundle(event))
 	if len(body) > inlineBytes {
 		return compressed(body, in)
 	}
@@ -322,7 +322,7 @@ func (n Notice) Open(packed []byte) (body []byte, form string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
-	body, form = InForm(n.Form, json)
+	body, form = Convert(n.Form, json)
 	return body, form, nil
 }
 
@@ -351,7 +351,7 @@ func partner(subscriptions []*compiled) string {
 }
 
 // signals returns a notification for each matching signal subscription.
-func (b *Book) signals(o *occasion) []Notice {
+func (b *Registry) signals(o *eventContext) []Notice {
 	var notices []Notice
 	for _, e := range o.signals {
 		values := func(by string) []string {
@@ -365,8 +365,8 @@ func (b *Book) signals(o *occasion) []Notice {
 			return []string{v}
 		}
 		for c := range b.Index.candidates(e.Type, values) {
-			if c.Service != Messages && o.since(c.Created) && c.filter.holds(e) {
-				notices = append(notices, signalNotice(e, c, b.Links))
+			if c.Service != Messages && o.existedAtEvent(c.Created) && c.filter.holds(e) {
+				notices = append(notices, signalNotice(e, c, b.BaseURL))
 			}
 		}
 	}
@@ -385,7 +385,7 @@ func (f Filter) holds(e CloudEvent) bool {
 func signalNotice(e CloudEvent, c *compiled, links string) Notice {
 	n := Notice{ID: uuidOf(e.Source, e.ID, c.ID), ContentType: c.Payload, Body: e.JSON()}
 	switch {
-	case e.first: // version 1 is always delivered unchanged
+	case e.v1: // version 1 is always delivered unchanged
 		n.ContentType = payloadEvent
 	case c.Payload == payloadBundle:
 		n.Body = e.Bundle(links, c.ID)

@@ -117,7 +117,7 @@ func TestSelection(t *testing.T) {
 }
 
 // If a patient moves as their restriction is lifted, the old address is not disclosed.
-func TestWhereSomebodyWasHidden(t *testing.T) {
+func TestRestrictedAddressStaysHidden(t *testing.T) {
 	for before, hidden := range map[string]bool{"U": false, "R": true, "V": true} {
 		s := newShelf()
 		s.load(t, "", patient(number, "CF10 1AA", "Y12345", before))
@@ -137,7 +137,7 @@ func TestWhereSomebodyWasHidden(t *testing.T) {
 }
 
 // A replayed event is suppressed if the patient has since been restricted or invalidated.
-func TestToldLate(t *testing.T) {
+func TestReplayChecksCurrentRestrictions(t *testing.T) {
 	for _, now := range []struct{ security, pds, want string }{{"U", "", "A A"}, {"R", "", ""}, {"U", `,"invalidated":true`, ""}} {
 		s := newShelf()
 		s.load(t, "", patient(number, "LS9 9AA", "Y1", "U"))
@@ -172,7 +172,7 @@ func TestTestSignalsBegin(t *testing.T) {
 	for name, ask := range map[string]func(s *shelf) (record.Mutation, error){
 		"changed": func(s *shelf) (record.Mutation, error) {
 			id := s.subscribeSignals(t, "eventType=pds-record-change-2", endpoint)
-			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+			d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 				return events.ReplaceSignals(tx, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
 			})
 			return d, err
@@ -181,7 +181,7 @@ func TestTestSignalsBegin(t *testing.T) {
 			return txn.Run(s, "", func(tx *txn.Tx) error { return events.NewHook(tx, "h", criteria, "https://h", nil, s.time) })
 		},
 		"new": func(s *shelf) (record.Mutation, error) {
-			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+			d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 				return events.SubscribeSignals(tx, signalRequest(t, criteria, endpoint), "s", caller, record.RequestID{}, s.time)
 			})
 			return d, err
@@ -216,7 +216,7 @@ func (s *shelf) subscribeSignals(t testing.TB, criteria, endpoint string) string
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+	d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 		return events.SubscribeSignals(tx, signalRequest(t, criteria, endpoint), id, caller, record.RequestID{}, s.time)
 	})
 	if err != nil {
@@ -292,12 +292,12 @@ func TestBirth(t *testing.T) {
 	s.load(t, "", baby)
 	detail, _ := json.Marshal(fact.Notification{WeightGrams: "3552", Gestation: "38", Births: "1", Stillbirth: "1", Abnormality: "N", Place: "RR8"})
 	born := func(mother string) {
-		f := fact.Fact{Kind: fact.Birth, Of: otherNumber, Version: 1, Related: mother, Detail: detail}
+		f := fact.Fact{Kind: fact.Birth, Subject: otherNumber, Version: 1, Related: mother, Detail: detail}
 		s.apply(t, record.Mutation{Subject: otherNumber, Events: []record.Event{f.Event()}})
 	}
 	born(number)
 	relayed := s.told(t, 1)
-	if len(relayed) != 1 || relayed[0].Relay == nil || relayed[0].Relay.Of != number {
+	if len(relayed) != 1 || relayed[0].Relay == nil || relayed[0].Relay.Subject != number {
 		t.Fatalf("%+v", relayed)
 	}
 	body, err := relayed[0].Encode()
@@ -329,7 +329,7 @@ func TestBirth(t *testing.T) {
 func jsonOf(t *testing.T, n events.Notice) []byte {
 	t.Helper()
 	message, err := xml.STU3.Parse(n.Body)
-	if err != nil || n.ContentType != events.FormXML {
+	if err != nil || n.ContentType != events.FormatXML {
 		t.Fatalf("%s: %v", n.ContentType, err)
 	}
 	return message.JSON()
@@ -411,7 +411,7 @@ func TestIndexAgainstAll(t *testing.T) {
 		id := s.subscribe(t, generic("GP_GP_GP", practices[i%3], "pds-change-of-gp-1"), fmt.Sprintf("M%d", i))
 		ids = append(ids, id)
 		if i%5 == 4 {
-			d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+			d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 				return events.Unsubscribe(tx, ids[i/2], caller, record.RequestID{})
 			})
 			if err == nil {
@@ -420,7 +420,7 @@ func TestIndexAgainstAll(t *testing.T) {
 		}
 	}
 	var want []string
-	for rec := range s.Scan(events.Register, record.Subscriptions) {
+	for rec := range s.Scan(events.RegistrySubject, record.Subscriptions) {
 		var kept events.Subscription
 		if err := json.Unmarshal(rec.Body, &kept); err != nil {
 			t.Fatal(err)
@@ -437,14 +437,14 @@ func TestIndexAgainstAll(t *testing.T) {
 	}
 	told := s.told(t, len(s.events))
 	s.book.Index.Reset()
-	for rec := range s.Scan(events.Register, record.Subscriptions) {
+	for rec := range s.Scan(events.RegistrySubject, record.Subscriptions) {
 		s.book.Index.Put(rec.Key, rec.Body)
 	}
 	if !reflect.DeepEqual(s.told(t, len(s.events)), told) {
 		t.Error("in another order")
 	}
 	for _, id := range ids {
-		if d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+		if d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 			return events.Unsubscribe(tx, id, caller, record.RequestID{})
 		}); err == nil {
 			s.apply(t, d)
@@ -460,14 +460,14 @@ func TestPersonalID(t *testing.T) {
 	s := newShelf()
 	for range 20 {
 		id := s.subscribe(t, explicit+"pds-change-of-gp-1", "A")
-		if !events.Personal(id) || events.Place(id).Slot() != record.Subject(number).Slot() || strings.Contains(id, number) {
+		if !events.IsExplicitID(id) || events.SubjectOf(id).Slot() != record.Subject(number).Slot() || strings.Contains(id, number) {
 			t.Error(id)
 		}
-		if upper := strings.ToUpper(id); !events.Personal(upper) || events.Place(upper) != events.Place(id) {
+		if upper := strings.ToUpper(id); !events.IsExplicitID(upper) || events.SubjectOf(upper) != events.SubjectOf(id) {
 			t.Errorf("%s is looked for elsewhere in capitals", id)
 		}
 	}
-	if id, _ := events.NewOrganisationID(s.drawn); events.Personal(id) || events.Place(id) != events.Register {
+	if id, _ := events.NewOrganisationID(s.drawn); events.IsExplicitID(id) || events.SubjectOf(id) != events.RegistrySubject {
 		t.Error(id)
 	}
 }
@@ -487,7 +487,7 @@ func BenchmarkMatch(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				s.book.Index.Put(record.Key{Subject: events.Register, Table: record.Subscriptions, Rest: fmt.Sprint(i)}, body)
+				s.book.Index.Put(record.Key{Subject: events.RegistrySubject, Table: record.Subscriptions, Rest: fmt.Sprint(i)}, body)
 			}
 			s.load(b, "", patient(number, "LS1 6AE", "Y2", "U"))
 			event := s.events[len(s.events)-2]
@@ -503,7 +503,7 @@ func BenchmarkMatch(b *testing.B) {
 }
 
 // Withdrawing an event stops delivery to existing subscriptions. Other stages and versions are unaffected.
-func TestWithdrawnIsToldToNobody(t *testing.T) {
+func TestWithdrawnEventIsNotDelivered(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
 	s.subscribe(t, explicit+"pds-change-of-gp-1", "PERSONAL")

@@ -14,29 +14,29 @@ import (
 // event for a merged number is therefore relayed to the surviving number's shard, which checks for restrictions. That
 // shard relays every message to the shards of the merged numbers, for their explicit subscriptions.
 
-// follow sets o.relay if a published event or birth names a merged number. It reports false for a message that was
+// followMerge sets o.relay if a published event or birth names a merged number. It reports false for a message that was
 // relayed to a merged number, if that merge has since been undone.
-func (o *occasion) follow(r record.Reader) (tell bool, err error) {
+func (o *eventContext) followMerge(r record.Reader) (tell bool, err error) {
 	if o.fact.Kind != fact.Message && o.fact.Kind != fact.Signal && o.fact.Kind != fact.BirthToMother {
 		return true, nil
 	}
-	holder, err := people.HolderOf(r, fhir.Number(o.fact.Of))
+	holder, err := people.HolderOf(r, fhir.Number(o.fact.Subject))
 	switch {
 	case err != nil:
 		return false, err
 	case o.fromRetained():
 		return holder.Into != "" && string(holder.Into) == o.message.Retained, nil
 	case holder.Into != "" && !strings.Contains(o.fact.Related, string(holder.Into)):
-		o.relay = &fact.Fact{Kind: o.fact.Kind, Of: record.Subject(holder.Into), Related: o.fact.Related + "/" + string(o.fact.Of), Detail: o.fact.Detail}
+		o.relay = &fact.Fact{Kind: o.fact.Kind, Subject: record.Subject(holder.Into), Related: o.fact.Related + "/" + string(o.fact.Subject), Detail: o.fact.Detail}
 	}
 	return true, nil
 }
 
 // fromRetained reports whether the message was relayed from the surviving number.
-func (o *occasion) fromRetained() bool { return o.message != nil && o.message.Retained != "" }
+func (o *eventContext) fromRetained() bool { return o.message != nil && o.message.Retained != "" }
 
 // forMerged returns the notifications that relay the message to the patient's merged numbers.
-func (o *occasion) forMerged(old []fhir.Number) (notices []Notice, err error) {
+func (o *eventContext) forMerged(old []fhir.Number) (notices []Notice, err error) {
 	// Include the number that relayed the event, in case its merge has not been backfilled yet.
 	if i := strings.LastIndexByte(o.fact.Related, '/'); i >= 0 && !slices.Contains(old, fhir.Number(o.fact.Related[i+1:])) {
 		old = append(old, fhir.Number(o.fact.Related[i+1:]))
@@ -44,7 +44,7 @@ func (o *occasion) forMerged(old []fhir.Number) (notices []Notice, err error) {
 	if o.family == "" || len(old) == 0 {
 		return nil, nil
 	}
-	through := "/" + string(o.fact.Of)
+	through := "/" + string(o.fact.Subject)
 	m := Message{Event: o.family + "-1", DeliveryID: o.event.ID}
 	if o.message != nil {
 		m = *o.message
@@ -54,10 +54,10 @@ func (o *occasion) forMerged(old []fhir.Number) (notices []Notice, err error) {
 	if o.fromRetained() {
 		through = o.fact.Related + through
 	}
-	m.Retained = string(o.fact.Of)
+	m.Retained = string(o.fact.Subject)
 	for _, n := range old {
 		if !strings.Contains(through, string(n)) {
-			notices = append(notices, Notice{ID: o.event.ID, Relay: &fact.Fact{Kind: fact.Message, Of: record.Subject(n), Related: through, Detail: m.encode()}})
+			notices = append(notices, Notice{ID: o.event.ID, Relay: &fact.Fact{Kind: fact.Message, Subject: record.Subject(n), Related: through, Detail: m.encode()}})
 		}
 	}
 	return notices, nil

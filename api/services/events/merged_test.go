@@ -25,7 +25,7 @@ func (s *shelf) merge(t *testing.T, number, into string) {
 	}
 	if into != "" {
 		tx := txn.Begin(s, record.Subject(into))
-		_, err := seed.NoteMerge(tx, tx.Subject())
+		_, err := seed.RecordMerge(tx, tx.Subject())
 		note, err := tx.End(err)
 		if err != nil {
 			t.Fatal(err)
@@ -45,7 +45,7 @@ func (s *shelf) merge(t *testing.T, number, into string) {
 func (s *shelf) publish(t *testing.T, number string) {
 	const head = `{"event":"vaccinations-1","id":"d1"}`
 	about := record.Subject(number)
-	s.apply(t, record.Mutation{Subject: about, Events: []record.Event{fact.Fact{Kind: fact.Message, Of: about,
+	s.apply(t, record.Mutation{Subject: about, Events: []record.Event{fact.Fact{Kind: fact.Message, Subject: about,
 		Detail: append(binary.AppendUvarint(nil, uint64(len(head))), head...)}.Event()}})
 }
 
@@ -54,7 +54,7 @@ func (s *shelf) birth(t *testing.T, mother string) {
 	t.Helper()
 	const child = "9990000042"
 	s.load(t, "", strings.Replace(patient(child, "LS1 6AE", "", "U"), "1980-06-02", "2025-06-01", 1))
-	s.apply(t, record.Mutation{Subject: child, Events: []record.Event{fact.Fact{Kind: fact.Birth, Of: child, Version: 1, Related: mother, Detail: []byte("{}")}.Event()}})
+	s.apply(t, record.Mutation{Subject: child, Events: []record.Event{fact.Fact{Kind: fact.Birth, Subject: child, Version: 1, Related: mother, Detail: []byte("{}")}.Event()}})
 }
 
 // arrivals returns the mailboxes of the result of notices.
@@ -86,7 +86,7 @@ func (s *shelf) notices(t *testing.T, n int) (arrived []events.Notice) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.apply(t, record.Mutation{Subject: notice.Relay.Of, Events: []record.Event{notice.Relay.Event()}})
+			s.apply(t, record.Mutation{Subject: notice.Relay.Subject, Events: []record.Event{notice.Relay.Event()}})
 		}
 	}
 	return arrived
@@ -94,7 +94,7 @@ func (s *shelf) notices(t *testing.T, n int) (arrived []events.Notice) {
 
 // Subscribers under any of a patient's numbers get one copy. In the cases, a>b merges a into b, a-b does so without
 // listing a as merged, a> undoes the merge, and bR restricts b.
-func TestToldUnderEveryNumber(t *testing.T) {
+func TestMergedNumbersAreNotified(t *testing.T) {
 	numbers := map[string]string{"a": number, "b": otherNumber, "c": "9000000009"}
 	for _, c := range []struct{ what, merges, moves, published string }{
 		{"three people", "", "B G", "A G"},

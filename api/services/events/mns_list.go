@@ -11,25 +11,25 @@ import (
 // PageSize is the number of subscriptions on a page.
 const PageSize = 100
 
-// Continue parses continue_from, the ID after which a page starts. It returns "" for the first page.
-func Continue(values []string) (string, error) {
+// ParsePageToken parses continue_from, the ID after which a page starts. It returns "" for the first page.
+func ParsePageToken(values []string) (string, error) {
 	if len(values) == 0 || values[0] == "" {
 		return "", nil
 	}
 	if len(values) > 1 || !isUUID4(values[0]) {
 		f := faults{}
 		f.add("continue_from", "Please provide a valid continue_from")
-		return "", f.refusal()
+		return "", f.err()
 	}
 	return strings.ToLower(values[0]), nil
 }
 
 // List handles GET /subscriptions, returning the application's subscriptions after the ID from. base is the service's
 // path.
-func List(r record.Reader, application, from, base string) (fhir.Answer, error) {
+func List(r record.Reader, application, from, base string) (fhir.Response, error) {
 	page, more, err := ownedBy(r, Signals, application, from)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	path := base + "/subscriptions"
 	bundle := fhir.Bundle{OmitTotal: true, KeepEmptyEntry: true}
@@ -40,7 +40,7 @@ func List(r record.Reader, application, from, base string) (fhir.Answer, error) 
 	for _, s := range page {
 		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: path + "/" + s.ID, Resource: s.Resource})
 	}
-	return fhir.Answer{Status: 200, Body: bundle.JSON()}, nil
+	return fhir.Response{Status: 200, Body: bundle.JSON()}, nil
 }
 
 func continued(from string) string {

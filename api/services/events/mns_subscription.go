@@ -21,7 +21,7 @@ const SubscribeScope = "mns:subscribe"
 
 // MaySubscribe checks that a caller may manage signal subscriptions.
 func MaySubscribe(caller access.Caller) error {
-	if table.Line("ListSignals").Admits(caller) {
+	if accessPolicy.Rule("ListSignals").Allows(caller) {
 		return nil
 	}
 	return notOwner()
@@ -60,13 +60,13 @@ func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 			(headers == nil || headers.Kind == fhir.KindObject || headers.Kind == fhir.KindArray)
 		f.check(right, "hydration", "Please provide a valid hydration")
 	}
-	return q, f.refusal()
+	return q, f.err()
 }
 
 // parseJSON parses a request body of the signal service.
 func parseJSON(body []byte) (*fhir.Value, error) {
 	if len(body) > MaxSubscriptionBytes {
-		return nil, TooLarge("64 KiB")
+		return nil, tooLarge("64 KiB")
 	}
 	v, err := fhir.ParseJSON(body)
 	if err != nil || v.Kind != fhir.KindObject {
@@ -76,7 +76,7 @@ func parseJSON(body []byte) (*fhir.Value, error) {
 			message += ": it has " + limit.String()
 		}
 		f.add("body", message)
-		return nil, f.refusal()
+		return nil, f.err()
 	}
 	return v, nil
 }
@@ -121,7 +121,7 @@ func (q SignalRequest) queueKey() (record.Key, bool) {
 
 func queueKey(endpoint, eventType string) (record.Key, bool) {
 	sum := sha256.Sum256([]byte(endpoint + "\x00" + eventType))
-	return record.Key{Subject: Register, Table: record.SubscriptionQueues, Rest: hex.EncodeToString(sum[:16])},
+	return record.Key{Subject: RegistrySubject, Table: record.SubscriptionQueues, Rest: hex.EncodeToString(sum[:16])},
 		strings.HasPrefix(endpoint, "arn:")
 }
 
@@ -136,14 +136,14 @@ func (q SignalRequest) takeQueue(tx *txn.Tx, id string) error {
 	case err != nil:
 		return err
 	case found && string(rec.Body) != id:
-		return NewRefusal(409, "A matching SQS subscription already exists with id: "+string(rec.Body))
+		return NewSignalError(409, "A matching SQS subscription already exists with id: "+string(rec.Body))
 	}
 	tx.Put(record.Write{Key: key, Body: []byte(id)})
 	return nil
 }
 
 // leaveQueue frees the queue of a subscription that is changed or deleted.
-func (h held) leaveQueue(tx *txn.Tx) {
+func (h storedSubscription) leaveQueue(tx *txn.Tx) {
 	f, _ := ParseFilter(h.Criteria)
 	if key, ok := queueKey(h.Endpoint, f.Type); ok {
 		tx.Delete(key)
@@ -151,57 +151,57 @@ func (h held) leaveQueue(tx *txn.Tx) {
 }
 
 // SubscribeSignals handles POST /subscriptions.
-func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
+func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Response, error) {
 	if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	create(tx, q.subscription(id, caller.Application, microseconds(now)), "")
 	if err := q.takeQueue(tx, id); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if err := startTestSignals(tx, q.filter, now); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx.SetOutcome(request, record.Outcome{Status: 201, Subject: tx.Subject(), Note: []byte(id)})
-	return identified(201, id), nil
+	return idResponse(201, id), nil
 }
 
-// identified returns a response with the body {"id": id}.
-func identified(status int, id string) fhir.Answer {
-	return fhir.Answer{Status: status, ContentType: contentTypeJSON, Body: fhir.Object("id", id).JSON()}
+// idResponse returns a response with the body {"id": id}.
+func idResponse(status int, id string) fhir.Response {
+	return fhir.Response{Status: status, ContentType: contentTypeJSON, Body: fhir.Object("id", id).JSON()}
 }
 
 // ReplaySignals returns the response to a retry of any write in the signal service.
-func ReplaySignals(o record.Outcome) fhir.Answer {
+func ReplaySignals(o record.Outcome) fhir.Response {
 	if len(o.Note) == 0 {
-		return fhir.Answer{Status: int(o.Status)}
+		return fhir.Response{Status: int(o.Status)}
 	}
-	return identified(int(o.Status), string(o.Note))
+	return idResponse(int(o.Status), string(o.Note))
 }
 
 // ReplaceSignals handles PUT /subscriptions/{id}.
-func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Answer, error) {
+func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Response, error) {
 	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if before, _ := ParseFilter(h.Criteria); before.Type != q.filter.Type { // an unknown type may be kept
 		if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 	}
 	subscriptionTable.Put(tx, h.key, q.subscription(h.ID, h.Owner, h.Created))
 	if err := h.moveQueue(tx, q); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if err := startTestSignals(tx, q.filter, now); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return changed(tx, request), nil
 }
 
 // moveQueue releases the old queue and reserves the new one, if they differ.
-func (h held) moveQueue(tx *txn.Tx, q SignalRequest) error {
+func (h storedSubscription) moveQueue(tx *txn.Tx, q SignalRequest) error {
 	f, _ := ParseFilter(h.Criteria)
 	before, _ := queueKey(h.Endpoint, f.Type)
 	if after, _ := q.queueKey(); before == after {
@@ -212,53 +212,53 @@ func (h held) moveQueue(tx *txn.Tx, q SignalRequest) error {
 }
 
 // UnsubscribeSignals handles DELETE /subscriptions/{id}.
-func UnsubscribeSignals(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
+func UnsubscribeSignals(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Response, error) {
 	h, err := ownedSignals(tx, id, caller)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	remove(tx, h)
 	h.leaveQueue(tx)
 	return changed(tx, request), nil
 }
 
-func changed(tx *txn.Tx, request record.RequestID) fhir.Answer {
+func changed(tx *txn.Tx, request record.RequestID) fhir.Response {
 	tx.SetOutcome(request, record.Outcome{Status: 204, Subject: tx.Subject()})
-	return fhir.Answer{Status: 204}
+	return fhir.Response{Status: 204}
 }
 
 // CheckSignalsID rejects a malformed subscription ID.
 func CheckSignalsID(id string) error {
 	if !isUUID4(id) {
-		return NewRefusal(400, "Please provide a valid subscription ID in UUID4 format")
+		return NewSignalError(400, "Please provide a valid subscription ID in UUID4 format")
 	}
 	return nil
 }
 
 // ReadSignals handles GET /subscriptions/{id}.
-func ReadSignals(r record.Reader, id string, caller access.Caller) (fhir.Answer, error) {
+func ReadSignals(r record.Reader, id string, caller access.Caller) (fhir.Response, error) {
 	h, err := ownedSignals(r, id, caller)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return fhir.Answer{Status: 200, Body: h.Resource}, nil
+	return fhir.Response{Status: 200, Body: h.Resource}, nil
 }
 
-func ownedSignals(r record.Reader, id string, caller access.Caller) (held, error) {
+func ownedSignals(r record.Reader, id string, caller access.Caller) (storedSubscription, error) {
 	if err := CheckSignalsID(id); err != nil {
-		return held{}, err
+		return storedSubscription{}, err
 	}
-	if Personal(id) { // only message subscriptions have such IDs
-		return held{}, notFound()
+	if IsExplicitID(id) { // only message subscriptions have such IDs
+		return storedSubscription{}, notFound()
 	}
 	h, found, err := find(r, strings.ToLower(id))
 	switch {
 	case err != nil:
-		return held{}, err
+		return storedSubscription{}, err
 	case !found || h.Service != Signals:
-		return held{}, notFound()
+		return storedSubscription{}, notFound()
 	case h.Owner != caller.Application:
-		return held{}, notOwner()
+		return storedSubscription{}, notOwner()
 	}
 	return h, nil
 }

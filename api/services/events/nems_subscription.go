@@ -34,9 +34,9 @@ type Request struct {
 // ParseRequest parses the body of POST /Subscription.
 func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 	if len(body) > MaxSubscriptionBytes {
-		return Request{}, TooLarge("64 KiB")
+		return Request{}, tooLarge("64 KiB")
 	}
-	v, err := readForm(body)
+	v, err := parseResource(body)
 	if err != nil {
 		return Request{}, err
 	}
@@ -118,50 +118,50 @@ func (q Request) CheckOwner(owner string) error {
 	return invalid("contact must be the organisation that owns the mailbox of channel.endpoint")
 }
 
-// Draw generates the subscription's ID.
-func (q Request) Draw(random io.Reader) (string, error) {
+// NewID generates the subscription's ID.
+func (q Request) NewID(random io.Reader) (string, error) {
 	if q.Criteria.Explicit() {
-		return NewPersonalID(random, q.Criteria.subject())
+		return newExplicitID(random, q.Criteria.subject())
 	}
 	return NewOrganisationID(random)
 }
 
-// Place returns the subject of the transaction: the patient for an explicit subscription, or else the control group's.
-func (q Request) Place() record.Subject {
+// Subject returns the subject of the transaction: the patient for an explicit subscription, or else the control group's.
+func (q Request) Subject() record.Subject {
 	if q.Criteria.Explicit() {
 		return q.Criteria.subject()
 	}
-	return Register
+	return RegistrySubject
 }
 
 // Subscribe handles POST /Subscription. The response has a Location under base, and a body only for warnings.
-func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Answer, error) {
+func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID, stages Stages, now time.Time) (fhir.Response, error) {
 	warning, err := q.allowed(stages)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	form := FormXML
-	if payload := q.resource.Get("channel").Get("payload").Str(); FormNamed(payload) == FormJSON || payload == contentTypeJSON {
-		form = FormJSON
+	form := FormatXML
+	if payload := q.resource.Get("channel").Get("payload").Str(); FormatOfContentType(payload) == FormatJSON || payload == contentTypeJSON {
+		form = FormatJSON
 	}
 	s := Subscription{ID: id, Service: Messages, Owner: q.owner, Created: microseconds(now), End: q.end,
-		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.kept(id, now)}
+		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.storedResource(id, now)}
 	create(tx, s, q.Criteria.subject())
 	tx.SetOutcome(request, record.Outcome{Status: 201, Subject: tx.Subject(), Note: append([]byte(id), warning...)})
 	return subscribed(base, id, warning), nil
 }
 
 // ReplaySubscribe returns the response to a retry of Subscribe.
-func ReplaySubscribe(o record.Outcome, base string) fhir.Answer {
+func ReplaySubscribe(o record.Outcome, base string) fhir.Response {
 	const idBytes = 36
 	if len(o.Note) < idBytes {
-		return fhir.Answer{Status: 201}
+		return fhir.Response{Status: 201}
 	}
 	return subscribed(base, string(o.Note[:idBytes]), o.Note[idBytes:])
 }
 
-func subscribed(base, id string, warning []byte) fhir.Answer {
-	return fhir.Answer{Status: 201, Header: map[string]string{"Location": base + "/Subscription/" + id}, Body: warning}
+func subscribed(base, id string, warning []byte) fhir.Response {
+	return fhir.Response{Status: 201, Header: map[string]string{"Location": base + "/Subscription/" + id}, Body: warning}
 }
 
 // allowed rejects a subscription to an event that is no longer supported. Otherwise it returns the response body, which
@@ -171,11 +171,11 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 	for _, event := range q.Criteria.Events {
 		switch stages.Of(event) {
 		case NoLongerSupported, Withdrawn:
-			issue := words().Coded(400, "not-supported", "INVALID_VALUE", "Invalid value", "The event "+event+" is no longer supported")
+			issue := errorCodes().Coded(400, "not-supported", "INVALID_VALUE", "Invalid value", "The event "+event+" is no longer supported")
 			issue.Severity = "fatal"
 			return nil, issue
 		case Deprecated:
-			issue := words().Coded(201, "informational", "DEPRECATED", "Deprecated", "The event "+event+" is deprecated")
+			issue := errorCodes().Coded(201, "informational", "DEPRECATED", "Deprecated", "The event "+event+" is deprecated")
 			issue.Severity = "information"
 			warnings = append(warnings, issue)
 		}
@@ -189,8 +189,8 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 	return fhir.OutcomesJSON(warnings...), nil
 }
 
-// kept returns the resource to store.
-func (q Request) kept(id string, now time.Time) []byte {
+// storedResource returns the resource to store.
+func (q Request) storedResource(id string, now time.Time) []byte {
 	v := q.resource.Clone()
 	v.Set("status", fhir.NewString("active"))
 	meta := fhir.Object("versionId", "1", "lastUpdated", instant(now))
@@ -208,47 +208,47 @@ func (q Request) kept(id string, now time.Time) []byte {
 func instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05+00:00") }
 
 // ReadSubscription handles GET /Subscription/{id}. A subscription that has ended has the status "off".
-func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time) (fhir.Answer, error) {
+func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time) (fhir.Response, error) {
 	h, err := owned(r, id, caller)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	body := []byte(h.Resource)
-	if h.over(microseconds(now)) {
+	if h.endedAt(microseconds(now)) {
 		resource, err := fhir.ParseJSON(body)
 		if err != nil {
-			return fhir.Answer{}, txn.ErrCorrupt
+			return fhir.Response{}, txn.ErrCorrupt
 		}
 		resource.Set("status", fhir.NewString("off"))
 		body = resource.JSON()
 	}
-	return fhir.Answer{Status: 200, Version: 1, Body: body}, nil
+	return fhir.Response{Status: 200, Version: 1, Body: body}, nil
 }
 
 // Unsubscribe handles DELETE /Subscription/{id}.
-func Unsubscribe(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Answer, error) {
+func Unsubscribe(tx *txn.Tx, id string, caller access.Caller, request record.RequestID) (fhir.Response, error) {
 	h, err := owned(tx, id, caller)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	remove(tx, h)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
-	return fhir.Answer{Status: 200}, nil
+	return fhir.Response{Status: 200}, nil
 }
 
 // owned returns a message subscription, and checks that it belongs to the caller's organisation.
-func owned(r record.Reader, id string, caller access.Caller) (held, error) {
+func owned(r record.Reader, id string, caller access.Caller) (storedSubscription, error) {
 	if !isUUID4(id) {
-		return held{}, noSubscription()
+		return storedSubscription{}, noSubscription()
 	}
 	h, found, err := find(r, strings.ToLower(id))
 	switch {
 	case err != nil:
-		return held{}, err
+		return storedSubscription{}, err
 	case !found || h.Service != Messages:
-		return held{}, noSubscription()
+		return storedSubscription{}, noSubscription()
 	case h.Owner != caller.Organisation:
-		return held{}, words().Forbidden("The subscription belongs to another organisation")
+		return storedSubscription{}, errorCodes().Forbidden("The subscription belongs to another organisation")
 	}
 	return h, nil
 }
@@ -281,29 +281,29 @@ const (
 // CheckHeaders checks a request's scope, ASIDs and InteractionID. organisation returns the owner of an ASID.
 func CheckHeaders(i Interaction, header func(name string) string, caller access.Caller, organisation func(asid string) (string, error)) error {
 	if caller.Organisation == "" || !i.permitted(caller) {
-		return words().Forbidden("The token does not have the scope of this interaction")
+		return errorCodes().Forbidden("The token does not have the scope of this interaction")
 	}
 	from := header("fromASID")
 	for _, name := range [...]string{"fromASID", "toASID"} {
 		if asid := header(name); !IsASID(asid) {
-			return words().BadValue("Header " + name + " must be an ASID of 12 digits")
+			return errorCodes().BadValue("Header " + name + " must be an ASID of 12 digits")
 		}
 	}
 	if !i.is(header("InteractionID")) {
-		return words().BadValue("Header InteractionID must be " + i.ID)
+		return errorCodes().BadValue("Header InteractionID must be " + i.ID)
 	}
 	owner, err := organisation(from)
 	if err != nil {
 		return err
 	}
 	if owner != caller.Organisation {
-		return words().Forbidden("The requesting organisation is not that of the system in fromASID")
+		return errorCodes().Forbidden("The requesting organisation is not that of the system in fromASID")
 	}
 	return nil
 }
 
 func (i Interaction) permitted(caller access.Caller) bool {
-	if table.Line("PublishMessage").Verdict(caller.Mode) == access.Denied {
+	if accessPolicy.Rule("PublishMessage").Verdict(caller.Mode) == access.Denied {
 		return false
 	}
 	if len(i.Scopes) == 0 {

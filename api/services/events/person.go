@@ -16,7 +16,7 @@ type person struct {
 	attributes []byte
 	body       []byte
 	version    uint64
-	standing   people.Standing
+	standing   people.AccessStatus
 	birth      string
 	practice   string
 	postcode   string
@@ -24,7 +24,7 @@ type person struct {
 
 // newPerson reads a version of a Patient.
 func newPerson(rec record.Record) (person, error) {
-	standing, err := people.StandingOf(rec)
+	standing, err := people.AccessStatusOf(rec)
 	if err != nil {
 		return person{}, err
 	}
@@ -47,13 +47,13 @@ func homeAddress(addresses gjson.Result) (home gjson.Result) {
 	return home
 }
 
-// withdrawn reports whether the NHS number is invalidated (I-flagged). A merged number is not.
-func (p person) withdrawn() bool {
+// invalidated reports whether the NHS number is invalidated (I-flagged). A merged number is not.
+func (p person) invalidated() bool {
 	return p.known() && p.standing.Status.State == people.Invalidated
 }
 
-// sensitive reports whether the patient is restricted (S-flagged).
-func (p person) sensitive() bool {
+// restricted reports whether the patient is restricted (S-flagged).
+func (p person) restricted() bool {
 	return p.known() && p.standing.Security != people.Unrestricted
 }
 

@@ -72,9 +72,9 @@ type Publication struct {
 // call CheckInteraction and CheckContent.
 func ParseMessage(body []byte, caller access.Caller) (Publication, error) {
 	if len(body) > MaxMessageBytes {
-		return Publication{}, TooLarge("3 MB")
+		return Publication{}, tooLarge("3 MB")
 	}
-	v, err := readForm(body)
+	v, err := parseResource(body)
 	if err != nil {
 		return Publication{}, err
 	}
@@ -103,7 +103,7 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 	case !ok:
 		return Publication{}, invalid("MessageHeader.event is not a known event: " + unknownEvent(event, messageNames()))
 	case t.Own:
-		return Publication{}, words().Forbidden("The event " + event + " cannot be published by third parties")
+		return Publication{}, errorCodes().Forbidden("The event " + event + " cannot be published by third parties")
 	}
 	number, err := checkHeader(header)
 	if err != nil {
@@ -113,7 +113,7 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 		return Publication{}, err
 	}
 	json := body
-	if FormOf(body) == FormXML {
+	if DetectFormat(body) == FormatXML {
 		json = v.JSON()
 	}
 	// The message must be convertible to XML, which is the default format for subscribers.
@@ -135,7 +135,7 @@ func (p Publication) CheckInteraction(id string) error {
 	if named == plainName(family) || named == plainName(p.Event) {
 		return nil
 	}
-	return words().BadValue("Header InteractionID must be that of the event " + p.Event)
+	return errorCodes().BadValue("Header InteractionID must be that of the event " + p.Event)
 }
 
 func plainName(s string) string { return strings.ToLower(strings.ReplaceAll(s, "-", "")) }
@@ -187,7 +187,7 @@ func checkRouting(routing *fhir.Value, kind string) (fhir.Number, error) {
 	case routing == nil:
 		return "", invalid("The extension RoutingDemographics-1 must be given")
 	case !ok:
-		return "", words().InvalidNumber()
+		return "", errorCodes().InvalidNumber()
 	case kind == withdrawal:
 		return number, nil
 	case parts["name"].Get("valueHumanName") == nil:
@@ -213,7 +213,7 @@ func checkResources(t MessageType, kind string, entries []*fhir.Value) error {
 	for _, e := range entries {
 		resource := e.Get("resource").Get("resourceType").Str()
 		if !slices.Contains(t.Resources, resource) {
-			return invalid("A message of " + t.Family + " cannot have a resource " + fhir.Shortened(resource))
+			return invalid("A message of " + t.Family + " cannot have a resource " + fhir.Truncate(resource))
 		}
 		patient = patient || resource == "Patient"
 	}
@@ -308,17 +308,17 @@ func (p Parts) Read(r record.Reader) ([]byte, error) {
 }
 
 // Publish handles $process-message. id must be unique to this publication.
-func Publish(tx *txn.Tx, p Publication, id string, request record.RequestID) fhir.Answer {
+func Publish(tx *txn.Tx, p Publication, id string, request record.RequestID) fhir.Response {
 	m := Message{Event: p.Event, DeliveryID: id, Packed: p.packed}
 	if !p.small() {
 		m.Packed = nil
 		m.Parts = &Parts{Of: string(p.Person), ID: id, Count: (len(p.packed) + partBytes - 1) / partBytes}
 	}
 	subject := record.Subject(p.Person)
-	f := fact.Fact{Kind: fact.Message, Of: subject, Detail: m.encode()}
+	f := fact.Fact{Kind: fact.Message, Subject: subject, Detail: m.encode()}
 	tx.Emit(f.Event())
 	tx.SetOutcome(request, record.Outcome{Status: 202, Subject: subject})
-	return fhir.Answer{Status: 202}
+	return fhir.Response{Status: 202}
 }
 
 // encode returns a length-prefixed JSON header, followed by the compressed Bundle.
@@ -331,8 +331,8 @@ func (m Message) encode() []byte {
 	return append(append(b, head...), m.Packed...)
 }
 
-// OpenMessage decodes the published message in a fact.
-func OpenMessage(b []byte) (Message, error) {
+// DecodeMessage decodes the published message in a fact.
+func DecodeMessage(b []byte) (Message, error) {
 	head, rest, ok := cutHead(b)
 	var m Message
 	if !ok || json.Unmarshal(head, &m) != nil {
@@ -351,12 +351,12 @@ func cutHead(b []byte) (head, rest []byte, ok bool) {
 }
 
 // PublishSignal handles POST /events.
-func PublishSignal(tx *txn.Tx, e CloudEvent, request record.RequestID) fhir.Answer {
+func PublishSignal(tx *txn.Tx, e CloudEvent, request record.RequestID) fhir.Response {
 	subject := SignalSubject(e)
-	f := fact.Fact{Kind: fact.Signal, Of: subject, Detail: e.JSON()}
+	f := fact.Fact{Kind: fact.Signal, Subject: subject, Detail: e.JSON()}
 	tx.Emit(f.Event())
 	tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject, Note: []byte(e.ID)})
-	return identified(200, e.ID)
+	return idResponse(200, e.ID)
 }
 
 // namedPatient matches the NHS number in a reference.

@@ -33,7 +33,7 @@ func TestNoFilterFindsTheSensitive(t *testing.T) {
 }
 
 // A published signal about a restricted patient is suppressed, whichever field names the patient.
-func TestPublishedOfTheSensitive(t *testing.T) {
+func TestRestrictedPublicationsAreSuppressed(t *testing.T) {
 	const patients = "https://api.service.nhs.uk/personal-demographics/FHIR/R4/Patient/"
 	for about, want := range map[string]string{
 		`"subject":"` + number + `"`:                                   "",
@@ -107,7 +107,7 @@ func TestHiddenSince(t *testing.T) {
 		waiting := s.notices(t, before)
 		c.meanwhile(t, s)
 		for _, n := range waiting {
-			hidden, err := n.Hidden(func(key record.Key) (record.Record, error) {
+			hidden, err := n.ShouldWithhold(func(key record.Key) (record.Record, error) {
 				rec, _, err := s.Get(key)
 				return rec, err
 			})
@@ -138,12 +138,12 @@ func TestMergedIntoTheHidden(t *testing.T) {
 		merged := c.name != "moved"
 		notices := s.notices(t, before)
 		for _, n := range notices {
-			hidden, err := n.Hidden(func(key record.Key) (record.Record, error) {
+			hidden, err := n.ShouldWithhold(func(key record.Key) (record.Record, error) {
 				rec, _, err := s.Get(key)
 				return rec, err
 			})
-			if err != nil || n.Elsewhere != merged || hidden != (merged && c.code == "R") {
-				t.Errorf("%s: to %s: elsewhere %v, hidden %v, %v", c.name, n.Mailbox, n.Elsewhere, hidden, err)
+			if err != nil || n.NeedsRecheck != merged || hidden != (merged && c.code == "R") {
+				t.Errorf("%s: to %s: elsewhere %v, hidden %v, %v", c.name, n.Mailbox, n.NeedsRecheck, hidden, err)
 			}
 		}
 		if len(notices) == 0 {

@@ -19,16 +19,16 @@ import (
 
 // shelf is a fake shard that updates the mirrors and collects events.
 type shelf struct {
-	*recordtest.Shelf
+	*recordtest.FakeShard
 	events []events.Event
 	time   time.Time
-	book   *events.Book
+	book   *events.Registry
 	drawn  *rand.ChaCha8
 }
 
 func newShelf() *shelf {
-	return &shelf{Shelf: recordtest.New(), time: time.Date(2025, 6, 1, 12, 0, 0, 0, time.UTC),
-		book:  &events.Book{Index: events.NewIndex(), Areas: events.NewAreas(), Lives: &events.Lives{}},
+	return &shelf{FakeShard: recordtest.New(), time: time.Date(2025, 6, 1, 12, 0, 0, 0, time.UTC),
+		book:  &events.Registry{Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}},
 		drawn: rand.NewChaCha8([32]byte{})}
 }
 
@@ -36,7 +36,7 @@ func newShelf() *shelf {
 func (s *shelf) apply(t testing.TB, m record.Mutation) {
 	t.Helper()
 	m.Time = s.time.UnixMicro()
-	s.Put(t, m)
+	s.MustApply(t, m)
 	for _, w := range m.Writes {
 		body := w.Body
 		if w.Version == 0 {
@@ -48,7 +48,7 @@ func (s *shelf) apply(t testing.TB, m record.Mutation) {
 		case record.Areas:
 			s.book.Areas.Put(w.Key, body)
 		case record.EventStages:
-			s.book.Lives.Put(w.Key, body)
+			s.book.Stages.Put(w.Key, body)
 		}
 	}
 	for i, e := range m.Events {
@@ -116,11 +116,11 @@ func (s *shelf) keep(t testing.TB, resource []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := q.Draw(s.drawn)
+	id, err := q.NewID(s.drawn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := s.try(func(tx *txn.Tx) (fhir.Answer, error) {
+	d, err := s.try(func(tx *txn.Tx) (fhir.Response, error) {
 		return events.Subscribe(tx, q, id, "/nems/STU3", record.RequestID{}, nil, s.time)
 	})
 	if err != nil {
@@ -147,7 +147,7 @@ func issueOf(err error) string {
 }
 
 // try returns the mutation of a request, without applying it.
-func (s *shelf) try(fn func(*txn.Tx) (fhir.Answer, error)) (record.Mutation, error) {
+func (s *shelf) try(fn func(*txn.Tx) (fhir.Response, error)) (record.Mutation, error) {
 	tx := txn.Begin(s, "")
 	_, err := fn(tx)
 	return tx.End(err)

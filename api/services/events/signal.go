@@ -18,8 +18,8 @@ type CloudEvent struct {
 	Filtering map[string]string
 	// raw is the event as it was published.
 	raw *fhir.Value
-	// first marks a version 1 signal.
-	first bool
+	// v1 marks a version 1 signal.
+	v1 bool
 }
 
 // Bounds of a published signal.
@@ -32,7 +32,7 @@ const (
 // ParseCloudEvent parses the body of POST /events. The error lists all invalid fields.
 func ParseCloudEvent(body []byte) (CloudEvent, error) {
 	if len(body) > maxSignalBytes {
-		return CloudEvent{}, TooLarge("32 KiB")
+		return CloudEvent{}, tooLarge("32 KiB")
 	}
 	v, err := parseJSON(body)
 	if err != nil {
@@ -58,7 +58,7 @@ func ParseCloudEvent(body []byte) (CloudEvent, error) {
 	var ok bool
 	e.Filtering, ok = filteringOf(v.Get("filtering"))
 	f.check(ok, "filtering", "Please provide a valid filtering")
-	return e, f.refusal()
+	return e, f.err()
 }
 
 // isWord reports whether s is non-empty, short enough and free of control characters.
@@ -99,10 +99,10 @@ func MayPublish(caller access.Caller, eventType string) error {
 		start, wild := strings.CutSuffix(permitted, "*")
 		return ok && (permitted == eventType || wild && strings.HasPrefix(eventType, start))
 	}
-	if table.Line("PublishSignal").Admits(caller) && slices.ContainsFunc(caller.Scopes, permits) {
+	if accessPolicy.Rule("PublishSignal").Allows(caller) && slices.ContainsFunc(caller.Scopes, permits) {
 		return nil
 	}
-	return NewRefusal(403, "User is not authorized to handle the requested event type")
+	return NewSignalError(403, "User is not authorized to handle the requested event type")
 }
 
 // value returns an attribute for filtering.

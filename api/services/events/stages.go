@@ -20,7 +20,7 @@ func (s Stages) Of(event string) Lifecycle { return s[event] }
 // named returns the custom signal types that operators have added.
 func (s Stages) named() (names []string) {
 	for event := range s {
-		if !IsMessage(event) {
+		if !isMessage(event) {
 			names = append(names, event)
 		}
 	}
@@ -29,7 +29,7 @@ func (s Stages) named() (names []string) {
 
 var stageTable = txn.Table[Stages]{ID: record.EventStages}
 
-func stagesKey() record.Key { return stageTable.Key(Register, "") }
+func stagesKey() record.Key { return stageTable.Key(RegistrySubject, "") }
 
 // ReadStages reads the stages from a view of the control group.
 func ReadStages(r record.Reader) (Stages, error) {
@@ -37,17 +37,17 @@ func ReadStages(r record.Reader) (Stages, error) {
 	return s, err
 }
 
-// Lives mirrors the control group's Stages. It is safe for concurrent use.
-type Lives struct {
+// StageCache mirrors the control group's Stages. It is safe for concurrent use.
+type StageCache struct {
 	mu     sync.RWMutex
 	stages Stages
 }
 
 // Reset makes all event types Active.
-func (l *Lives) Reset() { l.set(nil) }
+func (l *StageCache) Reset() { l.set(nil) }
 
 // Put applies a write to the table. A nil or corrupt body makes all event types Active.
-func (l *Lives) Put(key record.Key, body []byte) {
+func (l *StageCache) Put(key record.Key, body []byte) {
 	if key != stagesKey() {
 		return
 	}
@@ -58,13 +58,13 @@ func (l *Lives) Put(key record.Key, body []byte) {
 	l.set(s)
 }
 
-func (l *Lives) set(s Stages) {
+func (l *StageCache) set(s Stages) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stages = s
 }
 
-func (l *Lives) withdrawn(event string) bool {
+func (l *StageCache) withdrawn(event string) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.stages.Of(event) == Withdrawn
@@ -75,7 +75,7 @@ func CheckStage(event string, stage Lifecycle) error {
 	switch _, named := familyOf(event); {
 	case !named || !stage.Known() || slices.Contains(signalNames(), event):
 		return errors.New("specify an event from the catalogue, such as vaccinations-1, and a valid stage")
-	case IsMessage(event):
+	case isMessage(event):
 		return nil
 	case stage != Active && stage != Withdrawn:
 		return errors.New("a signal that is not in the catalogue can be active or withdrawn")
@@ -98,10 +98,10 @@ func SetStage(tx *txn.Tx, event string, stage Lifecycle) error {
 	if s == nil {
 		s = Stages{}
 	}
-	if _, named := s[event]; !named && !IsMessage(event) && stage == Withdrawn {
-		return NewRefusal(400, unknownEvent(event, append(signalNames(), s.named()...)))
+	if _, named := s[event]; !named && !isMessage(event) && stage == Withdrawn {
+		return NewSignalError(400, unknownEvent(event, append(signalNames(), s.named()...)))
 	}
-	if s[event] = stage; IsMessage(event) == (stage == Active) { // do not store the default
+	if s[event] = stage; isMessage(event) == (stage == Active) { // do not store the default
 		delete(s, event)
 	}
 	stageTable.Put(tx, stagesKey(), s)

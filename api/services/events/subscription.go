@@ -47,8 +47,8 @@ type Subscription struct {
 	Resource json.RawMessage `json:"resource,omitempty"`
 }
 
-// over reports whether the subscription had ended at a time.
-func (s Subscription) over(at int64) bool { return s.End != 0 && at >= s.End }
+// endedAt reports whether the subscription had ended at a time.
+func (s Subscription) endedAt(at int64) bool { return s.End != 0 && at >= s.End }
 
 var subscriptionTable = txn.Table[Subscription]{
 	ID: record.Subscriptions,
@@ -62,13 +62,13 @@ var subscriptionTable = txn.Table[Subscription]{
 	},
 }
 
-// Register is the subject of all subscriptions except explicit ones. It is in the control group.
-const Register record.Subject = record.ControlPrefix + "subscriptions"
+// RegistrySubject is the subject of all subscriptions except explicit ones. It is in the control group.
+const RegistrySubject record.Subject = record.ControlPrefix + "subscriptions"
 
 // keyOf returns the key of a subscription. person is empty unless it is explicit.
 func keyOf(id string, person record.Subject) record.Key {
 	if person == "" {
-		person = Register
+		person = RegistrySubject
 	}
 	return record.Key{Subject: person, Table: record.Subscriptions, Rest: id}
 }
@@ -77,27 +77,27 @@ func aliasKey(id string) record.Key {
 	return record.Key{Subject: aliasSubject(id), Table: record.SubscriptionAliases}
 }
 
-// Place returns the subject at which a subscription is read or changed.
-func Place(id string) record.Subject {
-	if Personal(id) {
+// SubjectOf returns the subject at which a subscription is read or changed.
+func SubjectOf(id string) record.Subject {
+	if IsExplicitID(id) {
 		return aliasSubject(id)
 	}
-	return Register
+	return RegistrySubject
 }
 
-// held is a subscription with its key.
-type held struct {
+// storedSubscription is a subscription with its key.
+type storedSubscription struct {
 	Subscription
 	key record.Key
 }
 
 // find reads a subscription, if it exists.
-func find(r record.Reader, id string) (h held, found bool, err error) {
+func find(r record.Reader, id string) (h storedSubscription, found bool, err error) {
 	var person record.Subject
-	if Personal(id) {
+	if IsExplicitID(id) {
 		alias, ok, err := r.Get(aliasKey(id))
 		if err != nil || !ok {
-			return held{}, false, err
+			return storedSubscription{}, false, err
 		}
 		person = record.Subject(alias.Body)
 	}
@@ -131,9 +131,9 @@ func ownerSubject(service Service, owner string) record.Subject {
 }
 
 // remove deletes a subscription.
-func remove(tx *txn.Tx, h held) {
+func remove(tx *txn.Tx, h storedSubscription) {
 	tx.Delete(h.key)
-	if Personal(h.ID) {
+	if IsExplicitID(h.ID) {
 		tx.Delete(aliasKey(h.ID))
 	} else {
 		tx.Delete(ownerKey(h.Subscription))
@@ -148,7 +148,7 @@ const maxAbout = 100
 // SubscriptionsAbout lists up to maxAbout explicit subscriptions for an NHS number, unless its record is redacted.
 func SubscriptionsAbout(r record.Reader, n fhir.Number) (all []Subscription, restricted bool, err error) {
 	holder, err := people.HolderOf(r, n)
-	if err != nil || holder.Concealed != nil {
+	if err != nil || holder.Restrictions != nil {
 		return nil, true, err
 	}
 	for rec, err := range r.Scan(record.Subject(n), record.Subscriptions) {

@@ -15,8 +15,8 @@ import (
 // maxDraws limits the search for an ID. One candidate in record.Slots fits.
 const maxDraws = 64 * record.Slots
 
-// NewPersonalID generates the ID of an explicit subscription.
-func NewPersonalID(random io.Reader, person record.Subject) (string, error) {
+// newExplicitID generates the ID of an explicit subscription.
+func newExplicitID(random io.Reader, person record.Subject) (string, error) {
 	var bits [16]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
 		return "", fmt.Errorf("events: generate an ID: %w", err)
@@ -79,8 +79,8 @@ func isUUID4(id string) bool {
 	return false
 }
 
-// Personal reports whether an ID is that of an explicit subscription.
-func Personal(id string) bool { return isUUID4(id) && strings.IndexByte("abAB", id[19]) >= 0 }
+// IsExplicitID reports whether an ID is that of an explicit subscription.
+func IsExplicitID(id string) bool { return isUUID4(id) && strings.IndexByte("abAB", id[19]) >= 0 }
 
 // aliasSubject returns the subject of an explicit subscription's alias, ignoring the ID's case.
 func aliasSubject(id string) record.Subject {

@@ -17,7 +17,7 @@ const testSignalBehind = 7 * 24 * time.Hour
 
 // testSignalKey returns the key of the timer, which the first subscription to test signals creates.
 func testSignalKey() record.Key {
-	return record.Key{Subject: Register, Table: record.EventStages, Rest: "test-signal"}
+	return record.Key{Subject: RegistrySubject, Table: record.EventStages, Rest: "test-signal"}
 }
 
 // testSignalWrite returns the write that schedules the next signal.
@@ -51,7 +51,7 @@ func DueTestSignal(tx *txn.Tx, key record.Key, now time.Time) error {
 	if now.Sub(next) > testSignalBehind {
 		next = now.Truncate(testSignalEvery)
 	}
-	f := fact.Fact{Kind: fact.TestSignal, Of: Register}
+	f := fact.Fact{Kind: fact.TestSignal, Subject: RegistrySubject}
 	tx.Put(testSignalWrite(next))
 	tx.Emit(f.Event())
 	return nil

@@ -12,6 +12,6 @@ var contentRules = fhirvalidate.Rules{Release: schema.R4}
 // checkContent returns an error that names every field of a vaccination that is not valid FHIR.
 func checkContent(resource *fhir.Value) error {
 	return contentRules.Check(resource).Reject(nil, func(faults fhirvalidate.Faults) *fhir.Issue {
-		return refuse(400, "invariant", "Validation errors: "+faults.Error())
+		return newIssue(400, "invariant", "Validation errors: "+faults.Error())
 	})
 }

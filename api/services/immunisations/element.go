@@ -172,15 +172,15 @@ func (e element) snomed() {
 	}
 }
 
-// closed records a fault for each field that is not in the space-separated list.
-func (e element) closed(kind, allowed string) {
+// allowOnly records a fault for each field that is not in the space-separated list.
+func (e element) allowOnly(kind, allowed string) {
 	if e.value == nil {
 		return
 	}
 	names := strings.Fields(allowed)
 	for _, p := range e.value.Properties {
 		if !slices.Contains(names, p.Name) {
-			e.report(fhir.Shortened(p.Name) + " is not an allowed element of the " + kind + " resource for this service")
+			e.report(fhir.Truncate(p.Name) + " is not an allowed element of the " + kind + " resource for this service")
 		}
 	}
 }

@@ -11,25 +11,27 @@ import (
 // errorSystem is the code system of the service's errors.
 const errorSystem = "https://fhir.nhs.uk/Codesystem/http-error-codes"
 
-// refuse returns an issue whose code is its type in upper case.
-func refuse(status int, code, diagnostics string) *fhir.Issue {
+// newIssue returns an issue whose code is its type in upper case.
+func newIssue(status int, code, diagnostics string) *fhir.Issue {
 	return &fhir.Issue{Status: status, Severity: "error", Type: code, Diagnostics: diagnostics,
 		Coding: fhir.Coding{System: errorSystem, Code: strings.ToUpper(code)}}
 }
 
-func invalid(diagnostics string) error { return refuse(400, "invalid", diagnostics) }
+func invalid(diagnostics string) error { return newIssue(400, "invalid", diagnostics) }
 
 // invariant reports all faults of one stage of validation.
 func invariant(faults ...string) error {
-	return refuse(400, "invariant", "Validation errors: "+strings.Join(faults, "; "))
+	return newIssue(400, "invariant", "Validation errors: "+strings.Join(faults, "; "))
 }
 
-func forbidden() *fhir.Issue { return refuse(403, "forbidden", "Unauthorized request") }
+func forbidden() *fhir.Issue { return newIssue(403, "forbidden", "Unauthorized request") }
 
-func forbiddenType() error { return refuse(403, "forbidden", "Unauthorized request for vaccine type") }
+func forbiddenType() error {
+	return newIssue(403, "forbidden", "Unauthorized request for vaccine type")
+}
 
 func notFound(id string) error {
-	return refuse(404, "not-found", "Immunization resource does not exist. ID: "+id)
+	return newIssue(404, "not-found", "Immunization resource does not exist. ID: "+id)
 }
 
 // outcome renders an issue as an OperationOutcome with an ID and a profile.
@@ -48,20 +50,20 @@ func (o outcome) JSON() []byte {
 	return append([]byte(start+`"id":"`+o.id+`",`+meta), fhir.OutcomeJSON(o.Issue)[len(start):]...)
 }
 
-// say translates a server error to the service's error format.
-func say(issue *fhir.Issue, unknown bool) error {
+// translate translates a server error to the service's error format.
+func translate(issue *fhir.Issue, unknown bool) error {
 	switch {
 	case issue.Coding.System == errorSystem:
 	case issue.Status == 401:
-		issue = refuse(401, "expired", "The sender has not provided a token or it has expired or is otherwise invalid.")
+		issue = newIssue(401, "expired", "The sender has not provided a token or it has expired or is otherwise invalid.")
 		issue.Coding.Code = "SEND_UNAUTHORIZED"
 	case issue.Status == 403:
 		issue = forbidden()
 	case issue.Status == 500 && !unknown:
-		issue = refuse(500, "exception", "Unable to process request. Issue may be transient.")
+		issue = newIssue(500, "exception", "Unable to process request. Issue may be transient.")
 	default:
-		general := fhir.SpineWords.InOwnWords(issue, unknown)
-		issue = refuse(general.Status, general.Type, general.Diagnostics)
+		general := fhir.SpineCodes.Translate(issue, unknown)
+		issue = newIssue(general.Status, general.Type, general.Diagnostics)
 	}
 	return outcome{issue, uuid.NewString()}
 }

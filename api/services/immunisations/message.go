@@ -14,12 +14,12 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// errNotKept means that a message must not change the stored record.
-var errNotKept = errors.New("immunisations: the message is only forwarded")
+// errForwardOnly means that a message must not change the stored record.
+var errForwardOnly = errors.New("immunisations: the message is only forwarded")
 
 // onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A message that is
 // incomplete, outdated or from another supplier is only forwarded.
-func (s *server) onPublish(ctx context.Context, c service.Call, message service.Published) error {
+func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) error {
 	if message.Event != "vaccinations-1" || !s.env.Cluster.Enabled() {
 		return nil
 	}
@@ -27,13 +27,13 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	fhirvalidate.DropEmptyStrings(bundle) // they are allowed in a message, but not in a record
 	resource := fromMessage(bundle, message.Person)
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
-	replaces := func(old stored) error {
+	replaces := func(old vaccination) error {
 		if !old.current() && message.Withdraws || old.supplier != c.Caller().Application {
-			return errNotKept
+			return errForwardOnly
 		}
 		kept, err := old.resource()
 		if last, _ := fhir.ParseDateTime(kept.Get("meta").Get("lastUpdated").Str()); last.Time.After(sent.Time) || old.deleted && last.Time.Equal(sent.Time) {
-			return errNotKept
+			return errForwardOnly
 		}
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	switch {
 	case err != nil:
 	case message.Withdraws:
-		_, err = ch.remove(ctx, func(tx *txn.Tx) (stored, error) {
+		_, err = ch.remove(ctx, func(tx *txn.Tx) (vaccination, error) {
 			old, err := loadByIdentifier(tx, ch.person, identifierOf(resource).name())
 			return old, cmp.Or(err, replaces(old))
 		})
@@ -51,7 +51,7 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 			_, err = ch.put(ctx, d, replaces)
 		}
 	}
-	if issue := new(fhir.Issue); errors.Is(err, errNotKept) || errors.Is(err, people.ErrCircle) || errors.As(err, &issue) && issue.Status < 500 {
+	if issue := new(fhir.Issue); errors.Is(err, errForwardOnly) || errors.Is(err, people.ErrCircle) || errors.As(err, &issue) && issue.Status < 500 {
 		return nil
 	}
 	return err

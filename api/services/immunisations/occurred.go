@@ -2,8 +2,8 @@ package immunisations
 
 import "vertebra/storage/record"
 
-// Occurred returns the FHIR dateTime at which a stored vaccination was given, or "" if it was deleted.
-func Occurred(rec record.Record) string {
+// OccurrenceTime returns the FHIR dateTime at which a stored vaccination was given, or "" if it was deleted.
+func OccurrenceTime(rec record.Record) string {
 	s, err := decode(rec)
 	if err != nil || s.deleted {
 		return ""

@@ -6,16 +6,16 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// table returns the access policy. It is enforced late, because a malformed ID or search is reported before a missing
+// policy returns the access policy. It is enforced late, because a malformed ID or search is reported before a missing
 // permission.
-func table() access.Table {
-	var lines access.Table
+func policy() access.Policy {
+	var lines access.Policy
 	apis := []string{"immunisation-fhir-api"}
 	for _, name := range []string{"CreateImmunization", "UpdateImmunization", "DeleteImmunization"} {
-		lines = append(lines, access.Line{Operation: name, Application: access.Asked, Privileged: access.Asked, APIs: apis, Late: true})
+		lines = append(lines, access.Rule{Operation: name, Application: access.Conditional, Privileged: access.Conditional, APIs: apis, CheckedByService: true})
 	}
 	for _, name := range []string{"ReadImmunization", "SearchImmunizations", "SearchImmunizationsByForm"} {
-		lines = append(lines, access.Line{Operation: name, Worker: access.Open, Application: access.Asked, Privileged: access.Asked, Patient: access.Own, APIs: apis, Late: true})
+		lines = append(lines, access.Rule{Operation: name, Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional, Patient: access.OwnRecord, APIs: apis, CheckedByService: true})
 	}
 	return lines
 }
@@ -36,7 +36,7 @@ func permissionsOf(caller access.Caller, writes bool) permissions {
 			}
 		}
 	case access.HealthcareWorker, access.Patient:
-		if !writes && (caller.Mode == access.HealthcareWorker || caller.Proved()) {
+		if !writes && (caller.Mode == access.HealthcareWorker || caller.IdentityVerified()) {
 			p["*"] = "RS"
 		}
 	}

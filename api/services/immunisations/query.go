@@ -33,7 +33,7 @@ type query struct {
 }
 
 func (q *query) warn(code, diagnostics string) {
-	issue := refuse(200, code, diagnostics)
+	issue := newIssue(200, code, diagnostics)
 	issue.Severity = "warning"
 	q.warnings = append(q.warnings, issue)
 }
@@ -159,11 +159,11 @@ func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string
 	case asked == nil && name == "-immunization.target":
 		return nil, "", invalid(name + " must be one or more of the following: " + strings.Join(names, ", "))
 	}
-	ignored = "Your search included invalid " + name + " value(s) that were ignored: " + fhir.Shortened(strings.Join(unknown, ", ")) +
+	ignored = "Your search included invalid " + name + " value(s) that were ignored: " + fhir.Truncate(strings.Join(unknown, ", ")) +
 		". The search was performed using the valid value(s) only."
 	for _, value := range unknown[:min(len(unknown), maxFaults)] {
 		if name == "target-disease" && isCoded(value) {
-			ignored += " Target disease code '" + fhir.Shortened(value[len(snomed)+1:]) + "' is not a supported target disease in this service."
+			ignored += " Target disease code '" + fhir.Truncate(value[len(snomed)+1:]) + "' is not a supported target disease in this service."
 		}
 	}
 	return asked, ignored, nil

@@ -13,7 +13,7 @@ import (
 )
 
 // show returns a vaccination, redacted if the patient is restricted.
-func (s stored) show(to people.Patient) (*fhir.Value, error) {
+func (s vaccination) show(to people.Patient) (*fhir.Value, error) {
 	resource, err := s.resource()
 	if err == nil {
 		immunizationRule.Apply(to.Redaction, resource)
@@ -29,12 +29,12 @@ func isPractitioner(performer *fhir.Value) bool {
 
 // readOne returns the record that an alias leads to, if the caller has the permission letter for its type. It returns
 // the zero record if there is none, or if it is deleted or hidden.
-func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, letter string, read func(record.Reader, record.Subject) (stored, error)) (stored, people.Patient, error) {
+func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, letter string, read func(record.Reader, record.Subject) (vaccination, error)) (vaccination, people.Patient, error) {
 	n, err := s.locate(ctx, c, name)
 	if err != nil || n == "" {
-		return stored{}, people.Patient{}, err
+		return vaccination{}, people.Patient{}, err
 	}
-	var found stored
+	var found vaccination
 	look := func(r record.Reader, holder people.Holder) (err error) {
 		if holder.Number == n {
 			found, err = read(r, record.Subject(n))
@@ -51,11 +51,11 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 	}
 	switch {
 	case err != nil || !immunizationRule.Allows(visibility.Read, to.Security) || !found.current():
-		return stored{}, to, err
+		return vaccination{}, to, err
 	case to.OtherPatient:
-		return stored{}, to, forbidden()
+		return vaccination{}, to, forbidden()
 	case !permissionsOf(c.Caller(), false).allow(letter, found.vaccine):
-		return stored{}, to, forbiddenType()
+		return vaccination{}, to, forbiddenType()
 	}
 	return found, to, nil
 }

@@ -14,9 +14,9 @@ import (
 // attributesFormat is the first byte of the stored attributes.
 const attributesFormat = 1
 
-// stored is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
+// vaccination is a stored vaccination. Its fields come from the record's attributes, so that a search parses only the bodies
 // that it returns.
-type stored struct {
+type vaccination struct {
 	// record has version 0 until the vaccination is stored.
 	record record.Record
 	// version is meta.versionId. Unlike the record's version, it does not change on deletion.
@@ -43,18 +43,18 @@ func identifierKey(person record.Subject, identifier alias.Name) record.Key {
 // idName returns the alias name of a record's ID.
 func idName(id string) alias.Name { return alias.Name{Kind: "immunization", ID: id} }
 
-func (s stored) id() string { return s.record.Key.Rest }
+func (s vaccination) id() string { return s.record.Key.Rest }
 
-func (s stored) current() bool { return s.record.Version != 0 && !s.deleted }
+func (s vaccination) current() bool { return s.record.Version != 0 && !s.deleted }
 
 // occurred returns the time of the vaccination. A date without a time means midnight UTC.
-func (s stored) occurred() time.Time {
+func (s vaccination) occurred() time.Time {
 	d, _ := fhir.ParseDateTime(s.occurrence) // validated by decode
 	return d.Time
 }
 
 // resource decodes the Immunization.
-func (s stored) resource() (*fhir.Value, error) {
+func (s vaccination) resource() (*fhir.Value, error) {
 	v, err := fhir.ParseJSON(s.record.Body)
 	if err != nil {
 		return nil, txn.ErrCorrupt
@@ -62,7 +62,7 @@ func (s stored) resource() (*fhir.Value, error) {
 	return v, nil
 }
 
-func (s stored) attributes() []byte {
+func (s vaccination) attributes() []byte {
 	b := []byte{attributesFormat, 0}
 	if s.deleted {
 		b[1] = 1
@@ -77,18 +77,18 @@ func (s stored) attributes() []byte {
 	return b
 }
 
-var vaccinations = txn.Table[stored]{
+var vaccinations = txn.Table[vaccination]{
 	ID: record.Immunisations, KeepHistory: true, Decode: decode,
-	Encode: func(s stored, w *record.Write) error {
+	Encode: func(s vaccination, w *record.Write) error {
 		w.Attributes, w.Body = s.attributes(), bytes.Clone(s.record.Body)
 		return nil
 	},
 }
 
-func decode(rec record.Record) (stored, error) {
-	c := record.Cutter{Rest: rec.Attributes}
+func decode(rec record.Record) (vaccination, error) {
+	c := record.Decoder{Rest: rec.Attributes}
 	format := c.Byte()
-	s := stored{record: rec, deleted: c.Byte() == 1}
+	s := vaccination{record: rec, deleted: c.Byte() == 1}
 	copy(s.attempt[:], c.Take(len(s.attempt)))
 	s.version = c.Uvarint()
 	s.identifier, s.vaccine, s.occurrence, s.supplier = string(c.Bytes()), string(c.Bytes()), string(c.Bytes()), string(c.Bytes())
@@ -97,23 +97,23 @@ func decode(rec record.Record) (stored, error) {
 		copy(s.request[:], c.Take(len(s.request)))
 	}
 	if d, ok := fhir.ParseDateTime(s.occurrence); c.Bad || format != attributesFormat || !ok || d.Precision < fhir.ToDay {
-		return stored{}, txn.ErrCorrupt
+		return vaccination{}, txn.ErrCorrupt
 	}
 	return s, nil
 }
 
 // load returns a vaccination, even a deleted one, or the zero value if it is absent.
-func load(r record.Reader, key record.Key) (stored, error) {
+func load(r record.Reader, key record.Key) (vaccination, error) {
 	s, _, err := vaccinations.Get(r, key)
 	return s, err
 }
 
 // loadByIdentifier is like load, but finds the vaccination by its supplier's identifier.
-func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name) (stored, error) {
+func loadByIdentifier(r record.Reader, person record.Subject, identifier alias.Name) (vaccination, error) {
 	key := identifierKey(person, identifier)
 	rec, found, err := r.Get(key)
 	if err != nil || !found {
-		return stored{}, err
+		return vaccination{}, err
 	}
 	return load(r, vaccinations.Key(person, string(rec.Body)))
 }

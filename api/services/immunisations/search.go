@@ -23,25 +23,25 @@ import (
 
 // SearchImmunizations implements vertebrav1.ImmunisationsServer.
 func (s *server) SearchImmunizations(ctx context.Context, r *vertebrav1.SearchImmunizationsRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizations"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizations"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		return s.search(ctx, c, service.Parameters(r))
 	})
 }
 
 // SearchImmunizationsByForm implements vertebrav1.ImmunisationsServer.
 func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.SearchImmunizationsByFormRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizationsByForm"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchImmunizationsByForm"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		const form = "application/x-www-form-urlencoded"
 		body := r.GetBody().GetData()
 		if kind, _, _ := mime.ParseMediaType(r.GetBody().GetContentType()); len(body) > 0 && kind != form {
-			return fhir.Answer{}, fhir.SpineWords.UnsupportedType(form)
+			return fhir.Response{}, fhir.SpineCodes.UnsupportedType(form)
 		}
 		if len(body) > maxBytes {
-			return fhir.Answer{}, refuse(413, "too-long", "The search parameters are longer than 64 KiB")
+			return fhir.Response{}, newIssue(413, "too-long", "The search parameters are longer than 64 KiB")
 		}
 		sent, err := url.ParseQuery(string(body))
 		if err != nil {
-			return fhir.Answer{}, invalid("The body is not valid " + form)
+			return fhir.Response{}, invalid("The body is not valid " + form)
 		}
 		for _, p := range r.GetFurther() {
 			sent.Add(p.GetName(), p.GetValue())
@@ -50,32 +50,32 @@ func (s *server) SearchImmunizationsByForm(ctx context.Context, r *vertebrav1.Se
 	})
 }
 
-func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (fhir.Answer, error) {
+func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (fhir.Response, error) {
 	if n, ok := fhir.ReadNumber(strings.TrimPrefix(sent.Get("patient.identifier"), people.NumberSystem+"|")); ok {
 		c.Audit().AddPatient(record.Subject(n)) // a rejected search is audited too
 	}
 	types, err := s.types(ctx, typesAge)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	q, err := parseQuery(sent, permissionsOf(c.Caller(), false), types)
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case q.person != "":
 		return s.searchPerson(ctx, c, c.View, q)
 	}
 	name := q.identifier.name()
-	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (stored, error) {
+	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (vaccination, error) {
 		return loadByIdentifier(r, person, name)
 	})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if !found.current() {
 		return s.searchset(q, to, nil)
 	}
-	return s.searchset(q, to, []stored{found})
+	return s.searchset(q, to, []vaccination{found})
 }
 
 func tooMany() error {
@@ -83,8 +83,8 @@ func tooMany() error {
 }
 
 // searchPerson searches the records under all of a patient's NHS numbers.
-func (s *server) searchPerson(ctx context.Context, c service.Call, in people.ViewFunc, q query) (fhir.Answer, error) {
-	var found []stored
+func (s *server) searchPerson(ctx context.Context, c service.Call, in people.ViewFunc, q query) (fhir.Response, error) {
+	var found []vaccination
 	size := 0
 	// Entries omit the contained resources, so the stored size may exceed the response limit.
 	full := func() bool { return size > 2*q.maxBytes }
@@ -107,22 +107,22 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 	})
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case to.OtherPatient:
-		return fhir.Answer{}, forbidden()
+		return fhir.Response{}, forbidden()
 	case !immunizationRule.Allows(visibility.Read, to.Security):
 		found = nil
 	case full():
-		return fhir.Answer{}, tooMany()
+		return fhir.Response{}, tooMany()
 	}
-	slices.SortFunc(found, func(a, b stored) int {
+	slices.SortFunc(found, func(a, b vaccination) int {
 		return cmp.Or(b.occurred().Compare(a.occurred()), strings.Compare(a.id(), b.id()))
 	})
 	return s.searchset(q, to, found)
 }
 
 // searchset returns the Bundle of a search: the records, then their Patient, then the warnings.
-func (s *server) searchset(q query, to people.Patient, found []stored) (fhir.Answer, error) {
+func (s *server) searchset(q query, to people.Patient, found []vaccination) (fhir.Response, error) {
 	// Derive the UUIDs from the first record, so that the same search gets the same response.
 	var origin []byte
 	if len(found) > 0 {
@@ -135,7 +135,7 @@ func (s *server) searchset(q query, to people.Patient, found []stored) (fhir.Ans
 	for _, one := range found {
 		resource, err := one.show(to)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		resource.Delete("contained")
 		patient := fhir.Object("reference", patientURL, "type", "Patient")
@@ -166,7 +166,7 @@ func (s *server) searchset(q query, to people.Patient, found []stored) (fhir.Ans
 	}
 	body := bundle.JSON()
 	if len(body) > q.maxBytes {
-		return fhir.Answer{}, tooMany()
+		return fhir.Response{}, tooMany()
 	}
-	return fhir.Answer{Status: 200, Body: body}, nil
+	return fhir.Response{Status: 200, Body: body}, nil
 }

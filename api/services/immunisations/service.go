@@ -39,10 +39,10 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.ImmunisationsServer](s,
 				vertebrav1.RegisterImmunisationsServer, vertebrav1.RegisterImmunisationsHandlerServer),
 		},
-		Access: service.Access{Policy: table()},
-		Errors: service.ErrorFormat{Codes: fhir.SpineWords, Translate: say},
+		Access: service.Access{Policy: policy()},
+		Errors: service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translate},
 		Hooks: service.Hooks{
-			Kinds: []service.Held{kind}, Sections: []service.Section{kind.Section("vaccinations")},
+			Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
 			Tasks:     map[record.Table]service.Task{record.Immunisations: s.retryMove},
 			OnPublish: s.onPublish, Admin: s.adminCalls(),
 		},
@@ -61,7 +61,7 @@ func (s *server) available() error {
 	if s.env.Cluster.Enabled() {
 		return nil
 	}
-	return refuse(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
+	return newIssue(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
 }
 
 func (s *server) url(id string) string {
@@ -89,7 +89,7 @@ func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n
 
 // changeRecord calls do with a change to the record of an id. If the record moves to its patient meanwhile, it calls
 // do once more; a record moves only once.
-func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Answer, error)) (answer fhir.Answer, err error) {
+func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Response, error)) (answer fhir.Response, err error) {
 	for range 2 {
 		var ch *change
 		if ch, err = s.beginOn(ctx, c, id, body); err != nil {
@@ -134,31 +134,31 @@ func (s *server) validated(ctx context.Context, resource *fhir.Value) (draft, er
 // CreateImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImmunizationRequest) (*httpbody.HttpBody, error) {
 	create := service.Operation{Name: "CreateImmunization", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		may, body := permissionsOf(c.Caller(), true), r.GetBody().GetData()
 		if len(may) == 0 {
-			return fhir.Answer{}, forbidden()
+			return fhir.Response{}, forbidden()
 		}
 		resource, err := parse(body)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if resource.Get("id") != nil {
-			return fhir.Answer{}, refuse(400, "invariant", "id field must not be present for CREATE operation")
+			return fhir.Response{}, newIssue(400, "invariant", "id field must not be present for CREATE operation")
 		}
 		d, err := s.validated(ctx, resource)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if !may.allow("C", d.vaccine) {
-			return fhir.Answer{}, forbiddenType()
+			return fhir.Response{}, forbiddenType()
 		}
 		if err := s.checkUpgraded(d); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		ch, err := s.begin(ctx, c, d.subject(), c.Request().ID(body))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return ch.place(ctx, d, 201, nil)
 	})
@@ -166,28 +166,28 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 
 // ReadImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadImmunization"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadImmunization"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		id, may := r.GetId(), permissionsOf(c.Caller(), false)
 		if err := checkID(id); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if len(may) == 0 {
-			return fhir.Answer{}, forbidden()
+			return fhir.Response{}, forbidden()
 		}
-		found, to, err := s.readOne(ctx, c, idName(id), "R", func(r record.Reader, person record.Subject) (stored, error) {
+		found, to, err := s.readOne(ctx, c, idName(id), "R", func(r record.Reader, person record.Subject) (vaccination, error) {
 			return load(r, vaccinations.Key(person, id))
 		})
 		switch {
 		case err != nil:
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		case !found.current():
-			return fhir.Answer{}, notFound(id)
+			return fhir.Response{}, notFound(id)
 		}
 		resource, err := found.show(to)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		answer := s.answer(record.Outcome{Status: 200, Version: found.version})
+		answer := s.response(record.Outcome{Status: 200, Version: found.version})
 		answer.Body = resource.JSON()
 		return answer, nil
 	})
@@ -196,7 +196,7 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 // UpdateImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImmunizationRequest) (*httpbody.HttpBody, error) {
 	update := service.Operation{Name: "UpdateImmunization", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, update, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, update, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		id, may, body := r.GetId(), permissionsOf(c.Caller(), true), r.GetBody().GetData()
 		tag := c.Request().Header("E-Tag")
 		if tag == "" {
@@ -206,29 +206,29 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		resource, malformed := parse(body)
 		switch {
 		case len(may) == 0:
-			return fhir.Answer{}, forbidden()
+			return fhir.Response{}, forbidden()
 		case tag == "":
-			return fhir.Answer{}, invariant("Immunization resource version not specified in the request headers")
+			return fhir.Response{}, invariant("Immunization resource version not specified in the request headers")
 		case checkID(id) != nil:
-			return fhir.Answer{}, checkID(id)
+			return fhir.Response{}, checkID(id)
 		case unreadable != nil || version == 0:
-			return fhir.Answer{}, invariant("Immunization resource version:" + fhir.Shortened(tag) + " in the request headers is invalid.")
+			return fhir.Response{}, invariant("Immunization resource version:" + fhir.Truncate(tag) + " in the request headers is invalid.")
 		case malformed != nil:
-			return fhir.Answer{}, malformed
+			return fhir.Response{}, malformed
 		case resource.Get("id").Str() != id:
-			return fhir.Answer{}, invariant("The provided immunization id:" + id + " doesn't match with the content of the request body")
+			return fhir.Response{}, invariant("The provided immunization id:" + id + " doesn't match with the content of the request body")
 		}
 		d, err := s.validated(ctx, resource)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		check := func(old stored) error { return checkUpdate(old, d, version, may) }
-		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Answer, error) {
+		check := func(old vaccination) error { return checkUpdate(old, d, version, may) }
+		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Response, error) {
 			if !isPlaceholder(ch.person) || d.person == "" {
 				return ch.update(ctx, id, d, check)
 			}
 			if err := ch.prepareMove(ctx, d.person); err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 			answer, err := ch.update(ctx, id, d, check)
 			if err == nil {
@@ -240,7 +240,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 }
 
 // update replaces the record of an id with a draft, and restores the record if it is deleted.
-func (ch *change) update(ctx context.Context, id string, d draft, check func(old stored) error) (fhir.Answer, error) {
+func (ch *change) update(ctx context.Context, id string, d draft, check func(old vaccination) error) (fhir.Response, error) {
 	replace := func(tx *txn.Tx) error {
 		old, err := load(tx, vaccinations.Key(ch.person, id))
 		switch {
@@ -257,13 +257,13 @@ func (ch *change) update(ctx context.Context, id string, d draft, check func(old
 		}
 		return ch.write(tx, old, &d, 200)
 	}
-	answer, err := ch.decide(ctx, replace)
+	answer, err := ch.transact(ctx, replace)
 	if !errors.Is(err, errNotCurrent) {
 		return answer, err
 	}
 	answer, err = ch.place(ctx, d, 200, check)
 	if taken := (duplicate{}); errors.As(err, &taken) && taken.person == ch.person { // another request may have restored it
-		if answer, err = ch.decide(ctx, replace); errors.Is(err, errNotCurrent) {
+		if answer, err = ch.transact(ctx, replace); errors.Is(err, errNotCurrent) {
 			err = taken
 		}
 	}
@@ -271,7 +271,7 @@ func (ch *change) update(ctx context.Context, id string, d draft, check func(old
 }
 
 // checkUpdate checks the draft of a PUT against the record that it replaces, in the same order as the public API.
-func checkUpdate(old stored, d draft, version uint64, may permissions) error {
+func checkUpdate(old vaccination, d draft, version uint64, may permissions) error {
 	resource, err := old.resource()
 	if err != nil {
 		return err
@@ -299,26 +299,26 @@ func checkUpdate(old stored, d draft, version uint64, may permissions) error {
 
 // DeleteImmunization implements vertebrav1.ImmunisationsServer.
 func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.ImmunizationRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "DeleteImmunization", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "DeleteImmunization", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		id, may := r.GetId(), permissionsOf(c.Caller(), true)
 		if err := checkID(id); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if len(may) == 0 {
-			return fhir.Answer{}, forbidden()
+			return fhir.Response{}, forbidden()
 		}
-		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Answer, error) {
-			return ch.remove(ctx, func(tx *txn.Tx) (stored, error) {
+		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Response, error) {
+			return ch.remove(ctx, func(tx *txn.Tx) (vaccination, error) {
 				old, err := load(tx, vaccinations.Key(ch.person, id))
 				switch {
 				case err != nil:
-					return stored{}, err
+					return vaccination{}, err
 				case old.owner != "":
-					return stored{}, errMoved
+					return vaccination{}, errMoved
 				case !old.current():
-					return stored{}, notFound(id)
+					return vaccination{}, notFound(id)
 				case !may.allow("D", old.vaccine):
-					return stored{}, forbiddenType()
+					return vaccination{}, forbiddenType()
 				}
 				return old, nil
 			})

@@ -83,10 +83,10 @@ func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes
 }
 
 // adminCalls returns the calls that list the vaccine types and add one. Both respond with the full list.
-func (s *server) adminCalls() []service.OperatorCall {
-	return []service.OperatorCall{
-		{Pattern: "GET /admin/v1/vaccine-types", Answer: func(ctx context.Context, _ url.Values, _ io.Reader) (any, error) { return s.types(ctx, 0) }},
-		{Pattern: "POST /admin/v1/vaccine-types", Answer: s.addType},
+func (s *server) adminCalls() []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "GET /admin/v1/vaccine-types", Handle: func(ctx context.Context, _ url.Values, _ io.Reader) (any, error) { return s.types(ctx, 0) }},
+		{Pattern: "POST /admin/v1/vaccine-types", Handle: s.addType},
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *server) addType(ctx context.Context, _ url.Values, body io.Reader) (any
 	case s.available() != nil:
 		return nil, bad("vaccine types can be added once every node has been upgraded")
 	}
-	service.LineOf(ctx).Concerns(name)
+	service.AdminAudit(ctx).SetTarget(name)
 	err := s.env.Store.Update(ctx, typesKey.Subject, func(tx *txn.Tx) error {
 		all, err := readTypes(tx)
 		switch same := all.against(diseases); {

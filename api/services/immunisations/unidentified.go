@@ -54,7 +54,7 @@ func (d draft) subject() fhir.Number {
 // checkUpgraded rejects a record without an NHS number while the cluster has nodes that cannot handle one.
 func (s *server) checkUpgraded(d draft) error {
 	if d.person == "" && !s.acceptsUnidentified() {
-		return refuse(503, "transient", "Records without an NHS number are accepted once every node of the cluster has been upgraded")
+		return newIssue(503, "transient", "Records without an NHS number are accepted once every node of the cluster has been upgraded")
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (s *server) follow(ctx context.Context, steps service.Store, key record.Key
 	if !isPlaceholder(key.Subject) {
 		return key.Subject, nil
 	}
-	var left stored
+	var left vaccination
 	err := steps.View(ctx, key.Subject, func(r record.Reader) (err error) {
 		left, err = load(r, key)
 		left.record.Key, left.record.Body = key, bytes.Clone(left.record.Body) // it outlives the view
@@ -100,7 +100,7 @@ func (s *server) follow(ctx context.Context, steps service.Store, key record.Key
 }
 
 // finishMove takes steps 2 and 3 for a record that has an owner.
-func (s *server) finishMove(ctx context.Context, steps service.Store, left stored) error {
+func (s *server) finishMove(ctx context.Context, steps service.Store, left vaccination) error {
 	ch, err := s.changeOf(ctx, fhir.Number(left.owner), left.request)
 	if err != nil {
 		return err

@@ -54,12 +54,12 @@ type draft struct {
 // parse reads a body as JSON.
 func parse(body []byte) (*fhir.Value, error) {
 	if len(body) > maxBytes {
-		return nil, refuse(413, "too-long", fmt.Sprintf("The Immunization has %d bytes, and may have %d", len(body), maxBytes))
+		return nil, newIssue(413, "too-long", fmt.Sprintf("The Immunization has %d bytes, and may have %d", len(body), maxBytes))
 	}
 	resource, err := fhir.ParseJSON(body)
 	switch {
 	case err != nil:
-		return nil, invalid("Request's body contains malformed JSON: " + fhir.Shortened(err.Error()))
+		return nil, invalid("Request's body contains malformed JSON: " + fhir.Truncate(err.Error()))
 	case resource.Kind != fhir.KindObject:
 		return nil, invalid("Request's body contains malformed JSON: it is not an object")
 	}
@@ -102,7 +102,7 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	vaccine := types.against(diseases)
 	if vaccine == "" {
 		return draft{}, invariant("protocolApplied[0].targetDisease[*].coding[?(@.system=='" + snomed + "')].code - " +
-			fhir.Python(sent) + " is not a valid combination of disease codes for this service")
+			fhir.PythonRepr(sent) + " is not a valid combination of disease codes for this service")
 	}
 
 	number := v.patient.get("identifier").where("system", people.NumberSystem)
@@ -165,16 +165,16 @@ func (v validation) checkReferences() {
 	if v.value.Get("resourceType").Str() != "Immunization" {
 		v.report("This service only accepts FHIR Immunization Resources (i.e. resourceType must equal 'Immunization')")
 	}
-	v.closed("Immunization", "resourceType id meta contained extension identifier status vaccineCode patient occurrenceDateTime recorded "+
+	v.allowOnly("Immunization", "resourceType id meta contained extension identifier status vaccineCode patient occurrenceDateTime recorded "+
 		"primarySource manufacturer location lotNumber expirationDate site route doseQuantity performer reasonCode protocolApplied")
-	v.patient.closed("Patient", "resourceType id identifier name gender birthDate address")
-	v.practitioner.closed("Practitioner", "resourceType id name")
+	v.patient.allowOnly("Patient", "resourceType id identifier name gender birthDate address")
+	v.practitioner.allowOnly("Practitioner", "resourceType id name")
 
 	switch reference := v.value.Get("patient").Get("reference").Str(); {
 	case !strings.HasPrefix(reference, "#"):
 		v.report("patient.reference must be a single reference to a contained Patient resource")
 	case reference[1:] != v.patient.value.Get("id").Str():
-		v.report("The reference '" + fhir.Shortened(reference) + "' does not match the id of the contained Patient resource")
+		v.report("The reference '" + fhir.Truncate(reference) + "' does not match the id of the contained Patient resource")
 	}
 
 	id := v.practitioner.value.Get("id").Str()
@@ -193,9 +193,9 @@ func (v validation) checkReferences() {
 	case internal > toPractitioner:
 		v.report("performer must not contain any internal references other than to the contained Practitioner resource")
 	case toPractitioner == 0:
-		v.report("contained Practitioner resource id '" + fhir.Shortened(id) + "' must be referenced from performer")
+		v.report("contained Practitioner resource id '" + fhir.Truncate(id) + "' must be referenced from performer")
 	case toPractitioner > 1:
-		v.report("contained Practitioner resource id '" + fhir.Shortened(id) + "' must only be referenced once from performer")
+		v.report("contained Practitioner resource id '" + fhir.Truncate(id) + "' must only be referenced once from performer")
 	}
 }
 
@@ -296,7 +296,7 @@ func (v validation) checkVaccine() {
 		for _, coding := range codings.value.List() {
 			system := coding.Get("system").Str()
 			if seen[system]++; seen[system] == 2 && len(*v.faults) < maxFaults {
-				codings.where("system", fhir.Shortened(system)).fault("must be unique")
+				codings.where("system", fhir.Truncate(system)).fault("must be unique")
 			}
 		}
 		v.get(name).concept()

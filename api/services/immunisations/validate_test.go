@@ -225,7 +225,7 @@ func storable(t *testing.T, resource *fhir.Value) {
 	if diagnostics(t, err) != "" {
 		return
 	}
-	one := stored{version: 1, vaccine: d.vaccine, occurrence: resource.Get("occurrenceDateTime").Str()}
+	one := vaccination{version: 1, vaccine: d.vaccine, occurrence: resource.Get("occurrenceDateTime").Str()}
 	one, err = decode(record.Record{Attributes: one.attributes(), Body: d.stamped("id", 1).JSON()})
 	if _, valid := fhir.ParseNumber(string(d.person)); err != nil || !valid && d.person != "" {
 		t.Fatal(err, valid)

@@ -79,7 +79,7 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 }
 
 // write stores the version that follows old. If d is nil, it marks the record as deleted.
-func (ch *change) write(tx *txn.Tx, old stored, d *draft, status int) error {
+func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error {
 	next, action := old, "DELETE"
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
@@ -95,7 +95,7 @@ func (ch *change) write(tx *txn.Tx, old stored, d *draft, status int) error {
 }
 
 // store writes a record with its signal and the outcome of the request.
-func (ch *change) store(tx *txn.Tx, next stored, action string, status int) error {
+func (ch *change) store(tx *txn.Tx, next vaccination, action string, status int) error {
 	tx.SetOutcome(ch.request,
 		record.Outcome{Status: uint16(status), Version: next.version, Subject: ch.person, Note: []byte(next.id())})
 	var due []record.Posting
@@ -121,11 +121,11 @@ func (ch *change) store(tx *txn.Tx, next stored, action string, status int) erro
 		"specversion": "1.0", "id": ch.signalID, "source": "uk.nhs.vaccinations-data-flow-management", "type": "imms-vaccination-record-change-1",
 		"time": next.occurred().UTC().Format(time.RFC3339), "subject": string(ch.person), "dataref": ch.url(next.id()),
 		"filtering": map[string]any{
-			"generalpractitioner": practice, "sourceorganisation": fhir.Shortened(facts[1].Str), "sourceapplication": next.supplier,
+			"generalpractitioner": practice, "sourceorganisation": fhir.Truncate(facts[1].Str), "sourceapplication": next.supplier,
 			"subjectage": age, "immunisationtype": next.vaccine, "action": action,
 		},
 	})
-	tx.Emit(fact.Fact{Kind: fact.Signal, Of: ch.person, Detail: signal}.Event())
+	tx.Emit(fact.Fact{Kind: fact.Signal, Subject: ch.person, Detail: signal}.Event())
 	return err
 }
 
@@ -147,9 +147,9 @@ func (d draft) stamped(id string, version uint64) *fhir.Value {
 	return resource
 }
 
-// answer builds the response to a change, or to its retry, from the outcome.
-func (s *server) answer(o record.Outcome) fhir.Answer {
-	a := fhir.Answer{Status: int(o.Status)}
+// response builds the response to a change, or to its retry, from the outcome.
+func (s *server) response(o record.Outcome) fhir.Response {
+	a := fhir.Response{Status: int(o.Status)}
 	if a.Status != 204 {
 		a.Version, a.Header = o.Version, map[string]string{"E-Tag": strconv.FormatUint(o.Version, 10)}
 	}
@@ -159,14 +159,14 @@ func (s *server) answer(o record.Outcome) fhir.Answer {
 	return a
 }
 
-// decide runs a transaction on the patient, and returns its response.
-func (ch *change) decide(ctx context.Context, fn txn.Func) (fhir.Answer, error) {
-	return ch.call.Write(ctx, ch.person, ch.request, func(tx *txn.Tx) (fhir.Answer, error) {
+// transact runs a transaction on the patient, and returns its response.
+func (ch *change) transact(ctx context.Context, fn txn.Func) (fhir.Response, error) {
+	return ch.call.Write(ctx, ch.person, ch.request, func(tx *txn.Tx) (fhir.Response, error) {
 		if err := fn(tx); err != nil || tx.Pending().IsZero() {
-			return fhir.Answer{Status: 200}, err
+			return fhir.Response{Status: 200}, err
 		}
-		return ch.answer(tx.Pending().Outcome), nil
-	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return ch.answer(o), nil })
+		return ch.response(tx.Pending().Outcome), nil
+	}, func(_ record.Reader, o record.Outcome) (fhir.Response, error) { return ch.response(o), nil })
 }
 
 // duplicate is the error for an identifier that a current record already has.
@@ -182,25 +182,25 @@ func (d duplicate) Unwrap() error { return d.Issue }
 // place makes a draft the current record of its identifier. It restores this patient's deleted record with that
 // identifier if there is one, and creates a record otherwise. A PUT, whose status is 200, restores the record with the
 // draft's id. If set, check may reject restoring the record.
-func (ch *change) place(ctx context.Context, d draft, status int, check func(old stored) error) (fhir.Answer, error) {
+func (ch *change) place(ctx context.Context, d draft, status int, check func(old vaccination) error) (fhir.Response, error) {
 	if ch.holder.Invalidated {
-		return fhir.Answer{}, invalidatedNumber()
+		return fhir.Response{}, invalidatedNumber()
 	}
 	id := idName(d.resource.Get("id").Str())
-	if !fhir.IsUUID(id.ID) || !id.AtHome(ch.person) {
+	if !fhir.IsUUID(id.ID) || !id.InSlotOf(ch.person) {
 		var err error
-		if id, err = alias.DrawAtHome(ch.env.Random, id.Kind, "", ch.person); err != nil {
-			return fhir.Answer{}, err
+		if id, err = alias.NewIDInSlot(ch.env.Random, id.Kind, "", ch.person); err != nil {
+			return fhir.Response{}, err
 		}
 	}
 	var outcome record.Outcome
 	identifier := identifierOf(d.resource)
-	making := alias.Making{Name: identifier.name(), Person: ch.person, Request: ch.request}
+	making := alias.CreateSpec{Name: identifier.name(), Person: ch.person, Request: ch.request}
 	making.Exists = func(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
 		s, err := loadByIdentifier(tx, person, n)
 		return s.current(), err
 	}
-	making.Make = func(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
+	making.Create = func(tx *txn.Tx, n alias.Name, attempt alias.Attempt) error {
 		old, err := loadByIdentifier(tx, ch.person, n)
 		if restored := d.resource.Get("id").Str(); err == nil && status == 200 && old.deleted && old.id() != restored {
 			// A record that moved here from a placeholder has taken over the identifier since.
@@ -213,7 +213,7 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 		case status == 200 && old.owner != "":
 			err = errMoved
 		case old.record.Version == 0, old.deleted && old.owner != "":
-			old = stored{record: record.Record{Key: vaccinations.Key(ch.person, id.ID)}}
+			old = vaccination{record: record.Record{Key: vaccinations.Key(ch.person, id.ID)}}
 			err = ch.register(tx, id, n)
 		case old.deleted && check != nil:
 			err = check(old)
@@ -226,24 +226,24 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 	}
 	placement, err := alias.NewPlacement(making, ch.env.Random, ch.env.Now())
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	placement.Join(ch.env.Cluster.SameShard)
 	if err := ch.call.Store().RunProcedure(ctx, placement); err != nil && !placement.Ended() {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	replay, err := placement.Result()
 	if taken := new(alias.TakenError); errors.As(err, &taken) {
-		text := fmt.Sprintf("The provided identifier: %s#%s is duplicated", fhir.Shortened(identifier.system), fhir.Shortened(identifier.value))
-		return fhir.Answer{}, duplicate{refuse(422, "duplicate", text), taken.Person}
+		text := fmt.Sprintf("The provided identifier: %s#%s is duplicated", fhir.Truncate(identifier.system), fhir.Truncate(identifier.value))
+		return fhir.Response{}, duplicate{newIssue(422, "duplicate", text), taken.Person}
 	}
-	return ch.answer(*cmp.Or(replay, &outcome)), err
+	return ch.response(*cmp.Or(replay, &outcome)), err
 }
 
 func invalidatedNumber() error { return invariant(numberPath + " is not a valid NHS number") }
 
 func tooManyRecords() error {
-	return refuse(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
+	return newIssue(422, "too-costly", fmt.Sprintf("The person has %d Immunization records, which is the limit", maxRecords))
 }
 
 // count increments the number of the patient's records, which is the version of an empty record, and returns it.
@@ -265,19 +265,19 @@ func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
 	tx.Require(vaccinations.Key(ch.person, id.ID), 0)
 	err := alias.Add(tx, id, ch.person)
 	if errors.Is(err, alias.ErrContended) { // only a load can supply an ID that is in use
-		return refuse(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
+		return newIssue(422, "duplicate", "The id "+id.ID+" is that of a record with another identifier")
 	}
 	return err
 }
 
 // put creates or replaces the record with the draft's identifier, and skips the write if nothing changes. If set,
 // replaces can reject the replacement.
-func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) error) (fhir.Answer, error) {
+func (ch *change) put(ctx context.Context, d draft, replaces func(old vaccination) error) (fhir.Response, error) {
 	answer, err := ch.place(ctx, d, 201, replaces)
 	if taken := (duplicate{}); !errors.As(err, &taken) || taken.person != ch.person {
 		return answer, err
 	}
-	return ch.decide(ctx, func(tx *txn.Tx) error {
+	return ch.transact(ctx, func(tx *txn.Tx) error {
 		old, err := loadByIdentifier(tx, ch.person, identifierOf(d.resource).name())
 		if err == nil && (!old.current() || old.owner != "") {
 			err = alias.ErrContended // deleted or moved between the two transactions
@@ -297,9 +297,9 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old stored) er
 }
 
 // remove deletes the record that find returns, and then releases its identifier.
-func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (stored, error)) (fhir.Answer, error) {
-	var gone stored
-	answer, err := ch.decide(ctx, func(tx *txn.Tx) (err error) {
+func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (vaccination, error)) (fhir.Response, error) {
+	var gone vaccination
+	answer, err := ch.transact(ctx, func(tx *txn.Tx) (err error) {
 		if gone, err = find(tx); err != nil {
 			return err
 		}
@@ -309,7 +309,7 @@ func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (stored, error)
 		name := identifier{}.name()
 		name.ID = gone.identifier
 		// An alias that is left behind is taken over by the next record with that identifier.
-		_ = ch.call.Store().RunProcedure(ctx, alias.NewForgetting(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
+		_ = ch.call.Store().RunProcedure(ctx, alias.NewRemoval(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
 	}
 	return answer, err
 }

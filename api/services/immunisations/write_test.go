@@ -45,19 +45,19 @@ func TestCheckUpdate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		change func(old *stored)
+		change func(old *vaccination)
 		want   string
 	}{
-		"same version":     {func(*stored) {}, ""},
-		"stale version":    {func(s *stored) { s.version = 3 }, "has changed since"},
-		"future version":   {func(s *stored) { s.version = 1 }, "is inconsistent"},
-		"deleted":          {func(s *stored) { s.version, s.deleted = 3, true }, ""},
-		"forbidden type":   {func(s *stored) { s.vaccine = "HPV" }, "Unauthorized"},
-		"other patient":    {func(s *stored) { s.record.Key.Subject = "9990000018" }, patientPath},
-		"unidentified":     {func(s *stored) { s.record.Key.Subject = identifierKind + "/x" }, ""},
-		"other identifier": {func(s *stored) { s.record.Body = []byte("{}") }, "identifier[0].system and"},
+		"same version":     {func(*vaccination) {}, ""},
+		"stale version":    {func(s *vaccination) { s.version = 3 }, "has changed since"},
+		"future version":   {func(s *vaccination) { s.version = 1 }, "is inconsistent"},
+		"deleted":          {func(s *vaccination) { s.version, s.deleted = 3, true }, ""},
+		"forbidden type":   {func(s *vaccination) { s.vaccine = "HPV" }, "Unauthorized"},
+		"other patient":    {func(s *vaccination) { s.record.Key.Subject = "9990000018" }, patientPath},
+		"unidentified":     {func(s *vaccination) { s.record.Key.Subject = identifierKind + "/x" }, ""},
+		"other identifier": {func(s *vaccination) { s.record.Body = []byte("{}") }, "identifier[0].system and"},
 	} {
-		old := stored{record: record.Record{Key: vaccinations.Key(patient, "id"), Body: body}, version: 2, vaccine: "FLU"}
+		old := vaccination{record: record.Record{Key: vaccinations.Key(patient, "id"), Body: body}, version: 2, vaccine: "FLU"}
 		c.change(&old)
 		got := diagnostics(t, checkUpdate(old, draft{resource, patient, "FLU"}, 2, permissions{"FLU": "U"}))
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {

@@ -17,15 +17,15 @@ import (
 
 // Kind is one kind of patient record.
 type Kind struct {
-	service.Held
-	// Line is the access rule of the equivalent operation in the owning service.
-	Line access.Line
+	service.RecordKind
+	// AccessRule is the access rule of the equivalent operation in the owning service.
+	AccessRule access.Rule
 }
 
-// reading is the state of one kind during a request.
-type reading struct {
+// kindReader is the state of one kind during a request.
+type kindReader struct {
 	*Kind
-	service.Reading
+	service.KindReader
 	// optional means that the client did not name the kind, so it is omitted if access is denied.
 	optional bool
 }
@@ -33,40 +33,40 @@ type reading struct {
 // get returns the task that reads a patient's records.
 func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) service.BatchTask {
 	number := selection.GetNhsNumber()
-	kinds, err := s.selected(caller, selection)
+	kinds, err := s.selectKinds(caller, selection)
 	return service.BatchTask{
-		Name: "Get", Subject: record.Subject(number), Refused: err,
+		Name: "Get", Subject: record.Subject(number), Err: err,
 		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
 			return s.read(ctx, c, kinds, number)
 		},
 	}
 }
 
-// selected returns the kinds that a selection names or, by default, all that the caller may see. If the caller may see
+// selectKinds returns the kinds that a selection names or, by default, all that the caller may see. If the caller may see
 // none, it returns the first error.
-func (s *server) selected(caller access.Caller, selection *vertebrav1.Selection) ([]reading, error) {
+func (s *server) selectKinds(caller access.Caller, selection *vertebrav1.Selection) ([]kindReader, error) {
 	if len(selection.GetKinds()) > len(vertebrav1.Kind_name) {
 		return nil, service.ErrNoOperation
 	}
-	var chosen []reading
+	var chosen []kindReader
 	for _, kind := range selection.GetKinds() {
 		at := slices.IndexFunc(s.kinds, func(k Kind) bool { return k.Kind == kind })
 		if at < 0 {
 			return nil, service.ErrNoOperation
 		}
-		chosen = append(chosen, reading{Kind: &s.kinds[at]})
+		chosen = append(chosen, kindReader{Kind: &s.kinds[at]})
 	}
 	if chosen != nil {
 		return chosen, nil
 	}
 	var refusal error
 	for i := range s.kinds {
-		err := s.allowed(&s.kinds[i], caller, selection.GetNhsNumber())
+		err := s.authorise(&s.kinds[i], caller, selection.GetNhsNumber())
 		if errors.Is(err, service.ErrNoAccess) || errors.As(err, new(*fhir.Issue)) {
 			refusal = cmp.Or(refusal, err)
 			continue
 		}
-		chosen = append(chosen, reading{Kind: &s.kinds[i], optional: true})
+		chosen = append(chosen, kindReader{Kind: &s.kinds[i], optional: true})
 	}
 	if len(chosen) == 0 {
 		return nil, refusal
@@ -74,14 +74,14 @@ func (s *server) selected(caller access.Caller, selection *vertebrav1.Selection)
 	return chosen, nil
 }
 
-// allowed checks that the caller may read a kind, and that the token covers its service. access.LoadScope covers every
+// authorise checks that the caller may read a kind, and that the token covers its service. access.LoadScope covers every
 // service.
-func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
+func (s *server) authorise(k *Kind, caller access.Caller, number string) error {
 	person := cmp.Or(k.Person, s.patients.Person)
-	if err := person.Asked(caller, number); err != nil {
+	if err := person.AuthoriseNumber(caller, number); err != nil {
 		return err
 	}
-	if slices.Contains(caller.Scopes, access.LoadScope) || !s.env.Server.Strict() || k.Line.Within(caller) {
+	if slices.Contains(caller.Scopes, access.LoadScope) || !s.env.Server.Strict() || k.AccessRule.CoversAPI(caller) {
 		return nil
 	}
 	return service.ErrNoAccess
@@ -89,10 +89,10 @@ func (s *server) allowed(k *Kind, caller access.Caller, number string) error {
 
 // read reads several kinds of record from one view, and returns the surviving NHS number. An error in any kind fails
 // the read.
-func (s *server) read(ctx context.Context, c service.Call, kinds []reading, number string) (by string, records []*vertebrav1.Record, err error) {
+func (s *server) read(ctx context.Context, c service.Call, kinds []kindReader, number string) (by string, records []*vertebrav1.Record, err error) {
 	for i := range kinds {
 		// This also validates the number before it is used to find a shard.
-		if err := s.allowed(kinds[i].Kind, c.Caller(), number); err != nil {
+		if err := s.authorise(kinds[i].Kind, c.Caller(), number); err != nil {
 			return "", nil, err
 		}
 	}
@@ -101,7 +101,7 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 	for _, k := range kinds {
 		if k.Read != nil {
 			var err error
-			k.Reading, err = k.Read(ctx, c)
+			k.KindReader, err = k.Read(ctx, c)
 			if err != nil && k.optional && errors.As(err, new(*fhir.Issue)) {
 				continue
 			}
@@ -112,7 +112,7 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 		ready = append(ready, k)
 	}
 	kinds = ready
-	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
 			answer, err := s.answer(&kinds[i], r, caller, n)
@@ -122,38 +122,38 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []reading, numb
 				}
 			}
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
-			if !kinds[i].optional || answer.Status != service.NothingHeld {
-				records = append(records, held(kinds[i].Kind.Kind, answer))
+			if !kinds[i].optional || answer.Status != service.StatusNoRecords {
+				records = append(records, newRecord(kinds[i].Kind.Kind, answer))
 			}
 		}
-		return fhir.Answer{}, nil
+		return fhir.Response{}, nil
 	})
 	return by, records, err
 }
 
 // answer returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
 // the demographics service redacts its own.
-func (s *server) answer(k *reading, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Answer, error) {
+func (s *server) answer(k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 	if k.Read == nil {
-		return k.Held.Answer(r, caller, n)
+		return k.RecordKind.Respond(r, caller, n)
 	}
-	concealed, err := s.patients.Person.Concealed(r, caller, n)
+	concealed, err := s.patients.Person.Redaction(r, caller, n)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	a, err := k.Reading.Answer(r, n)
+	a, err := k.KindReader.Respond(r, n)
 	if err == nil && a.Status == 200 {
 		if a.Body, err = k.Rule.Show(visibility.Read, concealed, a.Body); err == nil && a.Body == nil {
-			a.Status = service.NothingHeld
+			a.Status = service.StatusNoRecords
 		}
 	}
 	return a, err
 }
 
 // collect gathers the records stored under a superseded number.
-func collect(r record.Reader, kinds []reading, n fhir.Number) error {
+func collect(r record.Reader, kinds []kindReader, n fhir.Number) error {
 	for i := range kinds {
 		if kinds[i].Collect == nil {
 			continue

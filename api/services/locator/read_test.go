@@ -32,10 +32,10 @@ func TestSelectedKinds(t *testing.T) {
 				}
 				return nil
 			}
-			s.kinds = append(s.kinds, Kind{Held: service.Held{Kind: kind, Person: &service.Person{Asked: authorise}}})
+			s.kinds = append(s.kinds, Kind{RecordKind: service.RecordKind{Kind: kind, Person: &service.PatientHooks{AuthoriseNumber: authorise}}})
 		}
 		s.patients = &s.kinds[0]
-		chosen, err := s.selected(access.Caller{Scopes: []string{access.LoadScope}}, &vertebrav1.Selection{Kinds: c.requested})
+		chosen, err := s.selectKinds(access.Caller{Scopes: []string{access.LoadScope}}, &vertebrav1.Selection{Kinds: c.requested})
 		var got kinds
 		for _, k := range chosen {
 			got = append(got, k.Kind.Kind)

@@ -31,14 +31,14 @@ func (c Config) New(env *service.Env) service.Module {
 
 // table is the access policy. The owning services authorise the operations in a batch, and loading requires its own
 // scope.
-var table = access.Table{
+var table = access.Policy{
 	batched("Get"), batched("GetMany"), batched("Write"), batched("Stream"), batched("PatchPerson"),
 	{Operation: "Leaders", Worker: access.Open, Application: access.Open, Privileged: access.Open},
-	{Operation: "PutPerson", Worker: access.Open, Application: access.Open, Privileged: access.Open, Needs: []string{access.LoadScope}},
+	{Operation: "PutPerson", Worker: access.Open, Application: access.Open, Privileged: access.Open, Scopes: []string{access.LoadScope}},
 }
 
-func batched(operation string) access.Line {
-	return access.Line{Operation: operation, Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Patient: access.Asked, Late: true}
+func batched(operation string) access.Rule {
+	return access.Rule{Operation: operation, Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, Patient: access.Conditional, CheckedByService: true}
 }
 
 type server struct {
@@ -93,7 +93,7 @@ func (s *server) Stream(stream vertebrav1.Locator_StreamServer) error {
 		return service.Batch{
 			Freshness: r.GetFreshness(), Size: len(r.GetOperations()),
 			Task: func(caller access.Caller, i int) service.BatchTask { return s.operation(caller, r.GetOperations()[i]) },
-			Answer: func(results []*vertebrav1.Result, position *vertebrav1.Position) any {
+			Response: func(results []*vertebrav1.Result, position *vertebrav1.Position) any {
 				return &vertebrav1.StreamResponse{Id: r.GetId(), Results: results, Position: position}
 			},
 		}, err
@@ -111,7 +111,7 @@ func (s *server) Leaders(ctx context.Context, _ *vertebrav1.LeadersRequest) (*ve
 }
 
 // unknown is the task for an empty or unknown operation.
-var unknown = service.BatchTask{Name: "unknown", Refused: service.ErrNoOperation}
+var unknown = service.BatchTask{Name: "unknown", Err: service.ErrNoOperation}
 
 // operation is the task for one operation of a stream.
 func (s *server) operation(caller access.Caller, o *vertebrav1.Operation) service.BatchTask {

@@ -14,11 +14,11 @@ import (
 // Patient.
 func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.BatchTask {
 	t := service.BatchTask{Name: "PutPerson", Writes: true}
-	if !table.Line("PutPerson").Admits(caller) {
-		t.Refused = service.ErrMayNotLoad
+	if !table.Rule("PutPerson").Allows(caller) {
+		t.Err = service.ErrMayNotLoad
 		return t
 	}
-	of, kind := s.patients, fhir.MemberText(put.GetJson(), "resourceType")
+	of, kind := s.patients, fhir.StringField(put.GetJson(), "resourceType")
 	for i := range s.kinds {
 		if s.kinds[i].Type == kind && s.kinds[i].Load != nil {
 			of = &s.kinds[i]
@@ -26,10 +26,10 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 	}
 	loading, err := of.Load(put.GetJson())
 	if err != nil {
-		t.Refused = err
+		t.Err = err
 		return t
 	}
-	t.Subject, t.Loading, t.Kind = loading.Subject, &loading, of.Kind
+	t.Subject, t.Load, t.Kind = loading.Subject, &loading, of.Kind
 	return t
 }
 
@@ -38,11 +38,11 @@ func (s *server) patch(patch *vertebrav1.PatchPerson) service.BatchTask {
 		Name: "PatchPerson", Writes: true, Subject: record.Subject(patch.GetNhsNumber()),
 		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
 			answer, err := s.patients.Person.Patch(ctx, c, patch)
-			return fhir.MemberText(answer.Body, "id"), []*vertebrav1.Record{held(vertebrav1.Kind_KIND_PATIENT, answer)}, err
+			return fhir.StringField(answer.Body, "id"), []*vertebrav1.Record{newRecord(vertebrav1.Kind_KIND_PATIENT, answer)}, err
 		},
 	}
 }
 
-func held(kind vertebrav1.Kind, answer fhir.Answer) *vertebrav1.Record {
+func newRecord(kind vertebrav1.Kind, answer fhir.Response) *vertebrav1.Record {
 	return &vertebrav1.Record{Kind: kind, Json: answer.Body, Version: answer.Version}
 }

@@ -48,7 +48,7 @@ func ParseAuthorization(header string) (a Authorization, ok bool) {
 	a = Authorization{Mailbox: parts[0], Nonce: parts[1], Count: parts[2], stamp: parts[3], sum: sum}
 	isCount := a.Count != "" && len(a.Count) <= maxCount && strings.Trim(a.Count, "0123456789") == ""
 	isNonce := a.Nonce != "" && len(a.Nonce) <= maxNonce && !strings.ContainsFunc(a.Nonce, func(r rune) bool { return r <= ' ' || r > '~' })
-	return a, IsID(a.Mailbox) && isNonce && isCount && len(a.stamp) == len(stampLayout)
+	return a, isID(a.Mailbox) && isNonce && isCount && len(a.stamp) == len(stampLayout)
 }
 
 // Sign returns the Authorization header for a request from a mailbox.

@@ -14,7 +14,7 @@ type Draft struct {
 	Body []byte
 }
 
-// Deliver adds messages to one mailbox, in order. It skips any that exist, unless they expired; see SentAgain. The IDs
+// Deliver adds messages to one mailbox, in order. It skips any that exist, unless they expired; see EffectiveID. The IDs
 // must come from MessageID. Deliver sets the times, state and sizes.
 //
 // The transaction must be on the mailbox's subject. The caller must check that the mailbox is registered.
@@ -32,7 +32,7 @@ func Deliver(tx *txn.Tx, now time.Time, drafts ...Draft) error {
 			return fmt.Errorf("%w: malformed ID or too much content", ErrBadDraft)
 		}
 		h.Message = d.Message
-		h.Chunks, h.Here, h.Size, h.Content = 1, 1, int64(len(d.Body)), ""
+		h.Chunks, h.ChunksReceived, h.Size, h.Content = 1, 1, int64(len(d.Body)), ""
 		if h.Type == "" {
 			h.Type = Data
 		}

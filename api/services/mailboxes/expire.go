@@ -9,11 +9,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// atOnce is the delay of a timer that has more work. It must be positive.
-const atOnce = time.Microsecond
+// minTimerDelay is the delay of a timer that has more work. It must be positive.
+const minTimerDelay = time.Microsecond
 
-// cleanedAtOnce is about how many records one run of a timer deletes.
-const cleanedAtOnce = 1000
+// cleanupBatch is about how many records one run of a timer deletes.
+const cleanupBatch = 1000
 
 // MessageDue is the timer of a message. It expires an incomplete upload, or an uncollected message, whose sender gets a
 // report. Later runs delete the content, and finally the message.
@@ -25,13 +25,13 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 	switch h.State {
 	case Uploading:
 		h.State, h.Ended = Undeliverable, now.UnixMicro()
-		h.write(tx, nil, now.Add(atOnce))
+		h.write(tx, nil, now.Add(minTimerDelay))
 	case Accepted:
-		if err := h.leave(tx, Undeliverable, now, false); err != nil {
+		if err := h.leaveInbox(tx, Undeliverable, now, false); err != nil {
 			return err
 		}
-		if h.Type == Data && IsID(h.From) {
-			h.run(tx, now)
+		if h.Type == Data && isID(h.From) {
+			h.scheduleTask(tx, now)
 		}
 	default:
 		err = h.clean(tx, now)
@@ -40,7 +40,7 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 }
 
 // clean deletes some chunks of a finished message. When none remain and tracking has ended, it deletes the message.
-func (h *held) clean(tx *txn.Tx, now time.Time) error {
+func (h *storedMessage) clean(tx *txn.Tx, now time.Time) error {
 	if h.Content == "" {
 		if until := h.until(); now.Before(until) {
 			h.write(tx, nil, until)
@@ -53,8 +53,8 @@ func (h *held) clean(tx *txn.Tx, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if len(tx.Pending().Writes) >= cleanedAtOnce {
-			h.write(tx, nil, now.Add(atOnce))
+		if len(tx.Pending().Writes) >= cleanupBatch {
+			h.write(tx, nil, now.Add(minTimerDelay))
 			return nil
 		}
 		c, err := chunkTable.Value(found)
@@ -72,12 +72,14 @@ func (h *held) clean(tx *txn.Tx, now time.Time) error {
 		tx.Delete(found.Key)
 	}
 	h.Content = ""
-	h.write(tx, nil, slices.MaxFunc([]time.Time{h.until(), now.Add(atOnce)}, time.Time.Compare))
+	h.write(tx, nil, slices.MaxFunc([]time.Time{h.until(), now.Add(minTimerDelay)}, time.Time.Compare))
 	return nil
 }
 
 // until returns the end of the message's tracking period.
-func (h *held) until() time.Time { return time.UnixMicro(max(h.Sent, h.Arrived)).Add(KeepTime) }
+func (h *storedMessage) until() time.Time {
+	return time.UnixMicro(max(h.Sent, h.Arrived)).Add(KeepTime)
+}
 
 // SentDue is the timer that deletes the sender's tracking record.
 func SentDue(tx *txn.Tx, key record.Key, _ time.Time) error {

@@ -92,7 +92,7 @@ func ParseSend(sender string, h Headers) (Message, error) {
 	}
 	m.Gzip = gzip
 	if chunks := h.get(HeaderChunkRange); chunks != "" {
-		first, all, err := ParseChunkRange(chunks)
+		first, all, err := parseChunkRange(chunks)
 		if err != nil || first != 1 {
 			return Message{}, BadChunkRange()
 		}
@@ -107,8 +107,8 @@ func ParseSend(sender string, h Headers) (Message, error) {
 	return m, nil
 }
 
-// OfOneType folds WholeType into ContentType, for clusters with nodes that do not support it.
-func (m Message) OfOneType() Message {
+// WithoutWholeType folds WholeType into ContentType, for clusters with nodes that do not support it.
+func (m Message) WithoutWholeType() Message {
 	m.ContentType, m.WholeType = cmp.Or(m.WholeType, m.ContentType), ""
 	return m
 }
@@ -132,8 +132,8 @@ func IsGzip(begin []byte) bool {
 	return len(begin) >= 3 && begin[0] == 0x1f && begin[1] == 0x8b && begin[2] == 8
 }
 
-// ParseChunkRange parses "n:m", which means chunk n of m.
-func ParseChunkRange(s string) (n, of int, err error) {
+// parseChunkRange parses "n:m", which means chunk n of m.
+func parseChunkRange(s string) (n, of int, err error) {
 	first, last, ok := strings.Cut(s, ":")
 	n, fine := parseChunk(strings.TrimSpace(first))
 	of, good := parseChunk(strings.TrimSpace(last))
@@ -157,7 +157,7 @@ func ParseChunk(s string) (int, bool) { return parseChunk(s) }
 
 // CheckChunk checks that the range header matches chunk n of the message.
 func CheckChunk(m Message, n int, h Headers) error {
-	of, all, err := ParseChunkRange(h.get(HeaderChunkRange))
+	of, all, err := parseChunkRange(h.get(HeaderChunkRange))
 	if err != nil || of != n || all != m.Chunks {
 		return BadChunkRange()
 	}

@@ -12,20 +12,20 @@ import (
 
 // Limits of an inbox listing.
 const (
-	leastResults    = 10
-	mostResults     = 5000
-	standardResults = 500
-	// mostLooked limits the messages that a filter examines for one page.
-	mostLooked = 100_000
+	minPageSize     = 10
+	maxPageSize     = 5000
+	defaultPageSize = 500
+	// maxScanned limits the messages that a filter examines for one page.
+	maxScanned = 100_000
 )
 
 // Listing is a request for a page of an inbox.
 type Listing struct {
-	// Most is the page size.
-	Most   int
+	// Limit is the page size.
+	Limit  int
 	filter filter
 	// The page starts at the inbox position from or, if behind is set, after the message with that ID.
-	from, behind string
+	from, afterID string
 }
 
 // ParseListing parses the parameters of a listing, all of which are optional.
@@ -34,13 +34,13 @@ func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, err
 	f.text, f.not = strings.CutPrefix(workflowFilter, "!")
 	f.text, f.ahead = strings.CutPrefix(f.text, "*")
 	f.text, f.behind = strings.CutSuffix(f.text, "*")
-	limit, ok := params.Limit(maxResults, standardResults, mostResults)
-	if !ok || limit < leastResults {
+	limit, ok := params.Limit(maxResults, defaultPageSize, maxPageSize)
+	if !ok || limit < minPageSize {
 		return Listing{}, BadParameter("max_results")
 	}
-	l := Listing{Most: limit, filter: f}
+	l := Listing{Limit: limit, filter: f}
 	if _, isID := recipientOf(continueFrom); isID {
-		l.behind = continueFrom
+		l.afterID = continueFrom
 		return l, nil
 	}
 	from, err := hex.DecodeString(continueFrom)
@@ -72,13 +72,13 @@ func List(v record.Reader, mailbox string, l Listing) (Page, error) {
 		if err != nil {
 			return Page{}, err
 		}
-		if len(page.IDs) == l.Most || looked == mostLooked {
+		if len(page.IDs) == l.Limit || looked == maxScanned {
 			page.Next = token(place.Key.Rest)
 			break
 		}
 		looked++
 		id, workflow, _ := strings.Cut(string(place.Body), "\n")
-		if l.filter.fits(workflow) {
+		if l.filter.matches(workflow) {
 			page.IDs = append(page.IDs, id)
 		}
 	}
@@ -89,19 +89,19 @@ func List(v record.Reader, mailbox string, l Listing) (Page, error) {
 // begin returns the position at which the page starts. A message's position is unknown if it expired, or was
 // acknowledged under an older release. The page then starts at the oldest message, so that none is skipped.
 func (l Listing) begin(v record.Reader, mailbox string) (string, error) {
-	if l.behind == "" {
+	if l.afterID == "" {
 		return l.from, nil
 	}
-	if of, _ := recipientOf(l.behind); of != mailbox {
+	if of, _ := recipientOf(l.afterID); of != mailbox {
 		return "", nil // the view may not cover that mailbox
 	}
-	h, found, err := find(v, l.behind)
+	h, found, err := find(v, l.afterID)
 	if err != nil || !found {
 		return "", err
 	}
 	at := ""
 	if h.State == Accepted {
-		place, waits, err := h.listing(v)
+		place, waits, err := h.inboxEntry(v)
 		if err != nil || !waits {
 			return "", err
 		}
@@ -117,8 +117,8 @@ func (l Listing) begin(v record.Reader, mailbox string) (string, error) {
 
 // The limits of an explicit count, and of the estimate that accompanies a page.
 const (
-	MostCounted       = mostLooked
-	MostCountedBeside = mostResults
+	MaxCount    = maxScanned
+	MaxEstimate = maxPageSize
 )
 
 // Count returns the number of messages in an inbox, up to most, and whether that is all of them.
@@ -132,14 +132,14 @@ func Count(v record.Reader, mailbox string, most int) (n int, all bool, err erro
 	return n, true, nil
 }
 
-// Ahead counts the messages that m must wait for: its sender's earlier messages, and the one with the ID running. If m
+// CountAhead counts the messages that m must wait for: its sender's earlier messages, and the one with the ID running. If m
 // is not among the first mostAhead of the inbox, it returns mostAhead.
-func Ahead(v record.Reader, m Message, running string) (n int, err error) {
+func CountAhead(v record.Reader, m Message, running string) (n int, err error) {
 	const mostAhead = 512
 	if h, found, err := find(v, m.ID); err != nil {
 		return 0, err
 	} else if !found || h.State != Accepted {
-		return 0, Gone(m.ID)
+		return 0, gone(m.ID)
 	}
 	if h, found, err := find(v, running); err != nil {
 		return 0, err
@@ -173,7 +173,7 @@ type filter struct {
 	text          string
 }
 
-func (f filter) fits(workflow string) bool {
+func (f filter) matches(workflow string) bool {
 	if f.all {
 		return true
 	}
@@ -205,7 +205,7 @@ func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) err
 	case h.State == Acknowledged:
 		return nil
 	case h.State != Accepted:
-		return Gone(id)
+		return gone(id)
 	}
-	return h.leave(tx, Acknowledged, now, places)
+	return h.leaveInbox(tx, Acknowledged, now, places)
 }

@@ -109,8 +109,8 @@ func TooLarge() *Issue {
 	return &Issue{Status: 413, Event: eventSend, Text: "The message or chunk is too large"}
 }
 
-// TooManyUploads returns the error for too many concurrent uploads.
-func TooManyUploads() *Issue {
+// tooManyUploads returns the error for too many concurrent uploads.
+func tooManyUploads() *Issue {
 	return &Issue{Status: 429, Event: eventTransfer, Text: "Too many transfers at once"}
 }
 
@@ -119,8 +119,8 @@ func NoSuchMessage(id string) *Issue {
 	return (&Issue{Status: 404, Event: eventReceive, Code: "20", Text: "Message does not exist"}).of(id)
 }
 
-// Gone returns the error for a message that is incomplete, acknowledged or expired.
-func Gone(id string) *Issue {
+// gone returns the error for a message that is incomplete, acknowledged or expired.
+func gone(id string) *Issue {
 	return (&Issue{Status: 410, Event: eventReceive, Text: "Message no longer available for download"}).of(id)
 }
 

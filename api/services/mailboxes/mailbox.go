@@ -58,8 +58,8 @@ func (m Mailbox) WithSecretsOf(later Mailbox) (Mailbox, bool) {
 	return m, true
 }
 
-// Takes reports whether the mailbox receives a workflow.
-func (a Address) Takes(workflow string) bool {
+// Accepts reports whether the mailbox receives a workflow.
+func (a Address) Accepts(workflow string) bool {
 	return slices.Contains(a.Receives, workflow) || slices.Contains(a.Receives, "*")
 }
 
@@ -73,8 +73,8 @@ const (
 	maxWorkflows = 1000
 )
 
-// IsID reports whether s is a valid mailbox ID. IDs appear in keys, paths and message IDs, so they are alphanumeric.
-func IsID(s string) bool {
+// isID reports whether s is a valid mailbox ID. IDs appear in keys, paths and message IDs, so they are alphanumeric.
+func isID(s string) bool {
 	return s != "" && len(s) <= maxMailboxID && strings.IndexFunc(s, isNoAlphanumeric) < 0
 }
 
@@ -86,11 +86,11 @@ func isNoAlphanumeric(r rune) bool {
 func (m Mailbox) Check() error {
 	reason := ""
 	switch {
-	case !IsID(m.ID):
+	case !isID(m.ID):
 		reason = "an id is 1 to 40 letters and digits"
-	case m.ID == LookupWord || m.ID == SearchWord:
+	case m.ID == LookupPath || m.ID == SearchPath:
 		reason = "the id is a word of the interface"
-	case !IsID(m.ODS):
+	case !isID(m.ODS):
 		reason = "an ODS code is letters and digits"
 	case m.Password == "" || m.SharedKey == "":
 		reason = "a password and a shared key are required"
@@ -126,7 +126,7 @@ func addressKey(ods, id string) record.Key {
 
 // Find returns a mailbox's registration, if it has one.
 func Find(v record.Reader, id string) (m Mailbox, found bool, err error) {
-	if !IsID(id) {
+	if !isID(id) {
 		return Mailbox{}, false, nil
 	}
 	m, version, err := mailboxTable.Get(v, registryKey(id))
@@ -185,7 +185,7 @@ func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.Takes(workflow) {
+		if a.Accepts(workflow) {
 			found = append(found, a)
 		}
 	}
@@ -203,7 +203,7 @@ func Search(v record.Reader, workflow string) ([]Address, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.Takes(workflow) {
+		if a.Accepts(workflow) {
 			found = append(found, a)
 		}
 		if len(found) == maxFound {
@@ -236,8 +236,8 @@ func Addresses(v record.Reader, behind Address) ([]Address, error) {
 	return all, nil
 }
 
-// MayTravel checks that the sender may send a workflow and that the recipient may receive it.
-func MayTravel(workflow string, from, to Mailbox) error {
+// CheckWorkflow checks that the sender may send a workflow and that the recipient may receive it.
+func CheckWorkflow(workflow string, from, to Mailbox) error {
 	switch {
 	case to.Strict && !slices.Contains(to.Receives, workflow) && !slices.Contains(to.Receives, "*"):
 		return &Issue{Status: 417, Event: eventSend, Code: "17", Text: "The recipient is not registered for this workflow"}

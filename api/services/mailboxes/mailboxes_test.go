@@ -80,7 +80,7 @@ func TestExpiry(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
 	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{m, []byte("a")}) })
-	s.update(func(tx *txn.Tx) error { return Note(tx, m, start) })
+	s.update(func(tx *txn.Tx) error { return RecordSent(tx, m, start) })
 	s.run(start.Add(CollectTime - time.Second))
 	if len(list(t, s, "X26ABC2", "")) != 1 {
 		t.Fatal("gone too early")
@@ -91,8 +91,8 @@ func TestExpiry(t *testing.T) {
 	}
 	_, _, err := FindMessage(s, "X26ABC2", m.ID)
 	refused(t, err, 410, "")
-	key := errandKey(m.ID)
-	errand, err := FindErrand(s, key)
+	key := taskKey(m.ID)
+	errand, err := FindTask(s, key)
 	if err != nil || errand.Report == nil {
 		t.Fatal(errand, err)
 	}
@@ -101,8 +101,8 @@ func TestExpiry(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	s.update(func(tx *txn.Tx) error { return Deliver(tx, start.Add(CollectTime), *errand.Report) })
-	s.update(func(tx *txn.Tx) error { return FinishErrand(tx, key, start.Add(CollectTime)) })
-	if got := list(t, s, "X26ABC1", ""); len(got) != 1 || s.count(record.MailboxErrands) != 0 {
+	s.update(func(tx *txn.Tx) error { return FinishTask(tx, key, start.Add(CollectTime)) })
+	if got := list(t, s, "X26ABC1", ""); len(got) != 1 || s.count(record.MailboxTasks) != 0 {
 		t.Fatal(got)
 	}
 	if _, body, err := FindMessage(s, "X26ABC1", r.ID); err != nil || len(body) != 0 {
@@ -112,7 +112,7 @@ func TestExpiry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if now, err := Follow(s, sent); err != nil || now.State != Undeliverable {
+	if now, err := Track(s, sent); err != nil || now.State != Undeliverable {
 		t.Fatal(now.State, err)
 	}
 	s.run(start.Add(3 * KeepTime)) // an expired report causes no further report
@@ -122,7 +122,7 @@ func TestExpiry(t *testing.T) {
 }
 
 // A message that has expired can be delivered again, once.
-func TestDeliveredAgainForNothing(t *testing.T) {
+func TestRedeliveryAfterExpiry(t *testing.T) {
 	s, event := newStore(t), Draft{sample("X26ABC2", "1"), []byte("a")}
 	for days := range 3 {
 		now := start.Add(time.Duration(days) * CollectTime)
@@ -163,7 +163,7 @@ func TestNonces(t *testing.T) {
 	if n := s.count(record.MailboxNonces); n != 0 {
 		t.Fatalf("%d are left", n)
 	}
-	for n := range 3 * sweptAtOnce { // more than one batch
+	for n := range 3 * sweepBatch { // more than one batch
 		c := Authorization{Mailbox: "X26ABC1", Nonce: fmt.Sprint(n), Count: "1"}
 		if c.NonceSubject() == a.NonceSubject() {
 			s.update(func(tx *txn.Tx) error { return UseNonce(tx, c, NonceUse{1}, now) })
@@ -242,7 +242,7 @@ func TestListing(t *testing.T) {
 }
 
 // A listing can continue after a message that has been acknowledged.
-func TestPagesBehindWhatHasLeft(t *testing.T) {
+func TestPagingAfterAcknowledgedMessage(t *testing.T) {
 	s := newStore(t)
 	one, two, three := sample("X26ABC2", "1"), sample("X26ABC2", "2"), sample("X26ABC2", "3")
 	for _, m := range []Message{one, two, three} {
@@ -293,7 +293,7 @@ func TestFindHead(t *testing.T) {
 		}
 	}
 	asks("unknown", 404, 404)
-	s.update(func(tx *txn.Tx) error { return Begin(tx, m.Place(), start) })
+	s.update(func(tx *txn.Tx) error { return Begin(tx, m.WithContentSubject(), start) })
 	asks("uploading", 200, 410)
 	m = sample("X26ABC2", "2")
 	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
@@ -312,8 +312,8 @@ func TestTracking(t *testing.T) {
 	two.LocalID = "L2"
 	for _, m := range []Message{one, two} {
 		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
-		s.update(func(tx *txn.Tx) error { return Note(tx, m, start) })
-		s.update(func(tx *txn.Tx) error { return Note(tx, m, start) }) // a retry
+		s.update(func(tx *txn.Tx) error { return RecordSent(tx, m, start) })
+		s.update(func(tx *txn.Tx) error { return RecordSent(tx, m, start) }) // a retry
 	}
 	if m, err := FindSentLocal(s, "X26ABC1", "L2"); err != nil || m.ID != two.ID {
 		t.Fatal(m, err)
@@ -323,11 +323,11 @@ func TestTracking(t *testing.T) {
 	_, err = FindSent(s, "X26ABC2", one.ID)
 	refused(t, err, 404, "20")
 	three := sample("X26ABC2", "3")
-	s.update(func(tx *txn.Tx) error { return Note(tx, three, start) })
+	s.update(func(tx *txn.Tx) error { return RecordSent(tx, three, start) })
 	_, err = FindSentLocal(s, "X26ABC1", "L1")
 	refused(t, err, 300, "")
 	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
-	m, err := Follow(s, two)
+	m, err := Track(s, two)
 	if err != nil || m.State != Acknowledged {
 		t.Fatal(m, err)
 	}
@@ -337,7 +337,7 @@ func TestTracking(t *testing.T) {
 		}
 	}
 	s.run(start.Add(KeepTime))
-	_, err = Follow(s, two)
+	_, err = Track(s, two)
 	refused(t, err, 404, "20")
 }
 
@@ -392,7 +392,7 @@ func TestParseSend(t *testing.T) {
 		h := good(HeaderChunkRange, chunks, HeaderWholeType, "text/xml", "Content-Type", "application/octet-stream")
 		if m, err := ParseSend("X26ABC1", h); err != nil || m.ContentType != want[0] || m.WholeType != want[1] {
 			t.Errorf("%s: %q %q, %v", chunks, m.ContentType, m.WholeType, err)
-		} else if m = m.OfOneType(); m.ContentType != "text/xml" || m.WholeType != "" {
+		} else if m = m.WithoutWholeType(); m.ContentType != "text/xml" || m.WholeType != "" {
 			t.Errorf("%s for an older build: %q %q", chunks, m.ContentType, m.WholeType)
 		}
 	}
@@ -442,16 +442,16 @@ func TestRegistry(t *testing.T) {
 	}
 	for name, bad := range map[string]Mailbox{
 		"no id": {ODS: "X", Password: "p", SharedKey: "k"}, "path": {ID: "a/b", ODS: "X", Password: "p", SharedKey: "k"},
-		"word": {ID: LookupWord, ODS: "X", Password: "p", SharedKey: "k"}, "no key": {ID: "A", ODS: "X", Password: "p"}, "no ods": {ID: "A", Password: "p", SharedKey: "k"},
+		"word": {ID: LookupPath, ODS: "X", Password: "p", SharedKey: "k"}, "no key": {ID: "A", ODS: "X", Password: "p"}, "no ods": {ID: "A", Password: "p", SharedKey: "k"},
 	} {
 		if _, err := txn.Run(s, "", func(tx *txn.Tx) error { return Register(tx, bad) }); err == nil {
 			t.Errorf("%s: registered", name)
 		}
 	}
 	strict := Mailbox{Strict: true, Receives: []string{"A"}, Sends: []string{"B"}}
-	refused(t, MayTravel("B", Mailbox{}, strict), 417, "17")
-	refused(t, MayTravel("A", strict, Mailbox{}), 417, "16")
-	if MayTravel("A", Mailbox{}, strict) != nil || MayTravel("B", strict, Mailbox{}) != nil {
+	refused(t, CheckWorkflow("B", Mailbox{}, strict), 417, "17")
+	refused(t, CheckWorkflow("A", strict, Mailbox{}), 417, "16")
+	if CheckWorkflow("A", Mailbox{}, strict) != nil || CheckWorkflow("B", strict, Mailbox{}) != nil {
 		t.Error("a workflow that is listed is refused")
 	}
 }
@@ -462,7 +462,7 @@ func TestFormats(t *testing.T) {
 		FormatV1: `{"errorCode":"12","errorDescription":"Unregistered to address","errorEvent":"SEND","messageID":"M"}`,
 		FormatV2: `{"detail":[{"code":"12","event":"SEND","msg":"Unregistered to address"}],"internal_id":"i","message_id":"M"}`,
 	} {
-		if got := string(format.Refusal(issue, "i")); got != want {
+		if got := string(format.RenderError(issue, "i")); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
@@ -538,7 +538,7 @@ func FuzzParseListing(f *testing.F) {
 		}
 		s := newStore(t)
 		s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: sample("X26ABC2", "1")}) })
-		if page, err := List(s, "X26ABC2", l); err != nil || len(page.IDs) > l.Most {
+		if page, err := List(s, "X26ABC2", l); err != nil || len(page.IDs) > l.Limit {
 			t.Fatal(page, err)
 		}
 	})
@@ -550,14 +550,14 @@ func FuzzRecords(f *testing.F) {
 	f.Add([]byte(`{"open":[1,2],"pieces":-1,"content":"x","state":"acknowledged"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := newStore(t)
-		m := sample("X26ABC2", "1").Place()
+		m := sample("X26ABC2", "1").WithContentSubject()
 		key, _ := messageKey(m.ID)
 		s.Records[key] = record.Record{Key: key, Version: 1, Attributes: bytes.Clone(b), Body: b}
 		s.Records[chunkKey(m, 1)] = record.Record{Key: chunkKey(m, 1), Version: 1, Body: b}
 		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return MessageDue(tx, key, start) })
 		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
 		_, _, _ = try(s, Upload{m, 1, 1}.Open)
-		_, _ = FindErrand(s, key)
+		_, _ = FindTask(s, key)
 		_, _ = FindPart(s, Message{ID: m.ID, Content: m.Content, Chunks: 2}, 1)
 	})
 }

@@ -89,14 +89,14 @@ type Message struct {
 	Ended   int64 `json:"ended,omitempty"`
 
 	State State `json:"state,omitempty"`
-	// Chunks is the total number of chunks. [Here] and Size are the number and bytes of those received.
-	Chunks int   `json:"chunks,omitempty"`
-	Here   int   `json:"here,omitempty"`
-	Size   int64 `json:"size,omitempty"`
+	// Chunks is the total number of chunks. [ChunksReceived] and Size are the number and bytes of those received.
+	Chunks         int   `json:"chunks,omitempty"`
+	ChunksReceived int   `json:"here,omitempty"`
+	Size           int64 `json:"size,omitempty"`
 	// Content determines the subject of the chunks. It is empty for inline content.
 	Content string `json:"content,omitempty"`
-	// About lists the patients that a service's message concerns. A download is audited as an access to each.
-	About []string `json:"about,omitempty"`
+	// Patients lists the patients that a service's message concerns. A download is audited as an access to each.
+	Patients []string `json:"about,omitempty"`
 	// Notify marks a message that is passed to a service on arrival.
 	Notify bool `json:"notify,omitempty"`
 	// InboxPlace is the former inbox position of an acknowledged message, so that a listing can continue from it. It
@@ -126,7 +126,7 @@ func (m Message) Seed(request string, sum Sum) string {
 // recipientOf returns the mailbox in a message ID, and reports whether the ID is well formed.
 func recipientOf(id string) (mailbox string, ok bool) {
 	sum, mailbox, ok := strings.Cut(id, "_")
-	return mailbox, ok && len(sum) == 32 && IsID(sum) && IsID(mailbox)
+	return mailbox, ok && len(sum) == 32 && isID(sum) && isID(mailbox)
 }
 
 // mailbox returns the mailbox that stores the message. For a report, that differs from To.
@@ -140,14 +140,14 @@ func messageKey(id string) (record.Key, bool) {
 	return record.Key{Subject: Subject(to), Table: record.Messages, Rest: id}, ok
 }
 
-// ContentSubject returns the subject of a message's chunks, once [Place] has chosen it. It is in the mailbox's slot,
+// ContentSubject returns the subject of a message's chunks, once [WithContentSubject] has chosen it. It is in the mailbox's slot,
 // but has its own transaction queue.
 func (m Message) ContentSubject() record.Subject {
 	return record.Subject("mailbox-content/" + m.Content)
 }
 
-// Place sets Content so that the chunks are in the mailbox's slot. That takes a few thousand hashes.
-func (m Message) Place() Message {
+// WithContentSubject sets Content so that the chunks are in the mailbox's slot. That takes a few thousand hashes.
+func (m Message) WithContentSubject() Message {
 	slot := Subject(m.mailbox()).Slot()
 	for salt := 0; ; salt++ {
 		m.Content = m.ID + "/" + strconv.Itoa(salt)
@@ -157,17 +157,17 @@ func (m Message) Place() Message {
 	}
 }
 
-// held is a message with its record.
-type held struct {
+// storedMessage is a message with its record.
+type storedMessage struct {
 	record.Record
 	Message
 }
 
 // find reads a message without checking who may see it. It sets the key even if the message is absent.
-func find(v record.Reader, id string) (h held, found bool, err error) {
+func find(v record.Reader, id string) (h storedMessage, found bool, err error) {
 	key, ok := messageKey(id)
 	if !ok {
-		return held{}, false, nil
+		return storedMessage{}, false, nil
 	}
 	h, version, err := messageTable.Get(v, key)
 	h.Key = key
@@ -188,7 +188,7 @@ func FindMessage(v record.Reader, mailbox, id string) (Message, []byte, error) {
 	case h.mailbox() != mailbox:
 		return Message{}, nil, notYours(id)
 	case h.State != Accepted:
-		return Message{}, nil, Gone(id)
+		return Message{}, nil, gone(id)
 	}
 	return h.Message, h.Body, nil
 }
@@ -203,13 +203,13 @@ func FindHead(v record.Reader, mailbox, id string) (Message, error) {
 	case !found || h.mailbox() != mailbox && h.From != mailbox:
 		return Message{}, NoSuchMessage(id)
 	case h.From != mailbox && h.State != Accepted && h.State != Acknowledged:
-		return Message{}, Gone(id)
+		return Message{}, gone(id)
 	}
 	return h.Message, nil
 }
 
-// Whose returns the subject of a message, or that of the given mailbox if the ID is malformed.
-func Whose(id, mailbox string) record.Subject {
+// SubjectOf returns the subject of a message, or that of the given mailbox if the ID is malformed.
+func SubjectOf(id, mailbox string) record.Subject {
 	if to, ok := recipientOf(id); ok {
 		return Subject(to)
 	}
@@ -218,7 +218,7 @@ func Whose(id, mailbox string) record.Subject {
 
 // current is like find, for a message that is being sent. Treating it as a duplicate of an expired message would lose
 // it, so current moves on to an ID derived from the expired one's.
-func current(v record.Reader, id string) (h held, found bool, err error) {
+func current(v record.Reader, id string) (h storedMessage, found bool, err error) {
 	for {
 		if h, found, err = find(v, id); err != nil || !found || h.State != Undeliverable {
 			return h, found, err
@@ -233,20 +233,20 @@ func FindOwn(v record.Reader, id string) (Message, bool, error) {
 	return h.Message, found, err
 }
 
-// SentAgain returns the ID under which Deliver and Commit store a message. It differs from id if that one has expired.
-func SentAgain(v record.Reader, id string) (string, error) {
+// EffectiveID returns the ID under which Deliver and Commit store a message. It differs from id if that one has expired.
+func EffectiveID(v record.Reader, id string) (string, error) {
 	h, _, err := current(v, id)
 	return h.Key.Rest, err
 }
 
 // write stores the message and sets its timer.
-func (h held) write(tx *txn.Tx, body []byte, due time.Time) {
+func (h storedMessage) write(tx *txn.Tx, body []byte, due time.Time) {
 	h.Body = body
 	messageTable.Put(tx, h.Key, h, record.Due(due))
 }
 
 // rename moves the message to an unused ID. The caller must then write it.
-func (h *held) rename(tx *txn.Tx, id string) {
+func (h *storedMessage) rename(tx *txn.Tx, id string) {
 	if id == h.ID {
 		return
 	}
@@ -257,17 +257,17 @@ func (h *held) rename(tx *txn.Tx, id string) {
 }
 
 // arrive stores the message and adds it to the inbox.
-func (h *held) arrive(tx *txn.Tx, body []byte, now time.Time) {
+func (h *storedMessage) arrive(tx *txn.Tx, body []byte, now time.Time) {
 	h.State, h.Arrived = Accepted, now.UnixMicro()
 	h.write(tx, body, now.Add(CollectTime))
 	tx.Append(record.Key{Subject: h.Key.Subject, Table: record.Inboxes}, []byte(h.ID+"\n"+h.Workflow))
 	if h.Notify {
-		h.run(tx, now)
+		h.scheduleTask(tx, now)
 	}
 }
 
-// listing finds the message's inbox entry, which has the same log index as the message's record.
-func (h held) listing(v record.Reader) (record.Record, bool, error) {
+// inboxEntry finds the message's inbox entry, which has the same log index as the message's record.
+func (h storedMessage) inboxEntry(v record.Reader) (record.Record, bool, error) {
 	at := string(binary.BigEndian.AppendUint64(nil, h.Index))
 	for place, err := range v.ScanFrom(h.Key.Subject, record.Inboxes, at) {
 		if err != nil || !strings.HasPrefix(place.Key.Rest, at) {
@@ -280,9 +280,9 @@ func (h held) listing(v record.Reader) (record.Record, bool, error) {
 	return record.Record{}, false, nil
 }
 
-// leave removes the message from the inbox and drops its content. If places is set, it records the position.
-func (h *held) leave(tx *txn.Tx, state State, now time.Time, places bool) error {
-	place, found, err := h.listing(tx.Untracked())
+// leaveInbox removes the message from the inbox and drops its content. If places is set, it records the position.
+func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time, places bool) error {
+	place, found, err := h.inboxEntry(tx.Untracked())
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ const nonceHours = 5
 
 // The interval and batch size of a lane's cleanup timer.
 const (
-	sweepEvery  = time.Hour
-	sweptAtOnce = 1000
+	sweepEvery = time.Hour
+	sweepBatch = 1000
 )
 
 func (a Authorization) hash() [sha256.Size]byte {
@@ -84,7 +84,7 @@ func NonceDue(tx *txn.Tx, sweeper record.Key, now time.Time) error {
 			return err
 		case nonce.Key.Rest == "":
 			continue
-		case nonce.Key.Rest < oldest && len(tx.Pending().Writes) < sweptAtOnce:
+		case nonce.Key.Rest < oldest && len(tx.Pending().Writes) < sweepBatch:
 			tx.Delete(nonce.Key)
 			continue
 		}
@@ -93,8 +93,8 @@ func NonceDue(tx *txn.Tx, sweeper record.Key, now time.Time) error {
 	}
 	if left {
 		again := sweep(sweeper, now)
-		if len(tx.Pending().Writes) == sweptAtOnce {
-			again.Postings = []record.Posting{record.Due(now.Add(atOnce))} // there are more
+		if len(tx.Pending().Writes) == sweepBatch {
+			again.Postings = []record.Posting{record.Due(now.Add(minTimerDelay))} // there are more
 		}
 		tx.Put(again)
 	} else {

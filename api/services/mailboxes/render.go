@@ -10,8 +10,8 @@ import (
 
 // The first path segments of the two lookups, which therefore cannot be mailbox IDs.
 const (
-	LookupWord = "endpointlookup"
-	SearchWord = "workflowsearch"
+	LookupPath = "endpointlookup"
+	SearchPath = "workflowsearch"
 )
 
 // Format is a version of the API's JSON. A field that an earlier release named differently appears under both names.
@@ -55,8 +55,8 @@ func (m members) json() []byte {
 	return body
 }
 
-// Refusal renders an error. internalID identifies it in the log.
-func (f Format) Refusal(i *Issue, internalID string) []byte {
+// RenderError renders an error. internalID identifies it in the log.
+func (f Format) RenderError(i *Issue, internalID string) []byte {
 	if f == FormatV1 {
 		return members{"messageID": i.MessageID, "errorEvent": i.Event, "errorCode": i.Code, "errorDescription": i.Text}.json()
 	}
@@ -151,7 +151,7 @@ func (f Format) Addresses(found []Address, queryID string) []byte {
 
 // Tracking renders a message's delivery status for its sender.
 func (f Format) Tracking(m Message, from, to Mailbox) []byte {
-	s := m.standing()
+	s := m.status()
 	encoding := ""
 	if m.Gzip {
 		encoding = "gzip"
@@ -192,25 +192,25 @@ func (f Format) Tracking(m Message, from, to Mailbox) []byte {
 	}.json()
 }
 
-// standing is the delivery status of a message. Times are in Unix microseconds.
-type standing struct {
+// deliveryStatus is the delivery status of a message. Times are in Unix microseconds.
+type deliveryStatus struct {
 	success    bool
 	code, text string
 	// since is the time of the last state change, and taken that of the acknowledgement.
 	since, taken, expires int64
 }
 
-func (m Message) standing() standing {
-	s := standing{success: true, code: "00", text: "Transferred to recipient mailbox"}
+func (m Message) status() deliveryStatus {
+	s := deliveryStatus{success: true, code: "00", text: "Transferred to recipient mailbox"}
 	switch m.State {
 	case Uploading:
-		return standing{success: true}
+		return deliveryStatus{success: true}
 	case Accepted:
 		s.since, s.expires = m.Arrived, m.Arrived+CollectTime.Microseconds()
 	case Acknowledged:
 		s.since, s.taken = m.Ended, m.Ended
 	case Undeliverable:
-		return standing{code: "14", text: "Undelivered message", since: m.Ended}
+		return deliveryStatus{code: "14", text: "Undelivered message", since: m.Ended}
 	}
 	return s
 }

@@ -9,8 +9,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// followTime is the lifetime of the sender's tracking record, which must outlast the recipient's record.
-const followTime = KeepTime + CollectTime
+// trackingRetention is the lifetime of the sender's tracking record, which must outlast the recipient's record.
+const trackingRetention = KeepTime + CollectTime
 
 func sentKey(sender, id string) record.Key {
 	return record.Key{Subject: Subject(sender), Table: record.SentMessages, Rest: id}
@@ -25,14 +25,14 @@ func localIDKey(sender record.Subject, localID, id string) record.Key {
 	return record.Key{Subject: sender, Table: record.SentLocalIDs, Rest: localIDPrefix(localID) + id}
 }
 
-// Note stores the sender's tracking record, unless it exists. It runs on the sender's subject after the message has
+// RecordSent stores the sender's tracking record, unless it exists. It runs on the sender's subject after the message has
 // been stored, so a retry repairs a failure between the two.
-func Note(tx *txn.Tx, m Message, now time.Time) error {
+func RecordSent(tx *txn.Tx, m Message, now time.Time) error {
 	if tx.Version(sentKey(m.From, m.ID)) != 0 {
 		return nil
 	}
 	m.Sent = now.UnixMicro()
-	sentTable.Put(tx, sentKey(m.From, m.ID), m, record.Due(now.Add(followTime)))
+	sentTable.Put(tx, sentKey(m.From, m.ID), m, record.Due(now.Add(trackingRetention)))
 	if m.LocalID != "" {
 		tx.BlindWrite(record.Write{Key: localIDKey(Subject(m.From), m.LocalID, m.ID), Version: 1})
 	}
@@ -70,8 +70,8 @@ func FindSentLocal(v record.Reader, sender, localID string) (Message, error) {
 	return FindSent(v, sender, id)
 }
 
-// Follow returns the current state of a sent message. v must be a view of the recipient.
-func Follow(v record.Reader, sent Message) (Message, error) {
+// Track returns the current state of a sent message. v must be a view of the recipient.
+func Track(v record.Reader, sent Message) (Message, error) {
 	h, found, err := find(v, sent.ID)
 	if err == nil && !found { // its tracking period has ended
 		err = notSent(sent.ID)

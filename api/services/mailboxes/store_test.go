@@ -12,7 +12,7 @@ import (
 
 // store is a fake shard.
 type store struct {
-	*recordtest.Shelf
+	*recordtest.FakeShard
 	t *testing.T
 }
 
@@ -24,7 +24,7 @@ func (s *store) apply(m record.Mutation, err error) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.Put(s.t, m)
+	s.MustApply(s.t, m)
 }
 
 // run runs the timers that are due, in order.
@@ -33,7 +33,7 @@ func (s *store) run(now time.Time) {
 	for range 1000 {
 		var first record.Key
 		for key, at := range s.Due {
-			if !at.After(now) && (first == record.Key{} || at.Before(s.Due[first])) && key.Table != record.MailboxErrands {
+			if !at.After(now) && (first == record.Key{} || at.Before(s.Due[first])) && key.Table != record.MailboxTasks {
 				first = key
 			}
 		}

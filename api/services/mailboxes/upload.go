@@ -50,19 +50,19 @@ func pieceKey(m Message, n int, attempt uint64, piece int) record.Key {
 	return record.Key{Subject: m.ContentSubject(), Table: record.MessagePieces, Rest: string(rest)}
 }
 
-// heldChunk is a chunk's state with its key.
-type heldChunk struct {
+// storedChunk is a chunk's state with its key.
+type storedChunk struct {
 	Key record.Key
 	chunk
 }
 
-func findChunk(v record.Reader, m Message, n int) (h heldChunk, err error) {
+func findChunk(v record.Reader, m Message, n int) (h storedChunk, err error) {
 	h.Key = chunkKey(m, n)
 	h.chunk, _, err = chunkTable.Get(v, h.Key)
 	return h, err
 }
 
-func (h heldChunk) write(tx *txn.Tx) {
+func (h storedChunk) write(tx *txn.Tx) {
 	if len(h.Open) == 0 && h.Pieces == 0 {
 		tx.Delete(h.Key)
 		return
@@ -70,7 +70,7 @@ func (h heldChunk) write(tx *txn.Tx) {
 	chunkTable.Put(tx, h.Key, h.chunk)
 }
 
-func (h *heldChunk) end(attempt uint64) {
+func (h *storedChunk) end(attempt uint64) {
 	h.Open = slices.DeleteFunc(h.Open, func(a uint64) bool { return a == attempt })
 }
 
@@ -99,7 +99,7 @@ type Upload struct {
 }
 
 // open reads the message and the chunk. done reports that the chunk is already complete.
-func (u Upload) open(v record.Reader) (h held, c heldChunk, done bool, err error) {
+func (u Upload) open(v record.Reader) (h storedMessage, c storedChunk, done bool, err error) {
 	h, found, err := find(v, u.Message.ID)
 	switch {
 	case err != nil:
@@ -107,7 +107,7 @@ func (u Upload) open(v record.Reader) (h held, c heldChunk, done bool, err error
 	case !found:
 		return h, c, false, NoSuchMessage(u.Message.ID)
 	case h.State == Undeliverable:
-		return h, c, false, Gone(u.Message.ID)
+		return h, c, false, gone(u.Message.ID)
 	case h.State != Uploading:
 		return h, c, true, nil
 	}
@@ -122,7 +122,7 @@ func (u Upload) Open(tx *txn.Tx) (done bool, err error) {
 		return done, err
 	}
 	if len(c.Open) >= maxAttempts {
-		return false, TooManyUploads()
+		return false, tooManyUploads()
 	}
 	c.Open = append(c.Open, u.Attempt)
 	c.write(tx)
@@ -136,15 +136,15 @@ func (u Upload) Piece(tx *txn.Tx, piece int, body []byte) (done bool, err error)
 		return c.Pieces > 0, err
 	}
 	if !slices.Contains(c.Open, u.Attempt) || piece >= maxPieces {
-		return false, Gone(u.Message.ID)
+		return false, gone(u.Message.ID)
 	}
 	// The chunk's record is a precondition. Otherwise a piece written after the cleanup would never be deleted.
 	tx.BlindWrite(record.Write{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece), Version: 1, Body: body})
 	return false, nil
 }
 
-// Uploaded summarises the pieces of an attempt.
-type Uploaded struct {
+// UploadSummary summarises the pieces of an attempt.
+type UploadSummary struct {
 	Pieces int
 	Bytes  int64
 	Sum    Sum
@@ -152,9 +152,9 @@ type Uploaded struct {
 
 // Commit completes the chunk and returns the updated message, which enters the inbox with its last chunk.
 //
-// The message is renamed to id; see SentAgain. If that message exists, the upload is a duplicate: Commit discards it
+// The message is renamed to id; see EffectiveID. If that message exists, the upload is a duplicate: Commit discards it
 // and returns the existing message.
-func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Message, err error) {
+func (u Upload) Commit(tx *txn.Tx, id string, all UploadSummary, now time.Time) (m Message, err error) {
 	if id != u.Message.ID {
 		same, found, err := current(tx, id)
 		if found && err == nil && same.Content != u.Message.Content {
@@ -170,9 +170,9 @@ func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Me
 	case err != nil:
 		return h.Message, err
 	case done:
-		return h.Message, u.Repeats(tx, all.Sum)
+		return h.Message, u.checkDuplicate(tx, all.Sum)
 	case !slices.Contains(c.Open, u.Attempt):
-		return h.Message, Gone(u.Message.ID)
+		return h.Message, gone(u.Message.ID)
 	}
 	if h.Size += all.Bytes; h.Size > MaxMessageBytes {
 		return h.Message, TooLarge()
@@ -181,7 +181,7 @@ func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Me
 	c.Attempt, c.Pieces, c.Bytes, c.Sum = u.Attempt, all.Pieces, all.Bytes, all.Sum[:]
 	c.write(tx)
 	h.rename(tx, id)
-	if h.Here++; h.Here == h.Chunks {
+	if h.ChunksReceived++; h.ChunksReceived == h.Chunks {
 		h.arrive(tx, nil, now)
 	} else {
 		h.write(tx, nil, now.Add(UploadTime))
@@ -189,9 +189,9 @@ func (u Upload) Commit(tx *txn.Tx, id string, all Uploaded, now time.Time) (m Me
 	return h.Message, nil
 }
 
-// Repeats rejects a duplicate chunk whose content differs, which would otherwise be lost silently. It cannot check a
+// checkDuplicate rejects a duplicate chunk whose content differs, which would otherwise be lost silently. It cannot check a
 // chunk that has been deleted.
-func (u Upload) Repeats(v record.Reader, sum Sum) error {
+func (u Upload) checkDuplicate(v record.Reader, sum Sum) error {
 	c, err := findChunk(v, u.Message, u.Chunk)
 	if err != nil || len(c.Sum) == 0 || bytes.Equal(c.Sum, sum[:]) {
 		return err
@@ -210,7 +210,7 @@ func (u Upload) Discard(tx *txn.Tx) (err error) {
 	c.end(u.Attempt)
 	c.write(tx)
 	h, found, err := find(tx.Untracked(), u.Message.ID)
-	if found && h.State == Uploading && h.Here == 0 {
+	if found && h.State == Uploading && h.ChunksReceived == 0 {
 		tx.Delete(h.Key)
 	}
 	return err
@@ -244,7 +244,7 @@ func FindPart(v record.Reader, m Message, n int) (Part, error) {
 	}
 	c, err := findChunk(v, m, n)
 	if err == nil && c.Pieces == 0 {
-		err = Gone(m.ID) // acknowledged or expired in the meantime
+		err = gone(m.ID) // acknowledged or expired in the meantime
 	}
 	return Part{Message: m, Chunk: n, chunk: c.chunk}, err
 }
@@ -253,7 +253,7 @@ func FindPart(v record.Reader, m Message, n int) (Part, error) {
 func (p Part) Piece(v record.Reader, piece int) ([]byte, error) {
 	found, ok, err := v.Get(pieceKey(p.Message, p.Chunk, p.Attempt, piece))
 	if err == nil && !ok {
-		err = Gone(p.Message.ID)
+		err = gone(p.Message.ID)
 	}
 	return found.Body, err
 }

@@ -16,7 +16,7 @@ func TestChunks(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
 	m.Chunks = 2
-	m = m.Place()
+	m = m.WithContentSubject()
 	if m.ContentSubject().Slot() != Subject("X26ABC2").Slot() {
 		t.Fatal("the content is elsewhere")
 	}
@@ -33,9 +33,9 @@ func TestChunks(t *testing.T) {
 	step(s.piece(late, 0, []byte("late")))
 	step(s.piece(other, 0, []byte("oth")))
 	step(s.piece(other, 1, []byte("er")))
-	commit(s, other, m.ID, Uploaded{2, 5, Sum{2}})
-	commit(s, late, m.ID, Uploaded{2, 5, Sum{2}}) // a duplicate
-	_, _, err := try(s, func(tx *txn.Tx) (Message, error) { return late.Commit(tx, m.ID, Uploaded{2, 4, Sum{3}}, start) })
+	commit(s, other, m.ID, UploadSummary{2, 5, Sum{2}})
+	commit(s, late, m.ID, UploadSummary{2, 5, Sum{2}}) // a duplicate
+	_, _, err := try(s, func(tx *txn.Tx) (Message, error) { return late.Commit(tx, m.ID, UploadSummary{2, 4, Sum{3}}, start) })
 	refused(t, err, 409, "")
 	if !step(s.piece(late, 1, nil)) {
 		t.Fatal("the chunk is there: the other try is done")
@@ -51,7 +51,7 @@ func TestChunks(t *testing.T) {
 	_, _, err = s.piece(Upload{m, 1, 10}, 0, nil)
 	refused(t, err, 410, "")
 	step(s.piece(first, 0, []byte("first")))
-	commit(s, first, m.ID, Uploaded{1, 5, Sum{1}})
+	commit(s, first, m.ID, UploadSummary{1, 5, Sum{1}})
 	if len(list(t, s, "X26ABC2", "")) != 1 {
 		t.Fatal("all chunks are there")
 	}
@@ -93,7 +93,7 @@ func TestChunks(t *testing.T) {
 }
 
 // commit commits an attempt and returns the updated message.
-func commit(s *store, u Upload, id string, all Uploaded) Message {
+func commit(s *store, u Upload, id string, all UploadSummary) Message {
 	s.t.Helper()
 	change, m, err := try(s, func(tx *txn.Tx) (Message, error) { return u.Commit(tx, id, all, start) })
 	s.apply(change, err)
@@ -105,7 +105,7 @@ func TestUploadNamed(t *testing.T) {
 	s := newStore(t)
 	lasting := MessageID("X26ABC2", "what was sent")
 	upload := func(attempt uint64) Upload {
-		m := sample("X26ABC2", fmt.Sprint(attempt)).Place()
+		m := sample("X26ABC2", fmt.Sprint(attempt)).WithContentSubject()
 		s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
 		u := Upload{m, 1, attempt}
 		change, _, err := try(s, u.Open)
@@ -116,7 +116,7 @@ func TestUploadNamed(t *testing.T) {
 	}
 	first, again := upload(1), upload(2)
 	for _, u := range []Upload{first, first, again, again, upload(3)} {
-		if m := commit(s, u, lasting, Uploaded{1, 1, Sum{1}}); m.ID != lasting || m.Content != first.Message.Content {
+		if m := commit(s, u, lasting, UploadSummary{1, 1, Sum{1}}); m.ID != lasting || m.Content != first.Message.Content {
 			t.Fatalf("try %d became %+v", u.Attempt, m)
 		}
 	}
@@ -134,7 +134,7 @@ func TestHalfUploaded(t *testing.T) {
 	s := newStore(t)
 	m := sample("X26ABC2", "1")
 	m.Chunks = 3
-	m = m.Place()
+	m = m.WithContentSubject()
 	s.update(func(tx *txn.Tx) error { return Begin(tx, m, start) })
 	u := Upload{m, 1, 1}
 	change, _, err := try(s, u.Open)
@@ -150,7 +150,7 @@ func TestHalfUploaded(t *testing.T) {
 	refused(t, err, 410, "")
 	_, _, err = try(s, u.Open)
 	refused(t, err, 410, "")
-	if s.count(record.MailboxErrands) != 0 {
+	if s.count(record.MailboxTasks) != 0 {
 		t.Fatal("nobody is told of what nobody sent")
 	}
 	for attempt := range uint64(maxAttempts + 1) {

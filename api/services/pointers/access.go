@@ -5,13 +5,13 @@ import "vertebra/api/framework/access"
 // apis lists the API names that a token's scope may use for this service.
 var apis = []string{"record-locator", "national-record-locator"}
 
-// table is the access policy. Patients have no access. Every operation also checks the caller's [Permission].
-var table = access.Table{
-	line("SearchPointers"), line("SearchPointersByBody"), line("CountPointers"), line("ReadPointer"),
-	line("CreatePointer"), line("UpsertPointer"), line("UpdatePointer"), line("DeletePointer"),
-	line("ReadOwnPointer"), line("SearchOwnPointers"), line("SearchOwnPointersByBody"),
+// accessPolicy is the access policy. Patients have no access. Every operation also checks the caller's [Permission].
+var accessPolicy = access.Policy{
+	accessRule("SearchPointers"), accessRule("SearchPointersByBody"), accessRule("CountPointers"), accessRule("ReadPointer"),
+	accessRule("CreatePointer"), accessRule("UpsertPointer"), accessRule("UpdatePointer"), accessRule("DeletePointer"),
+	accessRule("ReadOwnPointer"), accessRule("SearchOwnPointers"), accessRule("SearchOwnPointersByBody"),
 }
 
-func line(operation string) access.Line {
-	return access.Line{Operation: operation, Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, APIs: apis}
+func accessRule(operation string) access.Rule {
+	return access.Rule{Operation: operation, Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, APIs: apis}
 }

@@ -58,14 +58,14 @@ func decodeAttributes(b []byte) (attributes, error) {
 	return a, nil
 }
 
-// stored is a pointer's record with its decoded attributes.
-type stored struct {
+// storedPointer is a pointer's record with its decoded attributes.
+type storedPointer struct {
 	attributes
 	record record.Record
 }
 
 // alias returns the alias that leads to the pointer.
-func (p stored) alias() alias.Alias {
+func (p storedPointer) alias() alias.Alias {
 	return alias.Alias{Attempt: p.attempt, Person: p.record.Key.Subject}
 }
 
@@ -74,10 +74,10 @@ func pointerKey(person record.Subject, id ID) record.Key {
 }
 
 // load reads one of a patient's pointers.
-func load(r record.Reader, person record.Subject, id ID) (p stored, found bool, err error) {
+func load(r record.Reader, person record.Subject, id ID) (p storedPointer, found bool, err error) {
 	p.record, found, err = r.Get(pointerKey(person, id))
 	if err != nil || !found {
-		return stored{}, false, err
+		return storedPointer{}, false, err
 	}
 	p.attributes, err = decodeAttributes(p.record.Attributes)
 	return p, err == nil, err

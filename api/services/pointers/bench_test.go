@@ -40,8 +40,8 @@ func BenchmarkConsumerSearch(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		found, err := search.Collect(s, search.Person, pointers.Found{})
-		if search.Answer(found, ""); err != nil {
+		found, err := search.Collect(s, search.Person, pointers.SearchResults{})
+		if search.Response(found, ""); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -29,7 +29,7 @@ func checkContent(sent *fhir.Value, except []string) error {
 	if issues == nil {
 		return nil
 	}
-	return &Refusal{Issues: issues}
+	return &RequestError{Issues: issues}
 }
 
 // checkedLater returns the fields of a new pointer that a later check is certain to reject with an error of its own.

@@ -13,14 +13,14 @@ import (
 // It starts in the alias's shard and stores its outcome there, so that a retry is recognised after the alias is gone.
 // If the pointer and its alias share a slot, one transaction deletes both. Otherwise the pointer is deleted first.
 type Deletion struct {
-	ending
+	procedureResult
 	id      ID
 	request record.RequestID
 	// found is the alias. looked is set once it has been read and the pointer is in another slot.
 	found  alias.Alias
 	looked bool
 	// gone is the deleted pointer. absent is set if there was none.
-	gone   stored
+	gone   storedPointer
 	absent bool
 }
 
@@ -34,15 +34,15 @@ func NewDeletion(id ID, request record.RequestID) *Deletion {
 func (d *Deletion) Next(now time.Time) (Step, bool) {
 	switch {
 	case d.done:
-		return d.after.Next(now)
+		return d.cleanup.Next(now)
 	case d.looked:
 		return Step{Subject: d.found.Person, Request: d.request, Func: d.delete}, true
 	}
-	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: d.look}, true
+	return Step{Subject: AliasSubject(d.id), Request: d.request, Func: d.locate}, true
 }
 
-// look reads the alias. If the pointer is in the same slot, it deletes both.
-func (d *Deletion) look(tx *txn.Tx) (err error) {
+// locate reads the alias. If the pointer is in the same slot, it deletes both.
+func (d *Deletion) locate(tx *txn.Tx) (err error) {
 	var found bool
 	d.found, found, err = alias.Locate(tx, d.id.name())
 	switch {
@@ -50,7 +50,7 @@ func (d *Deletion) look(tx *txn.Tx) (err error) {
 		return err
 	case !found:
 		return notFound()
-	case !d.id.name().AtHome(d.found.Person):
+	case !d.id.name().InSlotOf(d.found.Person):
 		return nil
 	}
 	return d.delete(tx)
@@ -69,28 +69,28 @@ func (d *Deletion) delete(tx *txn.Tx) (err error) {
 
 func (d *Deletion) outcome() record.Outcome { return outcome(deleted, d.found.Person, d.id) }
 
-// Heard implements Procedure.
-func (d *Deletion) Heard(replay *record.Outcome, err error) {
-	atHome := d.found.Person != "" && d.id.name().AtHome(d.found.Person)
+// OnResult implements Procedure.
+func (d *Deletion) OnResult(replay *record.Outcome, err error) {
+	atHome := d.found.Person != "" && d.id.name().InSlotOf(d.found.Person)
 	switch {
 	case d.done:
-		d.after.Heard(replay, err)
+		d.cleanup.OnResult(replay, err)
 	case replay != nil:
 		d.end(replayed(replay))
 		if d.looked {
 			// The first request may have left its alias behind. An alias that has a pointer is kept.
-			d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists).Remembering(d.request, d.outcome()))
+			d.cleanup.Add(alias.NewAbandonment(d.id.name(), d.found, exists).WithOutcome(d.request, d.outcome()))
 		}
 	case err != nil:
-		d.end(deleted.answer(d.id), err)
+		d.end(deleted.response(d.id), err)
 	case d.absent:
 		// Remove the dangling alias, unless its pointer may still be created.
-		d.end(deleted.answer(d.id), notFound())
-		d.after.Add(alias.NewAbandonment(d.id.name(), d.found, exists))
+		d.end(deleted.response(d.id), notFound())
+		d.cleanup.Add(alias.NewAbandonment(d.id.name(), d.found, exists))
 	case d.looked || atHome:
-		d.end(deleted.answer(d.id), nil)
+		d.end(deleted.response(d.id), nil)
 		if !atHome {
-			d.after.Add(alias.NewForgetting(d.id.name(), d.gone.alias()).Remembering(d.request, d.outcome()))
+			d.cleanup.Add(alias.NewRemoval(d.id.name(), d.gone.alias()).WithOutcome(d.request, d.outcome()))
 		}
 	default:
 		d.looked = true

@@ -5,5 +5,5 @@
 // A write that needs several transactions is a [Procedure], so that the same code runs on a cluster and in simulation
 // tests. A Procedure is not safe for concurrent use.
 //
-// Client errors are of type *[Refusal]. Any other error comes from the store.
+// Client errors are of type *[RequestError]. Any other error comes from the store.
 package pointers

@@ -78,7 +78,7 @@ func ParseUpdate(path string, body []byte, q Requester) (Draft, error) {
 	case err != nil:
 		return Draft{}, err
 	case d.ID.Producer() != q.Organisation():
-		return Draft{}, notMine("The id of the provided DocumentReference does not include the expected ODS code for this organisation")
+		return Draft{}, notPermitted("The id of the provided DocumentReference does not include the expected ODS code for this organisation")
 	}
 	return d, nil
 }
@@ -90,24 +90,24 @@ func parseDocument(body []byte) (document, sent *fhir.Value, err error) {
 		return nil, nil, badRequest("Request body is required")
 	}
 	if len(body) > MaxBytes {
-		return nil, nil, refuse(413, "too-long", CodeInvalidResource, fmt.Sprintf("The DocumentReference is too large: %d bytes, at most %d", len(body), MaxBytes))
+		return nil, nil, reject(413, "too-long", CodeInvalidResource, fmt.Sprintf("The DocumentReference is too large: %d bytes, at most %d", len(body), MaxBytes))
 	}
 	v, err := fhir.ParseJSON(body)
 	switch {
 	case err != nil:
-		return nil, nil, unparsed("body", err.Error())
+		return nil, nil, parseError("body", err.Error())
 	case v.Kind != fhir.KindObject:
-		return nil, nil, unparsed("body", "Input should be an object")
+		return nil, nil, parseError("body", "Input should be an object")
 	}
-	s := &shaper{}
+	s := &structureChecker{}
 	kept := s.element(v, "DocumentReference", true)
 	if len(s.faults) == 0 {
 		return kept, v, nil
 	}
 	slices.SortStableFunc(s.faults, func(a, b fault) int { return cmp.Compare(a.rank, b.rank) })
-	refusal := &Refusal{}
+	refusal := &RequestError{}
 	for _, f := range s.faults {
-		refusal.Issues = append(refusal.Issues, unparsed(f.member, f.reason).Issues...)
+		refusal.Issues = append(refusal.Issues, parseError(f.member, f.reason).Issues...)
 	}
 	return nil, nil, refusal
 }
@@ -127,7 +127,7 @@ func newDraft(document, sent *fhir.Value, except []string) (Draft, error) {
 		kind:      codingKey(document.Get("type")),
 	}
 	if n := len(document.Get("relatesTo").List()); n > maxRelations {
-		return Draft{}, refuse(400, "invalid", CodeInvalidResource, fmt.Sprintf("Too many relatesTo: %d, at most %d", n, maxRelations), "relatesTo")
+		return Draft{}, reject(400, "invalid", CodeInvalidResource, fmt.Sprintf("Too many relatesTo: %d, at most %d", n, maxRelations), "relatesTo")
 	}
 	for _, related := range document.Get("relatesTo").List() {
 		d.relations = append(d.relations, relation{related.Get("code").Str(), targetOf(related)})
@@ -158,8 +158,8 @@ func (d Draft) authorise(q Requester) error {
 	case d.custodian != q.Organisation():
 		return badRequest("The custodian of the provided DocumentReference does not match the expected ODS code for this organisation",
 			"custodian.identifier.value")
-	case !q.may(d.kind):
-		return notMine("The type of the provided DocumentReference is not in the list of allowed types for this organisation", "type.coding[0].code")
+	case !q.allowsType(d.kind):
+		return notPermitted("The type of the provided DocumentReference is not in the list of allowed types for this organisation", "type.coding[0].code")
 	case d.category != category:
 		return badRequest(fmt.Sprintf("The Category code of the provided document '%s' must match the allowed category for pointer type '%s' with a category value of '%s'",
 			d.category, d.kind, category), "category.coding[0].code")
@@ -169,8 +169,8 @@ func (d Draft) authorise(q Requester) error {
 
 const timeLayout = "2006-01-02T15:04:05.000Z"
 
-// stamped returns a copy of the document with its ID and the timestamps that the server sets.
-func (d Draft) stamped(id ID, now time.Time, keepDate bool) *fhir.Value {
+// withServerFields returns a copy of the document with its ID and the timestamps that the server sets.
+func (d Draft) withServerFields(id ID, now time.Time, keepDate bool) *fhir.Value {
 	document := *d.document
 	document.Properties = append([]fhir.Property(nil), d.document.Properties...)
 	moment := fhir.NewString(now.UTC().Format(timeLayout))

@@ -47,7 +47,7 @@ func FuzzDraft(f *testing.F) {
 
 func refusedWell(t *testing.T, err error) {
 	t.Helper()
-	var refusal *pointers.Refusal
+	var refusal *pointers.RequestError
 	if !errors.As(err, &refusal) || len(refusal.Issues) == 0 || refusal.Status() < 400 || refusal.Status() > 413 {
 		t.Fatalf("not refused as a client's mistake: %v", err)
 	}

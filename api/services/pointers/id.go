@@ -55,7 +55,7 @@ func (id ID) Producer() string {
 func pathID(s string) (ID, error) {
 	producer, local, ok := strings.Cut(s, "-")
 	if !ok || producer == "" || len(s) > maxIDBytes {
-		return "", refuse(400, "invalid", CodeInvalidParameter, "Invalid path parameter (id: "+mismatch(idPattern)+")", "id")
+		return "", reject(400, "invalid", CodeInvalidParameter, "Invalid path parameter (id: "+mismatch(idPattern)+")", "id")
 	}
 	return ID(strings.Replace(producer, "|", ".", 1) + "-" + local), nil
 }
@@ -75,7 +75,7 @@ func NewID(random io.Reader, producer string, person record.Subject) (ID, error)
 	if len(producer)+1+uuidBytes > maxIDBytes {
 		return "", ErrNoID
 	}
-	name, err := alias.DrawAtHome(random, idKind, producer+"-", person)
+	name, err := alias.NewIDInSlot(random, idKind, producer+"-", person)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrNoID, err)
 	}

@@ -197,12 +197,12 @@ func TestDelete(t *testing.T) {
 }
 
 // If a pointer is recreated between the two steps of a deletion, its new alias is deleted with it.
-func TestDeleteOfAnother(t *testing.T) {
+func TestDeleteOfRecreatedPointer(t *testing.T) {
 	s := newService()
 	s.put(t, "Y05868", "Y05868-1", ada)
 	late := pointers.NewDeletion("Y05868-1", record.RequestID{})
 	step, _ := late.Next(s.now)
-	late.Heard(s.decide(step))
+	late.OnResult(s.decide(step))
 	s.call(t, producing("Y05868", "DELETE", "/DocumentReference/Y05868-1", "")).succeeded(t, 200, "RESOURCE_DELETED")
 	s.put(t, "Y05868", "Y05868-1", ada)
 	if a, err := s.run(late); err != nil || a.Status != 200 {
@@ -359,7 +359,7 @@ func TestSearch(t *testing.T) {
 }
 
 // Both a single pointer and the results of a search have a size limit.
-func TestAnswersAreBounded(t *testing.T) {
+func TestResponseSizeLimits(t *testing.T) {
 	s := newService()
 	s.grant(t, "app", "RX898", crisisPlan)
 	long := func(more int) string {
@@ -407,9 +407,9 @@ func TestCorrupt(t *testing.T) {
 			_, err = pointers.ReadOwn(s, person, "Y05868-1")
 		}
 		if err == nil {
-			_, err = pointers.Permitted(s, q)
+			_, err = pointers.Authorise(s, q)
 		}
-		var refusal *pointers.Refusal
+		var refusal *pointers.RequestError
 		if err == nil || strings.Contains(err.Error(), ada) || errors.As(err, &refusal) {
 			t.Errorf("damaged %d: %v", damage.table, err)
 		}

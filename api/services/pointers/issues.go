@@ -68,14 +68,14 @@ func (c Code) display() string {
 	return "Unexpected internal server error"
 }
 
-// Refusal is a client error, which is returned as an OperationOutcome with one or more issues.
-type Refusal struct {
+// RequestError is a client error, which is returned as an OperationOutcome with one or more issues.
+type RequestError struct {
 	// Issues are in the order in which they are reported; all have the status of the first.
 	Issues []*fhir.Issue
 }
 
 // Error returns only the error codes, so it is safe to log.
-func (r *Refusal) Error() string {
+func (r *RequestError) Error() string {
 	codes := make([]string, len(r.Issues))
 	for i, issue := range r.Issues {
 		codes[i] = issue.Error()
@@ -84,7 +84,7 @@ func (r *Refusal) Error() string {
 }
 
 // Unwrap returns the first issue.
-func (r *Refusal) Unwrap() error {
+func (r *RequestError) Unwrap() error {
 	if len(r.Issues) == 0 {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (r *Refusal) Unwrap() error {
 }
 
 // Status returns the HTTP status of the response.
-func (r *Refusal) Status() int {
+func (r *RequestError) Status() int {
 	if len(r.Issues) == 0 {
 		return 500
 	}
@@ -100,16 +100,16 @@ func (r *Refusal) Status() int {
 }
 
 // JSON returns the OperationOutcome.
-func (r *Refusal) JSON() []byte { return fhir.OutcomesJSON(r.Issues...) }
+func (r *RequestError) JSON() []byte { return fhir.OutcomesJSON(r.Issues...) }
 
-// refuse returns an error with one issue, whose issue.code is kind.
-func refuse(status int, kind string, code Code, diagnostics string, expression ...string) *Refusal {
-	return &Refusal{Issues: []*fhir.Issue{newIssue(status, kind, code, diagnostics, expression...)}}
+// reject returns an error with one issue, whose issue.code is kind.
+func reject(status int, kind string, code Code, diagnostics string, expression ...string) *RequestError {
+	return &RequestError{Issues: []*fhir.Issue{newIssue(status, kind, code, diagnostics, expression...)}}
 }
 
-// NumberInvalidated returns the error for a pointer whose NHS number has been invalidated.
-func NumberInvalidated() error {
-	return refuse(400, "invalid", CodeInvalidNHSNumber, "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value")
+// numberInvalidated returns the error for a pointer whose NHS number has been invalidated.
+func numberInvalidated() error {
+	return reject(400, "invalid", CodeInvalidNHSNumber, "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value")
 }
 
 func newIssue(status int, kind string, code Code, diagnostics string, expression ...string) *fhir.Issue {
@@ -120,17 +120,17 @@ func newIssue(status int, kind string, code Code, diagnostics string, expression
 	}
 }
 
-func badRequest(diagnostics string, expression ...string) *Refusal {
-	return refuse(400, "invalid", CodeBadRequest, diagnostics, expression...)
+func badRequest(diagnostics string, expression ...string) *RequestError {
+	return reject(400, "invalid", CodeBadRequest, diagnostics, expression...)
 }
 
-// notMine returns the 403 error for another organisation's pointer, or for a type that is not permitted.
-func notMine(diagnostics string, expression ...string) *Refusal {
-	return refuse(403, "forbidden", CodeAuthorCredentials, diagnostics, expression...)
+// notPermitted returns the 403 error for another organisation's pointer, or for a type that is not permitted.
+func notPermitted(diagnostics string, expression ...string) *RequestError {
+	return reject(403, "forbidden", CodeAuthorCredentials, diagnostics, expression...)
 }
 
-func notFound() *Refusal {
-	return refuse(404, "not-found", CodeNoRecordFound, "The requested DocumentReference could not be found")
+func notFound() *RequestError {
+	return reject(404, "not-found", CodeNoRecordFound, "The requested DocumentReference could not be found")
 }
 
 // maxQuotedBytes limits the request text that an error message quotes.
@@ -160,8 +160,8 @@ const (
 	deleted    result = 'D'
 )
 
-// answer returns the OperationOutcome for a result, with a Location header if a pointer was created.
-func (r result) answer(id ID) fhir.Answer {
+// response returns the OperationOutcome for a result, with a Location header if a pointer was created.
+func (r result) response(id ID) fhir.Response {
 	issue := fhir.Issue{Status: 201, Severity: "information", Type: "informational", Coding: fhir.Coding{System: successSystem}}
 	switch r {
 	case created:
@@ -177,7 +177,7 @@ func (r result) answer(id ID) fhir.Answer {
 		issue.Status, issue.Coding.Code, issue.Coding.Display = 200, "RESOURCE_DELETED", "Resource deleted"
 		issue.Diagnostics = "The requested DocumentReference has been deleted"
 	}
-	answer := fhir.Answer{Status: issue.Status, Body: fhir.OutcomeJSON(&issue)}
+	answer := fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(&issue)}
 	if issue.Status == 201 {
 		answer.Header = map[string]string{"Location": "/producer/FHIR/R4/DocumentReference/" + string(id)}
 	}

@@ -30,29 +30,29 @@ func ParseLoad(body []byte) (Draft, Requester, error) {
 // Load is the Procedure that creates or replaces a pointer in a bulk load. An unchanged pointer is not rewritten, so a
 // load can be repeated. An ID that belongs to another patient's pointer is rejected.
 type Load struct {
-	ending
-	draft  Draft
-	begun  time.Time
-	person record.Subject
-	making *Placement
-	// there is set if the patient already has the pointer, and replaced if it still existed in the next step.
-	there, replaced bool
+	procedureResult
+	draft     Draft
+	begun     time.Time
+	person    record.Subject
+	placement *Placement
+	// exists is set if the patient already has the pointer, and replaced if it still existed in the next step.
+	exists, replaced bool
 }
 
 // NewLoad returns the procedure that loads a draft from ParseLoad. It first tries the given placement.
 func NewLoad(d Draft, making *Placement, now time.Time) *Load {
-	return &Load{draft: d, person: d.Person, making: making, begun: now}
+	return &Load{draft: d, person: d.Person, placement: making, begun: now}
 }
 
 // Next implements Procedure.
 func (l *Load) Next(now time.Time) (Step, bool) {
 	switch {
 	case l.done:
-		return l.after.Next(now)
-	case l.there:
+		return l.cleanup.Next(now)
+	case l.exists:
 		return Step{Subject: l.person, Func: l.replace}, true
 	}
-	return l.making.Next(now)
+	return l.placement.Next(now)
 }
 
 // replace overwrites the existing pointer, unless only meta.lastUpdated would change.
@@ -65,7 +65,7 @@ func (l *Load) replace(tx *txn.Tx) (err error) {
 	if err != nil {
 		return txn.ErrCorrupt
 	}
-	next := l.draft.stamped(l.draft.ID, l.begun, true)
+	next := l.draft.withServerFields(l.draft.ID, l.begun, true)
 	meta := stored.Get("meta").Get("lastUpdated")
 	if l.draft.document.Get("date") == nil && stored.Get("date") != nil {
 		next.Set("date", stored.Get("date"))
@@ -80,32 +80,32 @@ func (l *Load) replace(tx *txn.Tx) (err error) {
 	return nil
 }
 
-// Heard implements Procedure.
-func (l *Load) Heard(replay *record.Outcome, err error) {
+// OnResult implements Procedure.
+func (l *Load) OnResult(replay *record.Outcome, err error) {
 	switch {
 	case l.done:
-		l.after.Heard(replay, err)
-	case l.there && err != nil:
-		l.end(fhir.Answer{}, err)
-	case l.there && l.replaced:
-		l.end(updated.answer(l.draft.ID), nil)
-	case l.there: // deleted concurrently
-		l.end(fhir.Answer{}, alias.ErrContended)
+		l.cleanup.OnResult(replay, err)
+	case l.exists && err != nil:
+		l.end(fhir.Response{}, err)
+	case l.exists && l.replaced:
+		l.end(updated.response(l.draft.ID), nil)
+	case l.exists: // deleted concurrently
+		l.end(fhir.Response{}, alias.ErrContended)
 	default:
-		l.hear(replay, err)
+		l.onPlacementResult(replay, err)
 	}
 }
 
-// hear passes a step's result to the placement, and switches to replacing if the patient already has the pointer.
-func (l *Load) hear(replay *record.Outcome, err error) {
-	l.making.Heard(replay, err)
-	if !l.making.done {
+// onPlacementResult passes a step's result to the placement, and switches to replacing if the patient already has the pointer.
+func (l *Load) onPlacementResult(replay *record.Outcome, err error) {
+	l.placement.OnResult(replay, err)
+	if !l.placement.done {
 		return
 	}
-	if taken := l.making.taken; taken != nil && taken.Person == l.person {
-		l.there = true
+	if taken := l.placement.taken; taken != nil && taken.Person == l.person {
+		l.exists = true
 		return
 	}
-	l.after.Add(l.making)
-	l.end(l.making.Answer())
+	l.cleanup.Add(l.placement)
+	l.end(l.placement.Response())
 }

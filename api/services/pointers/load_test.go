@@ -7,11 +7,11 @@ import (
 	"vertebra/api/services/pointers"
 )
 
-func (s *service) load(t *testing.T, body string) (fhir.Answer, error) {
+func (s *service) load(t *testing.T, body string) (fhir.Response, error) {
 	t.Helper()
 	d, q, err := pointers.ParseLoad([]byte(body))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	making, err := pointers.NewPlacement(d, q, requestID(request{}), s.random, s.now)
 	if err != nil {
@@ -40,7 +40,7 @@ func TestLoad(t *testing.T) {
 	} {
 		before := s.Index
 		a, err := s.load(t, c.body)
-		if refusal, ok := err.(*pointers.Refusal); ok {
+		if refusal, ok := err.(*pointers.RequestError); ok {
 			a.Status = refusal.Status()
 		} else if err != nil {
 			t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 // adminCalls returns the service's admin endpoint:
 //
 //	POST /admin/v1/permissions {"appId", "odsCode", "pointerTypes": [...], "permissions": [...]}
-func (s *producer) adminCalls() []service.OperatorCall {
-	return []service.OperatorCall{{Pattern: "POST /admin/v1/permissions", Answer: s.grant}}
+func (s *producer) adminCalls() []service.AdminCall {
+	return []service.AdminCall{{Pattern: "POST /admin/v1/permissions", Handle: s.grant}}
 }
 
 // grant sets an organisation's permission for one application.
@@ -22,9 +22,9 @@ func (s *producer) grant(ctx context.Context, _ url.Values, body io.Reader) (any
 	if err := service.DecodeOperation(body, &p); err != nil {
 		return nil, err
 	}
-	service.LineOf(ctx).Concerns(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
+	service.AdminAudit(ctx).SetTarget(append([]string{p.Application, "for", p.Organisation}, p.Types...)...)
 	err := s.env.Store.Update(ctx, PermissionKey(p.Application, p.Organisation).Subject, func(tx *txn.Tx) error {
 		return Grant(tx, p)
 	})
-	return struct{}{}, service.RefusedBy(err, ErrBadPermission)
+	return struct{}{}, service.AsBadOperation(err, ErrBadPermission)
 }

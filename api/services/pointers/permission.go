@@ -61,13 +61,13 @@ func (p Permission) validate() error {
 
 // narrowPermission intersects a restored permission with a later one, so that a restore undoes no revocation.
 func narrowPermission(p, later Permission) (Permission, bool) {
-	p.Types, p.Flags = service.InBoth(p.Types, later.Types), service.InBoth(p.Flags, later.Flags)
+	p.Types, p.Flags = service.Intersect(p.Types, later.Types), service.Intersect(p.Flags, later.Flags)
 	return p, true
 }
 
-// Permitted adds the stored permission to the requester, and rejects a requester that has no permitted type. r must be
+// Authorise adds the stored permission to the requester, and rejects a requester that has no permitted type. r must be
 // a view of the control group. Every operation calls it, including reads and deletions.
-func Permitted(r record.Reader, q Requester) (Requester, error) {
+func Authorise(r record.Reader, q Requester) (Requester, error) {
 	p, _, err := permissionTable.Get(r, PermissionKey(q.Application, q.Organisation()))
 	if err != nil {
 		return Requester{}, err
@@ -79,7 +79,7 @@ func Permitted(r record.Reader, q Requester) (Requester, error) {
 		q.Types = KnownTypes()
 	}
 	if len(q.Types) == 0 {
-		return Requester{}, q.mayNothing()
+		return Requester{}, q.noPermissionError()
 	}
 	return q, nil
 }

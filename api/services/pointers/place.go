@@ -17,19 +17,19 @@ import (
 // that an invalid request reserves no ID. If the patient lacks a target, extra steps find out whether another patient
 // has it.
 type Placement struct {
-	ending
+	procedureResult
 	draft     Draft
 	requester Requester
 	request   record.RequestID
 	begun     time.Time
-	making    *alias.Placement
+	inner     *alias.Placement
 
 	phase, resume phase
 	// known records, for each target that was looked up, whether another patient has it.
-	known   map[ID]bool
-	looking ID
-	found   record.Subject
-	targets targets
+	known         map[ID]bool
+	pendingTarget ID
+	found         record.Subject
+	targets       targets
 	// taken is set if the ID already has a pointer.
 	taken *alias.TakenError
 }
@@ -47,9 +47,9 @@ const (
 // the source of pointer and attempt IDs.
 func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Reader, now time.Time) (*Placement, error) {
 	p := &Placement{draft: d, requester: q, request: request, begun: now, known: map[ID]bool{}}
-	making := alias.Making{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Make: p.place}
+	making := alias.CreateSpec{Name: d.ID.name(), Person: d.Person, Request: request, Exists: exists, Create: p.place}
 	if d.ID == "" {
-		making.Draw = func() (alias.Name, error) {
+		making.NewID = func() (alias.Name, error) {
 			id, err := NewID(random, q.Organisation(), d.Person)
 			return id.name(), err
 		}
@@ -57,12 +57,12 @@ func NewPlacement(d Draft, q Requester, request record.RequestID, random io.Read
 		p.phase = phaseCheck
 	}
 	var err error
-	p.making, err = alias.NewPlacement(making, random, now)
+	p.inner, err = alias.NewPlacement(making, random, now)
 	return p, err
 }
 
 // Join calls alias.Placement.Join, which can save a transaction if the client chose the ID.
-func (p *Placement) Join(together func(a, b record.Subject) bool) { p.making.Join(together) }
+func (p *Placement) Join(together func(a, b record.Subject) bool) { p.inner.Join(together) }
 
 // exists is an alias.Exists.
 func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
@@ -74,15 +74,15 @@ func exists(tx *txn.Tx, n alias.Name, person record.Subject) (bool, error) {
 func (p *Placement) Next(now time.Time) (Step, bool) {
 	switch {
 	case p.done:
-		return p.after.Next(now)
+		return p.cleanup.Next(now)
 	case p.phase == phaseCheck:
 		return Step{Subject: p.draft.Person, Request: p.request, Func: p.check}, true
 	case p.phase == phaseLook:
-		return Step{Subject: AliasSubject(p.looking), Func: p.look}, true
+		return Step{Subject: AliasSubject(p.pendingTarget), Func: p.locateTarget}, true
 	case p.phase == phaseFind:
 		return Step{Subject: p.found, Func: p.find}, true
 	}
-	return p.making.Next(now)
+	return p.inner.Next(now)
 }
 
 func (p *Placement) check(tx *txn.Tx) (err error) {
@@ -90,14 +90,14 @@ func (p *Placement) check(tx *txn.Tx) (err error) {
 	return err
 }
 
-func (p *Placement) look(tx *txn.Tx) (err error) {
-	found, _, err := alias.Locate(tx, p.looking.name())
+func (p *Placement) locateTarget(tx *txn.Tx) (err error) {
+	found, _, err := alias.Locate(tx, p.pendingTarget.name())
 	p.found = found.Person
 	return err
 }
 
 func (p *Placement) find(tx *txn.Tx) (err error) {
-	_, p.known[p.looking], err = load(tx, p.found, p.looking)
+	_, p.known[p.pendingTarget], err = load(tx, p.found, p.pendingTarget)
 	return err
 }
 
@@ -118,27 +118,27 @@ func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err 
 	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
 	tx.BlindWrite(record.Write{
 		Key: pointerKey(d.Person, id), Version: attempt.Version(),
-		Attributes: a.encode(), Body: d.stamped(id, p.begun, p.requester.KeepDates).JSON(),
+		Attributes: a.encode(), Body: d.withServerFields(id, p.begun, p.requester.KeepDates).JSON(),
 	})
 	return nil
 }
 
-// Heard implements Procedure.
-func (p *Placement) Heard(replay *record.Outcome, err error) {
+// OnResult implements Procedure.
+func (p *Placement) OnResult(replay *record.Outcome, err error) {
 	var unknown *unknownTargetError
 	switch {
 	case p.done:
-		p.after.Heard(replay, err)
+		p.cleanup.OnResult(replay, err)
 	case errors.As(err, &unknown):
-		p.resume, p.phase, p.looking = p.phase, phaseLook, unknown.id
+		p.resume, p.phase, p.pendingTarget = p.phase, phaseLook, unknown.id
 	case p.phase == phaseMake:
-		if p.making.Heard(replay, err); p.making.Ended() {
-			p.made(p.making.Result())
+		if p.inner.OnResult(replay, err); p.inner.Ended() {
+			p.finish(p.inner.Result())
 		}
 	case replay != nil:
 		p.end(replayed(replay))
 	case err != nil:
-		p.end(fhir.Answer{}, err)
+		p.end(fhir.Response{}, err)
 	default:
 		switch p.phase {
 		case phaseCheck:
@@ -146,7 +146,7 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 		case phaseLook:
 			p.phase = phaseFind
 			if p.found == "" {
-				p.known[p.looking], p.phase = false, p.resume
+				p.known[p.pendingTarget], p.phase = false, p.resume
 			}
 		case phaseFind:
 			p.phase = p.resume
@@ -154,30 +154,30 @@ func (p *Placement) Heard(replay *record.Outcome, err error) {
 	}
 }
 
-// made ends the procedure with the result of the alias.Placement, and schedules the cleanup.
-func (p *Placement) made(replay *record.Outcome, err error) {
-	p.after.Add(p.making) // it may have cleanup steps left
+// finish ends the procedure with the result of the alias.Placement, and schedules the cleanup.
+func (p *Placement) finish(replay *record.Outcome, err error) {
+	p.cleanup.Add(p.inner) // it may have cleanup steps left
 	switch {
 	case replay != nil:
 		p.end(replayed(replay))
 	case errors.As(err, &p.taken):
 		// The national service gives no diagnostics here.
-		p.end(fhir.Answer{}, refuse(409, "conflict", CodeDuplicateRejected, ""))
+		p.end(fhir.Response{}, reject(409, "conflict", CodeDuplicateRejected, ""))
 	case err != nil:
-		p.end(fhir.Answer{}, err)
+		p.end(fhir.Response{}, err)
 	default:
-		id := ID(p.making.Name().ID)
-		p.end(p.targets.result().answer(id), nil)
+		id := ID(p.inner.Name().ID)
+		p.end(p.targets.result().response(id), nil)
 		for _, target := range p.targets.replaced {
-			if old := ID(target.record.Key.Rest); !old.name().AtHome(p.draft.Person) {
-				p.after.Add(alias.NewForgetting(old.name(), target.alias()))
+			if old := ID(target.record.Key.Rest); !old.name().InSlotOf(p.draft.Person) {
+				p.cleanup.Add(alias.NewRemoval(old.name(), target.alias()))
 			}
 		}
 		for _, old := range p.targets.elsewhere {
 			// Only supersede-ignore-delete-fail allows another patient's pointer as a target. Its deletion is a
 			// separate transaction, which may fail.
 			if old != id {
-				p.after.Add(NewDeletion(old, record.RequestID{}))
+				p.cleanup.Add(NewDeletion(old, record.RequestID{}))
 			}
 		}
 	}

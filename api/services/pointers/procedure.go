@@ -13,32 +13,32 @@ type Step = alias.Step
 // Procedure is a sequence of transactions that produces a response.
 type Procedure interface {
 	alias.Procedure
-	// Answer returns the response, once there are no more steps.
-	Answer() (fhir.Answer, error)
+	// Response returns the response, once there are no more steps.
+	Response() (fhir.Response, error)
 }
 
 // outcome returns the stored outcome of a successful request.
 func outcome(r result, person record.Subject, id ID) record.Outcome {
-	return record.Outcome{Status: uint16(r.answer(id).Status), Subject: person, Note: append([]byte{byte(r)}, id...)}
+	return record.Outcome{Status: uint16(r.response(id).Status), Subject: person, Note: append([]byte{byte(r)}, id...)}
 }
 
 // replayed returns the response to a retry.
-func replayed(o *record.Outcome) (fhir.Answer, error) {
+func replayed(o *record.Outcome) (fhir.Response, error) {
 	if len(o.Note) == 0 {
-		return fhir.Answer{}, txn.ErrCorrupt
+		return fhir.Response{}, txn.ErrCorrupt
 	}
-	return result(o.Note[0]).answer(ID(o.Note[1:])), nil
+	return result(o.Note[0]).response(ID(o.Note[1:])), nil
 }
 
-// ending holds a procedure's result, and the cleanup steps that the result does not depend on.
-type ending struct {
-	done   bool
-	answer fhir.Answer
-	err    error
-	after  alias.Sequel
+// procedureResult holds a procedure's result, and the cleanup steps that the result does not depend on.
+type procedureResult struct {
+	done    bool
+	answer  fhir.Response
+	err     error
+	cleanup alias.Cleanup
 }
 
-func (e *ending) end(a fhir.Answer, err error) { e.done, e.answer, e.err = true, a, err }
+func (e *procedureResult) end(a fhir.Response, err error) { e.done, e.answer, e.err = true, a, err }
 
-// Answer implements Procedure.
-func (e *ending) Answer() (fhir.Answer, error) { return e.answer, e.err }
+// Response implements Procedure.
+func (e *procedureResult) Response() (fhir.Response, error) { return e.answer, e.err }

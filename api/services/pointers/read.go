@@ -16,7 +16,7 @@ func AliasSubject(id ID) record.Subject { return id.name().Subject() }
 func ProducerPath(path, verb string, q Requester) (ID, error) {
 	id, err := pathID(path)
 	if err == nil && id.Producer() != q.Organisation() {
-		err = notMine("The requested DocumentReference cannot be " + verb + " because it belongs to another organisation")
+		err = notPermitted("The requested DocumentReference cannot be " + verb + " because it belongs to another organisation")
 	}
 	return id, err
 }
@@ -34,11 +34,11 @@ func Locate(r record.Reader, id ID) (record.Subject, error) {
 	return a.Person, err
 }
 
-// Repair returns the procedure that removes an alias without a pointer. It reports false if there is no alias, or if
+// repair returns the procedure that removes an alias without a pointer. It reports false if there is no alias, or if
 // its pointer may still be created. r must be a view of AliasSubject.
 //
 // A read need not wait for such a pointer, because its creation has not been acknowledged.
-func Repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
+func repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
 	a, found, err := alias.Locate(r, id.name())
 	if err != nil || !found || a.Until.After(now) {
 		return nil, false
@@ -47,28 +47,28 @@ func Repair(r record.Reader, id ID, now time.Time) (alias.Procedure, bool) {
 }
 
 // ReadOwn returns a pointer to its producer.
-func ReadOwn(r record.Reader, person record.Subject, id ID) (fhir.Answer, error) {
+func ReadOwn(r record.Reader, person record.Subject, id ID) (fhir.Response, error) {
 	p, found, err := load(r, person, id)
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case !found:
-		return fhir.Answer{}, notFound()
+		return fhir.Response{}, notFound()
 	}
-	return fhir.Answer{Status: 200, Body: p.record.Body}, nil
+	return fhir.Response{Status: 200, Body: p.record.Body}, nil
 }
 
 // ReadAny returns any organisation's pointer to a consumer that is permitted its type.
-func ReadAny(r record.Reader, person record.Subject, id ID, q Requester) (fhir.Answer, error) {
+func ReadAny(r record.Reader, person record.Subject, id ID, q Requester) (fhir.Response, error) {
 	p, found, err := load(r, person, id)
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case !found:
-		return fhir.Answer{}, notFound()
-	case !q.may(p.kind):
-		return fhir.Answer{}, refuse(403, "forbidden", CodeAccessDenied,
+		return fhir.Response{}, notFound()
+	case !q.allowsType(p.kind):
+		return fhir.Response{}, reject(403, "forbidden", CodeAccessDenied,
 			"The requested DocumentReference is not of a type that this organisation is allowed to access")
 	}
-	return fhir.Answer{Status: 200, Body: p.record.Body}, nil
+	return fhir.Response{Status: 200, Body: p.record.Body}, nil
 }

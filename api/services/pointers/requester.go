@@ -14,7 +14,7 @@ type Requester struct {
 	Application string
 	// ODS is the organisation's code, Extension its suffix or "".
 	ODS, Extension string
-	// Types lists the permitted types as system|code. It is set by [Permitted].
+	// Types lists the permitted types as system|code. It is set by [Authorise].
 	Types []string
 	// AllTypes permits every known type, regardless of the stored list.
 	AllTypes bool
@@ -32,8 +32,8 @@ func (q Requester) Organisation() string {
 	return q.ODS + "." + q.Extension
 }
 
-// may reports whether the type is permitted.
-func (q Requester) may(key string) bool { return slices.Contains(q.Types, key) }
+// allowsType reports whether the type is permitted.
+func (q Requester) allowsType(key string) bool { return slices.Contains(q.Types, key) }
 
 // The headers that an API gateway sets.
 const (
@@ -43,18 +43,18 @@ const (
 	headerClient        = "Nhsd-Client-Rp-Details"
 )
 
-// ParseRequester identifies the requester from the gateway's headers. [Permitted] then adds its permissions.
+// ParseRequester identifies the requester from the gateway's headers. [Authorise] then adds its permissions.
 func ParseRequester(header access.Headers) (Requester, error) {
 	switch {
 	case header.Get(headerRequestID) == "":
-		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The X-Request-Id header is missing or invalid")
+		return Requester{}, reject(400, "invalid", CodeInvalidHeader, "The X-Request-Id header is missing or invalid")
 	case header.Get(headerCorrelationID) == "":
-		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The NHSD-Correlation-Id header is missing or invalid")
+		return Requester{}, reject(400, "invalid", CodeInvalidHeader, "The NHSD-Correlation-Id header is missing or invalid")
 	}
 	q, ok := parseConnection(header.Get(headerConnection))
 	client, err := fhir.ParseJSON([]byte(header.Get(headerClient)))
 	if !ok || err != nil || strings.TrimSpace(client.Get("developer.app.name").Str()) == "" || client.Get("developer.app.id").Str() == "" {
-		return Requester{}, refuse(401, "invalid", CodeInvalidHeader,
+		return Requester{}, reject(401, "invalid", CodeInvalidHeader,
 			"Unable to parse metadata about the requesting application. Contact the onboarding team.")
 	}
 	return q, nil
@@ -68,42 +68,42 @@ const (
 	diagnosticsODSHeader = "The NHSD-End-User-Organisation-ODS header is missing or invalid"
 )
 
-// IsExternal reports whether a request has a token and none of the gateway's headers.
-func IsExternal(header access.Headers) bool {
+// isExternal reports whether a request has a token and none of the gateway's headers.
+func isExternal(header access.Headers) bool {
 	return header.Get(headerAuthorization) != "" && header.Get(headerCorrelationID) == "" &&
 		header.Get(headerConnection) == "" && header.Get(headerClient) == ""
 }
 
-// ParseExternal identifies a requester that connects without a gateway. The application comes from the token, and the
+// parseExternal identifies a requester that connects without a gateway. The application comes from the token, and the
 // organisation from a header.
-func ParseExternal(header access.Headers, identify func() (access.Caller, error)) (Requester, error) {
+func parseExternal(header access.Headers, identify func() (access.Caller, error)) (Requester, error) {
 	if header.Get(headerRequestID) == "" {
-		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The X-Request-Id header is missing or invalid")
+		return Requester{}, reject(400, "invalid", CodeInvalidHeader, "The X-Request-Id header is missing or invalid")
 	}
 	caller, err := identify()
-	var refusal *access.Refusal
+	var refusal *access.AuthError
 	switch {
 	case errors.As(err, &refusal):
-		return Requester{}, refuse(401, "forbidden", CodeAccessDenied, refusal.Reason)
+		return Requester{}, reject(401, "forbidden", CodeAccessDenied, refusal.Reason)
 	case err != nil:
 		return Requester{}, err
 	case caller.Roleless:
-		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, "The NHSD-Session-URID header is missing or invalid")
+		return Requester{}, reject(400, "invalid", CodeInvalidHeader, "The NHSD-Session-URID header is missing or invalid")
 	}
-	return OfCaller(caller, header.Get(headerOrganisation), header.Get(headerExtension))
+	return requesterForCaller(caller, header.Get(headerOrganisation), header.Get(headerExtension))
 }
 
-// OfCaller returns the requester for an authenticated caller that acts for an organisation. It rejects patients.
-func OfCaller(caller access.Caller, ods, extension string) (Requester, error) {
+// requesterForCaller returns the requester for an authenticated caller that acts for an organisation. It rejects patients.
+func requesterForCaller(caller access.Caller, ods, extension string) (Requester, error) {
 	ods, extension, its := caller.ActsFor(ods, extension)
 	q := Requester{Application: caller.Application, ODS: ods, Extension: extension}
 	switch {
 	case !its:
-		return Requester{}, refuse(403, "forbidden", CodeAccessDenied, access.OtherOrganisation)
-	case !q.isNamed():
-		return Requester{}, refuse(400, "invalid", CodeInvalidHeader, diagnosticsODSHeader)
+		return Requester{}, reject(403, "forbidden", CodeAccessDenied, access.OtherOrganisation)
+	case !q.hasValidOrganisation():
+		return Requester{}, reject(400, "invalid", CodeInvalidHeader, diagnosticsODSHeader)
 	case caller.Mode == access.Patient, caller.Application == "":
-		return Requester{}, q.mayNothing()
+		return Requester{}, q.noPermissionError()
 	}
 	return q, nil
 }
@@ -117,7 +117,7 @@ func parseConnection(text string) (q Requester, ok bool) {
 	}
 	q = Requester{Application: v.Get("nrl.app-id").Str(), ODS: v.Get("nrl.ods-code").Str(), Extension: v.Get("nrl.ods-code-extension").Str()}
 	extension := v.Get("nrl.ods-code-extension")
-	if q.Application == "" || !q.isNamed() || extension != nil && extension.Kind != fhir.KindNull && extension.Kind != fhir.KindString {
+	if q.Application == "" || !q.hasValidOrganisation() || extension != nil && extension.Kind != fhir.KindNull && extension.Kind != fhir.KindString {
 		return Requester{}, false
 	}
 	flags := v.Get("nrl.permissions")
@@ -158,9 +158,9 @@ func (q *Requester) allow(flag string) {
 // maxOrganisationBytes leaves room for a UUID in a generated ID.
 const maxOrganisationBytes = 27
 
-// isNamed reports whether the organisation is a valid ID prefix. A dot or hyphen in its code or extension would let it
+// hasValidOrganisation reports whether the organisation is a valid ID prefix. A dot or hyphen in its code or extension would let it
 // impersonate another organisation.
-func (q Requester) isNamed() bool {
+func (q Requester) hasValidOrganisation() bool {
 	for _, c := range []byte(q.ODS + q.Extension) {
 		if !isAlphanumeric(c) {
 			return false
@@ -169,8 +169,8 @@ func (q Requester) isNamed() bool {
 	return q.ODS != "" && len(q.Organisation()) <= maxOrganisationBytes
 }
 
-// mayNothing returns the error for an organisation without any permitted type.
-func (q Requester) mayNothing() error {
-	return refuse(403, "forbidden", CodeAccessDenied, "Your organisation '"+q.ODS+
+// noPermissionError returns the error for an organisation without any permitted type.
+func (q Requester) noPermissionError() error {
+	return reject(403, "forbidden", CodeAccessDenied, "Your organisation '"+q.ODS+
 		"' does not have permission to access this resource. Contact the onboarding team.")
 }

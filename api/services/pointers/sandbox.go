@@ -11,7 +11,7 @@ import (
 
 // seedPermissions handles a seed's nrlPermissions. The sandbox's personas get all types, unless they already have a
 // permission.
-func seedPermissions(seed service.Seed) (service.Seeding, error) {
+func seedPermissions(seed service.Seed) (service.SeedFunc, error) {
 	var permissions []Permission
 	if err := seed.Take("nrlPermissions", &permissions); err != nil {
 		return nil, err

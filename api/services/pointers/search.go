@@ -10,40 +10,40 @@ import (
 	"vertebra/storage/record"
 )
 
-// About returns the search for all of a patient's pointers that a consumer may see.
-func About(person fhir.Number, q Requester) Search {
+// searchAll returns the search for all of a patient's pointers that a consumer may see.
+func searchAll(person fhir.Number, q Requester) Search {
 	return Search{Person: record.Subject(person), audience: Consumer, requester: q}
 }
 
-// Found accumulates the results of a search.
-type Found struct{ pointers []stored }
+// SearchResults accumulates the results of a search.
+type SearchResults struct{ pointers []storedPointer }
 
 // Collect adds the matching pointers under one NHS number to the results. Pointers do not move when patients are
 // merged, so a search calls it for each of the patient's numbers.
 //
 // It is a single scan that filters on the attributes, and decodes no JSON.
-func (s Search) Collect(r record.Reader, under record.Subject, before Found) (Found, error) {
+func (s Search) Collect(r record.Reader, under record.Subject, before SearchResults) (SearchResults, error) {
 	found, err := s.pointers(r, under, before.pointers)
 	for i := len(before.pointers); i < len(found); i++ {
 		found[i].record.Body = slices.Clone(found[i].record.Body)
 	}
-	return Found{found}, err
+	return SearchResults{found}, err
 }
 
-// Answer sorts the results and returns the response. links is the cluster's base URL.
-func (s Search) Answer(found Found, links string) fhir.Answer {
-	slices.SortFunc(found.pointers, func(a, b stored) int {
+// Response sorts the results and returns the response. links is the cluster's base URL.
+func (s Search) Response(found SearchResults, links string) fhir.Response {
+	slices.SortFunc(found.pointers, func(a, b storedPointer) int {
 		return cmp.Or(strings.Compare(a.category, b.category), strings.Compare(a.kind, b.kind),
 			a.created.Compare(b.created), strings.Compare(a.record.Key.Rest, b.record.Key.Rest))
 	})
-	return fhir.Answer{Status: 200, Body: s.bundle(found.pointers, links)}
+	return fhir.Response{Status: 200, Body: s.bundle(found.pointers, links)}
 }
 
 // maxFoundBytes limits the size of the results, because the API has no paging.
 const maxFoundBytes = 256 * MaxBytes
 
 // pointers appends the matching pointers under one number.
-func (s Search) pointers(r record.Reader, under record.Subject, found []stored) ([]stored, error) {
+func (s Search) pointers(r record.Reader, under record.Subject, found []storedPointer) ([]storedPointer, error) {
 	size := 0
 	for i := range found {
 		size += len(found[i].record.Body)
@@ -56,12 +56,12 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []stored) 
 		if err != nil {
 			return nil, err
 		}
-		p := stored{a, rec}
-		if !s.shows(p) {
+		p := storedPointer{a, rec}
+		if !s.matches(p) {
 			continue
 		}
 		if size += len(rec.Body); size > maxFoundBytes && s.audience != Count {
-			return nil, refuse(400, "too-costly", CodeInvalidParameter,
+			return nil, reject(400, "too-costly", CodeInvalidParameter,
 				fmt.Sprintf("The DocumentReferences found are larger than %d MB together: search for one type or custodian", maxFoundBytes>>20), paramType)
 		}
 		found = append(found, p)
@@ -69,11 +69,11 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []stored) 
 	return found, nil
 }
 
-// shows reports whether the pointer matches and the requester may see it.
-func (s Search) shows(p stored) bool {
+// matches reports whether the pointer matches and the requester may see it.
+func (s Search) matches(p storedPointer) bool {
 	ods, _, _ := strings.Cut(p.organisation, ".")
 	switch {
-	case !s.requester.may(p.kind), s.filter != "" && s.filter != p.kind:
+	case !s.requester.allowsType(p.kind), s.filter != "" && s.filter != p.kind:
 		return false
 	case s.audience == Producer:
 		return p.organisation == s.requester.Organisation()
@@ -82,7 +82,7 @@ func (s Search) shows(p stored) bool {
 }
 
 // bundle encodes the searchset. A count has only the total, and only consumers get a self link.
-func (s Search) bundle(found []stored, baseURL string) []byte {
+func (s Search) bundle(found []storedPointer, baseURL string) []byte {
 	if s.audience == Count {
 		return fhir.Bundle{Total: len(found)}.JSON()
 	}

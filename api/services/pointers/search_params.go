@@ -63,9 +63,9 @@ func ParseSearchBody(a Audience, body []byte, q Requester) (Search, error) {
 	v, err := fhir.ParseJSON(body)
 	switch {
 	case err != nil:
-		return Search{}, unparsed("body", err.Error())
+		return Search{}, parseError("body", err.Error())
 	case v.Kind != fhir.KindObject:
-		return Search{}, unparsed("body", "Input should be an object")
+		return Search{}, parseError("body", "Input should be an object")
 	}
 	p := &params{audience: a, inBody: true, values: map[string]string{}}
 	for _, member := range v.Properties {
@@ -126,7 +126,7 @@ func (p *params) search(q Requester) (Search, error) {
 		}
 	}
 	if len(p.issues) > 0 {
-		return Search{}, &Refusal{Issues: p.issues}
+		return Search{}, &RequestError{Issues: p.issues}
 	}
 	s := Search{Person: record.Subject(number), audience: p.audience, custodian: custodian, requester: q}
 	if _, ok := fhir.ParseNumber(number); !ok {
@@ -139,10 +139,10 @@ func (p *params) search(q Requester) (Search, error) {
 		case p.audience == Producer && !p.inBody:
 			text = "NHS number is missing from the search parameters"
 		}
-		return Search{}, refuse(400, "invalid", code, text, paramSubject)
+		return Search{}, reject(400, "invalid", code, text, paramSubject)
 	}
 	if kind, asked := p.values[paramType]; asked && p.audience != Count {
-		if !q.may(kind) {
+		if !q.allowsType(kind) {
 			return Search{}, p.badType()
 		}
 		s.filter = kind
@@ -188,7 +188,7 @@ func isWord(s string) bool {
 func (p *params) fault(name, reason string) {
 	issue := newIssue(400, "invalid", CodeInvalidParameter, "Invalid query parameter ("+name+": "+reason+")", name)
 	if p.inBody {
-		issue = unparsed(name, reason).Issues[0]
+		issue = parseError(name, reason).Issues[0]
 	}
 	p.issues = append(p.issues, issue)
 }
@@ -203,5 +203,5 @@ func (p *params) badType() error {
 	case p.audience == Consumer:
 		text = "Invalid type (" + text + ")"
 	}
-	return refuse(400, "code-invalid", CodeInvalidCodeSystem, text, paramType)
+	return reject(400, "code-invalid", CodeInvalidCodeSystem, text, paramType)
 }

@@ -34,14 +34,14 @@ func module(prefix, description string, proto service.Binding) service.Module {
 			Prefix: prefix, Proto: proto, NoCorrelationID: true, PlainStatus: true,
 			Capability: capability.Details{Description: description},
 		},
-		Access: service.Access{Policy: table},
+		Access: service.Access{Policy: accessPolicy},
 		Errors: service.ErrorFormat{
-			Translate: func(issue *fhir.Issue, _ bool) error { return InOwnWords(issue) },
+			Translate: func(issue *fhir.Issue, _ bool) error { return translateIssue(issue) },
 			Unrouted: func(_, path string, allowed []string, _ func() (access.Caller, error)) error {
 				if len(allowed) == 0 || strings.HasSuffix(path, "/") {
-					return UnknownPath()
+					return unknownPath()
 				}
-				return MethodNotAllowed()
+				return methodNotAllowed()
 			},
 		},
 	}
@@ -51,12 +51,12 @@ func module(prefix, description string, proto service.Binding) service.Module {
 type server struct{ env *service.Env }
 
 // serve identifies the requester and loads its permission before it calls the handler.
-func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	var q Requester
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
 		// A strict server does not trust gateway headers.
-		if s.env.Server.Strict() || IsExternal(header) {
-			q, err = ParseExternal(header, func() (access.Caller, error) {
+		if s.env.Server.Strict() || isExternal(header) {
+			q, err = parseExternal(header, func() (access.Caller, error) {
 				known, err = identify()
 				return known, err
 			})
@@ -65,11 +65,11 @@ func (s server) serve(ctx context.Context, o service.Operation, answer func(cont
 		q, err = ParseRequester(header)
 		return access.Caller{Mode: access.Application, Application: q.Application, Organisation: q.ODS}, err
 	}
-	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		c.Request().OnBehalfOf(q.Organisation())
 		q, err := s.permitted(ctx, c, q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return answer(ctx, c, q)
 	})
@@ -82,7 +82,7 @@ const permissionAge = time.Second
 // permitted to act for it.
 func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Requester, error) {
 	err := s.env.Store.Within(permissionAge)(ctx, PermissionKey(q.Application, q.Organisation()).Subject, func(r record.Reader) (err error) {
-		q, err = Permitted(r, q)
+		q, err = Authorise(r, q)
 		return err
 	})
 	if err == nil {
@@ -92,27 +92,27 @@ func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Req
 }
 
 // find runs a search, or returns err if parsing it failed.
-func (s server) find(ctx context.Context, c service.Call, search Search, err error) (fhir.Answer, error) {
+func (s server) find(ctx context.Context, c service.Call, search Search, err error) (fhir.Response, error) {
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	var found Found
+	var found SearchResults
 	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
 		c.Redact(pointerRule, of)
 		found, err = search.Collect(r, record.Subject(of.Number), found)
 		return err
 	})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return search.Answer(found, s.env.Server.BaseURL()), nil
+	return search.Response(found, s.env.Server.BaseURL()), nil
 }
 
 // searchBody handles a POST search.
 func (s server) searchBody(ctx context.Context, name string, a Audience, body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
-		if err := sentJSON(c, body); err != nil {
-			return fhir.Answer{}, err
+	return s.serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
+		if err := checkJSONBody(c, body); err != nil {
+			return fhir.Response{}, err
 		}
 		search, err := ParseSearchBody(a, body.GetData(), q)
 		return s.find(ctx, c, search, err)
@@ -121,22 +121,22 @@ func (s server) searchBody(ctx context.Context, name string, a Audience, body *h
 
 // read follows an ID's alias and reads the pointer, in the same view if both are in one slot. It removes a dangling
 // alias.
-func (s server) read(ctx context.Context, c service.Call, id ID, rule func(record.Reader, record.Subject) (fhir.Answer, error)) (fhir.Answer, error) {
+func (s server) read(ctx context.Context, c service.Call, id ID, rule func(record.Reader, record.Subject) (fhir.Response, error)) (fhir.Response, error) {
 	var person record.Subject
 	home := AliasSubject(id)
-	read := func(r record.Reader) (fhir.Answer, error) {
+	read := func(r record.Reader) (fhir.Response, error) {
 		a, err := rule(r, person)
 		if err == nil {
 			var holder people.Holder
-			holder, err = people.ViewFunc(c.View).Having(r, fhir.Number(person)).Retained(ctx, fhir.Number(person))
+			holder, err = people.ViewFunc(c.View).WithView(r, fhir.Number(person)).Survivor(ctx, fhir.Number(person))
 			c.Redact(pointerRule, holder)
 		}
 		return a, err
 	}
 	var half bool // the alias exists and its hold has expired
 	var tidy alias.Procedure
-	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Answer, err error) {
-		tidy, half = Repair(r, id, s.env.Now())
+	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Response, err error) {
+		tidy, half = repair(r, id, s.env.Now())
 		if person, err = Locate(r, id); err == nil && person.Slot() == home.Slot() {
 			a, err = read(r)
 		}
@@ -145,27 +145,27 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 	if err == nil && person.Slot() != home.Slot() {
 		answer, err = c.Read(ctx, person, read)
 	}
-	var refusal *Refusal
+	var refusal *RequestError
 	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
 		_ = c.Store().RunProcedure(ctx, tidy) // after a failure, the next read tries again
 	}
 	return answer, err
 }
 
-// carryOut runs a procedure and returns its response.
-func carryOut(ctx context.Context, c service.Call, p Procedure) (fhir.Answer, error) {
+// runProcedure runs a procedure and returns its response.
+func runProcedure(ctx context.Context, c service.Call, p Procedure) (fhir.Response, error) {
 	if err := c.Store().RunProcedure(ctx, p); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return p.Answer()
+	return p.Response()
 }
 
-// sentJSON rejects a body whose content type is not JSON. A gRPC request has the type in the body's message.
-func sentJSON(c service.Call, body *httpbody.HttpBody) error {
+// checkJSONBody rejects a body whose content type is not JSON. A gRPC request has the type in the body's message.
+func checkJSONBody(c service.Call, body *httpbody.HttpBody) error {
 	if len(body.GetData()) == 0 {
 		return nil
 	}
-	return CheckContentType(cmp.Or(body.GetContentType(), c.Request().Header("Content-Type")))
+	return checkContentType(cmp.Or(body.GetContentType(), c.Request().Header("Content-Type")))
 }
 
 // NewConsumer returns the consumer API.
@@ -185,7 +185,7 @@ type consumer struct {
 
 // SearchPointers implements vertebrav1.PointerConsumerServer.
 func (s *consumer) SearchPointers(ctx context.Context, r *vertebrav1.SearchPointersRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "SearchPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "SearchPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		search, err := ParseSearch(Consumer, service.Parameters(r), q)
 		return s.find(ctx, c, search, err)
 	})
@@ -198,7 +198,7 @@ func (s *consumer) SearchPointersByBody(ctx context.Context, r *vertebrav1.Searc
 
 // CountPointers implements vertebrav1.PointerConsumerServer.
 func (s *consumer) CountPointers(ctx context.Context, r *vertebrav1.CountPointersRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "CountPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "CountPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		search, err := ParseSearch(Count, service.Parameters(r), q)
 		return s.find(ctx, c, search, err)
 	})
@@ -206,54 +206,54 @@ func (s *consumer) CountPointers(ctx context.Context, r *vertebrav1.CountPointer
 
 // ReadPointer implements vertebrav1.PointerConsumerServer.
 func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ReadPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		id, err := ConsumerPath(r.GetId())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Answer, error) { return ReadAny(r, person, id, q) })
+		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Response, error) { return ReadAny(r, person, id, q) })
 	})
 }
 
 // kinds describes how the locator reads and loads pointers. It reads with the permissions of a consumer's search.
-func (s *consumer) kinds() []service.Held {
-	return []service.Held{{
+func (s *consumer) kinds() []service.RecordKind {
+	return []service.RecordKind{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
-		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
+		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			q, err := s.requester(ctx, c)
 			if err != nil {
-				return service.Reading{}, err
+				return service.KindReader{}, err
 			}
-			var found Found
+			var found SearchResults
 			var under []fhir.Number
 			collect := func(r record.Reader, n fhir.Number) (err error) {
-				found, err = About(n, q).Collect(r, record.Subject(n), found)
+				found, err = searchAll(n, q).Collect(r, record.Subject(n), found)
 				under = append(under, n)
 				return err
 			}
-			return service.Reading{Collect: collect, Answer: func(r record.Reader, n fhir.Number) (fhir.Answer, error) {
-				err := people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+			return service.KindReader{Collect: collect, Respond: func(r record.Reader, n fhir.Number) (fhir.Response, error) {
+				err := people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
 					if slices.Contains(under, of.Number) {
 						return nil
 					}
 					return collect(r, of.Number)
 				})
 				if err != nil {
-					return fhir.Answer{}, err
+					return fhir.Response{}, err
 				}
-				return About(n, q).Answer(found, s.env.Server.BaseURL()), nil
+				return searchAll(n, q).Response(found, s.env.Server.BaseURL()), nil
 			}}, nil
 		},
-		Load: func(resource []byte) (service.Loading, error) {
+		Load: func(resource []byte) (service.LoadSpec, error) {
 			draft, q, err := ParseLoad(resource)
-			return service.Loading{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+			return service.LoadSpec{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Response, error) {
 				now := s.env.Now()
 				making, err := NewPlacement(draft, q, c.Request().ID(nil), s.env.Random, now)
 				if err != nil {
-					return fhir.Answer{}, err
+					return fhir.Response{}, err
 				}
 				making.Join(s.env.Cluster.SameShard)
-				return carryOut(ctx, c, NewLoad(draft, making, now))
+				return runProcedure(ctx, c, NewLoad(draft, making, now))
 			}}, err
 		},
 	}}
@@ -266,7 +266,7 @@ func (s *consumer) requester(ctx context.Context, c service.Call) (Requester, er
 	if ods == "" {
 		ods, extension = c.Caller().Organisation, ""
 	}
-	q, err := OfCaller(c.Caller(), ods, extension)
+	q, err := requesterForCaller(c.Caller(), ods, extension)
 	if err != nil {
 		return Requester{}, err
 	}

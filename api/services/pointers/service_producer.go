@@ -17,11 +17,11 @@ func NewProducer(env *service.Env) service.Module {
 	m := module(producerPrefix, "Record locator, producer", service.Bind[vertebrav1.PointerProducerServer](s,
 		vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer))
 	m.Errors.Mappings = []service.ErrorMapping{
-		service.Refusal[*Refusal]("pointers.Refusal"),
+		service.IssueMapping[*RequestError]("pointers.Refusal"),
 		service.Fault("pointers.ErrNoID", ErrNoID),
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}
-	m.Storage.Protections = map[record.Table]service.Protection{permissionTable.ID: service.Narrowed(narrowPermission)}
+	m.Storage.Protections = map[record.Table]service.Protection{permissionTable.ID: service.NarrowAccess(narrowPermission)}
 	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
 	return m
 }
@@ -43,66 +43,66 @@ func (s *producer) UpsertPointer(ctx context.Context, r *vertebrav1.UpsertPointe
 
 // place handles both kinds of create request.
 func (s *producer) place(ctx context.Context, name string, parse func([]byte, Requester) (Draft, error), body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: name, Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
-		if err := sentJSON(c, body); err != nil {
-			return fhir.Answer{}, err
+	return s.serve(ctx, service.Operation{Name: name, Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
+		if err := checkJSONBody(c, body); err != nil {
+			return fhir.Response{}, err
 		}
 		draft, err := parse(body.GetData(), q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), NumberInvalidated()); err != nil {
-			return fhir.Answer{}, err
+		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), numberInvalidated()); err != nil {
+			return fhir.Response{}, err
 		}
 		p, err := NewPlacement(draft, q, c.Request().ID(body.GetData()), s.env.Random, s.env.Now())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		p.Join(s.env.Cluster.SameShard)
-		return carryOut(ctx, c, p)
+		return runProcedure(ctx, c, p)
 	})
 }
 
 // UpdatePointer implements vertebrav1.PointerProducerServer.
 func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointerRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "UpdatePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "UpdatePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		body := r.GetBody().GetData()
-		if err := sentJSON(c, r.GetBody()); err != nil {
-			return fhir.Answer{}, err
+		if err := checkJSONBody(c, r.GetBody()); err != nil {
+			return fhir.Response{}, err
 		}
 		draft, err := ParseUpdate(r.GetId(), body, q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return carryOut(ctx, c, NewUpdate(draft, c.Request().ID(body), s.env.Now()))
+		return runProcedure(ctx, c, NewUpdate(draft, c.Request().ID(body), s.env.Now()))
 	})
 }
 
 // DeletePointer implements vertebrav1.PointerProducerServer.
 func (s *producer) DeletePointer(ctx context.Context, r *vertebrav1.DeletePointerRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "DeletePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "DeletePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		id, err := ProducerPath(r.GetId(), "deleted", q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return carryOut(ctx, c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
+		return runProcedure(ctx, c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
 	})
 }
 
 // ReadOwnPointer implements vertebrav1.PointerProducerServer.
 func (s *producer) ReadOwnPointer(ctx context.Context, r *vertebrav1.ReadPointerRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ReadOwnPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadOwnPointer"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		id, err := ProducerPath(r.GetId(), "read", q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Answer, error) { return ReadOwn(r, person, id) })
+		return s.read(ctx, c, id, func(r record.Reader, person record.Subject) (fhir.Response, error) { return ReadOwn(r, person, id) })
 	})
 }
 
 // SearchOwnPointers implements vertebrav1.PointerProducerServer.
 func (s *producer) SearchOwnPointers(ctx context.Context, r *vertebrav1.SearchOwnPointersRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "SearchOwnPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "SearchOwnPointers"}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		search, err := ParseSearch(Producer, service.Parameters(r), q)
 		return s.find(ctx, c, search, err)
 	})

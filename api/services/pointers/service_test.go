@@ -20,7 +20,7 @@ import (
 // service runs both APIs on records in memory. It requires each mutation to stay in one slot, so that it is valid for
 // any shard boundaries.
 type service struct {
-	*recordtest.Shelf
+	*recordtest.FakeShard
 	now    time.Time
 	random *rand.ChaCha8
 }
@@ -37,14 +37,14 @@ func (s *service) decide(step pointers.Step) (*record.Outcome, error) {
 }
 
 // run runs a procedure to its end.
-func (s *service) run(p pointers.Procedure) (fhir.Answer, error) {
+func (s *service) run(p pointers.Procedure) (fhir.Response, error) {
 	for {
 		step, ok := p.Next(s.now)
 		if !ok {
-			return p.Answer()
+			return p.Response()
 		}
 		s.now = s.now.Add(step.Wait)
-		p.Heard(s.decide(step))
+		p.OnResult(s.decide(step))
 	}
 }
 
@@ -67,9 +67,9 @@ type answer struct {
 func (s *service) call(t failing, r request) answer {
 	t.Helper()
 	a, err := s.route(r)
-	var refusal *pointers.Refusal
+	var refusal *pointers.RequestError
 	if errors.As(err, &refusal) {
-		a = fhir.Answer{Status: refusal.Status(), Body: refusal.JSON()}
+		a = fhir.Response{Status: refusal.Status(), Body: refusal.JSON()}
 	} else if err != nil {
 		t.Fatalf("%s %s: %v", r.method, r.path, err)
 	}
@@ -81,7 +81,7 @@ func (s *service) call(t failing, r request) answer {
 	return answer{a.Status, a.Header["Location"], body, string(a.Body)}
 }
 
-func (s *service) route(r request) (fhir.Answer, error) {
+func (s *service) route(r request) (fhir.Response, error) {
 	header := access.Headers(func(name string) (string, bool) {
 		for have, value := range r.header {
 			if strings.EqualFold(have, name) {
@@ -92,29 +92,29 @@ func (s *service) route(r request) (fhir.Answer, error) {
 	})
 	q, err := pointers.ParseRequester(header)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	if q, err = pointers.Permitted(s, q); err != nil {
-		return fhir.Answer{}, err
+	if q, err = pointers.Authorise(s, q); err != nil {
+		return fhir.Response{}, err
 	}
 	path, query, _ := strings.Cut(r.path, "?")
 	rest := strings.TrimPrefix(path, "/DocumentReference")
 	if id, ok := strings.CutPrefix(rest, "/"); ok && !strings.HasPrefix(id, "_") {
 		if id, err = url.PathUnescape(id); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return s.routeID(r, q, id)
 	}
 	return s.routeType(r, q, rest, query)
 }
 
-func (s *service) routeID(r request, q pointers.Requester, path string) (fhir.Answer, error) {
+func (s *service) routeID(r request, q pointers.Requester, path string) (fhir.Response, error) {
 	verb := map[string]string{"GET": "read", "DELETE": "deleted"}[r.method]
 	switch {
 	case r.method == "PUT":
 		d, err := pointers.ParseUpdate(path, []byte(r.body), q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return s.run(pointers.NewUpdate(d, requestID(r), s.now))
 	case r.audience == pointers.Consumer:
@@ -124,30 +124,30 @@ func (s *service) routeID(r request, q pointers.Requester, path string) (fhir.An
 	}
 	id, err := pointers.ProducerPath(path, verb, q)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return s.run(pointers.NewDeletion(id, requestID(r)))
 }
 
-func (s *service) read(q pointers.Requester, a pointers.Audience, path string) (fhir.Answer, error) {
+func (s *service) read(q pointers.Requester, a pointers.Audience, path string) (fhir.Response, error) {
 	id, err := pointers.ConsumerPath(path)
 	if a == pointers.Producer {
 		id, err = pointers.ProducerPath(path, "read", q)
 	}
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	person, err := pointers.Locate(s, id)
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case a == pointers.Producer:
 		return pointers.ReadOwn(s, person, id)
 	}
 	return pointers.ReadAny(s, person, id, q)
 }
 
-func (s *service) routeType(r request, q pointers.Requester, rest, query string) (fhir.Answer, error) {
+func (s *service) routeType(r request, q pointers.Requester, rest, query string) (fhir.Response, error) {
 	if r.method == "PUT" || r.method == "POST" && rest == "" {
 		parse := pointers.ParseCreate
 		if r.method == "PUT" {
@@ -155,17 +155,17 @@ func (s *service) routeType(r request, q pointers.Requester, rest, query string)
 		}
 		d, err := parse([]byte(r.body), q)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		p, err := pointers.NewPlacement(d, q, requestID(r), s.random, s.now)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return s.run(p)
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	search, err := pointers.ParseSearch(r.audience, values, q)
 	switch {
@@ -175,13 +175,13 @@ func (s *service) routeType(r request, q pointers.Requester, rest, query string)
 		search, err = pointers.ParseSearch(pointers.Count, values, q)
 	}
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	found, err := search.Collect(s, search.Person, pointers.Found{})
+	found, err := search.Collect(s, search.Person, pointers.SearchResults{})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return search.Answer(found, "https://sandbox.api.service.nhs.uk"), nil
+	return search.Response(found, "https://sandbox.api.service.nhs.uk"), nil
 }
 
 // requestID returns a nonzero ID if X-Request-Id is a UUID.
@@ -201,7 +201,7 @@ func (s *service) grant(t testing.TB, application, organisation string, types ..
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Put(t, d)
+	s.MustApply(t, d)
 }
 
 // at returns the text at a dotted path of the response, or "".

@@ -82,27 +82,27 @@ const (
 	rankPattern = 200
 )
 
-// shaper validates a body against elements, and copies the known fields.
-type shaper struct {
+// structureChecker validates a body against elements, and copies the known fields.
+type structureChecker struct {
 	// member is the current top-level field, which issues name. place is its index in elements.
 	member string
 	place  int
 	faults []fault
 }
 
-// unparsed returns the error for a body or field that cannot be parsed.
-func unparsed(member, reason string) *Refusal {
-	return refuse(400, "invalid", CodeNotWellFormed, "Request body could not be parsed ("+member+": "+reason+")", member)
+// parseError returns the error for a body or field that cannot be parsed.
+func parseError(member, reason string) *RequestError {
+	return reject(400, "invalid", CodeNotWellFormed, "Request body could not be parsed ("+member+": "+reason+")", member)
 }
 
-func (s *shaper) fail(rank int, reason string) {
+func (s *structureChecker) fail(rank int, reason string) {
 	if len(s.faults) < maxFaults {
 		s.faults = append(s.faults, fault{rank + s.place, s.member, reason})
 	}
 }
 
 // element returns the known fields of an object, in their original order.
-func (s *shaper) element(v *fhir.Value, kind string, top bool) *fhir.Value {
+func (s *structureChecker) element(v *fhir.Value, kind string, top bool) *fhir.Value {
 	kept := fhir.NewObject()
 	for place, f := range elements[kind] {
 		if top {
@@ -128,7 +128,7 @@ func (s *shaper) element(v *fhir.Value, kind string, top bool) *fhir.Value {
 }
 
 // value validates a field and returns its known parts, or nil if it has the wrong structure.
-func (s *shaper) value(v *fhir.Value, f field) *fhir.Value {
+func (s *structureChecker) value(v *fhir.Value, f field) *fhir.Value {
 	if !f.list {
 		return s.item(v, f.kind)
 	}
@@ -150,7 +150,7 @@ func (s *shaper) value(v *fhir.Value, f field) *fhir.Value {
 }
 
 // item is like value, for a single item.
-func (s *shaper) item(v *fhir.Value, kind string) *fhir.Value {
+func (s *structureChecker) item(v *fhir.Value, kind string) *fhir.Value {
 	if kind == "any" {
 		if v.Kind != fhir.KindObject {
 			s.fail(rankType, "Input should be an object")
@@ -168,7 +168,7 @@ func (s *shaper) item(v *fhir.Value, kind string) *fhir.Value {
 	return s.element(v, kind, false)
 }
 
-func (s *shaper) primitive(v *fhir.Value, kind string) {
+func (s *structureChecker) primitive(v *fhir.Value, kind string) {
 	switch kind {
 	case "boolean":
 		if v.Kind != fhir.KindBool {

@@ -154,13 +154,13 @@ func (s *simulation) act() {
 			s.limbo = append(s.limbo, m)
 		}
 		if what == "unknown" {
-			c.procedure.Heard(nil, errUnknown)
+			c.procedure.OnResult(nil, errUnknown)
 		}
 	case "late":
 		s.now = s.now.Add(alias.Hold)
 	default:
 		s.now = s.now.Add(step.Wait)
-		c.procedure.Heard(s.decide(step))
+		c.procedure.OnResult(s.decide(step))
 	}
 }
 
@@ -242,9 +242,9 @@ func (s *simulation) look() {
 
 // judge checks that a response was true at some moment during its request.
 func (s *simulation) judge(c *client) {
-	_, err := c.procedure.Answer()
+	_, err := c.procedure.Response()
 	answered := "done"
-	var refusal *pointers.Refusal
+	var refusal *pointers.RequestError
 	switch {
 	case errors.As(err, &refusal):
 		answered = refusal.Error()

@@ -19,7 +19,7 @@ func (*unknownTargetError) Error() string { return "pointers: target is not this
 // targets are the pointers that a draft replaces.
 type targets struct {
 	// replaced lists the patient's pointers to delete, without duplicates.
-	replaced []stored
+	replaced []storedPointer
 	// elsewhere lists the targets that the patient lacks, if the requester may ignore that.
 	elsewhere []ID
 	// any is set if some entry has the code "replaces".
@@ -42,7 +42,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		case related.code != "replaces":
 		case !found:
 			t.elsewhere = append(t.elsewhere, id)
-		case !slices.ContainsFunc(t.replaced, func(p stored) bool { return p.record.Key.Rest == string(id) }):
+		case !slices.ContainsFunc(t.replaced, func(p storedPointer) bool { return p.record.Key.Rest == string(id) }):
 			t.replaced = append(t.replaced, p)
 		}
 	}
@@ -57,7 +57,7 @@ func (t targets) result() result {
 }
 
 // target validates one entry of relatesTo, and returns its pointer.
-func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[ID]bool) (p stored, found bool, err error) {
+func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[ID]bool) (p storedPointer, found bool, err error) {
 	switch {
 	case id == "":
 		return p, false, badRequest("No identifier value provided for relatesTo target", at)
@@ -87,10 +87,10 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 }
 
 // remove deletes a pointer, and its alias if that is in the same slot.
-func remove(tx *txn.Tx, p stored) error {
+func remove(tx *txn.Tx, p storedPointer) error {
 	id := ID(p.record.Key.Rest)
 	tx.Delete(p.record.Key)
-	if !id.name().AtHome(p.record.Key.Subject) {
+	if !id.name().InSlotOf(p.record.Key.Subject) {
 		return nil
 	}
 	return alias.Remove(tx, id.name(), p.attempt)

@@ -11,7 +11,7 @@ import (
 
 // Update is the Procedure that replaces a pointer's content. It reads the alias, then updates the patient's shard.
 type Update struct {
-	ending
+	procedureResult
 	draft   Draft
 	request record.RequestID
 	begun   time.Time
@@ -29,23 +29,23 @@ func (u *Update) Next(time.Time) (Step, bool) {
 	case u.done:
 		return Step{}, false
 	case u.person == "":
-		return Step{Subject: AliasSubject(u.draft.ID), Func: u.look}, true
+		return Step{Subject: AliasSubject(u.draft.ID), Func: u.locate}, true
 	}
 	return Step{Subject: u.person, Request: u.request, Func: u.replace}, true
 }
 
-func (u *Update) look(tx *txn.Tx) (err error) {
+func (u *Update) locate(tx *txn.Tx) (err error) {
 	u.person, err = Locate(tx, u.draft.ID)
 	return err
 }
 
-// Heard implements Procedure.
-func (u *Update) Heard(replay *record.Outcome, err error) {
+// OnResult implements Procedure.
+func (u *Update) OnResult(replay *record.Outcome, err error) {
 	switch {
 	case replay != nil:
 		u.end(replayed(replay))
 	case err != nil:
-		u.end(fhir.Answer{}, err)
+		u.end(fhir.Response{}, err)
 	case u.answer.Status != 0:
 		u.end(u.answer, nil)
 	}
@@ -91,7 +91,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 			return badRequest("The field '"+name+"' is immutable and cannot be updated", name)
 		}
 	}
-	next := u.draft.stamped(u.draft.ID, u.begun, false)
+	next := u.draft.withServerFields(u.draft.ID, u.begun, false)
 	if date := document.Get("date"); date != nil {
 		next.Set("date", date)
 	} else {
@@ -99,7 +99,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 	}
 	a := old.attributes
 	a.category = u.draft.category
-	u.answer = updated.answer(u.draft.ID)
+	u.answer = updated.response(u.draft.ID)
 	tx.Put(record.Write{Key: old.record.Key, Attributes: a.encode(), Body: next.JSON()})
 	tx.SetOutcome(u.request, outcome(updated, u.person, u.draft.ID))
 	return nil

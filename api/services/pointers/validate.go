@@ -28,11 +28,11 @@ func (v *validator) add(kind string, code Code, diagnostics string, expression s
 	v.issues = append(v.issues, newIssue(400, kind, code, diagnostics, expression))
 }
 
-func (v *validator) refusal() error {
+func (v *validator) err() error {
 	if len(v.issues) == 0 {
 		return nil
 	}
-	return &Refusal{Issues: v.issues}
+	return &RequestError{Issues: v.issues}
 }
 
 // checkBusinessRules applies the national service's rules to a pointer that has the right structure. A missing field or
@@ -51,7 +51,7 @@ func checkBusinessRules(document *fhir.Value) error {
 		}
 	}
 	if len(v.issues) > 0 {
-		return v.refusal()
+		return v.err()
 	}
 	if v.document.Get("custodian").Get("identifier").Get("system").Str() != odsSystem {
 		v.add("invalid", CodeInvalidIdentifierSys,
@@ -66,9 +66,9 @@ func checkBusinessRules(document *fhir.Value) error {
 	v.category()
 	v.stability()
 	if len(v.issues) == 0 {
-		v.stored() // last, so that the national service's errors take precedence
+		v.checkStorable() // last, so that the national service's errors take precedence
 	}
-	return v.refusal()
+	return v.err()
 }
 
 // relatesTo checks each relation's code, and that a replacement has a target.
@@ -209,8 +209,8 @@ func (v *validator) stability() {
 	}
 }
 
-// stored checks the fields that are needed to store a pointer. The national service returns 500 for these faults.
-func (v *validator) stored() {
+// checkStorable checks the fields that are needed to store a pointer. The national service returns 500 for these faults.
+func (v *validator) checkStorable() {
 	if _, ok := fhir.ParseNumber(v.document.Get("subject").Get("identifier").Get("value").Str()); !ok {
 		v.add("invalid", CodeInvalidNHSNumber, "The NHS number of the provided DocumentReference is invalid", "subject.identifier.value")
 	}

@@ -2,7 +2,7 @@ package pointers
 
 import "vertebra/api/framework/visibility"
 
-// pointerRule is the visibility rule of pointers. Requester.may further limits reads, searches and the record search to
+// pointerRule is the visibility rule of pointers. Requester.allowsType further limits reads, searches and the record search to
 // the pointer types that the caller's organisation is permitted.
 var pointerRule = visibility.Rule{
 	Type:           "DocumentReference",

@@ -6,8 +6,8 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// table is the access policy. Patients have no direct access: a user with RoleCode records their preference.
-var table = access.Table{
+// policy is the access policy. Patients have no direct access: a user with RoleCode records their preference.
+var policy = access.Policy{
 	{Operation: "FindConsent", Worker: access.Open, APIs: apis},
 	{Operation: "ReadConsent", Worker: access.Open, APIs: apis},
 	{Operation: "ReadConsentHistory", Worker: access.Open, APIs: apis},
@@ -24,8 +24,8 @@ const RoleCode = "R8010"
 
 // Allow returns an error if the caller may not use the operation.
 func Allow(operation string, caller access.Caller) error {
-	if table.Line(operation).Admits(caller) && slices.Contains(caller.Roles, RoleCode) {
+	if policy.Rule(operation).Allows(caller) && slices.Contains(caller.Roles, RoleCode) {
 		return nil
 	}
-	return words.Forbidden("Only a user with the role " + RoleCode + " may use the national data opt-out")
+	return errorCodes.Forbidden("Only a user with the role " + RoleCode + " may use the national data opt-out")
 }

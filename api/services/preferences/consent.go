@@ -21,7 +21,7 @@ const idPrefix = "consent/"
 // ParseID parses an ID in either case. It returns the 404 error for a malformed one.
 func ParseID(s string) (ID, error) {
 	if !fhir.IsUUID(s) {
-		return "", Unknown()
+		return "", notFound()
 	}
 	return ID(strings.ToLower(s)), nil
 }
@@ -31,7 +31,7 @@ func (id ID) Subject() record.Subject { return record.Subject(idPrefix + string(
 
 // NewID returns a random ID that hashes to the patient's slot, so that a request by ID reaches the right shard.
 func NewID(random io.Reader, person record.Subject) (ID, error) {
-	name, err := alias.DrawAtHome(random, strings.TrimSuffix(idPrefix, "/"), "", person)
+	name, err := alias.NewIDInSlot(random, strings.TrimSuffix(idPrefix, "/"), "", person)
 	return ID(name.ID), err
 }
 
@@ -74,11 +74,11 @@ func locate(r record.Reader, id ID) (record.Record, error) {
 		return record.Record{}, err
 	}
 	if !found {
-		return record.Record{}, Unknown()
+		return record.Record{}, notFound()
 	}
 	rec, found, err := r.Get(consentKey(record.Subject(owner.Body)))
 	if err == nil && !found {
-		err = Unknown()
+		err = notFound()
 	}
 	return rec, err
 }

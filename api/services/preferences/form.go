@@ -34,8 +34,8 @@ type form struct {
 // Shares reports whether the patient allows sharing.
 func (f form) Shares() bool { return !f.optedOut }
 
-// about returns a copy for another of the patient's NHS numbers.
-func (f form) about(n fhir.Number) form {
+// forNumber returns a copy for another of the patient's NHS numbers.
+func (f form) forNumber(n fhir.Number) form {
 	f.resource = f.resource.Clone()
 	for _, refers := range append(f.resource.Get("consentingParty").List(), f.resource.Get("patient")) {
 		if reference := refers.Get("reference"); reference != nil {
@@ -52,29 +52,29 @@ var contentRules = validate.Rules{Release: schema.STU3}
 // parseForm parses and validates a Consent. If a new Consent has an id, that error comes before any other.
 func parseForm(body []byte, isNew bool) (form, error) {
 	if len(body) > maxFormBytes {
-		return form{}, words.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The Consent is too large")
+		return form{}, errorCodes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The Consent is too large")
 	}
 	resource, err := fhir.ParseJSON(body)
 	if err != nil {
 		return form{}, malformed(err)
 	}
 	if isNew && resource.Get("id") != nil {
-		return form{}, IDByClient()
+		return form{}, idByClient()
 	}
 	if resource.Get("resourceType").Str() != "Consent" {
-		return form{}, Invalid("The resource must be a Consent", "Consent")
+		return form{}, invalid("The resource must be a Consent", "Consent")
 	}
 	f := form{resource: resource, id: resource.Get("id").Str()}
 	if f.id == "" && resource.Get("id") != nil {
-		return form{}, Invalid("The id is not a text", "Consent.id")
+		return form{}, invalid("The id is not a text", "Consent.id")
 	}
 	digits, absolute := strings.CutPrefix(resource.Get("patient").Get("reference").Str(), patientBase)
 	if !absolute {
-		return form{}, Invalid("The patient must be referred to by an absolute reference, "+patientBase+"{NHS number}", "Consent.patient.reference")
+		return form{}, invalid("The patient must be referred to by an absolute reference, "+patientBase+"{NHS number}", "Consent.patient.reference")
 	}
 	n, ok := fhir.ParseNumber(digits)
 	if !ok {
-		return form{}, Invalid("The patient's reference must end in a valid NHS number of ten digits", "Consent.patient.reference")
+		return form{}, invalid("The patient's reference must end in a valid NHS number of ten digits", "Consent.patient.reference")
 	}
 	f.person = n
 	for _, check := range [...]func() error{f.checkDecision, f.checkPolicy, f.checkSource, f.checkParty} {
@@ -84,7 +84,7 @@ func parseForm(body []byte, isNew bool) (form, error) {
 	}
 	f.optedOut = resource.Get("status").Str() == statusOptedOut
 	return f, contentRules.Check(resource).Reject(nil, func(faults validate.Faults) *fhir.Issue {
-		return words.Coded(400, "invalid", "INVALID_RESOURCE", "Invalid validation of resource", faults.Error())
+		return errorCodes.Coded(400, "invalid", "INVALID_RESOURCE", "Invalid validation of resource", faults.Error())
 	})
 }
 
@@ -93,8 +93,8 @@ func malformed(err error) error {
 	if !errors.As(err, &syntax) {
 		return err
 	}
-	return words.Coded(400, "structure", "MESSAGE_NOT_WELL_FORMED", "Message not well formed",
-		"Failed to parse JSON encoded FHIR content: "+fhir.Shortened(syntax.Error()))
+	return errorCodes.Coded(400, "structure", "MESSAGE_NOT_WELL_FORMED", "Message not well formed",
+		"Failed to parse JSON encoded FHIR content: "+fhir.Truncate(syntax.Error()))
 }
 
 // The values of Consent.status.
@@ -106,16 +106,16 @@ const (
 // checkDecision checks the status, time and purpose. The purpose's system may use http or https.
 func (f form) checkDecision() error {
 	if status := f.resource.Get("status").Str(); status != statusOptedOut && status != statusSharing {
-		return Invalid("The status must be active or inactive", "Consent.status")
+		return invalid("The status must be active or inactive", "Consent.status")
 	}
 	at, ok := fhir.ParseDateTime(f.resource.Get("dateTime").Str())
 	if !ok || at.Precision != fhir.ToSecond || at.Offset == "" {
-		return Invalid("The dateTime must have a date, a time and a time zone", "Consent.dateTime")
+		return invalid("The dateTime must have a date, a time and a time zone", "Consent.dateTime")
 	}
 	purposes := f.resource.Get("purpose").List()
 	if len(purposes) != 1 || purposes[0].Get("code").Str() != purposeCode ||
 		!slices.Contains([]string{"http://" + purposeSystem, "https://" + purposeSystem}, purposes[0].Get("system").Str()) {
-		return Invalid("The purpose must be "+purposeCode+" of SNOMED CT", "Consent.purpose")
+		return invalid("The purpose must be "+purposeCode+" of SNOMED CT", "Consent.purpose")
 	}
 	return nil
 }
@@ -124,11 +124,11 @@ func (f form) checkPolicy() error {
 	policies := f.resource.Get("policy").List()
 	for _, policy := range policies {
 		if policy.Get("uri").Str() == "" && policy.Get("authority").Str() == "" {
-			return Invalid("A policy must have an authority or a uri", "Consent.policy")
+			return invalid("A policy must have an authority or a uri", "Consent.policy")
 		}
 	}
 	if len(policies) == 0 {
-		return Invalid("A policy is required", "Consent.policy")
+		return invalid("A policy is required", "Consent.policy")
 	}
 	return nil
 }
@@ -136,9 +136,9 @@ func (f form) checkPolicy() error {
 func (f form) checkSource() error {
 	switch codes := extensionCodes(f.resource, sourceURL); {
 	case len(codes) != 1:
-		return Invalid("Exactly one OptOutSource is required", "Consent.extension")
+		return invalid("Exactly one OptOutSource is required", "Consent.extension")
 	case !slices.Contains([]string{"OP", "PFSP", "FN", "CC", "PP"}, codes[0]):
-		return Invalid("The OptOutSource must be OP, PFSP, FN, CC or PP", "Consent.extension")
+		return invalid("The OptOutSource must be OP, PFSP, FN, CC or PP", "Consent.extension")
 	}
 	return nil
 }
@@ -153,21 +153,21 @@ func (f form) checkParty() error {
 		roles = append(roles, of...)
 		if party.Get("reference") == nil {
 			if len(of) == 0 {
-				return Invalid("A consentingParty must be the patient or have a ProxyRole", at)
+				return invalid("A consentingParty must be the patient or have a ProxyRole", at)
 			}
 			continue
 		}
 		if party.Get("reference").Str() != patientBase+string(f.person) {
-			return Invalid("A consentingParty with a reference must be the patient; anybody else is a ProxyRole", at)
+			return invalid("A consentingParty with a reference must be the patient; anybody else is a ProxyRole", at)
 		}
 		patients++
 	}
 	if patients+len(roles) != 1 {
-		return Invalid("Exactly one consentingParty is required: the patient or a ProxyRole", at)
+		return invalid("Exactly one consentingParty is required: the patient or a ProxyRole", at)
 	}
 	for _, role := range roles {
 		if !slices.Contains([]string{"GUARDIAN", "POA", "COURTDEP"}, role) {
-			return Invalid("The ProxyRole must be GUARDIAN, POA or COURTDEP", at)
+			return invalid("The ProxyRole must be GUARDIAN, POA or COURTDEP", at)
 		}
 	}
 	return nil

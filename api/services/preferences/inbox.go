@@ -18,19 +18,19 @@ const upholdTooLong = "The file contains more than 500000 NHS Numbers."
 //
 // The reply reflects the opt-outs at the time when the file arrived, so local replicas can serve the reads. It is built
 // in full before it is sent, because a single bad row changes the whole reply.
-func (s *server) checkOptOuts(ctx context.Context, l service.Letter) error {
+func (s *server) checkOptOuts(ctx context.Context, l service.InboundMessage) error {
 	if l.Workflow != UpholdWorkflow || l.Subject == "" || l.LocalID == "" {
 		return nil
 	}
 	var reply bytes.Buffer
-	err := Uphold(ctx, l.Body, &reply, func(ctx context.Context, numbers []fhir.Number) ([]bool, error) {
+	err := FilterOptedOut(ctx, l.Body, &reply, func(ctx context.Context, numbers []fhir.Number) ([]bool, error) {
 		return AllOptedOut(ctx, s.env, l.Arrived, numbers)
 	})
 	switch {
 	case errors.Is(err, textlines.ErrTooLarge):
 		reply.Reset()
 		reply.WriteString(upholdTooLong)
-	case errors.Is(err, ErrInvalidRows), service.CannotUnpack(err):
+	case errors.Is(err, ErrInvalidRows), service.IsCorruptGzip(err):
 		reply.Reset()
 		reply.WriteString(InvalidReply)
 	case err != nil:

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// askedAtOnce limits the concurrent reads of one bulk check.
-	askedAtOnce = 32
+	// maxConcurrentReads limits the concurrent reads of one bulk check.
+	maxConcurrentReads = 32
 	// clockSlack is the allowed clock skew between nodes. localAge is a staleness at which any connected node can read
 	// locally.
 	clockSlack = time.Second
@@ -26,7 +26,7 @@ func AllOptedOut(ctx context.Context, env *service.Env, before time.Time, number
 	since := env.Now().Sub(before) - clockSlack
 	views := env.Store.Within(min(max(since, 0), localAge))
 	gone := make([]bool, len(numbers))
-	err := service.Parallel(ctx, len(numbers), askedAtOnce, func(ctx context.Context, i int) (err error) {
+	err := service.Parallel(ctx, len(numbers), maxConcurrentReads, func(ctx context.Context, i int) (err error) {
 		gone[i], err = hasOptedOut(ctx, views, numbers[i])
 		return err
 	})

@@ -34,10 +34,10 @@ const (
 
 var at = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// shelf is a fake shard.
-type shelf struct{ *recordtest.Shelf }
+// fakeShard is a fake shard.
+type fakeShard struct{ *recordtest.FakeShard }
 
-func newShelf() shelf { return shelf{recordtest.New()} }
+func newFakeShard() fakeShard { return fakeShard{recordtest.New()} }
 
 // consent returns a valid Consent, after setting the given pairs of path and JSON value.
 func consent(t testing.TB, number string, set ...string) []byte {
@@ -76,32 +76,32 @@ func newID(t *testing.T, number string) preferences.ID {
 }
 
 // create parses and stores a Consent.
-func (s shelf) create(t *testing.T, body []byte) (fhir.Answer, error) {
+func (s fakeShard) create(t *testing.T, body []byte) (fhir.Response, error) {
 	t.Helper()
 	c, err := preferences.ParseCreate(body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx := txn.Begin(s, c.Subject())
 	response, err := preferences.Create(tx, c, false, newID(t, string(c.Subject())), record.RequestID{1}, at)
 	m, err := tx.End(err)
 	if err == nil {
-		s.Put(t, m)
+		s.MustApply(t, m)
 	}
 	return response, err
 }
 
-func (s shelf) update(t *testing.T, id, match string, body []byte) (fhir.Answer, error) {
+func (s fakeShard) update(t *testing.T, id, match string, body []byte) (fhir.Response, error) {
 	t.Helper()
 	u, err := preferences.ParseUpdate(id, match, body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	tx := txn.Begin(s, u.Subject())
 	response, err := preferences.Change(tx, u, record.RequestID{2}, at.Add(time.Hour))
 	m, err := tx.End(err)
 	if err == nil {
-		s.Put(t, m)
+		s.MustApply(t, m)
 	}
 	return response, err
 }
@@ -166,7 +166,7 @@ func TestIDByClient(t *testing.T) {
 
 // TestLifeOfAPreference creates, finds, changes and clears an opt-out, and reads every version.
 func TestLifeOfAPreference(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	made, err := s.create(t, consent(t, ann))
 	if err != nil || made.Status != 201 || made.Version != 1 {
 		t.Fatal(made, err)
@@ -222,7 +222,7 @@ func TestLifeOfAPreference(t *testing.T) {
 }
 
 func TestUpdateRefused(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	if _, err := s.create(t, consent(t, ann)); err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func TestUpdateRefused(t *testing.T) {
 }
 
 func TestSearch(t *testing.T) {
-	s := newShelf()
+	s := newFakeShard()
 	const base = "https://demographics.spineservices.nhs.uk/STU3/Patient/"
 	search, err := preferences.ParseSearch(map[string][]string{"patient": {base + ann}})
 	if err != nil {
@@ -338,7 +338,7 @@ func TestAllow(t *testing.T) {
 }
 
 // The reply keeps the order of the rows and omits the opt-outs. One invalid row fails the whole file.
-func TestUphold(t *testing.T) {
+func TestFilterOptedOut(t *testing.T) {
 	var all []fhir.Number
 	for i := 0; len(all) < 1700; i++ {
 		if n, ok := fhir.NumberFor(fmt.Sprint(999_000_000 + i)); ok {
@@ -366,14 +366,14 @@ func TestUphold(t *testing.T) {
 		for name, reader := range map[string]io.Reader{"whole": strings.NewReader(in.String()), "bytes": iotest.OneByteReader(strings.NewReader(in.String()))} {
 			var out bytes.Buffer
 			largest := 0
-			if err := preferences.Uphold(t.Context(), reader, &out, ask(&largest)); err != nil || out.String() != want.String() || largest > 512 {
+			if err := preferences.FilterOptedOut(t.Context(), reader, &out, ask(&largest)); err != nil || out.String() != want.String() || largest > 512 {
 				t.Errorf("%d rows, %s: %v, %d of %d bytes, %d at a time", count, name, err, out.Len(), want.Len(), largest)
 			}
 		}
 	}
 	var out bytes.Buffer
 	largest := 0
-	if err := preferences.Uphold(t.Context(), strings.NewReader(bob+",\n"+ann+","), &out, ask(&largest)); err != nil || out.String() != ann+"," {
+	if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(bob+",\n"+ann+","), &out, ask(&largest)); err != nil || out.String() != ann+"," {
 		t.Errorf("without the last line feed: %q %v", out.String(), err)
 	}
 	spaced, wide := ann[:3]+" "+ann[3:6]+" "+ann[6:], "\xff\xfe"+strings.Join(strings.Split(ann+",\r\n", ""), "\x00")+"\x00"
@@ -382,23 +382,23 @@ func TestUphold(t *testing.T) {
 		`"` + ann + `",""` + "\n", `"` + ann + `,"` + "\n", spaced + ",\n", wide, ann + ",\n" + bob,
 	} {
 		out.Reset()
-		if err := preferences.Uphold(t.Context(), strings.NewReader(file), &out, ask(&largest)); err != nil || out.String() != ann+",\n" {
+		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(file), &out, ask(&largest)); err != nil || out.String() != ann+",\n" {
 			t.Errorf("%q: %q, %v", file, out.String(), err)
 		}
 	}
 	for rows, want := range map[int]error{500_000: nil, 500_001: textlines.ErrTooLarge} {
-		if err := preferences.Uphold(t.Context(), strings.NewReader(strings.Repeat(ann+",\r\n", rows)), io.Discard, ask(&largest)); err != want {
+		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(strings.Repeat(ann+",\r\n", rows)), io.Discard, ask(&largest)); err != want {
 			t.Errorf("%d rows: %v", rows, err)
 		}
 	}
 	for _, file := range []string{"9990000010,\n", ann + ",x\n", ann + "," + bob, ann[:5] + "," + ann[5:], ann + ",\n9990000010,\n", "999000001,\n", `"` + ann} {
-		if err := preferences.Uphold(t.Context(), strings.NewReader(file), io.Discard, ask(&largest)); !errors.Is(err, preferences.ErrInvalidRows) {
+		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(file), io.Discard, ask(&largest)); !errors.Is(err, preferences.ErrInvalidRows) {
 			t.Errorf("%q: %v", file, err)
 		}
 	}
 	for _, broken := range []error{errors.New("broken"), io.ErrUnexpectedEOF} {
 		file := io.MultiReader(strings.NewReader(ann+",\n"), iotest.ErrReader(broken))
-		if err := preferences.Uphold(t.Context(), file, io.Discard, ask(&largest)); !errors.Is(err, broken) {
+		if err := preferences.FilterOptedOut(t.Context(), file, io.Discard, ask(&largest)); !errors.Is(err, broken) {
 			t.Errorf("%v, want %v", err, broken)
 		}
 	}
@@ -410,7 +410,7 @@ func FuzzConsent(f *testing.F) {
 	f.Add(consent(f, ann, "consentingParty.0", proxy("POA"), "meta", "[]"))
 	f.Add([]byte(`{"resourceType":"Consent","extension":[7],"patient":[],"purpose":{}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		s := newShelf()
+		s := newFakeShard()
 		a, err := s.create(t, body)
 		var issue *fhir.Issue
 		if errors.As(err, &issue) && issue.Status >= 400 && issue.Status < 500 {
@@ -428,7 +428,7 @@ func FuzzUphold(f *testing.F) {
 	f.Add([]byte(ann+",\r\n"), byte(0))
 	f.Fuzz(func(t *testing.T, file []byte, odd byte) {
 		var out bytes.Buffer
-		err := preferences.Uphold(t.Context(), bytes.NewReader(file), &out, func(_ context.Context, numbers []fhir.Number) ([]bool, error) {
+		err := preferences.FilterOptedOut(t.Context(), bytes.NewReader(file), &out, func(_ context.Context, numbers []fhir.Number) ([]bool, error) {
 			gone := make([]bool, len(numbers))
 			for i := range gone {
 				gone[i] = odd>>(i%8)&1 == 1

@@ -39,22 +39,22 @@ func ParseSearch(parameters map[string][]string) (Search, error) {
 	var s Search
 	switch {
 	case !byPatient && !byID:
-		return s, words.BadValue("The parameter 'patient' is required")
+		return s, errorCodes.BadValue("The parameter 'patient' is required")
 	case byPatient:
 		number, absolute := strings.CutPrefix(strings.Join(patient, ","), patientBase)
 		if !absolute {
-			return s, words.BadValue("The parameter 'patient' must be an absolute reference, " + patientBase + "{NHS number}")
+			return s, errorCodes.BadValue("The parameter 'patient' must be an absolute reference, " + patientBase + "{NHS number}")
 		}
 		n, ok := fhir.ParseNumber(number)
 		if !ok {
-			return s, words.InvalidNumber()
+			return s, errorCodes.InvalidNumber()
 		}
 		s.person = n
 	}
 	if byID {
 		id, err := ParseID(strings.Join(ids, ","))
 		if err != nil {
-			return s, words.BadValue("The parameter '_id' must be the id of a consent record")
+			return s, errorCodes.BadValue("The parameter '_id' must be the id of a consent record")
 		}
 		s.id = id
 	}
@@ -62,10 +62,10 @@ func ParseSearch(parameters map[string][]string) (Search, error) {
 }
 
 // Find returns a searchset with at most one Consent.
-func Find(r record.Reader, s Search, bundleID string) (fhir.Answer, error) {
+func Find(r record.Reader, s Search, bundleID string) (fhir.Response, error) {
 	rec, found, err := s.get(r)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	var records []record.Record
 	if found {
@@ -79,7 +79,7 @@ func Find(r record.Reader, s Search, bundleID string) (fhir.Answer, error) {
 		by = append(by, "_id="+string(s.id))
 	}
 	body, err := bundle("searchset", bundleID, prefix+"/Consent?"+strings.Join(by, "&"), records)
-	return fhir.Answer{Status: 200, Body: body}, err
+	return fhir.Response{Status: 200, Body: body}, err
 }
 
 func (s Search) get(r record.Reader) (rec record.Record, found bool, err error) {
@@ -99,23 +99,23 @@ func (s Search) get(r record.Reader) (rec record.Record, found bool, err error) 
 }
 
 // Read returns the response to GET /Consent/{id}.
-func Read(r record.Reader, id ID) (fhir.Answer, error) {
+func Read(r record.Reader, id ID) (fhir.Response, error) {
 	rec, err := locate(r, id)
-	return fhir.Answer{Status: 200, Version: rec.Version, Body: rec.Body}, err
+	return fhir.Response{Status: 200, Version: rec.Version, Body: rec.Body}, err
 }
 
 // ReadVersion returns the response to GET /Consent/{id}/_history/{version}.
-func ReadVersion(r record.Reader, id ID, version string) (fhir.Answer, error) {
+func ReadVersion(r record.Reader, id ID, version string) (fhir.Response, error) {
 	rec, err := locate(r, id)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	n, err := strconv.ParseUint(version, 10, 64)
 	if err != nil {
-		return fhir.Answer{}, Unknown()
+		return fhir.Response{}, notFound()
 	}
 	rec, err = versionOf(r, rec.Key, n)
-	return fhir.Answer{Status: 200, Version: rec.Version, Body: rec.Body}, err
+	return fhir.Response{Status: 200, Version: rec.Version, Body: rec.Body}, err
 }
 
 func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, error) {
@@ -124,29 +124,29 @@ func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, 
 			return rec, err
 		}
 	}
-	return record.Record{}, Unknown()
+	return record.Record{}, notFound()
 }
 
 // maxVersions limits a history to the newest versions, in case a faulty client has written in a loop.
 const maxVersions = 500
 
 // History returns the response to GET /Consent/{id}/_history, newest version first.
-func History(r record.Reader, id ID, bundleID string) (fhir.Answer, error) {
+func History(r record.Reader, id ID, bundleID string) (fhir.Response, error) {
 	newest, err := locate(r, id)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	var versions []record.Record
 	for rec, err := range r.History(newest.Key) {
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if versions = append(versions, rec); len(versions) == maxVersions {
 			break
 		}
 	}
 	body, err := bundle("history", bundleID, location(id)+"/_history", versions)
-	return fhir.Answer{Status: 200, Body: body}, err
+	return fhir.Response{Status: 200, Body: body}, err
 }
 
 // bundle returns a Bundle of stored Consents.

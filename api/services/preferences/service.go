@@ -26,10 +26,10 @@ func New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.PreferencesServer](s,
 				vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer),
 		},
-		Access: service.Access{Policy: table, Allow: Allow},
-		Errors: service.ErrorFormat{Codes: words,
+		Access: service.Access{Policy: policy, Allow: Allow},
+		Errors: service.ErrorFormat{Codes: errorCodes,
 			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: optOutAgain}},
+		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: reapplyOptOut}},
 		Hooks:   service.Hooks{Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts}},
 	}
 }
@@ -42,17 +42,17 @@ type server struct {
 // FindConsent implements vertebrav1.PreferencesServer. It returns the Consent under the requested NHS number, unless
 // the patient has opted out only under another one.
 func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Answer, err error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Response, err error) {
 		search, err := ParseSearch(service.Parameters(r))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if search.id != "" {
-			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Answer, error) { return Find(r, search, bundleID) })
+			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Response, error) { return Find(r, search, bundleID) })
 		}
 		optedOut := false
 		err = people.ViewFunc(c.View).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
@@ -76,10 +76,10 @@ func (s *server) ReadConsent(ctx context.Context, r *vertebrav1.ReadConsentReque
 
 // ReadConsentHistory implements vertebrav1.PreferencesServer.
 func (s *server) ReadConsentHistory(ctx context.Context, r *vertebrav1.ReadConsentRequest) (*httpbody.HttpBody, error) {
-	return s.readID(ctx, "ReadConsentHistory", r.GetId(), func(r record.Reader, id ID) (fhir.Answer, error) {
+	return s.readID(ctx, "ReadConsentHistory", r.GetId(), func(r record.Reader, id ID) (fhir.Response, error) {
 		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return History(r, id, bundleID)
 	})
@@ -87,32 +87,32 @@ func (s *server) ReadConsentHistory(ctx context.Context, r *vertebrav1.ReadConse
 
 // ReadConsentVersion implements vertebrav1.PreferencesServer.
 func (s *server) ReadConsentVersion(ctx context.Context, r *vertebrav1.ReadConsentVersionRequest) (*httpbody.HttpBody, error) {
-	return s.readID(ctx, "ReadConsentVersion", r.GetId(), func(v record.Reader, id ID) (fhir.Answer, error) { return ReadVersion(v, id, r.GetVersion()) })
+	return s.readID(ctx, "ReadConsentVersion", r.GetId(), func(v record.Reader, id ID) (fhir.Response, error) { return ReadVersion(v, id, r.GetVersion()) })
 }
 
 // readID handles a read by ID.
-func (s *server) readID(ctx context.Context, name, path string, rule func(record.Reader, ID) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+func (s *server) readID(ctx context.Context, name, path string, rule func(record.Reader, ID) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: name}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		id, err := ParseID(path)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return read(ctx, c, id.Subject(), func(r record.Reader) (fhir.Answer, error) { return rule(r, id) })
+		return read(ctx, c, id.Subject(), func(r record.Reader) (fhir.Response, error) { return rule(r, id) })
 	})
 }
 
-func read(ctx context.Context, c service.Call, subject record.Subject, rule func(record.Reader) (fhir.Answer, error)) (fhir.Answer, error) {
-	return c.Read(ctx, subject, func(r record.Reader) (fhir.Answer, error) {
+func read(ctx context.Context, c service.Call, subject record.Subject, rule func(record.Reader) (fhir.Response, error)) (fhir.Response, error) {
+	return c.Read(ctx, subject, func(r record.Reader) (fhir.Response, error) {
 		answer, err := rule(r)
 		if err == nil {
-			err = conceal(ctx, c, r, subject)
+			err = redact(ctx, c, r, subject)
 		}
 		return answer, err
 	})
 }
 
-// conceal applies the patient's redaction to the response, because a Consent can contain free text.
-func conceal(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
+// redact applies the patient's redaction to the response, because a Consent can contain free text.
+func redact(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
 	person := fhir.Number(subject)
 	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
 		alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
@@ -123,7 +123,7 @@ func conceal(ctx context.Context, c service.Call, r record.Reader, subject recor
 	if person == "" {
 		return nil
 	}
-	holder, err := people.ViewFunc(c.View).Having(r, person).Retained(ctx, person)
+	holder, err := people.ViewFunc(c.View).WithView(r, person).Survivor(ctx, person)
 	c.Redact(consentRule, holder)
 	return err
 }
@@ -131,23 +131,23 @@ func conceal(ctx context.Context, c service.Call, r record.Reader, subject recor
 // CreateConsent implements vertebrav1.PreferencesServer.
 func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentRequest) (*httpbody.HttpBody, error) {
 	create := service.Operation{Name: "CreateConsent", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		creation, err := ParseCreate(r.GetBody().GetData())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		id, err := NewID(s.env.Random, creation.Subject())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		elsewhere := false
 		if creation.Shares() {
 			if elsewhere, err = hasOptedOut(ctx, s.env.Store.Within(0), creation.person); err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return s.change(ctx, c, creation.form, creation.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return s.change(ctx, c, creation.form, creation.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Create(tx, creation, elsewhere, id, request, s.env.Now())
 		})
 	})
@@ -156,13 +156,13 @@ func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentR
 // UpdateConsent implements vertebrav1.PreferencesServer.
 func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentRequest) (*httpbody.HttpBody, error) {
 	replace := service.Operation{Name: "UpdateConsent", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		update, err := ParseUpdate(r.GetId(), c.Request().Header("If-Match"), r.GetBody().GetData())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Change(tx, update, request, s.env.Now())
 		})
 		if err == nil && update.Shares() {
@@ -172,15 +172,15 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 			var made int64
 			err = s.env.Store.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
 				if of.Number == update.person {
-					made, err = update.Made(r, answer.Version)
+					made, err = update.writtenAt(r, answer.Version)
 					return err
 				}
 				others = append(others, of.Number)
 				return nil
 			})
 			for i := 0; i < len(others) && err == nil; i++ {
-				_, err = c.Write(ctx, record.Subject(others[i]), record.RequestID{}, func(tx *txn.Tx) (fhir.Answer, error) {
-					return fhir.Answer{}, Lift(tx, update, made, s.env.Now())
+				_, err = c.Write(ctx, record.Subject(others[i]), record.RequestID{}, func(tx *txn.Tx) (fhir.Response, error) {
+					return fhir.Response{}, endOptOut(tx, update, made, s.env.Now())
 				}, nil)
 			}
 		}
@@ -189,11 +189,11 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 }
 
 // change runs a transaction on a Consent, and redacts its response.
-func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
+func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Response, error) {
 	person := record.Subject(f.person)
-	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return conceal(ctx, c, r, person) })
+	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return redact(ctx, c, r, person) })
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return c.Write(ctx, subject, request, rule, Replay)
 }

@@ -27,9 +27,9 @@ func ParseCreate(body []byte) (Creation, error) {
 //
 // elsewhere reports an opt-out under another of the patient's NHS numbers. To allow sharing, the client must then
 // update that one. A second opt-out is accepted, because it is harmless and survives if the merge is undone.
-func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.RequestID, now time.Time) (fhir.Answer, error) {
+func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.RequestID, now time.Time) (fhir.Response, error) {
 	if tx.Version(consentKey(c.Subject())) != 0 || elsewhere && c.Shares() {
-		return fhir.Answer{}, Duplicate()
+		return fhir.Response{}, duplicate()
 	}
 	version, body := c.put(tx, id, now)
 	tx.Require(id.key(), 0)
@@ -60,13 +60,13 @@ func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 		return Update{}, err
 	}
 	if f.id != "" && f.id != path && f.id != string(id) {
-		return Update{}, Invalid("The id in the body is not the one in the URL", "Consent.id")
+		return Update{}, invalid("The id in the body is not the one in the URL", "Consent.id")
 	}
 	u := Update{form: f, id: id}
 	if ifMatch != "" && ifMatch != "*" {
 		version, ok := fhir.ParseETag(ifMatch)
 		if !ok {
-			return Update{}, words.InvalidValue(ifMatch, "If-Match")
+			return Update{}, errorCodes.InvalidValue(ifMatch, "If-Match")
 		}
 		u.match = version
 	}
@@ -74,15 +74,15 @@ func ParseUpdate(path string, ifMatch string, body []byte) (Update, error) {
 }
 
 // Change stores a new version of an existing Consent. It never creates one.
-func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir.Answer, error) {
+func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir.Response, error) {
 	old, err := locate(tx, u.id)
 	switch {
 	case err != nil:
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	case old.Key.Subject != record.Subject(u.person):
-		return fhir.Answer{}, Invalid("A consent record stays with its patient", "Consent.patient.reference")
+		return fhir.Response{}, invalid("A consent record stays with its patient", "Consent.patient.reference")
 	case u.match != 0 && u.match != old.Version:
-		return fhir.Answer{}, Conflict()
+		return fhir.Response{}, conflict()
 	}
 	version, body := u.put(tx, u.id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject})
@@ -96,15 +96,15 @@ func (f form) put(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte
 	return tx.Put(record.Write{Key: key, KeepHistory: true, Attributes: attributes(f.optedOut, id), Body: body}), body
 }
 
-// Made returns when the given version of the Consent was written, in Unix microseconds.
-func (u Update) Made(r record.Reader, version uint64) (int64, error) {
+// writtenAt returns when the given version of the Consent was written, in Unix microseconds.
+func (u Update) writtenAt(r record.Reader, version uint64) (int64, error) {
 	rec, err := versionOf(r, consentKey(record.Subject(u.person)), version)
 	return rec.Time, err
 }
 
-// Lift ends the opt-out under the transaction's subject, another of the patient's NHS numbers, with a copy of the
+// endOptOut ends the opt-out under the transaction's subject, another of the patient's NHS numbers, with a copy of the
 // update. It keeps an opt-out that is newer than made, so that a retry cannot undo a later decision.
-func Lift(tx *txn.Tx, u Update, made int64, now time.Time) error {
+func endOptOut(tx *txn.Tx, u Update, made int64, now time.Time) error {
 	old, found, err := tx.Get(consentKey(tx.Subject()))
 	if err != nil || !found || old.Time > made {
 		return err
@@ -113,12 +113,12 @@ func Lift(tx *txn.Tx, u Update, made int64, now time.Time) error {
 	if err != nil || !optedOut {
 		return err
 	}
-	u.about(fhir.Number(tx.Subject())).put(tx, id, now)
+	u.forNumber(fhir.Number(tx.Subject())).put(tx, id, now)
 	return nil
 }
 
-// optOutAgain reapplies an opt-out that is newer than a restored backup, with its original ID and version.
-func optOutAgain(tx *txn.Tx, later record.Record) error {
+// reapplyOptOut reapplies an opt-out that is newer than a restored backup, with its original ID and version.
+func reapplyOptOut(tx *txn.Tx, later record.Record) error {
 	optedOut, id, err := attributesOf(later)
 	if err != nil || !optedOut {
 		return err
@@ -134,17 +134,17 @@ func optOutAgain(tx *txn.Tx, later record.Record) error {
 }
 
 // Replay returns the response to a retry, with the version that the original request wrote.
-func Replay(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+func Replay(r record.Reader, o record.Outcome) (fhir.Response, error) {
 	rec, err := versionOf(r, consentKey(o.Subject), o.Version)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	_, id, err := attributesOf(rec)
 	return answer(int(o.Status), id, rec.Version, rec.Body), err
 }
 
-func answer(status int, id ID, version uint64, body []byte) fhir.Answer {
-	a := fhir.Answer{Status: status, Version: version, Body: body}
+func answer(status int, id ID, version uint64, body []byte) fhir.Response {
+	a := fhir.Response{Status: status, Version: version, Body: body}
 	if status == 201 {
 		a.Header = map[string]string{"Location": location(id)}
 	}

@@ -16,10 +16,12 @@ func TestIndirectChangesOfAnOptOut(t *testing.T) {
 		return record.Record{Key: consentKey(patient), Version: 1, Time: written, Attributes: attributes(optedOut, "id")}
 	}
 	share := func(at int64) txn.Func {
-		return func(tx *txn.Tx) error { return Lift(tx, Update{form: form{resource: fhir.Object()}}, at, time.Time{}) }
+		return func(tx *txn.Tx) error {
+			return endOptOut(tx, Update{form: form{resource: fhir.Object()}}, at, time.Time{})
+		}
 	}
 	restore := func(optedOut bool) txn.Func {
-		return func(tx *txn.Tx) error { return optOutAgain(tx, consent(optedOut)) }
+		return func(tx *txn.Tx) error { return reapplyOptOut(tx, consent(optedOut)) }
 	}
 	for name, c := range map[string]struct {
 		fn            txn.Func

@@ -17,14 +17,14 @@ type Violation struct {
 // String formats the violation as one line.
 func (v Violation) String() string { return fmt.Sprintf("change %d: %s", v.Sequence, v.What) }
 
-// Audit replays a prescription's log and returns all violations of these invariants:
+// audit replays a prescription's log and returns all violations of these invariants:
 //   - Every step is in the transition table, and starts in the status where the previous one ended.
 //   - Every item has a status that its issue's status allows.
 //   - A withdrawal restores the state before the notification.
 //   - No message takes effect twice.
 //   - The log leads to the stored state.
-func Audit(p *Prescription) []Violation {
-	a := auditor{p: p, issues: make([]audited, len(p.Issues)), said: map[said]bool{}}
+func audit(p *Prescription) []Violation {
+	a := auditor{p: p, issues: make([]auditedIssue, len(p.Issues)), applied: map[messageEffect]bool{}}
 	for i := range p.Changes {
 		c := &p.Changes[i]
 		a.at = c.Sequence
@@ -34,11 +34,11 @@ func Audit(p *Prescription) []Violation {
 		if i > 0 && c.At.Before(a.p.Changes[i-1].At) {
 			a.violation("is dated before the previous change")
 		}
-		if key := (said{c.Message, c.Event}); c.Message != "" {
-			if a.said[key] {
+		if key := (messageEffect{c.Message, c.Event}); c.Message != "" {
+			if a.applied[key] {
 				a.violation("the message was applied twice")
 			}
-			a.said[key] = true
+			a.applied[key] = true
 		}
 		for k := range c.Steps {
 			a.step(&c.Steps[k])
@@ -48,7 +48,7 @@ func Audit(p *Prescription) []Violation {
 	a.at = 0
 	for i := range a.p.Issues {
 		issue := &a.p.Issues[i]
-		is := audited{status: issue.Status, items: make([]ItemStatus, len(issue.Items))}
+		is := auditedIssue{status: issue.Status, items: make([]ItemStatus, len(issue.Items))}
 		for k := range issue.Items {
 			is.items[k] = issue.Items[k].Status
 		}
@@ -74,7 +74,7 @@ func AuditRecord(rec record.Record) (lines []string) {
 	if err != nil {
 		return []string{err.Error()}
 	}
-	for _, v := range Audit(p) {
+	for _, v := range audit(p) {
 		lines = append(lines, v.String())
 	}
 	return lines
@@ -83,22 +83,22 @@ func AuditRecord(rec record.Record) (lines []string) {
 // auditor uses only the table and the log, so that it is independent of the rules that it checks.
 type auditor struct {
 	p          *Prescription
-	issues     []audited
-	said       map[said]bool
+	issues     []auditedIssue
+	applied    map[messageEffect]bool
 	at         int
 	violations []Violation
 }
 
-// audited is the state of one issue during the replay.
-type audited struct {
+// auditedIssue is the state of one issue during the replay.
+type auditedIssue struct {
 	status Status
 	items  []ItemStatus
 	// before holds the state before each notification that is still in effect.
-	before []audited
+	before []auditedIssue
 }
 
-// said identifies the effect of a message, which must occur at most once.
-type said struct {
+// messageEffect identifies the effect of a message, which must occur at most once.
+type messageEffect struct {
 	message MessageID
 	event   Event
 }
@@ -122,7 +122,7 @@ func (a *auditor) step(s *Step) {
 		return
 	}
 	a.items(issue, &t, s)
-	next := audited{status: s.To, items: make([]ItemStatus, len(s.Items)), before: issue.before}
+	next := auditedIssue{status: s.To, items: make([]ItemStatus, len(s.Items)), before: issue.before}
 	for k := range s.Items {
 		next.items[k] = s.Items[k].To
 	}
@@ -130,7 +130,7 @@ func (a *auditor) step(s *Step) {
 	*issue = next
 }
 
-func (a *auditor) items(issue *audited, t *transition, s *Step) {
+func (a *auditor) items(issue *auditedIssue, t *transition, s *Step) {
 	fresh := s.Event == EventOrder || s.From == NoStatus || s.From == Placeholder
 	if !fresh && len(s.Items) != len(issue.items) {
 		a.violation("issue %d has %d items, not %d", s.Issue+1, len(issue.items), len(s.Items))
@@ -150,8 +150,8 @@ func (a *auditor) items(issue *audited, t *transition, s *Step) {
 }
 
 // stack pushes the state before a notification, and checks that a withdrawal restores it.
-func (a *auditor) stack(next, issue *audited, s *Step) {
-	was := audited{status: issue.status, items: issue.items}
+func (a *auditor) stack(next, issue *auditedIssue, s *Step) {
+	was := auditedIssue{status: issue.status, items: issue.items}
 	switch s.Event {
 	case EventNotify:
 		next.before = append(next.before[:len(next.before):len(next.before)], was)
@@ -172,7 +172,7 @@ func (a *auditor) stack(next, issue *audited, s *Step) {
 	}
 }
 
-func (a *audited) equal(b *audited) bool {
+func (a *auditedIssue) equal(b *auditedIssue) bool {
 	if a.status != b.status || len(a.items) != len(b.items) {
 		return false
 	}

@@ -11,39 +11,39 @@ import (
 // ReasonDeath is the cancellation reason for a patient's death. Such a cancellation gets no second response.
 const ReasonDeath = "0007"
 
-// cancelAnswers maps an item's status to the response to its cancellation.
-var cancelAnswers = [endOfItemStatuses]Answer{
-	ItemToBeDispensed: AnswerCancelled, ItemWithDispenser: AnswerMarked,
-	ItemPartial: AnswerActive, ItemOwing: AnswerActive, ItemDispensed: AnswerDispensed,
-	ItemExpired: AnswerExpired, ItemCancelled: AnswerAlready, ItemNotDispensed: AnswerNotDispense,
+// cancelCodes maps an item's status to the response to its cancellation.
+var cancelCodes = [endOfItemStatuses]CancelCode{
+	ItemToBeDispensed: CodeCancelled, ItemWithDispenser: CodeMarked,
+	ItemPartial: CodeActive, ItemOwing: CodeActive, ItemDispensed: CodeDispensed,
+	ItemExpired: CodeExpired, ItemCancelled: CodeAlreadyCancelled, ItemNotDispensed: CodeNotDispensed,
 }
 
 // cancel cancels one item in every issue in which it can still be dispensed, or marks it if a pharmacy has the issue.
 // The response describes the current issue.
 func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, error) {
-	place := p.itemPlace(c.Item)
-	if said := p.said(c.Message, EventCancel); said != nil {
+	place := p.itemIndex(c.Item)
+	if said := p.findChange(c.Message, EventCancel); said != nil {
 		if said.Item != place { // replaying the response would wrongly report this item as cancelled
 			return Result{}, InvalidCancellation
 		}
 		return p.replay(tx, said)
 	}
-	if p.placeholder() {
+	if p.isPlaceholder() {
 		return p.cancelEarly(tx, c, now)
 	}
 	if place < 0 {
-		return Result{Prescription: p, Item: -1, Answer: AnswerUnknown}, nil
+		return Result{Prescription: p, Item: -1, CancelCode: CodeUnknown}, nil
 	}
 	issue := p.CurrentIssue()
 	item := &issue.Items[place]
-	answer := cancelAnswers[item.Status]
+	answer := cancelCodes[item.Status]
 	if item.Pending() && !item.Cancellation.By.same(c.By) {
-		answer = AnswerOther
+		answer = CodeOtherPrescriber
 	}
 	d := p.begin(EventCancel, c.Message, c.By, p.Current, now)
-	d.change.Item, d.change.Answer, d.change.Reason = place, answer, c.Reason
-	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, Answer: answer}
-	asked := c.asked(now)
+	d.change.Item, d.change.CancelCode, d.change.Reason = place, answer, c.Reason
+	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, CancelCode: answer}
+	asked := c.cancellation(now)
 	// Mark the item in each issue that a dispenser has, unless another prescriber has already marked it.
 	var marked bool
 	for i := range p.Issues {
@@ -53,7 +53,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 		}
 		item.Cancellation, marked = asked, true
 	}
-	if answer == AnswerMarked {
+	if answer == CodeMarked {
 		var err error
 		if result.Holder, err = p.HolderOf(tx.Untracked(), result.Issue); err != nil {
 			return Result{}, err
@@ -72,7 +72,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 	return result, d.finish(tx)
 }
 
-func (c *Cancel) asked(now time.Time) Cancellation {
+func (c *Cancel) cancellation(now time.Time) Cancellation {
 	return Cancellation{Message: c.Message, Reason: c.Reason, ReasonDisplay: c.ReasonDisplay, By: c.By, At: now}
 }
 
@@ -90,14 +90,14 @@ func (d *draft) cancelAllIn(i int, asked []Cancellation) {
 	statuses, to := make([]ItemStatus, len(issue.Items)), Cancelled
 	var places []int
 	for k := range issue.Items {
-		if statuses[k] = issue.Items[k].Status; asked[k].Asked() && statuses[k] == ItemToBeDispensed {
+		if statuses[k] = issue.Items[k].Status; asked[k].IsRequested() && statuses[k] == ItemToBeDispensed {
 			statuses[k], places = ItemCancelled, append(places, k)
 		}
 		if activeItems.has(statuses[k]) {
 			to = issue.Status
 		}
 	}
-	if len(places) == 0 || !starts(EventCancel, issue.Status) || !d.take(i, EventCancel, to, statuses) {
+	if len(places) == 0 || !isValidFrom(EventCancel, issue.Status) || !d.applyStep(i, EventCancel, to, statuses) {
 		return
 	}
 	for _, k := range places {
@@ -105,8 +105,8 @@ func (d *draft) cancelAllIn(i int, asked []Cancellation) {
 	}
 }
 
-// early creates a placeholder for a cancellation that arrives before its order.
-func (c *Cancel) early(tx *txn.Tx, version uint64, now time.Time) (Result, error) {
+// createPlaceholder creates a placeholder for a cancellation that arrives before its order.
+func (c *Cancel) createPlaceholder(tx *txn.Tx, version uint64, now time.Time) (Result, error) {
 	p := &Prescription{
 		ID: c.ID, Person: c.Person, Course: Acute, Written: now,
 		Items:  []Item{{ID: c.Item, Issues: 1}},
@@ -114,24 +114,24 @@ func (c *Cancel) early(tx *txn.Tx, version uint64, now time.Time) (Result, error
 	}
 	p.version = version - 1
 	d := p.begin(EventCancel, c.Message, c.By, 0, now)
-	d.change.Item, d.change.Answer, d.change.Reason = 0, AnswerUnknown, c.Reason
-	d.take(0, EventCancel, Placeholder, []ItemStatus{ItemCancelled})
-	p.Issues[0].Items[0].Cancellation = c.asked(now)
+	d.change.Item, d.change.CancelCode, d.change.Reason = 0, CodeUnknown, c.Reason
+	d.applyStep(0, EventCancel, Placeholder, []ItemStatus{ItemCancelled})
+	p.Issues[0].Items[0].Cancellation = c.cancellation(now)
 	d.attach(documentCancellation+string(c.Message), c.Body)
-	return Result{At: now, Item: -1, Answer: AnswerUnknown}, d.finish(tx)
+	return Result{At: now, Item: -1, CancelCode: CodeUnknown}, d.finish(tx)
 }
 
 // cancelEarly adds another cancelled item to a placeholder.
 func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result, error) {
-	result := Result{Item: -1, Answer: AnswerUnknown}
-	if p.itemPlace(c.Item) >= 0 || !starts(EventCancel, p.Issues[0].Status) {
+	result := Result{Item: -1, CancelCode: CodeUnknown}
+	if p.itemIndex(c.Item) >= 0 || !isValidFrom(EventCancel, p.Issues[0].Status) {
 		return result, nil
 	}
 	if len(p.Items) == maxPlaceholders { // R-0008 would imply that the cancellation was stored
 		return Result{}, InvalidCancellation
 	}
 	d := p.begin(EventCancel, c.Message, c.By, 0, now)
-	d.change.Item, d.change.Answer, d.change.Reason = len(p.Items), AnswerUnknown, c.Reason
+	d.change.Item, d.change.CancelCode, d.change.Reason = len(p.Items), CodeUnknown, c.Reason
 	p.Items = append(p.Items, Item{ID: c.Item, Issues: 1})
 	issue := &p.Issues[0]
 	issue.Items = append(issue.Items, ItemState{})
@@ -139,8 +139,8 @@ func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result
 	for k := range statuses {
 		statuses[k] = ItemCancelled
 	}
-	if d.take(0, EventCancel, Placeholder, statuses) {
-		issue.Items[len(statuses)-1].Cancellation = c.asked(now)
+	if d.applyStep(0, EventCancel, Placeholder, statuses) {
+		issue.Items[len(statuses)-1].Cancellation = c.cancellation(now)
 	}
 	result.At = now
 	d.attach(documentCancellation+string(c.Message), c.Body)
@@ -181,9 +181,9 @@ func (p *Prescription) stop(tx *txn.Tx, now time.Time) error {
 	for i := range p.Issues {
 		issue := &p.Issues[i]
 		// A dispensed issue can still be withdrawn and then returned.
-		out := starts(EventReturn, issue.Status) || starts(EventWithdraw, issue.Status)
+		out := isValidFrom(EventReturn, issue.Status) || isValidFrom(EventWithdraw, issue.Status)
 		for k := range issue.Items {
-			if item := &issue.Items[k]; out && !item.Cancellation.Asked() {
+			if item := &issue.Items[k]; out && !item.Cancellation.IsRequested() {
 				item.Cancellation, marked = asked, true
 			}
 			d.cancelIn(i, k, asked)

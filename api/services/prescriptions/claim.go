@@ -12,8 +12,8 @@ const amendDay = 5
 
 // claim applies a claim, or an amendment of the latest one.
 func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error) {
-	if said := p.said(c.Message, EventClaim, EventAmendClaim); said != nil {
-		same, err := p.sent(tx, documentClaim+string(c.Message), c.Same)
+	if said := p.findChange(c.Message, EventClaim, EventAmendClaim); said != nil {
+		same, err := p.matchesDocument(tx, documentClaim+string(c.Message), c.Same)
 		if err != nil {
 			return Result{}, err
 		}
@@ -31,13 +31,13 @@ func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error)
 	if err := issue.claimable(c, now); err != nil {
 		return Result{}, err
 	}
-	if err := p.heldBy(tx, place, c.By); err != nil {
+	if err := p.checkHolder(tx, place, c.By); err != nil {
 		return Result{}, err
 	}
 	d := p.begin(event, c.Message, c.By, place, now)
 	d.change.Reference = string(c.Replaces)
-	if d.take(place, event, Claimed, nil) {
-		issue.Claims = append(issue.Claims, ClaimMade{c.Message, now})
+	if d.applyStep(place, event, Claimed, nil) {
+		issue.Claims = append(issue.Claims, AcceptedClaim{c.Message, now})
 	}
 	d.attach(documentClaim+string(c.Message), c.Body)
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
@@ -46,7 +46,7 @@ func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error)
 // claimedAs returns a predicate for the issue that has the replaced claim. If none has, it matches any claimed issue.
 func (p *Prescription) claimedAs(replaced MessageID) func(*Issue) bool {
 	made := func(i *Issue) bool {
-		return slices.ContainsFunc(i.Claims, func(m ClaimMade) bool { return is(string(m.Message), string(replaced)) })
+		return slices.ContainsFunc(i.Claims, func(m AcceptedClaim) bool { return sameUUID(string(m.Message), string(replaced)) })
 	}
 	for i := range p.Issues {
 		if made(&p.Issues[i]) {
@@ -59,15 +59,15 @@ func (p *Prescription) claimedAs(replaced MessageID) func(*Issue) bool {
 // claimable checks that a new claim is for a dispensed issue, and that an amendment replaces the latest claim in time.
 func (i *Issue) claimable(c *Claim, now time.Time) error {
 	if c.Replaces == "" {
-		if !starts(EventClaim, i.Status) {
+		if !isValidFrom(EventClaim, i.Status) {
 			return NotClaimable
 		}
 		return nil
 	}
-	if !starts(EventAmendClaim, i.Status) && !starts(EventClaim, i.Status) {
+	if !isValidFrom(EventAmendClaim, i.Status) && !isValidFrom(EventClaim, i.Status) {
 		return NotClaimable
 	}
-	if len(i.Claims) == 0 || !is(string(i.Claims[len(i.Claims)-1].Message), string(c.Replaces)) {
+	if len(i.Claims) == 0 || !sameUUID(string(i.Claims[len(i.Claims)-1].Message), string(c.Replaces)) {
 		return NotTheLast
 	}
 	y, m, _ := i.Claims[0].At.UTC().Date()

@@ -162,8 +162,8 @@ func (c *coder) flag(b *bool) {
 	*b = n == 1
 }
 
-// moment encodes or decodes a time in microseconds. It preserves the zero time.
-func (c *coder) moment(t *time.Time) {
+// timestamp encodes or decodes a time in microseconds. It preserves the zero time.
+func (c *coder) timestamp(t *time.Time) {
 	if c.writing {
 		micros := int64(0)
 		if !t.IsZero() {
@@ -193,13 +193,13 @@ func text[T ~string](c *coder, s *T) {
 	}
 	place := 0
 	if *s != "" {
-		place = c.place(string(*s))
+		place = c.intern(string(*s))
 	}
 	c.data = binary.AppendUvarint(c.data, uint64(place))
 }
 
-// place returns the 1-based index of s in the string table, and adds it if necessary.
-func (c *coder) place(s string) int {
+// intern returns the 1-based index of s in the string table, and adds it if necessary.
+func (c *coder) intern(s string) int {
 	if len(s) > MaxText {
 		c.fail()
 	}

@@ -14,9 +14,9 @@ func (p *Prescription) code(c *coder) {
 	text(c, &p.LongID)
 	small(c, &p.Course)
 	text(c, &p.Type)
-	c.moment(&p.Written)
-	c.moment(&p.Start)
-	c.moment(&p.End)
+	c.timestamp(&p.Written)
+	c.timestamp(&p.Start)
+	c.timestamp(&p.End)
 	c.count(&p.SupplyDays, maxCount)
 	text(c, &p.SiteType)
 	c.actor(&p.Prescriber)
@@ -25,14 +25,14 @@ func (p *Prescription) code(c *coder) {
 	text(c, &p.Nominated)
 	list(c, &p.Nominations, maxLog, func(n *Nomination) {
 		text(c, &n.Pharmacy)
-		c.moment(&n.Until)
+		c.timestamp(&n.Until)
 	})
 	list(c, &p.Issues, MaxIssues, c.issue)
 	one := 1 // the number of the first issue, which earlier releases read
 	c.count(&one, maxCount)
 	c.count(&p.Current, MaxIssues)
 	list(c, &p.Changes, maxLog, c.change)
-	c.moment(&p.Deleted)
+	c.timestamp(&p.Deleted)
 }
 
 func (c *coder) actor(a *Actor) {
@@ -60,52 +60,52 @@ func (c *coder) issue(i *Issue) {
 		return
 	}
 	text(c, &i.Release)
-	c.moment(&i.Released)
+	c.timestamp(&i.Released)
 	c.actor(&i.Dispenser)
-	c.moment(&i.Completed)
+	c.timestamp(&i.Completed)
 	list(c, &i.Notifications, maxLog, c.notified)
-	list(c, &i.Claims, maxLog, func(m *ClaimMade) {
+	list(c, &i.Claims, maxLog, func(m *AcceptedClaim) {
 		text(c, &m.Message)
-		c.moment(&m.At)
+		c.timestamp(&m.At)
 	})
 }
 
 func (c *coder) itemState(s *ItemState) {
 	small(c, &s.Status)
-	touched := !s.Dispensed.IsZero() || s.Reason != "" || s.Cancellation.Asked() || !s.Update.At.IsZero()
+	touched := !s.Dispensed.IsZero() || s.Reason != "" || s.Cancellation.IsRequested() || !s.Update.At.IsZero()
 	c.flag(&touched)
 	if !touched {
 		return
 	}
-	c.moment(&s.Dispensed)
+	c.timestamp(&s.Dispensed)
 	text(c, &s.Reason)
 	text(c, &s.Cancellation.Message)
 	text(c, &s.Cancellation.Reason)
 	text(c, &s.Cancellation.ReasonDisplay)
 	c.actor(&s.Cancellation.By)
-	c.moment(&s.Cancellation.At)
+	c.timestamp(&s.Cancellation.At)
 	text(c, &s.Update.Status)
 	c.flag(&s.Update.Terminal)
-	c.moment(&s.Update.At)
+	c.timestamp(&s.Update.At)
 }
 
-func (c *coder) notified(n *Notified) {
+func (c *coder) notified(n *AppliedNotification) {
 	text(c, &n.Message)
-	c.moment(&n.At)
-	c.moment(&n.HandedOver)
+	c.timestamp(&n.At)
+	c.timestamp(&n.HandedOver)
 	small(c, &n.Status)
 	small(c, &n.before.status)
-	c.moment(&n.before.completed)
+	c.timestamp(&n.before.completed)
 	list(c, &n.before.items, MaxItems, func(s *itemSnapshot) {
 		small(c, &s.status)
-		c.moment(&s.dispensed)
+		c.timestamp(&s.dispensed)
 		text(c, &s.reason)
 	})
 }
 
 func (c *coder) change(l *Change) {
 	c.count(&l.Sequence, maxLog)
-	c.moment(&l.At)
+	c.timestamp(&l.At)
 	small(c, &l.Event)
 	text(c, &l.Message)
 	c.actor(&l.By)
@@ -113,7 +113,7 @@ func (c *coder) change(l *Change) {
 	item := l.Item + 1
 	c.count(&item, maxPlaceholders)
 	l.Item = item - 1
-	small(c, &l.Answer)
+	small(c, &l.CancelCode)
 	text(c, &l.Reason)
 	text(c, &l.Reference)
 	list(c, &l.Steps, 4*MaxIssues, func(s *Step) {

@@ -10,7 +10,7 @@ import (
 
 // FuzzRecord checks that decoding never panics, and that a decoded record survives a round trip.
 func FuzzRecord(f *testing.F) {
-	s := newShelf(f)
+	s := newFakeShards(f)
 	for _, o := range []*Order{acute(1, s.now), repeats(2, 12, s.now)} {
 		r := s.give(o)
 		must2(f)(s.service().Notify(background, s.notice(o, r, Active, ItemDispensed, ItemPartial), none))
@@ -24,7 +24,7 @@ func FuzzRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		Audit(p)
+		audit(p)
 		again, err := encode(p.code)
 		if err != nil {
 			t.Fatalf("read and not written: %v", err)
@@ -40,7 +40,7 @@ func FuzzRecord(f *testing.F) {
 }
 
 func BenchmarkNotify(b *testing.B) {
-	s := newShelf(b)
+	s := newFakeShards(b)
 	o := acute(1, s.now)
 	r := s.give(o)
 	n := s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed)

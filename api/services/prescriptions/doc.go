@@ -2,7 +2,7 @@
 // deletion. docs/services/prescriptions.md describes the API.
 //
 // A prescription is one record in its patient's shard, and includes its change log. It has one or more issues, each of
-// which is dispensed separately. The transition table in machine.go defines every change to an issue, and [Audit]
+// which is dispensed separately. The transition table in machine.go defines every change to an issue, and [audit]
 // checks a log against it.
 //
 // Each rule is a pure transaction function that takes a validated message and returns a [Result] or a [Refusal].

@@ -66,7 +66,7 @@ func makeReady(pharmacy, until string) *index.Query {
 			{Fields: []index.Field{fieldWritten}, Op: index.Range, Values: []string{"", until}},
 		}},
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Of: strings.Clone(d.First(fieldOf)), Score: 1}, true
+			return index.Match{Subject: strings.Clone(d.First(fieldOf)), Score: 1}, true
 		},
 	}
 }

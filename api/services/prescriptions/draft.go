@@ -10,14 +10,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// draft is a prescription with a change in progress. Rules change an issue's status only through [draft.take], which
+// draft is a prescription with a change in progress. Rules change an issue's status only through [draft.applyStep], which
 // enforces the transition table.
 type draft struct {
 	*Prescription
 	now    time.Time
 	change Change
-	// sent holds the documents to store with the change.
-	sent []record.Write
+	// documents holds the documents to store with the change.
+	documents []record.Write
 	// invalid is the error of the first step that was rejected.
 	invalid error
 }
@@ -29,13 +29,13 @@ func (p *Prescription) begin(e Event, m MessageID, by Actor, place int, now time
 	}}
 }
 
-// take moves an issue and its items to new statuses. If items is nil, the table determines their statuses. If the table
+// applyStep moves an issue and its items to new statuses. If items is nil, the table determines their statuses. If the table
 // does not allow the step, it changes nothing and reports false, and finish fails.
-func (d *draft) take(place int, e Event, to Status, items []ItemStatus) bool {
+func (d *draft) applyStep(place int, e Event, to Status, items []ItemStatus) bool {
 	issue := &d.Issues[place]
 	t, ok := rowFor(e, issue.Status, to)
 	if !ok {
-		d.refuse(InvalidTransition)
+		d.reject(InvalidTransition)
 		return false
 	}
 	step := Step{Issue: place, Event: e, From: issue.Status, To: to, Items: make([]ItemStep, len(issue.Items))}
@@ -46,7 +46,7 @@ func (d *draft) take(place int, e Event, to Status, items []ItemStatus) bool {
 			becomes = items[k]
 		}
 		if !t.admits(was, becomes) || !allowedItems[to].has(becomes) {
-			d.refuse(InvalidItemTransition)
+			d.reject(InvalidItemTransition)
 			return false
 		}
 		step.Items[k] = ItemStep{was, becomes}
@@ -65,7 +65,7 @@ func (d *draft) take(place int, e Event, to Status, items []ItemStatus) bool {
 	return true
 }
 
-func (d *draft) refuse(r Refusal) {
+func (d *draft) reject(r Refusal) {
 	if d.invalid == nil {
 		d.invalid = r
 	}
@@ -74,7 +74,7 @@ func (d *draft) refuse(r Refusal) {
 // attach stores a document with the change.
 func (d *draft) attach(name string, body []byte) {
 	if len(body) > 0 {
-		d.sent = append(d.sent, record.Write{Key: d.documentKey(name), Version: d.version + 1, Body: body})
+		d.documents = append(d.documents, record.Write{Key: d.documentKey(name), Version: d.version + 1, Body: body})
 	}
 }
 
@@ -95,7 +95,7 @@ func (d *draft) finish(tx *txn.Tx) error {
 	}
 	d.Changes = append(d.Changes, d.change)
 	d.save(tx)
-	tx.BlindWrite(d.sent...)
+	tx.BlindWrite(d.documents...)
 	return nil
 }
 
@@ -131,11 +131,11 @@ func (p *Prescription) encode(w *record.Write) (err error) {
 			w.Postings = append(w.Postings, record.Posting(posting))
 		}
 	}
-	if due, _ := p.next(); !due.IsZero() {
+	if due, _ := p.nextDue(); !due.IsZero() {
 		w.Postings = append(w.Postings, record.Due(due))
 	}
 	return nil
 }
 
-// is reports whether two UUIDs are equal, ignoring case.
-func is(a, b string) bool { return strings.EqualFold(a, b) }
+// sameUUID reports whether two UUIDs are equal, ignoring case.
+func sameUUID(a, b string) bool { return strings.EqualFold(a, b) }

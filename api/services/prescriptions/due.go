@@ -44,24 +44,24 @@ func (p *Prescription) expiry(place int) time.Time {
 			at = last.At
 		}
 		return at.Add(activeExpiry)
-	case !starts(EventExpire, issue.Status):
+	case !isValidFrom(EventExpire, issue.Status):
 		return time.Time{}
 	case place == 0:
-		return monthsAfter(p.prescribed(), firstExpiry)
+		return monthsAfter(p.effectiveDate(), firstExpiry)
 	}
-	return monthsAfter(p.prescribed(), laterExpiry)
+	return monthsAfter(p.effectiveDate(), laterExpiry)
 }
 
-// turn is a scheduled event for an issue, or for the whole prescription if the index is -1.
-type turn struct {
+// scheduledEvent is a scheduled event for an issue, or for the whole prescription if the index is -1.
+type scheduledEvent struct {
 	at    time.Time
 	event Event
-	place int
+	index int
 }
 
-// next returns the earliest due time, or zero if there is none, and all events that are due then. For a deleted
+// nextDue returns the earliest due time, or zero if there is none, and all events that are due then. For a deleted
 // prescription it returns the time of the purge: a year later, but not before its documents' retention ends.
-func (p *Prescription) next() (at time.Time, due []turn) {
+func (p *Prescription) nextDue() (at time.Time, due []scheduledEvent) {
 	if !p.Deleted.IsZero() {
 		at = p.Deleted.Add(purgeAfter)
 		if documents := monthsAfter(p.Written, documentMonths); documents.After(at) {
@@ -70,14 +70,14 @@ func (p *Prescription) next() (at time.Time, due []turn) {
 		return at, nil
 	}
 	for place := range p.Issues {
-		both := [2]turn{{p.expiry(place), EventExpire, place}}
+		both := [2]scheduledEvent{{p.expiry(place), EventExpire, place}}
 		switch issue := &p.Issues[place]; issue.Status {
 		case PostDated:
-			both[1] = turn{p.prescribed(), EventStart, place}
+			both[1] = scheduledEvent{p.effectiveDate(), EventStart, place}
 		case AwaitingRelease:
-			both[1] = turn{p.download(place), EventStart, place}
+			both[1] = scheduledEvent{p.releaseDate(place), EventStart, place}
 		case Dispensed:
-			both[1] = turn{issue.Completed.Add(noClaimAfter), EventNoClaim, place}
+			both[1] = scheduledEvent{issue.Completed.Add(noClaimAfter), EventNoClaim, place}
 		}
 		for _, t := range both {
 			switch {
@@ -85,13 +85,13 @@ func (p *Prescription) next() (at time.Time, due []turn) {
 			case t.at.Equal(at):
 				due = append(due, t)
 			default:
-				at, due = t.at, []turn{t}
+				at, due = t.at, []scheduledEvent{t}
 			}
 		}
 	}
 	if at.IsZero() {
 		at = p.deletion()
-		due = []turn{{at, EventDelete, -1}}
+		due = []scheduledEvent{{at, EventDelete, -1}}
 	}
 	return at, due
 }
@@ -124,7 +124,7 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	if err != nil || !found {
 		return err
 	}
-	at, due := p.next()
+	at, due := p.nextDue()
 	if at.IsZero() || at.After(now) {
 		p.save(tx)
 		return nil
@@ -141,20 +141,20 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 		}
 		return nil
 	}
-	d := p.begin(due[0].event, "", Actor{}, max(due[0].place, 0), at)
+	d := p.begin(due[0].event, "", Actor{}, max(due[0].index, 0), at)
 	d.change.At = now
 	for _, t := range due {
 		// An earlier event with the same due time may have made this one obsolete.
 		switch {
 		case t.event == EventDelete:
 			d.Deleted = t.at
-		case !starts(t.event, d.Issues[t.place].Status):
+		case !isValidFrom(t.event, d.Issues[t.index].Status):
 		case t.event == EventStart:
-			d.take(t.place, EventStart, ToBeDispensed, nil)
+			d.applyStep(t.index, EventStart, ToBeDispensed, nil)
 		case t.event == EventNoClaim:
-			d.take(t.place, EventNoClaim, NoClaimed, nil)
+			d.applyStep(t.index, EventNoClaim, NoClaimed, nil)
 		case t.event == EventExpire:
-			d.expire(t.place)
+			d.expire(t.index)
 		}
 	}
 	return d.finish(tx)
@@ -166,13 +166,13 @@ func (d *draft) expire(place int) {
 	if d.Issues[place].Status == Active {
 		to = Dispensed
 	}
-	d.take(place, EventExpire, to, nil)
+	d.applyStep(place, EventExpire, to, nil)
 	if place < d.Current {
 		return
 	}
 	for i := place + 1; i < len(d.Issues); i++ {
-		if starts(EventExpire, d.Issues[i].Status) {
-			d.take(i, EventExpire, Expired, nil)
+		if isValidFrom(EventExpire, d.Issues[i].Status) {
+			d.applyStep(i, EventExpire, Expired, nil)
 		}
 	}
 	if place == d.Current {

@@ -9,7 +9,7 @@ import (
 // idVectors are valid IDs, including one whose check character is a plus sign.
 var idVectors = []string{"24F5DA-A83008-7EFE6Z", "CDF34E-A99968-4FF3BQ", "A0548B-A99968-451485", "FB6EC1-A83008-DC0346", "992410-A83008-0136B+"}
 
-func TestIDsOfTheContractAreRight(t *testing.T) {
+func TestValidIDs(t *testing.T) {
 	for _, text := range idVectors {
 		for _, as := range []string{text, strings.ToLower(text)} {
 			id, err := ParseID(as)
@@ -37,7 +37,7 @@ func TestAnotherCheckCharacterIsRefused(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoIDIsRefused(t *testing.T) {
+func TestMalformedIDs(t *testing.T) {
 	for _, text := range []string{
 		"", "24F5DA", "24F5DA-A83008-7EFE6", "24F5DA-A83008-7EFE6ZZ", "24F5DAA-83008-7EFE6Z", "G4F5DA-A83008-7EFE6Z",
 		"24F5DA-A83008-7EFG6Z", "24F5DA_A83008-7EFE6Z", "24F5DA-A8300+-7EFE6Z", "24F5DA-A83008-7EFE6*", "ſ4F5DA-A83008-7EFE6",

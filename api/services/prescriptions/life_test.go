@@ -11,7 +11,7 @@ import (
 )
 
 func TestReleaseAndReturn(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	c := &Release{ID: o.ID, By: corner, Response: "8f8f8f8f-0000-4000-8000-000000000001", Owner: []byte(`{"owner":1}`), Agent: []byte(`{"agent":1}`)}
@@ -42,7 +42,7 @@ func TestReleaseAndReturn(t *testing.T) {
 }
 
 func TestFailedSignatureGoesBack(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	o.SignatureFails = true
 	must2(t)(s.service().Order(background, o, none))
@@ -61,7 +61,7 @@ func TestFailedSignatureGoesBack(t *testing.T) {
 }
 
 func TestDispenseAmendAndWithdraw(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	first := s.notice(o, r, Active, ItemDispensed, ItemPartial)
@@ -105,7 +105,7 @@ func TestDispenseAmendAndWithdraw(t *testing.T) {
 // no other.
 func TestAmendmentCorrectsAnItem(t *testing.T) {
 	for _, mistake := range []ItemStatus{ItemExpired, ItemCancelled} {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		o := acute(1, s.now)
 		must2(t)(s.service().Order(background, o, none))
 		must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
@@ -125,7 +125,7 @@ func TestAmendmentCorrectsAnItem(t *testing.T) {
 }
 
 func TestNotificationMustFit(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	for name, n := range map[string]*Notification{
@@ -147,7 +147,7 @@ func TestNotificationMustFit(t *testing.T) {
 }
 
 func TestClaims(t *testing.T) {
-	s := newShelf(t) // March 2nd
+	s := newFakeShards(t) // March 2nd
 	o := acute(1, s.now)
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
@@ -178,7 +178,7 @@ func TestClaims(t *testing.T) {
 
 // An amended claim applies to the issue of the claim that it replaces, even if a later issue has been claimed.
 func TestAmendedClaimOfAnEarlierIssue(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	for issue := range 2 {
 		n := s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed)
@@ -198,22 +198,22 @@ func TestAmendedClaimOfAnEarlierIssue(t *testing.T) {
 }
 
 func TestCancelMarkedAndReturned(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	c := s.cancels(o, 0, doctor)
 	got := must2(t)(s.service().Cancel(background, c, none))
-	if got.Answer != AnswerMarked || got.Holder.Organisation != "VNE51" || string(got.Holder.Owner) != `{"o":1}` {
+	if got.CancelCode != CodeMarked || got.Holder.Organisation != "VNE51" || string(got.Holder.Owner) != `{"o":1}` {
 		t.Errorf("result %+v", got)
 	}
-	if again := must2(t)(s.service().Cancel(background, c, none)); !again.Replayed || again.Answer != AnswerMarked || again.Holder.Organisation != "VNE51" {
+	if again := must2(t)(s.service().Cancel(background, c, none)); !again.Replayed || again.CancelCode != CodeMarked || again.Holder.Organisation != "VNE51" {
 		t.Errorf("again %+v", again)
 	}
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, otherDoctor), none)); got.Answer != AnswerOther {
-		t.Errorf("another prescriber: %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, otherDoctor), none)); got.CancelCode != CodeOtherPrescriber {
+		t.Errorf("another prescriber: %s", got.CancelCode.Code())
 	}
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.Answer != AnswerMarked {
-		t.Errorf("the same again: %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.CancelCode != CodeMarked {
+		t.Errorf("the same again: %s", got.CancelCode.Code())
 	}
 	if !s.held(o.ID).Issues[0].Items[0].Pending() {
 		t.Error("the item is not marked")
@@ -229,28 +229,28 @@ func TestCancelMarkedAndReturned(t *testing.T) {
 
 // The log must stay in time order when the clocks of nodes differ, or `vertebra check` would report it permanently.
 func TestALogIsInOrderWhenClocksDiffer(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	s.now = s.now.Add(-2 * time.Second)
 	s.release(o.ID, pharmacy)
-	if wrong := Audit(s.held(o.ID)); len(wrong) > 0 {
+	if wrong := audit(s.held(o.ID)); len(wrong) > 0 {
 		t.Error(wrong)
 	}
 }
 
 // A partly dispensed item is marked too (R-0003), and is cancelled after a withdrawal and a return.
 func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	n := s.notice(o, r, Active, ItemPartial, ItemOwing)
 	must2(t)(s.service().Notify(background, n, none))
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.Answer != AnswerActive {
-		t.Errorf("answer %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.CancelCode != CodeActive {
+		t.Errorf("answer %s", got.CancelCode.Code())
 	}
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, otherDoctor), none)); got.Answer != AnswerOther || s.held(o.ID).Issues[0].Items[0].Cancellation.By != doctor {
-		t.Errorf("another prescriber, who takes the place of the first: answer %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, otherDoctor), none)); got.CancelCode != CodeOtherPrescriber || s.held(o.ID).Issues[0].Items[0].Cancellation.By != doctor {
+		t.Errorf("another prescriber, who takes the place of the first: answer %s", got.CancelCode.Code())
 	}
 	must2(t)(s.service().Withdraw(background, &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: n.Message}, none))
 	s.want(o.ID, "*0002(0008 0008)")
@@ -267,13 +267,13 @@ func TestCancelActiveWithdrawnAndReturned(t *testing.T) {
 // Messages may name either number after a merge. Earlier orders stay under the merged number.
 func TestMergedNumber(t *testing.T) {
 	const old, another = record.Subject("9999999476"), record.Subject("9999999484")
-	s := newShelf(t)
+	s := newFakeShards(t)
 	before := acute(2, s.now)
 	before.Person = old
 	must2(t)(s.service().Order(background, before, none))
 
 	merged := s.service()
-	merged.Retained = func(_ context.Context, person record.Subject) (record.Subject, error) {
+	merged.SurvivingNumber = func(_ context.Context, person record.Subject) (record.Subject, error) {
 		if person == old {
 			return patient, nil
 		}
@@ -295,13 +295,13 @@ func TestMergedNumber(t *testing.T) {
 	_, err := merged.Cancel(background, cancel, none)
 	refused(t, err, OtherPerson)
 	cancel.Person = old
-	if got := must2(t)(merged.Cancel(background, cancel, none)); got.Answer != AnswerCancelled {
-		t.Errorf("cancelled under the merged number: %s", got.Answer.Code())
+	if got := must2(t)(merged.Cancel(background, cancel, none)); got.CancelCode != CodeCancelled {
+		t.Errorf("cancelled under the merged number: %s", got.CancelCode.Code())
 	}
 	cancel = s.cancels(before, 0, doctor)
 	cancel.Person = patient
-	if got := must2(t)(merged.Cancel(background, cancel, none)); got.Answer != AnswerCancelled {
-		t.Errorf("ordered before the merge, cancelled under the retained number: %s", got.Answer.Code())
+	if got := must2(t)(merged.Cancel(background, cancel, none)); got.CancelCode != CodeCancelled {
+		t.Errorf("ordered before the merge, cancelled under the retained number: %s", got.CancelCode.Code())
 	}
 	early := s.cancels(acute(3, s.now), 0, doctor)
 	early.Person = old
@@ -313,9 +313,9 @@ func TestMergedNumber(t *testing.T) {
 // A death under the surviving number must stop the release of prescriptions under a merged number.
 func TestDeathAfterAMerge(t *testing.T) {
 	const retained = record.Subject("9999999476")
-	s := newShelf(t)
+	s := newFakeShards(t)
 	merged := s.service()
-	merged.Retained = func(context.Context, record.Subject) (record.Subject, error) { return retained, nil }
+	merged.SurvivingNumber = func(context.Context, record.Subject) (record.Subject, error) { return retained, nil }
 	for n := range 2 {
 		must2(t)(s.service().Order(background, acute(n+1, s.now), none))
 	}
@@ -333,8 +333,8 @@ func TestDeathAfterAMerge(t *testing.T) {
 }
 
 // The return that applies a pending cancellation emits the event for the prescriber.
-func TestCancelledLaterIsTold(t *testing.T) {
-	s := newShelf(t)
+func TestDeferredCancellationEmitsEvent(t *testing.T) {
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	c := s.cancels(o, 0, doctor)
@@ -344,24 +344,24 @@ func TestCancelledLaterIsTold(t *testing.T) {
 	for range 2 { // the retry must not emit another event
 		must2(t)(s.service().Return(background, returned, none))
 	}
-	if len(s.told) != 1 {
-		t.Fatalf("%d events", len(s.told))
+	if len(s.events) != 1 {
+		t.Fatalf("%d events", len(s.events))
 	}
-	asked, result, ok, err := Later(s, s.told[0])
+	asked, result, ok, err := DeferredCancellation(s, s.events[0])
 	if err != nil || !ok || asked.Message != c.Message || asked.Item != c.Item || asked.By.Organisation != doctor.Organisation ||
-		string(asked.Body) != string(c.Body) || result.Answer != AnswerCancelled || !result.At.Equal(s.now) {
+		string(asked.Body) != string(c.Body) || result.CancelCode != CodeCancelled || !result.At.Equal(s.now) {
 		t.Errorf("told %+v, %+v, %v, %v", asked, result, ok, err)
 	}
-	if _, _, ok, err := Later(s, record.Event{Type: "another"}); ok || err != nil {
+	if _, _, ok, err := DeferredCancellation(s, record.Event{Type: "another"}); ok || err != nil {
 		t.Errorf("another event: %v, %v", ok, err)
 	}
-	if _, _, _, err := Later(s, record.Event{Type: EventCancelledLater, Body: []byte("{")}); !errors.Is(err, txn.ErrCorrupt) {
+	if _, _, _, err := DeferredCancellation(s, record.Event{Type: EventCancelledLater, Body: []byte("{")}); !errors.Is(err, txn.ErrCorrupt) {
 		t.Errorf("a broken event: %v", err)
 	}
 }
 
 func TestCancelWholeMarkedAndReturned(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	for i := range o.Items {
@@ -372,13 +372,13 @@ func TestCancelWholeMarkedAndReturned(t *testing.T) {
 }
 
 func TestCancelUnknownItemAndOtherPerson(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	c := s.cancels(o, 0, doctor)
 	c.Item = itemID(9)
-	if got := must2(t)(s.service().Cancel(background, c, none)); got.Answer != AnswerUnknown {
-		t.Errorf("answer %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, c, none)); got.CancelCode != CodeUnknown {
+		t.Errorf("answer %s", got.CancelCode.Code())
 	}
 	c = s.cancels(o, 0, doctor)
 	c.Person = "9999999387"
@@ -390,19 +390,19 @@ func TestCancelUnknownItemAndOtherPerson(t *testing.T) {
 // A cancellation that reuses another item's message ID is rejected, both before and after the order.
 func TestCancellationOfAnotherItemUnderOneID(t *testing.T) {
 	for _, early := range []bool{false, true} {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		o := acute(1, s.now)
 		first := s.cancels(o, 1, doctor)
 		if early {
 			must2(t)(s.service().Cancel(background, first, none))
 		}
 		must2(t)(s.service().Order(background, o, none))
-		answer := must2(t)(s.service().Cancel(background, first, none)).Answer
+		answer := must2(t)(s.service().Cancel(background, first, none)).CancelCode
 		second := *first
 		second.Item = o.Items[0].ID
 		_, err := s.service().Cancel(background, &second, none)
 		refused(t, err, InvalidCancellation)
-		if again := must2(t)(s.service().Cancel(background, first, none)).Answer; again != answer {
+		if again := must2(t)(s.service().Cancel(background, first, none)).CancelCode; again != answer {
 			t.Errorf("answer %s, then %s", answer.Code(), again.Code())
 		}
 		s.want(o.ID, "*0001(0007 0005)")
@@ -411,7 +411,7 @@ func TestCancellationOfAnotherItemUnderOneID(t *testing.T) {
 
 // An early cancellation that cannot be stored is rejected.
 func TestMoreEarlyCancellationsThanItems(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	for i := range maxPlaceholders + 1 {
 		c := s.cancels(o, 0, doctor)
@@ -426,7 +426,7 @@ func TestMoreEarlyCancellationsThanItems(t *testing.T) {
 }
 
 func TestDeathStops(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	waiting, given, part, claimed := repeats(1, 3, s.now), acute(2, s.now), acute(3, s.now), acute(4, s.now)
 	must2(t)(s.service().Order(background, waiting, none))
 	release, partly := s.give(given), s.give(part)
@@ -457,7 +457,7 @@ func TestDeathStops(t *testing.T) {
 }
 
 func TestLifeEnds(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
@@ -465,15 +465,15 @@ func TestLifeEnds(t *testing.T) {
 	s.pass(35 * day)
 	s.want(o.ID, "*0008(0001 0001)")
 	s.pass(2 * day)
-	if err := s.service().Look(background, o.ID, "", func(record.Reader, *Prescription) error { return nil }); !errors.Is(err, NotFound) {
+	if err := s.service().View(background, o.ID, "", func(record.Reader, *Prescription) error { return nil }); !errors.Is(err, NotFound) {
 		t.Errorf("a deleted prescription is shown: %v", err)
 	}
 	other := acute(1, s.now)
 	other.Message = uuid(7)
 	_, err := s.service().Order(background, other, none)
 	refused(t, err, Duplicate)
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.Answer != AnswerUnknown {
-		t.Errorf("answer %s", got.Answer.Code())
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.CancelCode != CodeUnknown {
+		t.Errorf("answer %s", got.CancelCode.Code())
 	}
 	s.pass(600 * day)
 	for key := range s.Records {
@@ -486,7 +486,7 @@ func TestLifeEnds(t *testing.T) {
 }
 
 func TestUpdates(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	s.give(o)
 	u := &Update{Task: string(uuid(1)), ID: o.ID, Person: patient, Item: itemID(2), Status: "Ready to Collect", At: s.now, By: pharmacy}
@@ -501,7 +501,7 @@ func TestUpdates(t *testing.T) {
 
 // The update with the latest time wins, whatever the order of arrival.
 func TestUpdatesComeInAnyOrder(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	s.give(o)
 	for i, c := range []struct {
@@ -521,8 +521,8 @@ func TestUpdatesComeInAnyOrder(t *testing.T) {
 }
 
 // A late update applies to the issue that was out at its time. One dated before any release applies to the latest.
-func TestALateUpdateIsOfItsIssue(t *testing.T) {
-	s := newShelf(t)
+func TestLateUpdateAppliesToItsIssue(t *testing.T) {
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	said := s.now
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
@@ -547,7 +547,7 @@ func TestALateUpdateIsOfItsIssue(t *testing.T) {
 }
 
 func TestChangesAreBounded(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	release := s.give(o)
 	var err error
@@ -570,7 +570,7 @@ func TestChangesAreBounded(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	r := s.give(o)
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))

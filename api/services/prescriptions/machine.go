@@ -158,8 +158,8 @@ func rowFor(e Event, from, to Status) (transition, bool) {
 	return transition{}, false
 }
 
-// starts reports whether the event is valid in the given status.
-func starts(e Event, from Status) bool {
+// isValidFrom reports whether the event is valid in the given status.
+func isValidFrom(e Event, from Status) bool {
 	for _, t := range table {
 		if t.event == e && t.from.has(from) {
 			return true

@@ -14,8 +14,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// spoken is an independent statement of the transitions, against which the table and the rules are checked.
-var spoken = map[Event][]struct{ from, to string }{
+// wantTransitions is an independent statement of the transitions, against which the table and the rules are checked.
+var wantTransitions = map[Event][]struct{ from, to string }{
 	EventStart:   {{"9001", "0001"}, {"0000", "0001"}},
 	EventRelease: {{"0001", "0002"}},
 	EventNotify: {
@@ -29,15 +29,15 @@ var spoken = map[Event][]struct{ from, to string }{
 	EventNoClaim: {{"0006", "0009"}},
 }
 
-var spokenItems = map[string]string{
+var wantItems = map[string]string{
 	"0000": "0005 0006 0007", "0001": "0005 0006 0007", "9000": "0005 0006 0007", "9001": "0005 0006 0007",
 	"0002": "0005 0006 0008", "0003": "0001 0002 0003 0004 0005 0006 0008", "0004": "0005 0006", "0005": "0005 0006",
 	"0006": "0001 0002 0005 0006", "0008": "0001 0002 0005 0006", "0009": "0001 0002 0005 0006", "0007": "0002 0005 0006",
 	"9005": "0005",
 }
 
-func TestTableIsTheContracts(t *testing.T) {
-	for e, rows := range spoken {
+func TestTransitionTable(t *testing.T) {
+	for e, rows := range wantTransitions {
 		for from := NoStatus; from < endOfStatuses; from++ {
 			for to := NoStatus; to < endOfStatuses; to++ {
 				want := slices.ContainsFunc(rows, func(r struct{ from, to string }) bool { return r.from == from.Code() && r.to == to.Code() })
@@ -49,7 +49,7 @@ func TestTableIsTheContracts(t *testing.T) {
 	}
 	for s := NoStatus + 1; s < endOfStatuses; s++ {
 		for i := NoItemStatus + 1; i < endOfItemStatuses; i++ {
-			if want := strings.Contains(spokenItems[s.Code()], i.Code()); allowedItems[s].has(i) != want {
+			if want := strings.Contains(wantItems[s.Code()], i.Code()); allowedItems[s].has(i) != want {
 				t.Errorf("item %s under %s: %v", i, s, !want)
 			}
 		}
@@ -57,7 +57,7 @@ func TestTableIsTheContracts(t *testing.T) {
 }
 
 // inState stores a prescription in the given state, with the release, notification and claim that the state implies.
-func inState(t rapid.TB, s *shelf, status Status, items []ItemStatus) *Prescription {
+func inState(t rapid.TB, s *fakeShards, status Status, items []ItemStatus) *Prescription {
 	p := acute(1, s.now).prescription()
 	p.Items = p.Items[:len(items)]
 	issue := &p.Issues[0]
@@ -81,10 +81,10 @@ func inState(t rapid.TB, s *shelf, status Status, items []ItemStatus) *Prescript
 				before.items[k].status = items[k]
 			}
 		}
-		issue.Notifications = []Notified{{Message: "LAST", At: s.now, before: before}}
+		issue.Notifications = []AppliedNotification{{Message: "LAST", At: s.now, before: before}}
 	}
 	if status == Claimed {
-		issue.Claims = []ClaimMade{{"CLAIM", s.now}}
+		issue.Claims = []AcceptedClaim{{"CLAIM", s.now}}
 	}
 	if status.Completed() {
 		issue.Completed = s.now
@@ -115,14 +115,14 @@ type trial struct {
 }
 
 // try runs a rule on a new prescription in the given state.
-func try(t *testing.T, status Status, items []ItemStatus, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
+func try(t *testing.T, status Status, items []ItemStatus, rule func(*fakeShards, *txn.Tx, *Prescription) (Result, error)) trial {
 	t.Helper()
-	s := newShelf(t)
+	s := newFakeShards(t)
 	return s.try(inState(t, s, status, items).ID, rule)
 }
 
 // try runs a rule on a stored prescription, without applying the result.
-func (s *shelf) try(id ID, rule func(*shelf, *txn.Tx, *Prescription) (Result, error)) trial {
+func (s *fakeShards) try(id ID, rule func(*fakeShards, *txn.Tx, *Prescription) (Result, error)) trial {
 	s.t.Helper()
 	p := s.held(id)
 	tx := txn.Begin(s, patient)
@@ -150,7 +150,7 @@ func stateOf(status Status, items ...ItemStatus) string {
 // each visits every status with every pair of item statuses that it allows.
 func each(visit func(status Status, items []ItemStatus)) {
 	for status := NoStatus + 1; status < endOfStatuses; status++ {
-		for _, items := range pairs(spokenItems[status.Code()]) {
+		for _, items := range pairs(wantItems[status.Code()]) {
 			visit(status, items)
 		}
 	}
@@ -176,7 +176,7 @@ func TestReleaseOfEveryState(t *testing.T) {
 		"0000": InvalidTransition, "9000": InvalidTransition, "9001": InvalidTransition,
 	}
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			return release(tx, Candidate{Person: patient, ID: p.ID}, &Release{By: corner, Response: "new"}, false, s.now)
 		})
 		if status == ToBeDispensed {
@@ -193,7 +193,7 @@ func TestNotificationOfEveryState(t *testing.T) {
 	every := pairs("0001 0002 0003 0004 0005 0006 0007 0008")
 	trials := 0
 	each(func(status Status, items []ItemStatus) {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		id := inState(t, s, status, items).ID
 		for to := NoStatus; to < endOfStatuses; to++ {
 			for _, sent := range every {
@@ -205,10 +205,10 @@ func TestNotificationOfEveryState(t *testing.T) {
 	})
 }
 
-func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status, sent []ItemStatus) {
+func (s *fakeShards) notifyTrial(id ID, status Status, items []ItemStatus, to Status, sent []ItemStatus) {
 	t := s.t
 	t.Helper()
-	got := s.try(id, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+	got := s.try(id, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 		n := &Notification{Message: "NEW", ID: p.ID, Person: patient, Status: to, By: pharmacy}
 		for k := range sent {
 			n.Items = append(n.Items, NotifiedItem{ID: itemID(k + 1), Status: sent[k]})
@@ -224,7 +224,7 @@ func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status,
 	}
 	fits := true
 	for k := range sent {
-		fits = fits && strings.Contains(spokenItems[to.Code()], sent[k].Code())
+		fits = fits && strings.Contains(wantItems[to.Code()], sent[k].Code())
 		if items[k] == ItemCancelled || items[k] == ItemExpired {
 			fits = fits && sent[k] == items[k]
 		}
@@ -239,7 +239,7 @@ func (s *shelf) notifyTrial(id ID, status Status, items []ItemStatus, to Status,
 
 func TestClaimOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			return claim(tx, p, &Claim{Message: "NEW", By: pharmacy}, s.now)
 		})
 		if status != Dispensed {
@@ -247,7 +247,7 @@ func TestClaimOfEveryState(t *testing.T) {
 		} else if got.after != stateOf(Claimed, items...) {
 			t.Errorf("%s, %v", got.after, got.refusal)
 		}
-		got = try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+		got = try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			return claim(tx, p, &Claim{Message: "NEW", By: pharmacy, Replaces: "CLAIM"}, s.now)
 		})
 		switch {
@@ -263,8 +263,8 @@ func TestClaimOfEveryState(t *testing.T) {
 
 func TestReturnOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
-			return giveReturn(tx, p, &Return{Message: "NEW", Release: "release", Reason: "0003", By: pharmacy}, s.now)
+		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
+			return applyReturn(tx, p, &Return{Message: "NEW", Release: "release", Reason: "0003", By: pharmacy}, s.now)
 		})
 		if status != WithDispenser {
 			refused(t, got.refusal, InvalidTransition)
@@ -276,7 +276,7 @@ func TestReturnOfEveryState(t *testing.T) {
 
 func TestWithdrawalOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			return withdraw(tx, p, &Withdraw{Message: "NEW", Notification: "LAST", Reason: "MU", By: pharmacy}, s.now)
 		})
 		if status != Active && status != Dispensed && status != NotDispensed {
@@ -299,9 +299,9 @@ func TestCancellationOfEveryState(t *testing.T) {
 			return
 		}
 		var answer string
-		got := try(t, status, items, func(s *shelf, tx *txn.Tx, p *Prescription) (Result, error) {
+		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			d, err := cancel(tx, p, &Cancel{Message: "NEW", Item: itemID(1), Reason: "0001", By: doctor}, s.now)
-			answer = d.Answer.Code()
+			answer = d.CancelCode.Code()
 			return d, err
 		})
 		want, after := answers[items[0].Code()], stateOf(status, items...)
@@ -320,10 +320,10 @@ func TestCancellationOfEveryState(t *testing.T) {
 
 func TestClockOfEveryState(t *testing.T) {
 	each(func(status Status, items []ItemStatus) {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		p := inState(t, s, status, items)
 		p.version = 1
-		s.Due[p.ID.key(patient)], _ = p.next()
+		s.Due[p.ID.key(patient)], _ = p.nextDue()
 		s.pass(170 * day) // only start timers are due by then
 		want := stateOf(status, items...)
 		if status == PostDated || status == AwaitingRelease {
@@ -368,7 +368,7 @@ func TestCodes(t *testing.T) {
 			t.Errorf("%#v has a code", s)
 		}
 	}
-	if AnswerNotDispense.Code() != "R-0010" || AnswerMarked.Code() != "R-0002" {
+	if CodeNotDispensed.Code() != "R-0010" || CodeMarked.Code() != "R-0002" {
 		t.Error("answers' codes")
 	}
 	if got := monthsAfter(time.Date(2026, 8, 31, 9, 0, 0, 0, time.UTC), 6); got != time.Date(2027, 2, 28, 9, 0, 0, 0, time.UTC) {

@@ -30,7 +30,7 @@ const planRounds = 4
 
 func (p *plan) code(c *coder) {
 	text(c, &p.pharmacy)
-	c.moment(&p.made)
+	c.timestamp(&p.made)
 	list(c, &p.candidates, maxPlanned, func(k *Candidate) {
 		text(c, &k.Person)
 		text(c, &k.ID)
@@ -87,7 +87,7 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 	}
 	again := p.version != 0
 	for round := 0; ; round++ {
-		results, err := s.give(ctx, c, p.candidates, again)
+		results, err := s.releasePlanned(ctx, c, p.candidates, again)
 		if err != nil || len(results) > 0 {
 			return results, err
 		}
@@ -108,14 +108,14 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 	}
 }
 
-// give releases the candidates that are still available. If some fail with a retryable error, it returns the others:
+// releasePlanned releases the candidates that are still available. If some fail with a retryable error, it returns the others:
 // after an error the pharmacy might send a new request, and never learn of those already released to it. On a retry
 // (again), a failed candidate may have been released earlier, so the whole request fails.
-func (s Service) give(ctx context.Context, c *Release, planned []Candidate, again bool) (results []Result, err error) {
-	given, people := make([]*Result, len(planned)), places(planned)
+func (s Service) releasePlanned(ctx context.Context, c *Release, planned []Candidate, again bool) (results []Result, err error) {
+	given, people := make([]*Result, len(planned)), groupByPatient(planned)
 	left := make([]error, len(people))
 	err = s.Shards.Each(ctx, len(people), func(ctx context.Context, i int) error {
-		err := s.giveOne(ctx, c, planned, people[i], given)
+		err := s.releaseForPatient(ctx, c, planned, people[i], given)
 		if s.Shards.IsRetryable(err) {
 			left[i], err = err, nil
 		}
@@ -135,15 +135,15 @@ func (s Service) give(ctx context.Context, c *Release, planned []Candidate, agai
 	return results, nil
 }
 
-// giveOne releases one patient's candidates in sequence. The shard serialises them anyway, and a few requests with 25
+// releaseForPatient releases one patient's candidates in sequence. The shard serialises them anyway, and a few requests with 25
 // concurrent transactions each would fill the patient's queue.
-func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, places []int, given []*Result) error {
+func (s Service) releaseForPatient(ctx context.Context, c *Release, planned []Candidate, places []int, given []*Result) error {
 	person := planned[places[0]].Person
 	if err := s.stopAfterDeath(ctx, person); err != nil {
 		return err
 	}
 	for _, place := range places {
-		result, err := s.decide(ctx, person, record.RequestID{}, func(tx *txn.Tx) (Result, error) {
+		result, err := s.transact(ctx, person, record.RequestID{}, func(tx *txn.Tx) (Result, error) {
 			return release(tx, planned[place], c, true, s.Shards.Now())
 		})
 		var refused Refusal
@@ -157,8 +157,8 @@ func (s Service) giveOne(ctx context.Context, c *Release, planned []Candidate, p
 	return nil
 }
 
-// places groups the indexes of the candidates by patient.
-func places(planned []Candidate) (people [][]int) {
+// groupByPatient groups the indexes of the candidates by patient.
+func groupByPatient(planned []Candidate) (people [][]int) {
 	found := map[record.Subject]int{}
 	for place, c := range planned {
 		i, known := found[c.Person]
@@ -193,7 +193,7 @@ func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, erro
 	low, high := now.AddDate(-1, -1, 0), now.AddDate(1, 0, 0)
 	found, more, err := s.search(ctx, pharmacy, high)
 	for try := 0; err == nil && more && high.Sub(low) >= time.Second; try++ {
-		middle := earlier(found, low, high, try)
+		middle := nextCutOff(found, low, high, try)
 		some, many, err := s.search(ctx, pharmacy, middle)
 		switch {
 		case err != nil:
@@ -212,9 +212,9 @@ func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, erro
 // guesses is how often the cut-off is estimated before falling back to bisection, which needs many more searches.
 const guesses = 4
 
-// earlier chooses the next cut-off between low and high. found is only a sample, so it picks the time of one of its
+// nextCutOff chooses the next cut-off between low and high. found is only a sample, so it picks the time of one of its
 // oldest few. After several tries it bisects, which guarantees termination.
-func earlier(found []Candidate, low, high time.Time, try int) time.Time {
+func nextCutOff(found []Candidate, low, high time.Time, try int) time.Time {
 	var between []time.Time
 	for _, c := range found {
 		if at, err := time.Parse(dateForm, c.written); err == nil && at.After(low) && at.Before(high) {
@@ -231,7 +231,7 @@ func earlier(found []Candidate, low, high time.Time, try int) time.Time {
 func (s Service) search(ctx context.Context, pharmacy string, until time.Time) (found []Candidate, more bool, err error) {
 	result, err := s.Shards.Search(ctx, makeReady(pharmacy, until.UTC().Format(dateForm)))
 	for _, match := range result.Matches {
-		if parts := strings.Split(match.Of, separator); len(parts) == 3 {
+		if parts := strings.Split(match.Subject, separator); len(parts) == 3 {
 			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})
 		}
 	}

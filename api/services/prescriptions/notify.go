@@ -8,8 +8,8 @@ import (
 
 // notify applies a dispense notification, or an amendment of the latest one.
 func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result, error) {
-	if said := p.said(n.Message, EventNotify, EventAmend); said != nil {
-		same, err := p.sent(tx, documentNotification+string(n.Message), n.Same)
+	if said := p.findChange(n.Message, EventNotify, EventAmend); said != nil {
+		same, err := p.matchesDocument(tx, documentNotification+string(n.Message), n.Same)
 		if err != nil {
 			return Result{}, err
 		}
@@ -18,7 +18,7 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 	// The notification must list each item exactly once. Put them in the prescription's order.
 	sent := make([]NotifiedItem, len(p.Items))
 	for _, item := range n.Items {
-		place := p.itemPlace(item.ID)
+		place := p.itemIndex(item.ID)
 		if place < 0 || sent[place].ID != "" {
 			return Result{}, ItemsDiffer
 		}
@@ -27,7 +27,7 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 	if len(n.Items) != len(p.Items) {
 		return Result{}, ItemsDiffer
 	}
-	place, err := p.notified(n)
+	place, err := p.notificationIssue(n)
 	if err != nil {
 		return Result{}, err
 	}
@@ -42,10 +42,10 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 		return Result{}, InvalidTransition
 	}
 	// Pharmacies send release IDs of their own, so the ID is checked only if the message names no organisation.
-	if n.By.Organisation == "" && n.Release != "" && !is(issue.Release, n.Release) {
+	if n.By.Organisation == "" && n.Release != "" && !sameUUID(issue.Release, n.Release) {
 		return Result{}, InvalidTransition
 	}
-	if err := p.heldBy(tx, place, n.By); err != nil {
+	if err := p.checkHolder(tx, place, n.By); err != nil {
 		return Result{}, err
 	}
 	d := p.begin(event, n.Message, n.By, place, now)
@@ -55,9 +55,9 @@ func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
-// notified returns the index of a notification's issue. It tries the issue number, the replaced notification, the
+// notificationIssue returns the index of a notification's issue. It tries the issue number, the replaced notification, the
 // release ID and the pharmacy, and defaults to the current issue.
-func (p *Prescription) notified(n *Notification) (int, error) {
+func (p *Prescription) notificationIssue(n *Notification) (int, error) {
 	if p.Course != RepeatDispensing {
 		return 0, nil
 	}
@@ -65,7 +65,7 @@ func (p *Prescription) notified(n *Notification) (int, error) {
 		return 0, RepeatsDiffer
 	}
 	return p.issueOf(n.Issue, notifiedLast(n.Replaces), releasedBy(n.Release), func(i *Issue) bool {
-		return starts(EventNotify, i.Status) && i.dispensedBy(n.By)
+		return isValidFrom(EventNotify, i.Status) && i.dispensedBy(n.By)
 	})
 }
 
@@ -73,13 +73,13 @@ func (p *Prescription) notified(n *Notification) (int, error) {
 func notifiedLast(message MessageID) func(*Issue) bool {
 	return func(i *Issue) bool {
 		last := i.last()
-		return message != "" && last != nil && is(string(last.Message), string(message))
+		return message != "" && last != nil && sameUUID(string(last.Message), string(message))
 	}
 }
 
 // releasedBy returns a predicate for the issue that was released under the given ID and has not been returned.
 func releasedBy(release string) func(*Issue) bool {
-	return func(i *Issue) bool { return release != "" && is(i.Release, release) }
+	return func(i *Issue) bool { return release != "" && sameUUID(i.Release, release) }
 }
 
 // issueOf returns the index of the issue with the given number. If number is 0, it uses the first predicate that
@@ -118,11 +118,11 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 		statuses[k] = item.Status
 		was := base.items[k].status
 		if (was == ItemCancelled || was == ItemExpired) && item.Status != was {
-			d.refuse(InvalidItemTransition)
+			d.reject(InvalidItemTransition)
 			return
 		}
 	}
-	if !d.take(place, event, n.Status, statuses) {
+	if !d.applyStep(place, event, n.Status, statuses) {
 		return
 	}
 	at := n.HandedOver
@@ -135,14 +135,14 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 		if handed := item.Status == ItemDispensed || item.Status == ItemPartial; handed && item.Status != base.items[k].status {
 			item.Dispensed = at
 			if sent[k].Zero { // only an item that is repeated from an earlier notification may have no quantity
-				d.refuse(NothingHandedOver)
+				d.reject(NothingHandedOver)
 			}
 		}
 	}
 	if event == EventAmend {
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 	}
-	issue.Notifications = append(issue.Notifications, Notified{
+	issue.Notifications = append(issue.Notifications, AppliedNotification{
 		Message: n.Message, At: d.now, HandedOver: at, Status: n.Status, before: base, packs: d.packsOf(sent),
 	})
 	d.settle(place)
@@ -158,15 +158,15 @@ func (d *draft) settle(place int) {
 
 // withdraw restores an issue to its state before the latest notification.
 func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, error) {
-	if said := p.said(w.Message, EventWithdraw); said != nil {
-		return p.replayIf(tx, said, is(said.Reference, string(w.Notification)))
+	if said := p.findChange(w.Message, EventWithdraw); said != nil {
+		return p.replayIf(tx, said, sameUUID(said.Reference, string(w.Notification)))
 	}
-	place, err := p.withdrawn(w)
+	place, err := p.withdrawalIssue(w)
 	if err != nil {
 		return Result{}, err
 	}
 	issue := &p.Issues[place]
-	if !notifiedLast(w.Notification)(issue) || !starts(EventWithdraw, issue.Status) {
+	if !notifiedLast(w.Notification)(issue) || !isValidFrom(EventWithdraw, issue.Status) {
 		return Result{}, InvalidTransition
 	}
 	last := issue.last()
@@ -177,7 +177,7 @@ func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, 
 	for k := range before.items {
 		statuses[k] = before.items[k].status
 	}
-	if d.take(place, EventWithdraw, before.status, statuses) {
+	if d.applyStep(place, EventWithdraw, before.status, statuses) {
 		issue.Status, issue.Completed = before.status, before.completed
 		for k, was := range before.items[:min(len(issue.Items), len(before.items))] {
 			issue.Items[k].Status, issue.Items[k].Dispensed, issue.Items[k].Reason = was.status, was.dispensed, was.reason
@@ -188,9 +188,9 @@ func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, 
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 
-// withdrawn returns the index of the issue that has the withdrawn notification. The message's issue number may be one
+// withdrawalIssue returns the index of the issue that has the withdrawn notification. The message's issue number may be one
 // too high, because some pharmacies include the issue itself in numberOfRepeatsIssued.
-func (p *Prescription) withdrawn(w *Withdraw) (int, error) {
+func (p *Prescription) withdrawalIssue(w *Withdraw) (int, error) {
 	place, err := p.issueOf(0, notifiedLast(w.Notification))
 	if err != nil || w.Issue == 0 || w.Issue == number(place) || w.Issue == number(place+1) {
 		return place, err

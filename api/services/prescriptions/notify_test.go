@@ -23,7 +23,7 @@ func TestWhichReleaseANotificationFollows(t *testing.T) {
 		"nobody by one that ended":    {Actor{}, "ended", InvalidTransition},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newShelf(t)
+			s := newFakeShards(t)
 			o := acute(1, s.now)
 			must2(t)(s.service().Order(background, o, none))
 			releases := map[string]string{"": "", ownID: ownID, "ended": s.release(o.ID, corner)}
@@ -45,7 +45,7 @@ func TestWhichReleaseANotificationFollows(t *testing.T) {
 
 // Each of the three notifications has a different release ID, as some systems generate one per message.
 func TestOwedThenHandedOverThenCorrected(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	s.give(o)
 	first := s.notice(o, "one", Active, ItemDispensed, ItemOwing)
@@ -74,7 +74,7 @@ func TestOwedThenHandedOverThenCorrected(t *testing.T) {
 
 // Without an issue number, a message applies to its pharmacy's issue, or to that of the notification it names.
 func TestIssueWithoutItsNumber(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	s.give(o)
 	first := s.notice(o, ownID, Dispensed, ItemDispensed, ItemDispensed)
@@ -98,7 +98,7 @@ func TestIssueWithoutItsNumber(t *testing.T) {
 // A withdrawal may count the issue itself among those issued, or only those before it.
 func TestWithdrawalCountsEitherWay(t *testing.T) {
 	for issue, want := range []error{nil, InvalidTransition, InvalidTransition, nil, nil, RepeatsDiffer} {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		o := repeats(1, 3, s.now)
 		must2(t)(s.service().Order(background, o, none))
 		var last *Notification

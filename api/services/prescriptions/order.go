@@ -23,10 +23,10 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 		return Result{}, err
 	}
 	if found {
-		if said := held.said(o.Message, EventOrder); said != nil {
-			return held.reordered(tx, o, said)
+		if said := held.findChange(o.Message, EventOrder); said != nil {
+			return held.replayOrder(tx, o, said)
 		}
-		if !held.placeholder() || held.Issues[0].Status != Placeholder { // an expired placeholder is final
+		if !held.isPlaceholder() || held.Issues[0].Status != Placeholder { // an expired placeholder is final
 			return Result{}, Duplicate
 		}
 	}
@@ -44,7 +44,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 		// The early cancellations refer to items by their indexes in the placeholder.
 		for i := range p.Changes {
 			if c := &p.Changes[i]; c.Item >= 0 && c.Item < len(held.Items) {
-				c.Item = p.itemPlace(held.Items[c.Item].ID)
+				c.Item = p.itemIndex(held.Items[c.Item].ID)
 			}
 		}
 		d.change.Sequence = len(p.Changes) + 1
@@ -60,10 +60,10 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	return Result{At: now, Prescription: p, Issue: 1, Item: -1}, d.finish(tx)
 }
 
-// reordered handles an order with a known message ID. Different content is rejected as a duplicate, because the
+// replayOrder handles an order with a known message ID. Different content is rejected as a duplicate, because the
 // prescriber would otherwise believe that the correction will be dispensed.
-func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Result, error) {
-	same, err := p.sent(r, documentOrder, o.Same)
+func (p *Prescription) replayOrder(r record.Reader, o *Order, said *Change) (Result, error) {
+	same, err := p.matchesDocument(r, documentOrder, o.Same)
 	switch {
 	case err != nil:
 		return Result{}, err
@@ -73,8 +73,8 @@ func (p *Prescription) reordered(r record.Reader, o *Order, said *Change) (Resul
 	return p.replay(r, said)
 }
 
-// sent reports whether a stored document matches a new message with the same ID. A missing document matches.
-func (p *Prescription) sent(r record.Reader, name string, same func(body []byte) bool) (bool, error) {
+// matchesDocument reports whether a stored document matches a new message with the same ID. A missing document matches.
+func (p *Prescription) matchesDocument(r record.Reader, name string, same func(body []byte) bool) (bool, error) {
 	if same == nil {
 		return true, nil
 	}
@@ -127,7 +127,7 @@ func (d *draft) order(o *Order) {
 				items[k] = ItemExpired
 			}
 		}
-		d.take(i, EventOrder, to, items)
+		d.applyStep(i, EventOrder, to, items)
 	}
 }
 
@@ -135,7 +135,7 @@ func (d *draft) order(o *Order) {
 func (d *draft) applyEarly(early *Prescription) {
 	asked := make([]Cancellation, len(d.Items))
 	for i, item := range early.Items {
-		if place := d.itemPlace(item.ID); place >= 0 {
+		if place := d.itemIndex(item.ID); place >= 0 {
 			asked[place] = early.Issues[0].Items[i].Cancellation
 		}
 	}
@@ -153,11 +153,11 @@ func deceased(r record.Reader, person record.Subject) (bool, error) {
 
 // replay rebuilds the original result of a message from its log entry.
 func (p *Prescription) replay(r record.Reader, c *Change) (Result, error) {
-	if c.Answer == AnswerUnknown { // the order had not arrived then
-		return Result{At: c.At, Item: -1, Answer: AnswerUnknown, Replayed: true}, nil
+	if c.CancelCode == CodeUnknown { // the order had not arrived then
+		return Result{At: c.At, Item: -1, CancelCode: CodeUnknown, Replayed: true}, nil
 	}
 	result := Result{
-		At: c.At, Prescription: p, Issue: c.Issue, Item: c.Item, Answer: c.Answer, Replayed: true,
+		At: c.At, Prescription: p, Issue: c.Issue, Item: c.Item, CancelCode: c.CancelCode, Replayed: true,
 	}
 	var err error
 	switch {
@@ -165,12 +165,12 @@ func (p *Prescription) replay(r record.Reader, c *Change) (Result, error) {
 		for _, step := range c.Steps {
 			result.Failed = result.Failed || step.Event == EventReturn
 		}
-		result.Response, result.Holder.Actor, result.Items = c.Reference, c.By, c.leaves()
+		result.Response, result.Holder.Actor, result.Items = c.Reference, c.By, c.finalItemStatuses()
 		result.Body, err = p.OrderBody(r)
-	case c.Answer == AnswerMarked:
+	case c.CancelCode == CodeMarked:
 		result.Holder, err = p.holderBefore(r, c)
 	case c.Event == EventReturn:
-		result.Response, result.Subsequent = c.Reference, p.toBeTold(c)
+		result.Response, result.Subsequent = c.Reference, p.cancelledItems(c)
 	}
 	return result, err
 }

@@ -48,10 +48,10 @@ func repeats(n, issues int, now time.Time) *Order {
 	return o
 }
 
-func (s *shelf) service() Service { return Service{Shards: s} }
+func (s *fakeShards) service() Service { return Service{Shards: s} }
 
 // held returns a stored prescription, even a deleted one.
-func (s *shelf) held(id ID) *Prescription {
+func (s *fakeShards) held(id ID) *Prescription {
 	s.t.Helper()
 	p, found, err := load(s, id.key(patient))
 	if err != nil || !found {
@@ -82,13 +82,13 @@ func (p *Prescription) state() string {
 	return text
 }
 
-func (s *shelf) want(id ID, state string) {
+func (s *fakeShards) want(id ID, state string) {
 	s.t.Helper()
 	p := s.held(id)
 	if got := p.state(); got != state {
 		s.t.Fatalf("is %s, want %s", got, state)
 	}
-	if violations := Audit(p); len(violations) > 0 {
+	if violations := audit(p); len(violations) > 0 {
 		s.t.Fatalf("the log: %v", violations)
 	}
 }
@@ -109,13 +109,13 @@ func refused(t rapid.TB, err error, want Refusal) {
 }
 
 // give orders and releases a prescription, and returns the release ID.
-func (s *shelf) give(o *Order) string {
+func (s *fakeShards) give(o *Order) string {
 	s.t.Helper()
 	must2(s.t)(s.service().Order(context.Background(), o, record.RequestID{}))
 	return s.release(o.ID, pharmacy)
 }
 
-func (s *shelf) release(id ID, by Actor) string {
+func (s *fakeShards) release(id ID, by Actor) string {
 	s.t.Helper()
 	s.serial++
 	response := string(uuid(0x8000 + s.serial))
@@ -131,7 +131,7 @@ func must2(t rapid.TB) func(Result, error) Result {
 }
 
 // notice is a notification of an order's items.
-func (s *shelf) notice(o *Order, release string, to Status, items ...ItemStatus) *Notification {
+func (s *fakeShards) notice(o *Order, release string, to Status, items ...ItemStatus) *Notification {
 	s.serial++
 	n := &Notification{
 		Message: uuid(0x9000 + s.serial), ID: o.ID, Person: o.Person, Release: release, Status: to, HandedOver: s.now, By: pharmacy, Body: []byte(`{"n":1}`),
@@ -142,7 +142,7 @@ func (s *shelf) notice(o *Order, release string, to Status, items ...ItemStatus)
 	return n
 }
 
-func (s *shelf) cancels(o *Order, item int, by Actor) *Cancel {
+func (s *fakeShards) cancels(o *Order, item int, by Actor) *Cancel {
 	s.serial++
 	return &Cancel{Message: uuid(0xA000 + s.serial), ID: o.ID, Person: o.Person, Item: o.Items[item].ID, Reason: "0001", By: by, Body: []byte(`{}`)}
 }
@@ -152,7 +152,7 @@ var background = context.Background()
 var none = record.RequestID{}
 
 func TestOrder(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	result := must2(t)(s.service().Order(background, o, none))
 	if result.Replayed || result.Issue != 1 {
@@ -176,8 +176,8 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-func TestOrderOfTheDead(t *testing.T) {
-	s := newShelf(t)
+func TestOrderForDeceasedPatient(t *testing.T) {
+	s := newFakeShards(t)
 	key := record.Key{Subject: patient, Table: record.Demographics}
 	s.Records[key] = record.Record{Key: key, Version: 3, Body: []byte(`{"resourceType":"Patient","deceasedDateTime":"2026-01-01"}`)}
 	o := acute(1, s.now)
@@ -189,7 +189,7 @@ func TestOrderOfTheDead(t *testing.T) {
 }
 
 func TestPostDated(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	o.Start = s.now.AddDate(0, 0, 10)
 	must2(t)(s.service().Order(background, o, none))
@@ -201,7 +201,7 @@ func TestPostDated(t *testing.T) {
 }
 
 func TestOrderOfRepeats(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	o.Items[1].Issues = 2
 	must2(t)(s.service().Order(background, o, none))
@@ -209,11 +209,11 @@ func TestOrderOfRepeats(t *testing.T) {
 }
 
 func TestCancelBeforeTheOrder(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	result := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
-	if result.Answer != AnswerUnknown {
-		t.Errorf("answer %s", result.Answer.Code())
+	if result.CancelCode != CodeUnknown {
+		t.Errorf("answer %s", result.CancelCode.Code())
 	}
 	s.want(o.ID, "*9005(0005)")
 	_, err := s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: "r"}, none)
@@ -227,7 +227,7 @@ func TestCancelBeforeTheOrder(t *testing.T) {
 }
 
 func TestCancelAllBeforeTheOrder(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	for i := range o.Items {
 		must2(t)(s.service().Cancel(background, s.cancels(o, i, doctor), none))
@@ -238,7 +238,7 @@ func TestCancelAllBeforeTheOrder(t *testing.T) {
 }
 
 func TestPlaceholderOfAnotherGivesWay(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	c := s.cancels(o, 0, doctor)
 	c.Person = "9999999387"
@@ -249,7 +249,7 @@ func TestPlaceholderOfAnotherGivesWay(t *testing.T) {
 
 // A cancellation that names another patient does not undo the one that came before it.
 func TestEarlyCancellationStays(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
 	c := s.cancels(o, 0, otherDoctor)
@@ -262,21 +262,21 @@ func TestEarlyCancellationStays(t *testing.T) {
 
 // A deleted prescription is reported as unknown.
 func TestCancellationAfterTheEnd(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	s.pass(300 * day)
 	for _, person := range []record.Subject{patient, "9999999387"} {
 		c := s.cancels(o, 0, doctor)
 		c.Person = person
-		if got := must2(t)(s.service().Cancel(background, c, none)); got.Answer != AnswerUnknown {
-			t.Errorf("answer %s", got.Answer.Code())
+		if got := must2(t)(s.service().Cancel(background, c, none)); got.CancelCode != CodeUnknown {
+			t.Errorf("answer %s", got.CancelCode.Code())
 		}
 	}
 }
 
 func TestEarlyCancellationExpires(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
 	s.pass(200 * day)
@@ -289,7 +289,7 @@ func TestEarlyCancellationExpires(t *testing.T) {
 
 // Cancelling every item of the longest possible order must fit in one log entry.
 func TestEarlyCancellationsOfALongRepeat(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, MaxIssues, s.now)
 	for k := len(o.Items) + 1; k <= MaxItems; k++ {
 		o.Items = append(o.Items, OrderItem{ID: itemID(k)})
@@ -300,7 +300,7 @@ func TestEarlyCancellationsOfALongRepeat(t *testing.T) {
 	must2(t)(s.service().Order(background, o, none))
 	p := s.held(o.ID)
 	for i := range p.Issues {
-		if issue := &p.Issues[i]; issue.Status != Cancelled || !issue.Items[MaxItems-1].Cancellation.Asked() {
+		if issue := &p.Issues[i]; issue.Status != Cancelled || !issue.Items[MaxItems-1].Cancellation.IsRequested() {
 			t.Errorf("issue %d is %s", i+1, issue.Status)
 		}
 	}

@@ -2,27 +2,27 @@ package prescriptions
 
 import "time"
 
-// Answer is the response code of a cancellation, from R-0001 to R-0010. Its values are stored.
-type Answer uint8
+// CancelCode is the response code of a cancellation, from R-0001 to R-0010. Its values are stored.
+type CancelCode uint8
 
-// The response codes. All except AnswerUnknown are returned in a Bundle.
+// The response codes. All except CodeUnknown are returned in a Bundle.
 const (
-	NoAnswer          Answer = 0
-	AnswerCancelled   Answer = 1  // R-0001
-	AnswerMarked      Answer = 2  // R-0002: with dispenser, marked for cancellation
-	AnswerActive      Answer = 3  // R-0003: with dispenser, active
-	AnswerDispensed   Answer = 4  // R-0004
-	AnswerExpired     Answer = 5  // R-0005
-	AnswerAlready     Answer = 6  // R-0006: already cancelled
-	AnswerOther       Answer = 7  // R-0007: another prescriber has asked
-	AnswerUnknown     Answer = 8  // R-0008: no such prescription or item
-	AnswerNotDispense Answer = 10 // R-0010: not dispensed
+	NoCancelCode         CancelCode = 0
+	CodeCancelled        CancelCode = 1  // R-0001
+	CodeMarked           CancelCode = 2  // R-0002: with dispenser, marked for cancellation
+	CodeActive           CancelCode = 3  // R-0003: with dispenser, active
+	CodeDispensed        CancelCode = 4  // R-0004
+	CodeExpired          CancelCode = 5  // R-0005
+	CodeAlreadyCancelled CancelCode = 6  // R-0006: already cancelled
+	CodeOtherPrescriber  CancelCode = 7  // R-0007: another prescriber has asked
+	CodeUnknown          CancelCode = 8  // R-0008: no such prescription or item
+	CodeNotDispensed     CancelCode = 10 // R-0010: not dispensed
 )
 
 // Code returns the code in the form R-nnnn.
-func (a Answer) Code() string {
+func (a CancelCode) Code() string {
 	const digits = "0123456789"
-	if a == NoAnswer {
+	if a == NoCancelCode {
 		return ""
 	}
 	return "R-00" + string(digits[a/10%10]) + string(digits[a%10])
@@ -46,8 +46,8 @@ type Result struct {
 	Issue int
 	// Item is the index of a cancellation's item in Prescription.Items, or -1.
 	Item int
-	// Answer is the response code of a cancellation.
-	Answer Answer
+	// CancelCode is the response code of a cancellation.
+	CancelCode CancelCode `json:"Answer"`
 	// Holder is the pharmacy of a release, or the one that has an item that was marked for cancellation.
 	Holder Holder
 	// Response is the id of a release response.

@@ -73,8 +73,8 @@ type Issue struct {
 	// Completed is when the issue was completed, or when its claim period ran out.
 	Completed time.Time
 	// Notifications lists those in effect. Withdrawn and amended ones appear only in the log.
-	Notifications []Notified
-	Claims        []ClaimMade
+	Notifications []AppliedNotification
+	Claims        []AcceptedClaim
 }
 
 // ItemState is a line item in one issue.
@@ -93,7 +93,7 @@ type ItemState struct {
 
 // Pending reports whether the item is marked for cancellation while a dispenser has it.
 func (s *ItemState) Pending() bool {
-	return s.Cancellation.Asked() && atDispenser.has(s.Status)
+	return s.Cancellation.IsRequested() && atDispenser.has(s.Status)
 }
 
 // Cancellation is a request to cancel an item.
@@ -104,8 +104,8 @@ type Cancellation struct {
 	At                    time.Time
 }
 
-// Asked reports whether a cancellation was requested.
-func (c *Cancellation) Asked() bool { return !c.At.IsZero() }
+// IsRequested reports whether a cancellation was requested.
+func (c *Cancellation) IsRequested() bool { return !c.At.IsZero() }
 
 // ItemUpdate is a pharmacy's progress report for an item.
 type ItemUpdate struct {
@@ -114,8 +114,8 @@ type ItemUpdate struct {
 	At       time.Time
 }
 
-// Notified is a dispense notification that is in effect.
-type Notified struct {
+// AppliedNotification is a dispense notification that is in effect.
+type AppliedNotification struct {
 	Message    MessageID
 	At         time.Time
 	HandedOver time.Time
@@ -126,8 +126,8 @@ type Notified struct {
 	packs [][]Pack
 }
 
-// ClaimMade is an accepted claim.
-type ClaimMade struct {
+// AcceptedClaim is an accepted claim.
+type AcceptedClaim struct {
 	Message MessageID
 	At      time.Time
 }
@@ -156,8 +156,8 @@ type Change struct {
 	// Issue is the 1-based number of the issue.
 	Issue int
 	// Item is the index of the item, or -1.
-	Item   int
-	Answer Answer
+	Item       int
+	CancelCode CancelCode `json:"Answer"`
 	// Reason is the reason code from the message.
 	Reason string
 	// Reference is the ID of the release response, or of the message that is amended or withdrawn.
@@ -176,8 +176,8 @@ type Step struct {
 	Items []ItemStep
 }
 
-// leaves returns the item statuses after the last step.
-func (c *Change) leaves() (items []ItemStatus) {
+// finalItemStatuses returns the item statuses after the last step.
+func (c *Change) finalItemStatuses() (items []ItemStatus) {
 	if len(c.Steps) == 0 {
 		return nil
 	}
@@ -211,8 +211,8 @@ func (p *Prescription) IssueAt(number int) *Issue {
 	return &p.Issues[place]
 }
 
-// itemPlace returns the index of an item, or -1.
-func (p *Prescription) itemPlace(id string) int {
+// itemIndex returns the index of an item, or -1.
+func (p *Prescription) itemIndex(id string) int {
 	for i := range p.Items {
 		if p.Items[i].ID == id {
 			return i
@@ -222,7 +222,7 @@ func (p *Prescription) itemPlace(id string) int {
 }
 
 // last returns the latest notification in effect, or nil.
-func (i *Issue) last() *Notified {
+func (i *Issue) last() *AppliedNotification {
 	if len(i.Notifications) == 0 {
 		return nil
 	}
@@ -237,9 +237,9 @@ func (i *Issue) snapshot() snapshot {
 	return s
 }
 
-// said returns the log entry of a message, or nil. It matches only the given events, because senders may reuse an ID
+// findChange returns the log entry of a message, or nil. It matches only the given events, because senders may reuse an ID
 // for another kind of message.
-func (p *Prescription) said(message MessageID, kinds ...Event) *Change {
+func (p *Prescription) findChange(message MessageID, kinds ...Event) *Change {
 	if message == "" {
 		return nil
 	}

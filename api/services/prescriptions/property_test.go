@@ -26,7 +26,7 @@ type sent struct {
 
 // world sends random messages about a few prescriptions.
 type world struct {
-	*shelf
+	*fakeShards
 	t       *rapid.T
 	orders  []*Order
 	sent    []sent
@@ -36,7 +36,7 @@ type world struct {
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{shelf: newShelf(t), t: t, release: map[ID][]string{}, noticed: map[ID][]MessageID{}, claimed: map[ID][]MessageID{}}
+	w := &world{fakeShards: newFakeShards(t), t: t, release: map[ID][]string{}, noticed: map[ID][]MessageID{}, claimed: map[ID][]MessageID{}}
 	for i := range 3 {
 		o := acute(i+1, w.now)
 		if i == 0 {
@@ -192,7 +192,7 @@ func (w *world) again() {
 		w.t.Fatalf("%s again: %v, %d writes", s.name, err, w.writes-writes)
 	}
 	want := s.result
-	if !got.At.Equal(want.At) || fmt.Sprint(got.Items) != fmt.Sprint(want.Items) || got.Holder.Actor != want.Holder.Actor || got.Answer != want.Answer || got.Issue != want.Issue || got.Item != want.Item || got.Response != want.Response ||
+	if !got.At.Equal(want.At) || fmt.Sprint(got.Items) != fmt.Sprint(want.Items) || got.Holder.Actor != want.Holder.Actor || got.CancelCode != want.CancelCode || got.Issue != want.Issue || got.Item != want.Item || got.Response != want.Response ||
 		got.Failed != want.Failed || !bytes.Equal(got.Body, want.Body) || fmt.Sprint(got.Subsequent) != fmt.Sprint(want.Subsequent) {
 		w.t.Fatalf("%s again: %+v, first %+v", s.name, got, want)
 	}
@@ -241,21 +241,21 @@ func TestAnySequenceObeysTheTable(t *testing.T) {
 }
 
 // A cancellation without effect is not logged, so a retry may get a different response.
-func TestUnchangingAnswersAreNotKept(t *testing.T) {
-	s := newShelf(t)
+func TestIneffectiveCancellationIsNotLogged(t *testing.T) {
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
 	writes := s.writes
-	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.Answer != AnswerAlready || s.writes != writes {
-		t.Errorf("%s, %d writes", got.Answer.Code(), s.writes-writes)
+	if got := must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none)); got.CancelCode != CodeAlreadyCancelled || s.writes != writes {
+		t.Errorf("%s, %d writes", got.CancelCode.Code(), s.writes-writes)
 	}
 }
 
 // Withdrawals undo any number of notifications.
 func TestWithdrawalsUndoNotifications(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		o := acute(1, s.now)
 		r := s.give(o)
 		states, messages := []string{s.held(o.ID).state()}, []MessageID{}
@@ -286,7 +286,7 @@ func TestWithdrawalsUndoNotifications(t *testing.T) {
 // Despite lost responses, each prescription goes to exactly one of a pharmacy's clients, and that client receives it.
 func TestNominatedReleaseGivesEachToOne(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		total := rapid.IntRange(1, 80).Draw(t, "prescriptions")
 		for i := range total {
 			o := acute(i+1, s.now.Add(-time.Duration(i)*time.Minute))
@@ -315,7 +315,7 @@ func TestNominatedReleaseGivesEachToOne(t *testing.T) {
 }
 
 // releaseUntilAnswered retries a release until a response arrives.
-func releaseUntilAnswered(t *rapid.T, s *shelf, c *Release) []Result {
+func releaseUntilAnswered(t *rapid.T, s *fakeShards, c *Release) []Result {
 	for {
 		lose := func(record.Subject) error {
 			if rapid.IntRange(0, 20).Draw(t, "lost") == 0 {
@@ -341,8 +341,8 @@ func releaseUntilAnswered(t *rapid.T, s *shelf, c *Release) []Result {
 }
 
 // A patient's queue holds 64 transactions, so a release must have only one in it at a time.
-func TestNominatedReleaseTakesOnePlaceInAPersonsLine(t *testing.T) {
-	s := newShelf(t)
+func TestNominatedReleaseIsSequentialPerPatient(t *testing.T) {
+	s := newFakeShards(t)
 	for i := range MaxNominated {
 		must2(t)(s.service().Order(background, acute(i+1, s.now), none))
 	}
@@ -354,7 +354,7 @@ func TestNominatedReleaseTakesOnePlaceInAPersonsLine(t *testing.T) {
 
 // If one patient's shard is busy, the pharmacy gets the other prescriptions now, and that patient's next time.
 func TestNominatedReleaseGivesWhatItCan(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	const busy = record.Subject("9999999387")
 	for i := range 3 {
 		o := acute(i+1, s.now)
@@ -399,7 +399,7 @@ func TestNominatedReleaseGivesWhatItCan(t *testing.T) {
 }
 
 func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	for i := range 2 * readyLimit {
 		must2(t)(s.service().Order(background, acute(i+1, s.now.Add(-time.Duration(i)*time.Minute)), none))
 	}
@@ -428,7 +428,7 @@ func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
 // An order is applied once, however many responses are lost.
 func TestOrderSurvivesLostAnswers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		s.OneShard = rapid.Bool().Draw(t, "one shard")
 		o := acute(1, s.now)
 		lose := func(record.Subject) error {

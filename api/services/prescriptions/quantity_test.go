@@ -4,7 +4,7 @@ import "testing"
 
 // TestZeroQuantity checks that an item may have a quantity of zero only if an earlier notification handed it over.
 func TestZeroQuantity(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	r := s.release(o.ID, pharmacy)

@@ -18,16 +18,16 @@ var unreleasable = [endOfStatuses]Refusal{
 
 // release releases one prescription to a pharmacy. If nominated is set, it must still be nominated to that pharmacy.
 func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Time) (Result, error) {
-	p, found, err := Load(tx, key.Person, key.ID)
+	p, found, err := loadVisible(tx, key.Person, key.ID)
 	switch {
 	case err != nil:
 		return Result{}, err
 	case !found:
 		return Result{}, NotFound
 	}
-	if said := p.released(c.Response); said != nil {
+	if said := p.findRelease(c.Response); said != nil {
 		replay, err := p.replay(tx, said)
-		if err == nil && !replay.Failed && !p.IssueAt(said.Issue).with(c.Response) {
+		if err == nil && !replay.Failed && !p.IssueAt(said.Issue).isOutUnder(c.Response) {
 			err = ReleaseEnded
 		}
 		return replay, err
@@ -36,17 +36,17 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 		return Result{}, NotFound
 	}
 	// The earliest ready issue precedes the current one if it was returned after the next issue was released.
-	place := slices.IndexFunc(p.Issues, func(i Issue) bool { return starts(EventRelease, i.Status) })
+	place := slices.IndexFunc(p.Issues, func(i Issue) bool { return isValidFrom(EventRelease, i.Status) })
 	if place < 0 {
 		place = p.Current
 	}
 	issue := &p.Issues[place]
-	if !starts(EventRelease, issue.Status) {
+	if !isValidFrom(EventRelease, issue.Status) {
 		return Result{}, p.unreleasable(tx)
 	}
 	d := p.begin(EventRelease, MessageID(c.Response), c.By, place, now)
 	d.change.Reference = c.Response
-	d.take(place, EventRelease, WithDispenser, nil)
+	d.applyStep(place, EventRelease, WithDispenser, nil)
 	issue.Release, issue.Released, issue.Dispenser = c.Response, now, c.By
 	holder := Holder{Owner: c.Owner, Agent: c.Agent}
 	if body, err := encode(holder.code); err == nil {
@@ -63,22 +63,24 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	result.Holder = Holder{Actor: c.By, Owner: c.Owner, Agent: c.Agent}
 	if fails {
 		d.change.Reason = ReasonSignature
-		d.giveBack(place)
+		d.returnIssue(place)
 	}
-	result.Items = d.change.leaves()
+	result.Items = d.change.finalItemStatuses()
 	return result, d.finish(tx)
 }
 
-// with reports whether the issue is still out under the given release.
-func (i *Issue) with(release string) bool { return is(i.Release, release) && !i.Status.Completed() }
+// isOutUnder reports whether the issue is still out under the given release.
+func (i *Issue) isOutUnder(release string) bool {
+	return sameUUID(i.Release, release) && !i.Status.Completed()
+}
 
 // ReasonSignature is the reason code for the automatic return of a prescription with an invalid signature.
 const ReasonSignature = "0005"
 
-// released returns the log entry of the release with the given response ID, or nil.
-func (p *Prescription) released(response string) *Change {
+// findRelease returns the log entry of the release with the given response ID, or nil.
+func (p *Prescription) findRelease(response string) *Change {
 	for i := range p.Changes {
-		if c := &p.Changes[i]; c.Event == EventRelease && response != "" && is(c.Reference, response) {
+		if c := &p.Changes[i]; c.Event == EventRelease && response != "" && sameUUID(c.Reference, response) {
 			return c
 		}
 	}
@@ -100,9 +102,9 @@ func (p *Prescription) unreleasable(r record.Reader) error {
 	}
 }
 
-// heldBy returns a *HeldError if a message names an organisation other than the issue's dispenser. The token's
+// checkHolder returns a *HeldError if a message names an organisation other than the issue's dispenser. The token's
 // organisation is not checked, because systems send messages on behalf of pharmacies.
-func (p *Prescription) heldBy(r record.Reader, place int, by Actor) error {
+func (p *Prescription) checkHolder(r record.Reader, place int, by Actor) error {
 	if by.Organisation == "" || p.Issues[place].Dispenser.Organisation == "" || p.Issues[place].dispensedBy(by) {
 		return nil
 	}
@@ -118,9 +120,9 @@ func (i *Issue) dispensedBy(by Actor) bool {
 	return i.Dispenser.Organisation != "" && strings.EqualFold(by.Organisation, i.Dispenser.Organisation)
 }
 
-// giveBack makes an issue available to any pharmacy again, and ends the nomination.
-func (d *draft) giveBack(place int) bool {
-	if !d.take(place, EventReturn, ToBeDispensed, nil) {
+// returnIssue makes an issue available to any pharmacy again, and ends the nomination.
+func (d *draft) returnIssue(place int) bool {
+	if !d.applyStep(place, EventReturn, ToBeDispensed, nil) {
 		return false
 	}
 	issue := &d.Issues[place]

@@ -8,9 +8,9 @@ import (
 // lead is how long before the previous supply runs out an issue can be released.
 const lead = 7 * 24 * time.Hour
 
-// download returns the start of the first day on which the issue at an index can be released.
-func (p *Prescription) download(place int) time.Time {
-	y, m, day := p.prescribed().UTC().Date()
+// releaseDate returns the start of the first day on which the issue at an index can be released.
+func (p *Prescription) releaseDate(place int) time.Time {
+	y, m, day := p.effectiveDate().UTC().Date()
 	return time.Date(y, m, day+p.SupplyDays*place, 0, 0, 0, 0, time.UTC).Add(-lead)
 }
 
@@ -22,13 +22,13 @@ func (d *draft) advance() {
 			continue
 		}
 		to := AwaitingRelease
-		if !d.download(d.Current).After(d.now) {
+		if !d.releaseDate(d.Current).After(d.now) {
 			to = ToBeDispensed
 		}
-		d.take(d.Current, EventCurrent, to, nil)
+		d.applyStep(d.Current, EventCurrent, to, nil)
 		active := func(item ItemState) bool { return activeItems.has(item.Status) }
 		if !slices.ContainsFunc(d.CurrentIssue().Items, active) { // each item has had its last issue
-			d.take(d.Current, EventExpire, Expired, nil)
+			d.applyStep(d.Current, EventExpire, Expired, nil)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func (d *draft) revert(place int) {
 	}
 	for i := place + 1; i <= d.Current; i++ {
 		if s := d.Issues[i].Status; s == AwaitingRelease || s == ToBeDispensed {
-			d.take(i, EventRevert, FutureIssue, nil)
+			d.applyStep(i, EventRevert, FutureIssue, nil)
 		}
 	}
 	d.Current = min(d.Current, max(place, 0))

@@ -3,7 +3,7 @@ package prescriptions
 import "testing"
 
 func TestRepeats(t *testing.T) {
-	s := newShelf(t) // March 2nd, 28 days' supply: issue 2 from March 23rd
+	s := newFakeShards(t) // March 2nd, 28 days' supply: issue 2 from March 23rd
 	o := repeats(1, 3, s.now)
 	r := s.give(o)
 	n := s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed)
@@ -41,8 +41,8 @@ func TestRepeats(t *testing.T) {
 	s.want(o.ID, "0008(0001 0001) 0007(0002 0002) *0004(0006 0006)")
 }
 
-func TestRepeatsGoTheirWays(t *testing.T) {
-	s := newShelf(t)
+func TestIssuesProceedIndependently(t *testing.T) {
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	r := s.give(o)
 	n := s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed)
@@ -66,7 +66,7 @@ func TestRepeatsGoTheirWays(t *testing.T) {
 
 // A message for an issue number that does not exist must not apply to another issue.
 func TestNoSuchIssue(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	r := s.give(o)
 	n := s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed)
@@ -85,12 +85,12 @@ func TestNoSuchIssue(t *testing.T) {
 }
 
 func TestRepeatsCancelledWhileOneIsOut(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	r := s.give(o)
 	for i := range o.Items {
-		if got := must2(t)(s.service().Cancel(background, s.cancels(o, i, doctor), none)); got.Answer != AnswerMarked {
-			t.Errorf("answer %s", got.Answer.Code())
+		if got := must2(t)(s.service().Cancel(background, s.cancels(o, i, doctor), none)); got.CancelCode != CodeMarked {
+			t.Errorf("answer %s", got.CancelCode.Code())
 		}
 	}
 	s.want(o.ID, "*0002(0008 0008) 0005(0005 0005) 0005(0005 0005)")
@@ -99,7 +99,7 @@ func TestRepeatsCancelledWhileOneIsOut(t *testing.T) {
 }
 
 func TestRepeatsExpireTogether(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	s.pass(200 * day)
@@ -108,7 +108,7 @@ func TestRepeatsExpireTogether(t *testing.T) {
 
 // All released issues except the first expire at the same time.
 func TestIssuesThatAreOutExpireTogether(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 5, s.now)
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
 	s.pass(22 * day)
@@ -123,7 +123,7 @@ func TestIssuesThatAreOutExpireTogether(t *testing.T) {
 }
 
 func TestItemOfFewerIssues(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	o.Items[0].Issues, o.Items[1].Issues = 1, 1
 	r := s.give(o)
@@ -134,7 +134,7 @@ func TestItemOfFewerIssues(t *testing.T) {
 // Status updates do not count towards MaxChanges.
 func TestAYearOfWeeklyIssues(t *testing.T) {
 	const weeks = 52
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, weeks, s.now)
 	o.SupplyDays = 7
 	must2(t)(s.service().Order(background, o, none))

@@ -11,8 +11,8 @@ import (
 
 // A retry of a release gets the original result. A new request with the same message ID must not get a prescription
 // that has been returned, because two pharmacies could then dispense it.
-func TestReplayedReleaseIsOfThen(t *testing.T) {
-	s := newShelf(t)
+func TestReplayedReleaseIsUnchanged(t *testing.T) {
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	c := &Release{ID: o.ID, By: pharmacy, Response: string(uuid(0x8001))}
@@ -34,7 +34,7 @@ func TestReplayedReleaseIsOfThen(t *testing.T) {
 // Some systems derive message IDs from the prescription ID. A second return, or the next issue's notification, must not
 // be mistaken for a retry.
 func TestAnotherMessageUnderOneID(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
 	back := &Return{Message: uuid(2), ID: o.ID, Person: patient, Release: s.give(o), Reason: "0003", By: pharmacy}
 	must2(t)(s.service().Return(background, back, none))
@@ -57,12 +57,12 @@ func TestAnotherMessageUnderOneID(t *testing.T) {
 
 // A replayed cancellation names the pharmacy that had the item at the time.
 func TestReplayedCancellationNamesWhoHadIt(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	response := s.give(o)
 	c := s.cancels(o, 0, doctor)
 	first := must2(t)(s.service().Cancel(background, c, none))
-	if first.Answer != AnswerMarked || first.Holder.Organisation != "VNE51" || string(first.Holder.Owner) != `{"o":1}` {
+	if first.CancelCode != CodeMarked || first.Holder.Organisation != "VNE51" || string(first.Holder.Owner) != `{"o":1}` {
 		t.Fatalf("first: %+v", first)
 	}
 	s.pass(time.Hour)
@@ -80,7 +80,7 @@ func TestReplayedCancellationNamesWhoHadIt(t *testing.T) {
 
 // Knowing the IDs does not let another pharmacy act for the holder.
 func TestOnlyTheHolderDispenses(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	response := s.give(o)
 	anothers := func(what string, err error) {
@@ -107,7 +107,7 @@ func TestOnlyTheHolderDispenses(t *testing.T) {
 // A retry of an update succeeds, but a new request with the same update is a duplicate, even for an unknown
 // prescription.
 func TestUpdateRepeated(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	s.give(o)
 	for i, id := range []ID{o.ID, newID(7)} {

@@ -8,28 +8,28 @@ import (
 	"vertebra/storage/record"
 )
 
-// giveReturn returns an issue from which nothing was dispensed, and applies its pending cancellations.
-func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, error) {
-	if said := p.said(t.Message, EventReturn); said != nil {
+// applyReturn returns an issue from which nothing was dispensed, and applies its pending cancellations.
+func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, error) {
+	if said := p.findChange(t.Message, EventReturn); said != nil {
 		return p.replayIf(tx, said, p.sameIssue(said, t.Issue) && !p.releasedSince(said, t.Release))
 	}
 	place, err := p.issueOf(t.Issue, releasedBy(t.Release), func(i *Issue) bool {
-		return starts(EventReturn, i.Status) && i.dispensedBy(t.By)
-	}, func(i *Issue) bool { return starts(EventReturn, i.Status) })
+		return isValidFrom(EventReturn, i.Status) && i.dispensedBy(t.By)
+	}, func(i *Issue) bool { return isValidFrom(EventReturn, i.Status) })
 	if err != nil {
 		return Result{}, err
 	}
-	if !starts(EventReturn, p.Issues[place].Status) {
+	if !isValidFrom(EventReturn, p.Issues[place].Status) {
 		return Result{}, InvalidTransition
 	}
-	if err := p.returnedBefore(tx, place, t); err != nil {
+	if err := p.checkLateReturn(tx, place, t); err != nil {
 		return Result{}, err
 	}
 	d := p.begin(EventReturn, t.Message, t.By, place, now)
 	d.change.Reason, d.change.Reference = t.Reason, t.Release
-	if d.giveBack(place) {
+	if d.returnIssue(place) {
 		for k := range d.Issues[place].Items {
-			if asked := d.Issues[place].Items[k].Cancellation; asked.Asked() {
+			if asked := d.Issues[place].Items[k].Cancellation; asked.IsRequested() {
 				d.cancelIn(place, k, asked)
 			}
 		}
@@ -39,21 +39,21 @@ func giveReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, 
 		return Result{}, err
 	}
 	return Result{
-		At: now, Prescription: p, Issue: number(place), Item: -1, Response: t.Release, Subsequent: p.toBeTold(&d.change),
-	}, p.tellLater(tx, &d.change)
+		At: now, Prescription: p, Issue: number(place), Item: -1, Response: t.Release, Subsequent: p.cancelledItems(&d.change),
+	}, p.emitCancellations(tx, &d.change)
 }
 
-// returnedBefore rejects a late return: one that names an earlier release, or comes from a previous holder. It would
+// checkLateReturn rejects a late return: one that names an earlier release, or comes from a previous holder. It would
 // take the prescription from the pharmacy that has it now.
 //
 // The sender is not checked further, because pharmacies send their own release IDs, and name the prescriber as the
 // organisation.
-func (p *Prescription) returnedBefore(r record.Reader, place int, t *Return) error {
+func (p *Prescription) checkLateReturn(r record.Reader, place int, t *Return) error {
 	issue := &p.Issues[place]
 	if releasedBy(t.Release)(issue) {
 		return nil
 	}
-	if p.released(t.Release) != nil {
+	if p.findRelease(t.Release) != nil {
 		return InvalidTransition
 	}
 	if t.By.Organisation == "" || strings.EqualFold(t.By.Organisation, p.Prescriber.Organisation) || issue.dispensedBy(t.By) {
@@ -61,7 +61,7 @@ func (p *Prescription) returnedBefore(r record.Reader, place int, t *Return) err
 	}
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.Event == EventRelease && strings.EqualFold(c.By.Organisation, t.By.Organisation) {
-			return p.heldBy(r, place, t.By)
+			return p.checkHolder(r, place, t.By)
 		}
 	}
 	return nil
@@ -70,6 +70,6 @@ func (p *Prescription) returnedBefore(r record.Reader, place int, t *Return) err
 // releasedSince reports whether the given release came after a change. A message that names such a release cannot be a
 // retry of that change, even if it has the same ID.
 func (p *Prescription) releasedSince(c *Change, response string) bool {
-	release := p.released(response)
+	release := p.findRelease(response)
 	return release != nil && release.Sequence > c.Sequence
 }

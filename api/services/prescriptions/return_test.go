@@ -8,7 +8,7 @@ import (
 const ownID = "b8874458-9b24-4ef3-bd0a-43f8ef4c8966"
 
 // A return may name any release and organisation, but a late one must not affect the current holder.
-func TestWhoReturns(t *testing.T) {
+func TestReturnSenders(t *testing.T) {
 	stranger := Actor{Organisation: "FA565"}
 	for name, c := range map[string]struct {
 		by      Actor
@@ -27,7 +27,7 @@ func TestWhoReturns(t *testing.T) {
 		"the holder before by its release":     {corner, "first", InvalidTransition},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newShelf(t)
+			s := newFakeShards(t)
 			o := acute(1, s.now)
 			must2(t)(s.service().Order(background, o, none))
 			releases := map[string]string{ownID: ownID, "first": s.release(o.ID, corner)}
@@ -52,7 +52,7 @@ func TestWhoReturns(t *testing.T) {
 
 // A return may name the prescriber even if that practice once held the prescription as a dispenser.
 func TestReturnOfWhatThePrescriberHad(t *testing.T) {
-	s := newShelf(t)
+	s := newFakeShards(t)
 	o := acute(1, s.now)
 	must2(t)(s.service().Order(background, o, none))
 	for i, by := range []Actor{doctor, pharmacy} {
@@ -73,7 +73,7 @@ func TestReturnAfterDispensing(t *testing.T) {
 		{Dispensed, []ItemStatus{ItemDispensed, ItemNotDispensed}, "*0006(0001 0002)"},
 		{NotDispensed, []ItemStatus{ItemNotDispensed, ItemNotDispensed}, "*0007(0002 0002)"},
 	} {
-		s := newShelf(t)
+		s := newFakeShards(t)
 		o := acute(1, s.now)
 		release := s.give(o)
 		n := s.notice(o, ownID, c.to, c.items...)

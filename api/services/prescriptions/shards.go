@@ -39,34 +39,34 @@ type Shards interface {
 // request ID, which may be zero. They return a [Refusal] or an error from Shards.
 type Service struct {
 	Shards Shards
-	// If set, Retained resolves an NHS number to the surviving one.
-	Retained func(ctx context.Context, person record.Subject) (record.Subject, error)
+	// If set, SurvivingNumber resolves an NHS number to the surviving one.
+	SurvivingNumber func(ctx context.Context, person record.Subject) (record.Subject, error)
 }
 
-func (s Service) retained(ctx context.Context, person record.Subject) (record.Subject, error) {
-	if s.Retained == nil {
+func (s Service) survivingNumber(ctx context.Context, person record.Subject) (record.Subject, error) {
+	if s.SurvivingNumber == nil {
 		return person, nil
 	}
-	return s.Retained(ctx, person)
+	return s.SurvivingNumber(ctx, person)
 }
 
-// same reports whether two NHS numbers belong to the same patient.
-func (s Service) same(ctx context.Context, a, b record.Subject) (bool, error) {
+// samePatient reports whether two NHS numbers belong to the same patient.
+func (s Service) samePatient(ctx context.Context, a, b record.Subject) (bool, error) {
 	if a == b {
 		return true, nil
 	}
-	one, err := s.retained(ctx, a)
+	one, err := s.survivingNumber(ctx, a)
 	if err != nil || one == b {
 		return one == b, err
 	}
-	other, err := s.retained(ctx, b)
+	other, err := s.survivingNumber(ctx, b)
 	return one == other, err
 }
 
 // stopAfterDeath stops the prescriptions under a merged number if the patient has died. StopAtDeath reaches only those
 // under the surviving number.
 func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
-	retained, err := s.retained(ctx, person)
+	retained, err := s.survivingNumber(ctx, person)
 	if err != nil || retained == person {
 		return err
 	}
@@ -84,16 +84,16 @@ func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) erro
 	return err
 }
 
-// Trial returns a Service that runs the transactions of status updates without applying them.
-func (s Service) Trial() Service {
-	s.Shards = trialShards{s.Shards}
+// DryRun returns a Service that runs the transactions of status updates without applying them.
+func (s Service) DryRun() Service {
+	s.Shards = dryRunShards{s.Shards}
 	return s
 }
 
-type trialShards struct{ Shards }
+type dryRunShards struct{ Shards }
 
 // UpdateOnce implements Shards. It discards the writes.
-func (t trialShards) UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID,
+func (t dryRunShards) UpdateOnce(ctx context.Context, subject record.Subject, request record.RequestID,
 	fn txn.Func) (*record.Outcome, error) {
 	return t.Shards.UpdateOnce(ctx, subject, request, func(tx *txn.Tx) error {
 		_, err := txn.Run(tx.Untracked(), subject, fn)
@@ -107,7 +107,7 @@ const tries = 8
 // Order stores an order under the patient's surviving NHS number, unless a record with its ID already exists under a
 // merged one.
 func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) (_ Result, err error) {
-	if o.Person, err = s.retained(ctx, o.Person); err != nil {
+	if o.Person, err = s.survivingNumber(ctx, o.Person); err != nil {
 		return Result{}, err
 	}
 	for range tries {
@@ -118,18 +118,18 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 		if !errors.As(err, &taken) {
 			return result, err
 		}
-		same, err := s.same(ctx, taken.Person, o.Person)
+		same, err := s.samePatient(ctx, taken.Person, o.Person)
 		if err != nil {
 			return Result{}, err
 		}
 		if !same {
-			if err := s.yield(ctx, o.ID, taken.Person); err != nil {
+			if err := s.deletePlaceholder(ctx, o.ID, taken.Person); err != nil {
 				return Result{}, err
 			}
 			continue
 		}
 		o.Person = taken.Person
-		result, err = s.decide(ctx, o.Person, request, func(tx *txn.Tx) (Result, error) {
+		result, err = s.transact(ctx, o.Person, request, func(tx *txn.Tx) (Result, error) {
 			// The ID has a record, so this is a retry, a duplicate, or the order for a placeholder.
 			if _, found, err := load(tx, o.ID.key(o.Person)); err != nil || !found {
 				return Result{}, cmp.Or(err, error(NotFound))
@@ -143,14 +143,14 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 	return Result{}, alias.ErrContended
 }
 
-// yield deletes another patient's placeholder, so that an order can use its ID.
-func (s Service) yield(ctx context.Context, id ID, person record.Subject) error {
+// deletePlaceholder deletes another patient's placeholder, so that an order can use its ID.
+func (s Service) deletePlaceholder(ctx context.Context, id ID, person record.Subject) error {
 	_, err := s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
 		p, found, err := load(tx, id.key(person))
 		switch {
 		case err != nil || !found:
 			return err
-		case !p.placeholder():
+		case !p.isPlaceholder():
 			return Duplicate
 		}
 		tx.Delete(id.key(person))
@@ -161,18 +161,18 @@ func (s Service) yield(ctx context.Context, id ID, person record.Subject) error 
 
 // Cancel cancels an item, or stores the cancellation until the order arrives.
 func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID) (_ Result, err error) {
-	if c.Person, err = s.retained(ctx, c.Person); err != nil {
+	if c.Person, err = s.survivingNumber(ctx, c.Person); err != nil {
 		return Result{}, err
 	}
 	for range tries {
-		result, err := s.at(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		result, err := s.updatePrescription(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 			return cancel(tx, p, c, s.Shards.Now())
 		})
 		if !errors.Is(err, NotFound) {
 			return result, err
 		}
 		result, err = s.place(ctx, c.ID, c.Person, request, func(tx *txn.Tx, version uint64) (Result, error) {
-			return c.early(tx, version, s.Shards.Now())
+			return c.createPlaceholder(tx, version, s.Shards.Now())
 		})
 		var taken *alias.TakenError
 		if !errors.As(err, &taken) {
@@ -189,8 +189,8 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 			return Result{}, err
 		case standing == nil: // removed meanwhile; try again
 		case !standing.Deleted.IsZero():
-			return Result{Item: -1, Answer: AnswerUnknown}, nil
-		case standing.placeholder() && taken.Person != c.Person:
+			return Result{Item: -1, CancelCode: CodeUnknown}, nil
+		case standing.isPlaceholder() && taken.Person != c.Person:
 			return Result{}, OtherPerson
 		}
 	}
@@ -206,65 +206,65 @@ func (s Service) Release(ctx context.Context, c *Release, request record.Request
 	if err := s.stopAfterDeath(ctx, person); err != nil {
 		return Result{}, err
 	}
-	return s.decide(ctx, person, request, func(tx *txn.Tx) (Result, error) {
+	return s.transact(ctx, person, request, func(tx *txn.Tx) (Result, error) {
 		return release(tx, Candidate{Person: person, ID: c.ID}, c, false, s.Shards.Now())
 	})
 }
 
 // Notify applies a dispense notification.
 func (s Service) Notify(ctx context.Context, n *Notification, request record.RequestID) (Result, error) {
-	return s.at(ctx, n.ID, n.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+	return s.updatePrescription(ctx, n.ID, n.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return notify(tx, p, n, s.Shards.Now())
 	})
 }
 
 // Return makes a released prescription available again.
 func (s Service) Return(ctx context.Context, t *Return, request record.RequestID) (Result, error) {
-	return s.at(ctx, t.ID, t.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
-		return giveReturn(tx, p, t, s.Shards.Now())
+	return s.updatePrescription(ctx, t.ID, t.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+		return applyReturn(tx, p, t, s.Shards.Now())
 	})
 }
 
 // Withdraw undoes the latest dispense notification.
 func (s Service) Withdraw(ctx context.Context, w *Withdraw, request record.RequestID) (Result, error) {
-	return s.at(ctx, w.ID, w.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+	return s.updatePrescription(ctx, w.ID, w.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return withdraw(tx, p, w, s.Shards.Now())
 	})
 }
 
 // Claim applies a reimbursement claim.
 func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) (Result, error) {
-	return s.at(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+	return s.updatePrescription(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return claim(tx, p, c, s.Shards.Now())
 	})
 }
 
-// Look calls look with a prescription and a view of its shard. It returns NotFound if the ID is unknown, or if an NHS
+// View calls look with a prescription and a view of its shard. It returns NotFound if the ID is unknown, or if an NHS
 // number is given and belongs to another patient.
-func (s Service) Look(ctx context.Context, id ID, said record.Subject, look func(record.Reader, *Prescription) error) error {
+func (s Service) View(ctx context.Context, id ID, said record.Subject, look func(record.Reader, *Prescription) error) error {
 	person, err := s.person(ctx, id)
 	if err != nil {
 		return err
 	}
 	if said != "" {
-		if same, err := s.same(ctx, said, person); err != nil || !same {
+		if same, err := s.samePatient(ctx, said, person); err != nil || !same {
 			return cmp.Or(err, error(NotFound))
 		}
 	}
 	return s.Shards.View(ctx, person, func(r record.Reader) error {
-		p, found, err := Load(r, person, id)
+		p, found, err := loadVisible(r, person, id)
 		switch {
 		case err != nil:
 			return err
-		case !found || p.placeholder():
+		case !found || p.isPlaceholder():
 			return NotFound
 		}
 		return look(r, p)
 	})
 }
 
-// Of calls do for each visible prescription under an NHS number.
-func (s Service) Of(ctx context.Context, person record.Subject, do func(record.Reader, *Prescription) error) error {
+// ForPatient calls do for each visible prescription under an NHS number.
+func (s Service) ForPatient(ctx context.Context, person record.Subject, do func(record.Reader, *Prescription) error) error {
 	return s.Shards.View(ctx, person, func(r record.Reader) error {
 		for one, err := range All(r, person) {
 			if err != nil {
@@ -280,9 +280,9 @@ func (s Service) Of(ctx context.Context, person record.Subject, do func(record.R
 
 // person returns the NHS number under which a prescription is stored.
 func (s Service) person(ctx context.Context, id ID) (person record.Subject, err error) {
-	err = s.Shards.View(ctx, id.AliasSubject(), func(r record.Reader) error {
+	err = s.Shards.View(ctx, id.aliasSubject(), func(r record.Reader) error {
 		found := false
-		if person, found, err = Person(r, id); err == nil && !found {
+		if person, found, err = patientOf(r, id); err == nil && !found {
 			err = NotFound
 		}
 		return err
@@ -290,24 +290,24 @@ func (s Service) person(ctx context.Context, id ID) (person record.Subject, err 
 	return person, err
 }
 
-// at runs a rule on a prescription, after checking that it belongs to the patient whom the message names.
-func (s Service) at(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
+// updatePrescription runs a rule on a prescription, after checking that it belongs to the patient whom the message names.
+func (s Service) updatePrescription(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
 	person, err := s.person(ctx, id)
 	if err != nil {
 		return Result{}, err
 	}
-	same, err := s.same(ctx, said, person)
+	same, err := s.samePatient(ctx, said, person)
 	if err != nil {
 		return Result{}, err
 	}
-	return s.decide(ctx, person, request, func(tx *txn.Tx) (Result, error) {
-		p, found, err := Load(tx, person, id)
+	return s.transact(ctx, person, request, func(tx *txn.Tx) (Result, error) {
+		p, found, err := loadVisible(tx, person, id)
 		switch {
 		case err != nil:
 			return Result{}, err
 		case !found:
 			return Result{}, NotFound
-		case !same && p.placeholder(): // another patient's early cancellation
+		case !same && p.isPlaceholder(): // another patient's early cancellation
 			return Result{}, NotFound
 		case !same:
 			return Result{}, OtherPerson
@@ -316,8 +316,8 @@ func (s Service) at(ctx context.Context, id ID, said record.Subject, request rec
 	})
 }
 
-// decide runs a rule in a transaction and stores the request's outcome. For a retry it rebuilds the result.
-func (s Service) decide(ctx context.Context, person record.Subject, request record.RequestID, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
+// transact runs a rule in a transaction and stores the request's outcome. For a retry it rebuilds the result.
+func (s Service) transact(ctx context.Context, person record.Subject, request record.RequestID, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
 	replay, err := s.Shards.UpdateOnce(ctx, person, request, func(tx *txn.Tx) (err error) {
 		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: person})
 		result, err = rule(tx)
@@ -326,12 +326,12 @@ func (s Service) decide(ctx context.Context, person record.Subject, request reco
 	if err != nil || replay == nil {
 		return result, err
 	}
-	return s.again(ctx, person, rule)
+	return s.replayResult(ctx, person, rule)
 }
 
-// again rebuilds the result of a retry, by running the rule without applying it: the rule finds its own message in the
+// replayResult rebuilds the result of a retry, by running the rule without applying it: the rule finds its own message in the
 // log. The request is known to have succeeded, so Duplicate and ReleaseEnded are not errors here.
-func (s Service) again(ctx context.Context, person record.Subject, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
+func (s Service) replayResult(ctx context.Context, person record.Subject, rule func(*txn.Tx) (Result, error)) (result Result, err error) {
 	err = s.Shards.View(ctx, person, func(r record.Reader) (err error) {
 		tx := txn.Begin(r, person)
 		result, err = rule(tx)
@@ -349,13 +349,13 @@ func (s Service) again(ctx context.Context, person record.Subject, rule func(*tx
 // place creates a prescription and the alias of its ID. create receives the record's first version.
 func (s Service) place(ctx context.Context, id ID, person record.Subject, request record.RequestID,
 	create func(*txn.Tx, uint64) (Result, error)) (result Result, err error) {
-	placement, err := alias.NewPlacement(alias.Making{
+	placement, err := alias.NewPlacement(alias.CreateSpec{
 		Name: id.name(), Person: person, Request: request,
 		Exists: func(tx *txn.Tx, _ alias.Name, owner record.Subject) (bool, error) {
 			_, found, err := tx.Get(id.key(owner))
 			return found, err
 		},
-		Make: func(tx *txn.Tx, _ alias.Name, attempt alias.Attempt) (err error) {
+		Create: func(tx *txn.Tx, _ alias.Name, attempt alias.Attempt) (err error) {
 			if _, found, err := load(tx, id.key(person)); err != nil || found {
 				return err // the placement detects the existing record
 			}
@@ -374,5 +374,5 @@ func (s Service) place(ctx context.Context, id ID, person record.Subject, reques
 	if replay, err := placement.Result(); err != nil || replay == nil {
 		return result, err
 	}
-	return s.again(ctx, person, func(tx *txn.Tx) (Result, error) { return create(tx, 1) })
+	return s.replayResult(ctx, person, func(tx *txn.Tx) (Result, error) { return create(tx, 1) })
 }

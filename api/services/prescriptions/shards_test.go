@@ -19,9 +19,9 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// shelf implements Shards with one fake shard. It also checks preconditions, fires timers and searches documents.
-type shelf struct {
-	*recordtest.Shelf
+// fakeShards implements Shards with one fake shard. It also checks preconditions, fires timers and searches documents.
+type fakeShards struct {
+	*recordtest.FakeShard
 	t      rapid.TB
 	now    time.Time
 	random *rand.Rand
@@ -32,19 +32,19 @@ type shelf struct {
 	searches      int
 	// together is the largest n passed to Each.
 	together int
-	// told holds the emitted events.
-	told []record.Event
+	// events holds the emitted events.
+	events []record.Event
 }
 
-func newShelf(t rapid.TB) *shelf {
-	return &shelf{Shelf: recordtest.New(), t: t, now: time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC), random: rand.New(rand.NewPCG(1, 2))}
+func newFakeShards(t rapid.TB) *fakeShards {
+	return &fakeShards{FakeShard: recordtest.New(), t: t, now: time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC), random: rand.New(rand.NewPCG(1, 2))}
 }
 
-func (s *shelf) View(_ context.Context, _ record.Subject, look func(record.Reader) error) error {
+func (s *fakeShards) View(_ context.Context, _ record.Subject, look func(record.Reader) error) error {
 	return look(s)
 }
 
-func (s *shelf) UpdateOnce(_ context.Context, subject record.Subject, request record.RequestID, fn txn.Func) (*record.Outcome, error) {
+func (s *fakeShards) UpdateOnce(_ context.Context, subject record.Subject, request record.RequestID, fn txn.Func) (*record.Outcome, error) {
 	if s.before != nil {
 		if err := s.before(subject); err != nil {
 			return nil, err
@@ -64,10 +64,10 @@ func (s *shelf) UpdateOnce(_ context.Context, subject record.Subject, request re
 	return nil, nil
 }
 
-func (s *shelf) SameShard(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
+func (s *fakeShards) SameShard(a, b record.Subject) bool { return s.Covers(a) && s.Covers(b) }
 
 // apply checks and applies a mutation.
-func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
+func (s *fakeShards) apply(m *record.Mutation, subject record.Subject) {
 	s.writes++
 	for _, w := range m.Writes {
 		read := false
@@ -79,11 +79,11 @@ func (s *shelf) apply(m *record.Mutation, subject record.Subject) {
 		}
 	}
 	m.Subject = subject
-	s.Put(s.t, *m)
-	s.told = append(s.told, m.Events...)
+	s.MustApply(s.t, *m)
+	s.events = append(s.events, m.Events...)
 }
 
-func (s *shelf) Search(_ context.Context, q *index.Query) (service.SearchResult, error) {
+func (s *fakeShards) Search(_ context.Context, q *index.Query) (service.SearchResult, error) {
 	var of []index.Match
 	s.searches++
 	remade, err := MakeReady(q.Args)
@@ -95,12 +95,12 @@ func (s *shelf) Search(_ context.Context, q *index.Query) (service.SearchResult,
 			of = append(of, m)
 		}
 	}
-	slices.SortFunc(of, func(a, b index.Match) int { return strings.Compare(a.Of, b.Of) })
+	slices.SortFunc(of, func(a, b index.Match) int { return strings.Compare(a.Subject, b.Subject) })
 	s.random.Shuffle(len(of), func(i, j int) { of[i], of[j] = of[j], of[i] })
 	return service.SearchResult{Matches: of[:min(len(of), q.Limit+1)], TooMany: len(of) > q.Limit}, nil
 }
 
-func (s *shelf) Each(ctx context.Context, n int, do func(context.Context, int) error) error {
+func (s *fakeShards) Each(ctx context.Context, n int, do func(context.Context, int) error) error {
 	s.together = max(s.together, n)
 	for i := range n {
 		if err := do(ctx, i); err != nil {
@@ -113,21 +113,21 @@ func (s *shelf) Each(ctx context.Context, n int, do func(context.Context, int) e
 // errBusy is a failure after which nothing has changed.
 var errBusy = errors.New("busy")
 
-func (s *shelf) IsRetryable(err error) bool { return errors.Is(err, errBusy) }
+func (s *fakeShards) IsRetryable(err error) bool { return errors.Is(err, errBusy) }
 
-func (s *shelf) RunProcedure(ctx context.Context, p alias.Procedure) error {
+func (s *fakeShards) RunProcedure(ctx context.Context, p alias.Procedure) error {
 	for step, more := p.Next(s.now); more; step, more = p.Next(s.now) {
 		s.now = s.now.Add(step.Wait)
-		p.Heard(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
+		p.OnResult(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
 	}
 	return nil
 }
 
 // stopAll is the transaction function for the patient's death.
-func (s *shelf) stopAll(tx *txn.Tx) error { return stopAll(tx, s.now) }
+func (s *fakeShards) stopAll(tx *txn.Tx) error { return stopAll(tx, s.now) }
 
-func (s *shelf) Now() time.Time    { return s.now }
-func (s *shelf) Random() io.Reader { return randomReader{s.random} }
+func (s *fakeShards) Now() time.Time    { return s.now }
+func (s *fakeShards) Random() io.Reader { return randomReader{s.random} }
 
 type randomReader struct{ *rand.Rand }
 
@@ -139,7 +139,7 @@ func (r randomReader) Read(b []byte) (int, error) {
 }
 
 // pass advances the clock, and fires the due timers in order.
-func (s *shelf) pass(d time.Duration) {
+func (s *fakeShards) pass(d time.Duration) {
 	s.now = s.now.Add(d)
 	for range 10_000 {
 		var key record.Key

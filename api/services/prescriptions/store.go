@@ -15,15 +15,15 @@ var prescriptionTable = txn.Table[*Prescription]{ID: record.Prescriptions, Encod
 // name returns the name of the ID's alias.
 func (id ID) name() alias.Name { return alias.Name{Kind: "prescription", ID: id.Key()} }
 
-// AliasSubject returns the subject of the alias that maps the ID to its patient.
-func (id ID) AliasSubject() record.Subject { return id.name().Subject() }
+// aliasSubject returns the subject of the alias that maps the ID to its patient.
+func (id ID) aliasSubject() record.Subject { return id.name().Subject() }
 
 func (id ID) key(person record.Subject) record.Key {
 	return prescriptionTable.Key(person, id.Key())
 }
 
-// Load returns a patient's prescription. It reports false for an absent or deleted one.
-func Load(r record.Reader, person record.Subject, id ID) (*Prescription, bool, error) {
+// loadVisible returns a patient's prescription. It reports false for an absent or deleted one.
+func loadVisible(r record.Reader, person record.Subject, id ID) (*Prescription, bool, error) {
 	p, found, err := load(r, id.key(person))
 	if err != nil || !found || !p.Deleted.IsZero() {
 		return nil, false, err
@@ -53,10 +53,10 @@ func parse(rec record.Record) (*Prescription, error) {
 	return p, nil
 }
 
-// Stored decodes a prescription, even a deleted one. It reports false for a placeholder.
-func Stored(rec record.Record) (*Prescription, bool, error) {
+// DecodeRecord decodes a prescription, even a deleted one. It reports false for a placeholder.
+func DecodeRecord(rec record.Record) (*Prescription, bool, error) {
 	p, err := parse(rec)
-	return p, err == nil && !p.placeholder(), err
+	return p, err == nil && !p.isPlaceholder(), err
 }
 
 // All yields a patient's prescriptions in ID order, except deleted ones and placeholders.
@@ -68,7 +68,7 @@ func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error]
 				return
 			}
 			p, err := parse(rec)
-			if err == nil && (!p.Deleted.IsZero() || p.placeholder()) {
+			if err == nil && (!p.Deleted.IsZero() || p.isPlaceholder()) {
 				continue
 			}
 			if !yield(p, err) || err != nil {
@@ -78,8 +78,8 @@ func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error]
 	}
 }
 
-// Person returns the NHS number that an ID's alias leads to. r must be a view of the shard of AliasSubject.
-func Person(r record.Reader, id ID) (record.Subject, bool, error) {
+// patientOf returns the NHS number that an ID's alias leads to. r must be a view of the shard of aliasSubject.
+func patientOf(r record.Reader, id ID) (record.Subject, bool, error) {
 	a, found, err := alias.Locate(r, id.name())
 	return a.Person, found, err
 }
@@ -194,14 +194,14 @@ func (c *coder) raw(b *[]byte) {
 	*b, c.data = c.data[:n:n], c.data[n:]
 }
 
-// placeholder reports whether the record holds only cancellations, because the order has not arrived.
-func (p *Prescription) placeholder() bool {
+// isPlaceholder reports whether the record holds only cancellations, because the order has not arrived.
+func (p *Prescription) isPlaceholder() bool {
 	return p.Prescriber == (Actor{}) && len(p.Changes) > 0 && p.Changes[0].Event == EventCancel &&
 		!slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Event == EventOrder })
 }
 
-// prescribed returns the date from which expiry is counted: the later of the order date and the start of validity.
-func (p *Prescription) prescribed() time.Time {
+// effectiveDate returns the date from which expiry is counted: the later of the order date and the start of validity.
+func (p *Prescription) effectiveDate() time.Time {
 	if p.Start.After(p.Written) {
 		return p.Start
 	}

@@ -38,8 +38,8 @@ func (p *Prescription) codePacks(c *coder) {
 	}
 }
 
-func (p *Prescription) notifications() iter.Seq[*Notified] {
-	return func(yield func(*Notified) bool) {
+func (p *Prescription) notifications() iter.Seq[*AppliedNotification] {
+	return func(yield func(*AppliedNotification) bool) {
 		for i := range p.Issues {
 			for k := range p.Issues[i].Notifications {
 				if !yield(&p.Issues[i].Notifications[k]) {
@@ -64,7 +64,7 @@ func (p *Prescription) attributes() ([]byte, error) {
 func (p *Prescription) packsOf(items []NotifiedItem) [][]Pack {
 	packs := make([][]Pack, len(p.Items))
 	for _, item := range items {
-		if place := p.itemPlace(item.ID); place >= 0 {
+		if place := p.itemIndex(item.ID); place >= 0 {
 			packs[place] = item.Packs
 		}
 	}
@@ -104,11 +104,11 @@ func Supplies(rec record.Record) (all []Supply) {
 	return all
 }
 
-// OwedPacks returns a transaction function that reads the packs of a prescription's notifications again, and stores those
+// BackfillPacks returns a transaction function that reads the packs of a prescription's notifications again, and stores those
 // that an earlier release omitted. It returns nil if every pack has its code and lot. read parses a stored notification.
-func OwedPacks(rec record.Record, read func(body []byte) []NotifiedItem) txn.Func {
-	lacking := func(p *Prescription) []*Notified {
-		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *Notified) bool {
+func BackfillPacks(rec record.Record, read func(body []byte) []NotifiedItem) txn.Func {
+	lacking := func(p *Prescription) []*AppliedNotification {
+		return slices.DeleteFunc(slices.Collect(p.notifications()), func(n *AppliedNotification) bool {
 			incomplete := func(pack Pack) bool { return pack.Code == "" || pack.Lot == "" }
 			return n.packs != nil && !slices.ContainsFunc(slices.Concat(n.packs...), incomplete)
 		})

@@ -17,19 +17,19 @@ const updateKept = documentMonths * 31 * 24 * time.Hour
 //
 // Updates are valid in any status. They are not logged, because a year of them could exceed MaxChanges.
 func (s Service) Update(ctx context.Context, u *Update, request record.RequestID) (Result, error) {
-	result, err := s.at(ctx, u.ID, u.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
+	result, err := s.updatePrescription(ctx, u.ID, u.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		now := s.Shards.Now()
-		if p.said(MessageID(u.Task), EventUpdate) != nil {
+		if p.findChange(MessageID(u.Task), EventUpdate) != nil {
 			return Result{}, Duplicate
 		}
-		if err := remember(tx, u, now); err != nil {
+		if err := storeUpdateID(tx, u, now); err != nil {
 			return Result{}, err
 		}
-		k := p.itemPlace(u.Item)
+		k := p.itemIndex(u.Item)
 		if k < 0 {
 			return Result{}, ItemsDiffer
 		}
-		place := p.updated(u.At)
+		place := p.issueAtTime(u.At)
 		// Updates can arrive out of order. Keep the one with the later time, unless that time is in the future.
 		if held := &p.Issues[place].Items[k].Update; !held.At.After(u.At) || held.At.After(now) {
 			*held = ItemUpdate{Status: u.Status, Terminal: u.Terminal, At: u.At}
@@ -40,15 +40,15 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 	if !errors.Is(err, NotFound) {
 		return result, err
 	}
-	return s.decide(ctx, u.Person, request, func(tx *txn.Tx) (Result, error) {
+	return s.transact(ctx, u.Person, request, func(tx *txn.Tx) (Result, error) {
 		now := s.Shards.Now()
-		return Result{At: now, Item: -1}, remember(tx, u, now)
+		return Result{At: now, Item: -1}, storeUpdateID(tx, u, now)
 	})
 }
 
-// updated returns the index of the latest issue that was released by the given time, or else of the latest released
+// issueAtTime returns the index of the latest issue that was released by the given time, or else of the latest released
 // one. It allows a day of slack, because clocks differ and some systems send only a date.
-func (p *Prescription) updated(said time.Time) int {
+func (p *Prescription) issueAtTime(said time.Time) int {
 	place := p.Current
 	for i := p.Current; i >= 0; i-- {
 		issue := &p.Issues[i]
@@ -63,8 +63,8 @@ func (p *Prescription) updated(said time.Time) int {
 	return place
 }
 
-// remember stores an update's ID, or returns Duplicate if it is known.
-func remember(tx *txn.Tx, u *Update, now time.Time) error {
+// storeUpdateID stores an update's ID, or returns Duplicate if it is known.
+func storeUpdateID(tx *txn.Tx, u *Update, now time.Time) error {
 	key := record.Key{Subject: tx.Subject(), Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
 	if tx.Version(key) != 0 {
 		return Duplicate

@@ -36,26 +36,26 @@ const (
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{
 		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-			return func(ctx context.Context) service.Timer { return ended(s.check(ctx, fhir.Number(key.Subject))) }, nil
+			return func(ctx context.Context) service.Timer { return resultTimer(s.check(ctx, fhir.Number(key.Subject))) }, nil
 		},
-		record.QualityQueues: s.workOff,
+		record.QualityQueues: s.processQueue,
 		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.Job, error) {
 			return func(ctx context.Context) service.Timer {
 				_, err := s.count(ctx, true)
-				return ended(err)
+				return resultTimer(err)
 			}, nil
 		},
 	}
 }
 
-// ended returns the timer for a job that writes its own record. An error causes a retry.
-func ended(err error) service.Timer {
+// resultTimer returns the timer for a job that writes its own record. An error causes a retry.
+func resultTimer(err error) service.Timer {
 	return func(*txn.Tx, record.Key, time.Time) error { return err }
 }
 
 // detailsOf returns the details by which a patient's duplicates are found.
 func detailsOf(patient []byte) matching.Details {
-	p := people.ParticularsOf(patient)
+	p := people.DemographicsOf(patient)
 	return matching.Details{Names: []matching.Name{{Family: p.Family, Given: p.FirstGiven()}}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
 }
 
@@ -72,7 +72,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 			return err
 		}
 		var patient record.Record
-		if read, patient, err = current(r, n); holder.Into == "" && !holder.Invalidated {
+		if read, patient, err = currentState(r, n); holder.Into == "" && !holder.Invalidated {
 			own = detailsOf(patient.Body)
 		}
 		return err
@@ -115,21 +115,21 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 			}
 			if len(rest) != len(theirs.Duplicates) {
 				theirs.setDuplicates(rest, today(s.env.Now()))
-				theirs.ask()
+				theirs.requestCheck()
 			}
 		})
 		if err != nil {
 			return err
 		}
 	}
-	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.hasCome(today(s.env.Now()))) {
+	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.reachedBy(today(s.env.Now()))) {
 		return nil // the usual case after a load
 	}
 	return s.update(ctx, n, func(mine *state) {
 		if mine.Asked != read.Asked || mine.Identity != read.Identity { // changed during the check
 			duplicates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(duplicates, mine.Duplicates))))
 			mine.Duplicates = duplicates[:min(len(duplicates), maxDuplicates)]
-			mine.ask()
+			mine.requestCheck()
 			return
 		}
 		mine.setDuplicates(duplicates, today(s.env.Now()))
@@ -141,7 +141,7 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
 	now := s.env.Now()
 	return s.env.Store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
-		state, patient, err := current(tx, n)
+		state, patient, err := currentState(tx, n)
 		if err != nil || patient.Version == 0 {
 			return err
 		}
@@ -187,9 +187,9 @@ func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
 	return err
 }
 
-// workOff is the task of a queue's head. A scan cannot detect a concurrent append, so an empty queue is removed in two
+// processQueue is the task of a queue's head. A scan cannot detect a concurrent append, so an empty queue is removed in two
 // steps. Marking the head as closing makes every load that saw it open conflict, so the next scan sees all entries.
-func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+func (s *server) processQueue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	queue, _, err := r.Get(key)
 	if err != nil {
 		return nil, err
@@ -212,15 +212,15 @@ func (s *server) workOff(r record.Reader, key record.Key, _ time.Time) (service.
 	return func(ctx context.Context) service.Timer {
 		for _, n := range numbers {
 			if err := s.check(ctx, n); err != nil {
-				return ended(err)
+				return resultTimer(err)
 			}
 		}
-		return workedOff(done)
+		return advanceQueue(done)
 	}, nil
 }
 
-// workedOff returns the timer that deletes the processed entries, and reschedules or removes the queue.
-func workedOff(done []record.Write) service.Timer {
+// advanceQueue returns the timer that deletes the processed entries, and reschedules or removes the queue.
+func advanceQueue(done []record.Write) service.Timer {
 	return func(tx *txn.Tx, key record.Key, now time.Time) error {
 		r := tx.Untracked() // a timer already depends on its own record
 		old, _, err := r.Get(key)

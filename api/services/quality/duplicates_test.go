@@ -20,7 +20,7 @@ func TestQueuesWithABacklogTakeTurnsEvenly(t *testing.T) {
 			t.Fatal(err)
 		}
 		takeTurn := func() (rest time.Duration) {
-			turn, err := workedOff(nil).Rule(shelf, key, now)
+			turn, err := advanceQueue(nil).Rule(shelf, key, now)
 			if err := errors.Join(err, shelf.Apply(turn)); err != nil {
 				t.Fatal(err)
 			}

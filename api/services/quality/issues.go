@@ -81,11 +81,11 @@ func (d day) date() time.Time { return time.Unix(int64(d)*secondsOfDay, 0).UTC()
 
 func (d day) String() string { return d.date().Format(time.DateOnly) }
 
-// hasCome reports whether d is set and not after by.
-func (d day) hasCome(by day) bool { return d != 0 && d <= by }
+// reachedBy reports whether d is set and not after by.
+func (d day) reachedBy(by day) bool { return d != 0 && d <= by }
 
 // assess returns the issues that do not depend on today's date, and the day on which the age becomes implausible.
-func assess(p people.Particulars) (found issues, tooOld day) {
+func assess(p people.Demographics) (found issues, tooOld day) {
 	birth, born := fhir.ParseDate(p.Birth)
 	if born {
 		// A partial birth date counts as its last possible day.
@@ -102,9 +102,9 @@ func assess(p people.Particulars) (found issues, tooOld day) {
 	return issues(0).
 		with(noBirthDate, !born || birth.Precision != fhir.ToDay).
 		with(defaultBirthDate, p.Birth == "1900-01-01" || p.Birth == "1901-01-01").
-		with(placeholderName, !p.Named || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())).
-		with(noAddress, !p.Housed).
-		with(noPostcode, p.Housed && postcode == "").
+		with(placeholderName, !p.HasName || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())).
+		with(noAddress, !p.HasAddress).
+		with(noPostcode, p.HasAddress && postcode == "").
 		with(pseudoPostcode, strings.HasPrefix(postcode, "ZZ99")).
 		with(noMobile, p.Mobile == "").
 		with(noEmail, p.Email == "").

@@ -55,8 +55,8 @@ func (s state) document() index.Document {
 
 const (
 	queryName = "quality/1"
-	// foundAtOnce limits one search. lastNumber is the largest ten-digit number.
-	foundAtOnce = 5000
+	// searchLimit limits one search. lastNumber is the largest ten-digit number.
+	searchLimit = 5000
 	lastNumber  = 9_999_999_999
 )
 
@@ -75,21 +75,21 @@ func (s selection) query(low, high int64) *index.Query {
 		all = append(all, index.Criterion{Fields: []index.Field{fieldPractice}, Op: index.Equal, Values: []string{s.practice}})
 	}
 	return &index.Query{
-		Profile: profile(), Limit: foundAtOnce, Any: [][]index.Criterion{all},
+		Profile: profile(), Limit: searchLimit, Any: [][]index.Criterion{all},
 		Name: queryName, Args: fmt.Appendf(nil, "%s|%d|%d|%d|%d", s.practice, s.having, int32(s.on), low, high),
 		Check: func(d index.Document) (index.Match, bool) {
 			number := func(f index.Field) int64 {
 				n, _ := strconv.ParseInt(d.First(f), 36, 32)
 				return n
 			}
-			has := issues(number(fieldIssues)).with(implausibleAge, day(number(fieldTooOld)).hasCome(s.on)).with(unconfirmed, day(number(fieldStale)).hasCome(s.on))
-			return index.Match{Of: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, s.having == 0 || has&s.having != 0
+			has := issues(number(fieldIssues)).with(implausibleAge, day(number(fieldTooOld)).reachedBy(s.on)).with(unconfirmed, day(number(fieldStale)).reachedBy(s.on))
+			return index.Match{Subject: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, s.having == 0 || has&s.having != 0
 		},
 	}
 }
 
 func issuesOf(m index.Match) (number string, has issues) {
-	number, text, _ := strings.Cut(m.Of, " ")
+	number, text, _ := strings.Cut(m.Subject, " ")
 	n, _ := strconv.ParseInt(text, 36, 32)
 	return number, issues(n)
 }

@@ -42,31 +42,31 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.QualityServer](s, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),
 		},
 		Access: service.Access{Policy: table, Allow: allow},
-		Errors: service.ErrorFormat{Codes: words},
+		Errors: service.ErrorFormat{Codes: errorCodes},
 		Storage: service.Storage{
 			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
 			Backfills: []service.Backfill{{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill}},
 		},
-		Hooks: service.Hooks{OnMutation: follow, Tasks: s.tasks()},
+		Hooks: service.Hooks{OnMutation: onMutation, Tasks: s.tasks()},
 	}
 }
 
 // table is the access policy. Lists and counts are limited to the practice's users and the back office.
-var table = access.Table{
-	{Operation: "ReadIssues", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Own, APIs: apis},
-	{Operation: "ConfirmRecord", Worker: access.Open, Patient: access.Own, APIs: apis},
-	{Operation: "ListIssues", Worker: access.Asked, APIs: apis},
-	{Operation: "SummariseIssues", Worker: access.Asked, APIs: apis},
+var table = access.Policy{
+	{Operation: "ReadIssues", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ConfirmRecord", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ListIssues", Worker: access.Conditional, APIs: apis},
+	{Operation: "SummariseIssues", Worker: access.Conditional, APIs: apis},
 }
 
 var (
-	apis  = []string{"data-quality"}
-	words = fhir.SpineWords
+	apis       = []string{"data-quality"}
+	errorCodes = fhir.SpineCodes
 )
 
 func allow(operation string, caller access.Caller) error {
-	if !table.Line(operation).Admits(caller) {
-		return words.Forbidden("This kind of caller may not make this call")
+	if !table.Rule(operation).Allows(caller) {
+		return errorCodes.Forbidden("This kind of caller may not make this call")
 	}
 	return nil
 }
@@ -79,20 +79,20 @@ type server struct {
 	backfilled atomic.Bool
 }
 
-// personAsked parses the NHS number in a path, and checks that the caller may access it.
-func personAsked(caller access.Caller, text string) (fhir.Number, error) {
+// authoriseNumber parses the NHS number in a path, and checks that the caller may access it.
+func authoriseNumber(caller access.Caller, text string) (fhir.Number, error) {
 	n, valid := fhir.ReadNumber(text)
 	switch {
 	case !valid:
 		return "", service.BadField("nhsNumber", "must be ten digits with the right check digit")
-	case caller.Mode == access.Patient && (caller.Patient != string(n) || !caller.Proved()):
-		return "", words.Forbidden("A patient may ask about their own record only, with their identity proved")
+	case caller.Mode == access.Patient && (caller.Patient != string(n) || !caller.IdentityVerified()):
+		return "", errorCodes.Forbidden("A patient may ask about their own record only, with their identity proved")
 	}
 	return n, nil
 }
 
-// own is like [current], but returns an error for a superseded, invalidated or unknown number.
-func own(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
+// liveState is like [currentState], but returns an error for a superseded, invalidated or unknown number.
+func liveState(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	holder, err := people.HolderOf(r, n)
 	switch {
 	case err != nil:
@@ -100,24 +100,24 @@ func own(r record.Reader, n fhir.Number) (s state, patient record.Record, err er
 	case holder.Into != "":
 		return s, patient, &people.SupersededError{By: holder.Into}
 	case !holder.Known || holder.Invalidated:
-		return s, patient, words.NotFound("No person has this NHS number")
+		return s, patient, errorCodes.NotFound("No person has this NHS number")
 	}
-	s, patient, err = current(r, n)
+	s, patient, err = currentState(r, n)
 	s.Restricted = holder.Security != people.Unrestricted
 	return s, patient, err
 }
 
 // ReadIssues implements vertebrav1.QualityServer.
 func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		n, err := personAsked(c.Caller(), r.GetNhsNumber())
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		n, err := authoriseNumber(c.Caller(), r.GetNhsNumber())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
-			state, _, err := own(r, n)
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
+			state, _, err := liveState(r, n)
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 			type found struct {
 				Code     string `json:"code"`
@@ -144,53 +144,53 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 				}
 				answer.Issues = append(answer.Issues, one)
 			}
-			return service.AnswerJSON(200, answer)
+			return service.JSONResponse(200, answer)
 		})
 	})
 }
 
 // ConfirmRecord implements vertebrav1.QualityServer. A second confirmation on one day changes nothing.
 func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		n, err := personAsked(c.Caller(), r.GetNhsNumber())
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		n, err := authoriseNumber(c.Caller(), r.GetNhsNumber())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		request, now, done := c.Request().ResourceID(string(n), nil), s.env.Now(), fhir.Answer{Status: 204}
-		return c.Write(ctx, record.Subject(n), request, func(tx *txn.Tx) (fhir.Answer, error) {
-			state, patient, err := own(tx, fhir.Number(tx.Subject()))
+		request, now, done := c.Request().ResourceID(string(n), nil), s.env.Now(), fhir.Response{Status: 204}
+		return c.Write(ctx, record.Subject(n), request, func(tx *txn.Tx) (fhir.Response, error) {
+			state, patient, err := liveState(tx, fhir.Number(tx.Subject()))
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 			state.Confirmed = today(now)
 			tx.SetOutcome(request, record.Outcome{Status: 204, Subject: tx.Subject()})
 			return done, state.write(tx, now, true, patient.Version)
-		}, func(record.Reader, record.Outcome) (fhir.Answer, error) { return done, nil })
+		}, func(record.Reader, record.Outcome) (fhir.Response, error) { return done, nil })
 	})
 }
 
-// practiceAsked returns the practice in a query, or "" for all patients, and checks that the caller may access it.
-func practiceAsked(caller access.Caller, query map[string]string) (string, error) {
+// authorisePractice returns the practice in a query, or "" for all patients, and checks that the caller may access it.
+func authorisePractice(caller access.Caller, query map[string]string) (string, error) {
 	text, named := query["practice"]
 	practice := strings.ToUpper(text)
 	switch {
 	case named && !isPractice(practice):
 		return "", service.BadField("practice", "must be an ODS code")
 	case !slices.Contains(caller.Roles, access.BackOfficeRole) && (!named || !strings.EqualFold(practice, caller.Organisation)):
-		return "", words.Forbidden("Only the back office may ask about other people than the own organisation's patients")
+		return "", errorCodes.Forbidden("Only the back office may ask about other people than the own organisation's patients")
 	}
 	return practice, nil
 }
 
-// listedAtOnce limits the concurrent reads for a page.
-const listedAtOnce = 16
+// readConcurrency limits the concurrent reads for a page.
+const readConcurrency = 16
 
 // ListIssues implements vertebrav1.QualityServer.
 func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		asked, from, limit, err := parseList(service.Parameters(r), c.Caller())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var found []index.Match
 		if asked.on = today(s.env.Now()); asked.having != 0 { // 0 if the code and severity contradict each other
@@ -200,9 +200,9 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			})
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		slices.SortFunc(found, func(a, b index.Match) int { return strings.Compare(a.Of, b.Of) })
+		slices.SortFunc(found, func(a, b index.Match) int { return strings.Compare(a.Subject, b.Subject) })
 		type listed struct {
 			Number string   `json:"nhsNumber"`
 			Issues []string `json:"issues"`
@@ -218,7 +218,7 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 		}
 		// Recheck confidentiality on the Patient. The read also adds the patient to the audit entry.
 		steps := c.Store()
-		err = service.Parallel(ctx, len(page.People), listedAtOnce, func(ctx context.Context, i int) error {
+		err = service.Parallel(ctx, len(page.People), readConcurrency, func(ctx context.Context, i int) error {
 			number, has := issuesOf(found[i])
 			return steps.View(ctx, record.Subject(number), func(r record.Reader) error {
 				holder, err := people.HolderOf(r, fhir.Number(number))
@@ -232,10 +232,10 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			})
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		page.People = slices.DeleteFunc(page.People, func(l listed) bool { return l.Number == "" })
-		return service.AnswerJSON(200, page)
+		return service.JSONResponse(200, page)
 	})
 }
 
@@ -254,7 +254,7 @@ func parseList(parameters map[string][]string, caller access.Caller) (asked sele
 	if query["practice"] == "" {
 		return asked, 0, 0, service.BadField("practice", "is required")
 	}
-	if asked.practice, err = practiceAsked(caller, query); err != nil {
+	if asked.practice, err = authorisePractice(caller, query); err != nil {
 		return asked, 0, 0, err
 	}
 	asked.having = everyIssue
@@ -286,14 +286,14 @@ func parseList(parameters map[string][]string, caller access.Caller) (asked sele
 
 // SummariseIssues implements vertebrav1.QualityServer.
 func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIssuesRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "SummariseIssues"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SummariseIssues"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		query, err := service.Query(service.Parameters(r), "practice")
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		practice, err := practiceAsked(c.Caller(), query)
+		practice, err := authorisePractice(c.Caller(), query)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var t tally
 		if practice == "" {
@@ -302,8 +302,8 @@ func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIss
 			err = t.add(ctx, s.env, practice, math.MaxInt64)
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return service.AnswerJSON(200, t.summary(practice))
+		return service.JSONResponse(200, t.summary(practice))
 	})
 }

@@ -64,10 +64,10 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 		return 0, since
 	}
 	since = s.Since
-	if since[implausibleAge] == 0 && s.TooOld.hasCome(d) {
+	if since[implausibleAge] == 0 && s.TooOld.reachedBy(d) {
 		since[implausibleAge] = s.TooOld
 	}
-	if s.stale().hasCome(d) {
+	if s.stale().reachedBy(d) {
 		since[unconfirmed] = s.stale()
 	}
 	for i := range issueKinds {
@@ -78,11 +78,11 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 
 // after returns the state that results from writing a Patient on the given day.
 func (s state) after(patient record.Record, on day) (state, error) {
-	standing, err := people.StandingOf(patient)
+	standing, err := people.AccessStatusOf(patient)
 	if err != nil {
 		return s, err
 	}
-	p := people.ParticularsOf(patient.Body)
+	p := people.DemographicsOf(patient.Body)
 	_, before := s.issuesOn(on)
 	found, tooOld := assess(p)
 	s.Gone, s.Restricted = standing.Status.State != people.Live || people.DeathOf(patient.Body).Dead, standing.Security != people.Unrestricted
@@ -90,7 +90,7 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	if isPractice(p.Practice) {
 		s.Practice = p.Practice
 	}
-	found = found.with(implausibleAge, tooOld.hasCome(on)).with(possibleDuplicate, len(s.Duplicates) > 0)
+	found = found.with(implausibleAge, tooOld.reachedBy(on)).with(possibleDuplicate, len(s.Duplicates) > 0)
 	for i := range issueKinds {
 		if found.has(i) && !s.Gone {
 			if s.Since[i] = before[i]; before[i] == 0 {
@@ -118,8 +118,8 @@ func (s *state) setDuplicates(numbers []fhir.Number, on day) {
 	}
 }
 
-// ask requests a duplicate check, which runs after the state is written.
-func (s *state) ask() { s.Asked = s.stored.Version + 1 }
+// requestCheck requests a duplicate check, which runs after the state is written.
+func (s *state) requestCheck() { s.Asked = s.stored.Version + 1 }
 
 // write stores the state if it has changed. If tell is set, it emits an event when the first serious issue appears or
 // the last one is resolved. version is the Patient's.
@@ -128,7 +128,7 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 	s.Since[implausibleAge] = since[implausibleAge]
 	if is := all&serious != 0; is != s.Serious {
 		if s.Serious = is; tell {
-			tx.Emit(fact.Fact{Kind: fact.QualityChange, Of: s.stored.Key.Subject, Version: version}.Event())
+			tx.Emit(fact.Fact{Kind: fact.QualityChange, Subject: s.stored.Key.Subject, Version: version}.Event())
 		}
 	}
 	body, err := json.Marshal(s)
@@ -152,10 +152,10 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 	return nil
 }
 
-// follow updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
+// onMutation updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
 // checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID or
 // events, emits nothing and joins its slot's queue.
-func follow(tx *txn.Tx, now time.Time) error {
+func onMutation(tx *txn.Tx, now time.Time) error {
 	m := tx.Pending()
 	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
 	if at < 0 {
@@ -176,7 +176,7 @@ func follow(tx *txn.Tx, now time.Time) error {
 	case loaded:
 		err = enqueue(tx, w.Key.Subject, now)
 	default:
-		s.ask()
+		s.requestCheck()
 	}
 	if err != nil {
 		return err
@@ -185,9 +185,9 @@ func follow(tx *txn.Tx, now time.Time) error {
 	return s.write(tx, now, !loaded, w.Version)
 }
 
-// current returns a patient's state and Patient record, whose version is 0 if it does not exist. It computes the state
+// currentState returns a patient's state and Patient record, whose version is 0 if it does not exist. It computes the state
 // if the backfill has not yet stored one.
-func current(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
+func currentState(r record.Reader, n fhir.Number) (s state, patient record.Record, err error) {
 	patient, found, err := r.Get(people.Key(n))
 	if err != nil || !found {
 		return s, patient, err
@@ -196,7 +196,7 @@ func current(r record.Reader, n fhir.Number) (s state, patient record.Record, er
 		s, err = s.after(patient, today(time.UnixMicro(patient.Time)))
 		all, _ := s.issuesOn(s.Changed)
 		s.Serious = all&serious != 0
-		s.ask()
+		s.requestCheck()
 	}
 	return s, patient, err
 }
@@ -205,7 +205,7 @@ func current(r record.Reader, n fhir.Number) (s state, patient record.Record, er
 func backfill(of record.Record) (record.Subject, txn.Func) {
 	n := fhir.Number(of.Key.Subject)
 	return of.Key.Subject, func(tx *txn.Tx) error {
-		s, patient, err := current(tx, n)
+		s, patient, err := currentState(tx, n)
 		if err != nil || patient.Version == 0 || s.stored.Version != 0 {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 
 func TestPatientWritesUpdateTheState(t *testing.T) {
 	const number = "9990000018"
-	attributes, err := people.Attributes{Standing: people.Standing{Security: people.Unrestricted}}.Bytes()
+	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestPatientWritesUpdateTheState(t *testing.T) {
 			key := record.Key{Subject: number, Table: c.table}
 			tx.BlindWrite(record.Write{Key: key, Version: 1, Attributes: attributes, Body: []byte(c.body)})
 			tx.SetOutcome(c.request, record.Outcome{})
-			return follow(tx, time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
+			return onMutation(tx, time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 		})
 		if err != nil || len(m.Reads) != c.reads || len(m.Events) != c.events || len(m.Appends) != c.queued {
 			t.Errorf("%s: %d preconditions, %d events, %d queued, %v", name, len(m.Reads), len(m.Events), len(m.Appends), err)

@@ -17,19 +17,19 @@ func activityType(rec record.Record) string {
 	return string(resourceType)
 }
 
-// submitted returns the products that a submitted activity used: those of usedCode, and each contained Medication or
+// activityDoses returns the products that a submitted activity used: those of usedCode, and each contained Medication or
 // Device with its lot.
 //
 // It returns the activity's own code only if that is a dm+d product. The permission to recall a product does not allow
 // listing people by operation.
-func submitted(rec record.Record) (all []service.Given) {
+func activityDoses(rec record.Record) (all []service.Administration) {
 	_, organisation, _ := strings.Cut(string(rec.Attributes), "\x00")
 	resource := gjson.Parse(string(rec.Body))
 	switch resource.Get("status").Str {
 	case "not-done", "preparation", "planned", "cancelled", "entered-in-error":
 		return nil
 	}
-	activity := service.Given{Codes: service.ProductCodes(resource.Get("usedCode")), Organisation: organisation}
+	activity := service.Administration{Codes: service.ProductCodes(resource.Get("usedCode")), Organisation: organisation}
 	for _, code := range service.ProductCodes(resource.Get("code")) {
 		if isDrugExtensionCode(strings.TrimSpace(code)) {
 			activity.Codes = append(activity.Codes, code)
@@ -62,7 +62,7 @@ func submitted(rec record.Record) (all []service.Given) {
 		}
 	}
 	if all == nil {
-		return []service.Given{activity}
+		return []service.Administration{activity}
 	}
 	return all
 }

@@ -49,7 +49,7 @@ func profile() *index.Profile {
 }
 
 // documentOf returns the search document of a record's doses. It skips a dose that has neither a lot nor a code.
-func documentOf(all []service.Given) (d index.Document) {
+func documentOf(all []service.Administration) (d index.Document) {
 	for _, g := range all {
 		before := len(d)
 		for _, lot := range lotsOf(g) {
@@ -91,7 +91,7 @@ func foldLot(lot string) string {
 
 // lotsOf returns the folded lots that find a dose. FHIR has room for one lot, so staff who use two vials write both
 // into it, as in "AB123, AB124". Each part that looks like a lot therefore finds the dose too.
-func lotsOf(g service.Given) []string {
+func lotsOf(g service.Administration) []string {
 	const shortest = 4
 	lots := []string{foldLot(g.Lot)}
 	parts := strings.FieldsFunc(g.Lot, func(r rune) bool { return strings.ContainsRune(",;/&+\n", r) })
@@ -117,7 +117,7 @@ func isCode(text string) bool {
 
 // codesOf returns the distinct SNOMED CT identifiers of a dose. It ignores spaces and punctuation in a code, and the
 // term in the notation "123456 |term|".
-func codesOf(g service.Given) (codes []string) {
+func codesOf(g service.Administration) (codes []string) {
 	for _, code := range g.Codes {
 		if !isCode(code) {
 			code, _, _ = strings.Cut(code, "|")
@@ -131,7 +131,7 @@ func codesOf(g service.Given) (codes []string) {
 }
 
 // spanOf returns the first and the last British day on which a dose may have been given. An unknown bound is empty.
-func spanOf(g service.Given) (first, last string) {
+func spanOf(g service.Administration) (first, last string) {
 	if start, ok := fhir.ParseDateTime(cmp.Or(g.When, g.Period.Start)); ok {
 		first = start.British().Format(time.DateOnly)
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // finds reports whether a recall finds the doses, both by the index terms and by the check of the document.
-func finds(t *testing.T, query string, doses []service.Given) bool {
+func finds(t *testing.T, query string, doses []service.Administration) bool {
 	t.Helper()
 	parameters, err := url.ParseQuery(query)
 	if err != nil {
@@ -32,13 +32,13 @@ func finds(t *testing.T, query string, doses []service.Given) bool {
 	return q.Matches(d) && (q.Certain || fits)
 }
 
-func activity(resourceType, fields string) []service.Given {
+func activity(resourceType, fields string) []service.Administration {
 	var rules []visibility.Rule
 	for _, recalled := range []string{"Procedure", "Encounter"} {
 		const path = visibility.Recall
 		rules = append(rules, visibility.Rule{Type: recalled, Unrestricted: path, Restricted: path, VeryRestricted: path})
 	}
-	giving := Config{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Giving
+	giving := Config{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Doses
 	return giving(record.Record{Attributes: []byte(resourceType + "\x00RR8"), Body: []byte("{" + fields + "}")})
 }
 
@@ -160,7 +160,7 @@ func TestRecallRejectsLists(t *testing.T) {
 func TestQueryOfEarlierReleaseFindsTheLot(t *testing.T) {
 	t.Parallel()
 	q, err := Config{}.New(nil).Storage.Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
-	if err != nil || !q.Matches(documentOf([]service.Given{{Lot: "KX/5503"}})) {
+	if err != nil || !q.Matches(documentOf([]service.Administration{{Lot: "KX/5503"}})) {
 		t.Errorf("the lot is not found; error %v", err)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// readAtOnce limits the patients that are read concurrently.
-const readAtOnce = 16
+// maxConcurrentReads limits the patients that are read concurrently.
+const maxConcurrentReads = 16
 
 // hit is an NHS number that has a matching record.
 type hit struct {
@@ -29,15 +29,15 @@ func (s *server) recipients(ctx context.Context, found service.SearchResult) (al
 	hits := make([]hit, len(found.Matches))
 	var merged []*hit
 	for i, m := range found.Matches {
-		n := fhir.Number(m.Of[1:])
-		hits[i] = hit{number: n, under: n, withheld: m.Of[:1] == matchWithheld}
-		if m.Of[:1] == matchMerged {
+		n := fhir.Number(m.Subject[1:])
+		hits[i] = hit{number: n, under: n, withheld: m.Subject[:1] == matchWithheld}
+		if m.Subject[:1] == matchMerged {
 			merged = append(merged, &hits[i])
 		}
 	}
-	err = service.Parallel(ctx, len(merged), readAtOnce, func(ctx context.Context, i int) error {
+	err = service.Parallel(ctx, len(merged), maxConcurrentReads, func(ctx context.Context, i int) error {
 		h := merged[i]
-		holder, err := found.View.Retained(ctx, h.under)
+		holder, err := found.View.Survivor(ctx, h.under)
 		if errors.Is(err, people.ErrCircle) {
 			h.withheld = true
 			return nil
@@ -77,10 +77,10 @@ type recipient struct {
 }
 
 // describe returns a patient's entry, with their latest matching dose.
-func (s *server) describe(ctx context.Context, look people.ViewFunc, q question, person []hit) (recipient, error) {
+func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria, person []hit) (recipient, error) {
 	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
 	var security people.Security
-	var last service.Given
+	var last service.Administration
 	err := look(ctx, record.Subject(one.Number), func(r record.Reader) error {
 		patient, known, err := r.Get(people.Key(one.Number))
 		if err != nil {
@@ -88,13 +88,13 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q question,
 		}
 		if known {
 			// Check the Patient itself, so that disclosure does not depend on the index alone.
-			standing, err := people.StandingOf(patient)
+			standing, err := people.AccessStatusOf(patient)
 			one.Withheld = one.Withheld || err != nil || standing.IsUnusual()
-			security, one.Practice = standing.Security, people.ParticularsOf(patient.Body).Practice
+			security, one.Practice = standing.Security, people.DemographicsOf(patient.Body).Practice
 		}
 		for _, h := range person {
 			security = security.Stricter(h.security)
-			err := look.Having(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.lastGiven(r, h.under, q, &last) })
+			err := look.WithView(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.latestDose(r, h.under, q, &last) })
 			if err != nil {
 				return err
 			}
@@ -111,16 +111,16 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q question,
 	return one, err
 }
 
-// lastGiven updates last with the latest matching dose under an NHS number.
-func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last *service.Given) error {
+// latestDose updates last with the latest matching dose under an NHS number.
+func (s *server) latestDose(r record.Reader, under fhir.Number, q criteria, last *service.Administration) error {
 	for _, source := range s.sources {
 		for rec, err := range r.Scan(record.Subject(under), source.Table) {
 			if err != nil {
 				return err
 			}
-			all := source.Giving(rec)
+			all := source.Doses(rec)
 			for i, g := range all {
-				if q.fits(documentOf(all[i:i+1])) && !isBefore(timeOf(g), timeOf(*last)) {
+				if q.matches(documentOf(all[i:i+1])) && !isBefore(timeOf(g), timeOf(*last)) {
 					*last = g
 				}
 			}
@@ -130,7 +130,7 @@ func (s *server) lastGiven(r record.Reader, under fhir.Number, q question, last 
 }
 
 // timeOf returns the time that a response shows for a dose. For a period that is the start, if there is one.
-func timeOf(g service.Given) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
+func timeOf(g service.Administration) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
 
 func isBefore(a, b string) bool {
 	first, _ := fhir.ParseDateTime(a) // an invalid date sorts first

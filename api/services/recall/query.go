@@ -24,25 +24,25 @@ const (
 	queryName = "recall/given/2"
 	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
 	legacyQueryName = "recall/given"
-	// mostPeople keeps the matches, at 21 bytes each, within the 2 MiB limit of a response between nodes.
-	mostPeople = 90_000
-	// mostDays is the longest period that uses the index of days. Longer and open periods are checked against the
+	// maxPatients keeps the matches, at 21 bytes each, within the 2 MiB limit of a response between nodes.
+	maxPatients = 90_000
+	// maxPeriodDays is the longest period that uses the index of days. Longer and open periods are checked against the
 	// records.
-	mostDays = 366
+	maxPeriodDays = 366
 )
 
-// question holds the criteria of a recall. An empty field matches everything.
-type question struct{ lot, code, from, to string }
+// criteria holds the criteria of a recall. An empty field matches everything.
+type criteria struct{ lot, code, from, to string }
 
 // request holds the criteria and selects a page.
 type request struct {
-	question
+	criteria
 	after fhir.Number
 	limit int
 }
 
 func invalid(parameter, text string) error {
-	issue := fhir.Refused(400, "invalid", parameter+" "+text)
+	issue := fhir.GenericError(400, "invalid", parameter+" "+text)
 	issue.Expression = []string{parameter}
 	return issue
 }
@@ -55,7 +55,7 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	if issue := new(fhir.Issue); errors.As(err, &issue) {
 		return r, invalid(issue.Expression[0], issue.Diagnostics)
 	}
-	r.question = question{foldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
+	r.criteria = criteria{foldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
 	if system, code, is := params.Token(r.code); is && code != "" && service.NamesProducts(system) {
 		r.code = code
 	}
@@ -83,7 +83,7 @@ func cursor(last fhir.Number) string {
 	return "p" + strconv.FormatUint(n, 36)
 }
 
-func (q question) check() error {
+func (q criteria) check() error {
 	isDay := func(text string) bool {
 		_, err := time.Parse(time.DateOnly, text)
 		return text == "" || err == nil
@@ -110,14 +110,14 @@ func makeQuery(args []byte) (*index.Query, error) {
 	if len(parts) != 4 {
 		return nil, errors.New("recall: malformed query arguments")
 	}
-	q := question{foldLot(parts[0]), parts[1], parts[2], parts[3]}
+	q := criteria{foldLot(parts[0]), parts[1], parts[2], parts[3]}
 	if err := q.check(); err != nil {
 		return nil, err
 	}
 	return q.query(), nil
 }
 
-func (q question) query() *index.Query {
+func (q criteria) query() *index.Query {
 	var all []index.Criterion
 	require := func(f index.Field, values ...string) {
 		if values[0] != "" {
@@ -126,20 +126,20 @@ func (q question) query() *index.Query {
 	}
 	require(fieldLot, q.lot)
 	require(fieldCode, q.code)
-	if days := daysBetween(q.from, q.to, mostDays); days != nil {
+	if days := daysBetween(q.from, q.to, maxPeriodDays); days != nil {
 		require(fieldDay, append(days, anyDay)...)
 	}
 	return &index.Query{
-		Profile: profile(), Any: [][]index.Criterion{all}, Limit: mostPeople,
+		Profile: profile(), Any: [][]index.Criterion{all}, Limit: maxPatients,
 		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
 		Certain: len(all) == 1 && q.from == "" && q.to == "",
-		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.fits(d) },
-		Owner:   &index.Owner{Table: uint8(record.Demographics), Unusual: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
+		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.matches(d) },
+		Owner:   &index.Owner{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
 	}
 }
 
-// fits reports whether a single dose in the document has the lot and the code, and overlaps the period.
-func (q question) fits(d index.Document) bool {
+// matches reports whether a single dose in the document has the lot and the code, and overlaps the period.
+func (q criteria) matches(d index.Document) bool {
 	hasLot, hasCode := false, false
 	for field, value := range d.All() {
 		switch field {
@@ -171,16 +171,16 @@ const (
 func matchOf(subject string, attributes []byte) index.Match {
 	if _, ok := fhir.ParseNumber(subject); !ok {
 		sum := sha256.Sum256([]byte(subject))
-		return index.Match{Of: matchWithheld + "-" + base64.RawURLEncoding.EncodeToString(sum[:])[:9], Score: 1}
+		return index.Match{Subject: matchWithheld + "-" + base64.RawURLEncoding.EncodeToString(sum[:])[:9], Score: 1}
 	}
 	letter := matchListed
 	if attributes != nil {
-		switch standing, err := people.StandingOf(record.Record{Attributes: attributes}); {
+		switch standing, err := people.AccessStatusOf(record.Record{Attributes: attributes}); {
 		case standing.Status.State == people.Superseded:
 			letter = matchMerged
 		case err != nil || standing.IsUnusual():
 			letter = matchWithheld
 		}
 	}
-	return index.Match{Of: letter + subject, Score: 1}
+	return index.Match{Subject: letter + subject, Score: 1}
 }

@@ -22,7 +22,7 @@ func FuzzRecallQuery(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := documentOf([]service.Given{{Lot: parameters.Get("lot"), Codes: []string{asked.code}, When: asked.to}})
+		d := documentOf([]service.Administration{{Lot: parameters.Get("lot"), Codes: []string{asked.code}, When: asked.to}})
 		if _, fits := q.Check(d); !fits || !q.Matches(d) {
 			t.Errorf("%q does not find %q", text, d)
 		}

@@ -23,10 +23,10 @@ import (
 // ErrNotPrepared means that a recall would miss patients, because a backfill is still running.
 var ErrNotPrepared = errors.New("recall: older records are being prepared")
 
-// Source is a table that records doses. It must satisfy record.Table.IsRecalled.
+// Source is a table that records doses. It must satisfy record.Table.FeedsRecallIndex.
 type Source struct {
-	Table  record.Table
-	Giving service.Giving
+	Table record.Table
+	Doses service.AdministrationsFunc
 	// Type is the resource type whose visibility rule covers the records.
 	Type string
 	// If set, Backfill names the backfill that completes the table's older records.
@@ -46,9 +46,9 @@ type Config struct {
 // visibleSources returns all sources, limited to the records whose visibility rule allows recalls. Both the search index
 // and the response are built from them.
 func (c Config) visibleSources() []Source {
-	all := append(slices.Clone(c.Sources), Source{Table: record.Activities, Giving: submitted})
+	all := append(slices.Clone(c.Sources), Source{Table: record.Activities, Doses: activityDoses})
 	for i, source := range all {
-		all[i].Giving = func(rec record.Record) []service.Given {
+		all[i].Doses = func(rec record.Record) []service.Administration {
 			resourceType := source.Type
 			if source.Table == record.Activities {
 				resourceType = activityType(rec)
@@ -56,22 +56,22 @@ func (c Config) visibleSources() []Source {
 			if !c.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
 				return nil
 			}
-			return source.Giving(rec)
+			return source.Doses(rec)
 		}
 	}
 	return all
 }
 
-// table is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
-var table = access.Table{{Operation: "FindRecipients", Worker: access.Open, Application: access.Open, Privileged: access.Open,
-	Needs: append(access.APIScopes("recall"), "recall:read")}}
+// policy is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
+var policy = access.Policy{{Operation: "FindRecipients", Worker: access.Open, Application: access.Open, Privileged: access.Open,
+	Scopes: append(access.APIScopes("recall"), "recall:read")}}
 
 // New returns the recall service.
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, sources: c.visibleSources()}
 	documents := map[record.Table]func(record.Record) index.Document{}
 	for _, source := range s.sources {
-		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Giving(rec)) }
+		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Doses(rec)) }
 	}
 	return service.Module{
 		Name: "recall", Since: c.Since,
@@ -80,21 +80,21 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.RecallServer](s,
 				vertebrav1.RegisterRecallServer, vertebrav1.RegisterRecallHandlerServer),
 		},
-		Access: service.Access{Policy: table, Allow: func(operation string, caller access.Caller) error {
-			if !table.Line(operation).Admits(caller) {
-				return fhir.SpineWords.Forbidden("A recall takes an application or a healthcare worker with the scope recall:read")
+		Access: service.Access{Policy: policy, Allow: func(operation string, caller access.Caller) error {
+			if !policy.Rule(operation).Allows(caller) {
+				return fhir.SpineCodes.Forbidden("A recall takes an application or a healthcare worker with the scope recall:read")
 			}
 			return nil
 		}},
-		Errors: service.ErrorFormat{Codes: fhir.SpineWords, Mappings: []service.ErrorMapping{{
+		Errors: service.ErrorFormat{Codes: fhir.SpineCodes, Mappings: []service.ErrorMapping{{
 			Name: "recall.ErrNotPrepared", Is: service.Equals(ErrNotPrepared), Retry: 5 * time.Second,
 			Issue: func(error) *fhir.Issue {
-				return fhir.Refused(503, "transient", "Records from before the upgrade are being prepared for recalls")
+				return fhir.GenericError(503, "transient", "Records from before the upgrade are being prepared for recalls")
 			},
 		}}},
 		Storage: service.Storage{
-			Queries:  map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
-			Recalled: service.Recalled{Profile: profile(), Documents: documents},
+			Queries:     map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
+			RecallIndex: service.RecallIndex{Profile: profile(), Documents: documents},
 		},
 	}
 }
@@ -109,25 +109,25 @@ type server struct {
 
 // FindRecipients implements vertebrav1.RecallServer.
 func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipientsRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		asked, err := parseRequest(service.Parameters(r))
 		if err == nil {
 			err = s.checkBackfills(ctx)
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		began := s.env.Now()
 		found, err := c.Search(ctx, asked.query())
 		switch {
 		case found.TooMany:
-			return fhir.Answer{}, tooMany()
+			return fhir.Response{}, tooMany()
 		case err != nil:
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		listed, err := s.recipients(ctx, found)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		everybody, caller := len(listed), c.Caller()
 		backOffice := caller.Mode == access.HealthcareWorker && slices.Contains(caller.Roles, access.BackOfficeRole)
@@ -148,12 +148,12 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 			listed, page.Next = listed[:asked.limit], cursor(listed[asked.limit-1][0].number)
 		}
 		page.People = make([]recipient, len(listed))
-		err = service.Parallel(ctx, len(listed), readAtOnce, func(ctx context.Context, i int) (err error) {
-			page.People[i], err = s.describe(ctx, found.View, asked.question, listed[i])
+		err = service.Parallel(ctx, len(listed), maxConcurrentReads, func(ctx context.Context, i int) (err error) {
+			page.People[i], err = s.describe(ctx, found.View, asked.criteria, listed[i])
 			return err
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		page.People = slices.DeleteFunc(page.People, func(one recipient) bool { return one.Withheld && !backOffice })
 		late := len(listed) - len(page.People)
@@ -161,7 +161,7 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 		for _, one := range page.People {
 			c.Audit().AddPatient(record.Subject(one.Number))
 		}
-		return service.AnswerJSON(200, page)
+		return service.JSONResponse(200, page)
 	})
 }
 
@@ -182,6 +182,6 @@ func (s *server) checkBackfills(ctx context.Context) error {
 }
 
 func tooMany() error {
-	return fhir.Refused(400, "too-costly", fmt.Sprintf("More than %d people, or too many records, fit. Give both from and to, at most a year apart, "+
-		"and ask for one period after the other; or give both lot and medicine", mostPeople))
+	return fhir.GenericError(400, "too-costly", fmt.Sprintf("More than %d people, or too many records, fit. Give both from and to, at most a year apart, "+
+		"and ask for one period after the other; or give both lot and medicine", maxPatients))
 }

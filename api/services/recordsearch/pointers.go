@@ -37,7 +37,7 @@ func (s *server) pointerTargets(ctx context.Context, c service.Call, r record.Re
 		return nil
 	})
 	if issue := new(fhir.Issue); errors.As(err, &issue) {
-		return nil, words.Forbidden("These records are found through pointers, which the caller cannot search")
+		return nil, errorCodes.Forbidden("These records are found through pointers, which the caller cannot search")
 	}
 	return found, err
 }

@@ -21,17 +21,17 @@ import (
 
 // The limits of a search.
 const (
-	mostWords = 10
-	// mostBytes limits the total size of the records that are read.
-	mostBytes = 32 << 20
-	// mostHits are listed, each with at most mostPassages of longestPassage bytes.
-	mostHits, mostPassages, longestPassage = 200, 3, 1000
+	maxWords = 10
+	// maxBytes limits the total size of the records that are read.
+	maxBytes = 32 << 20
+	// maxHits are listed, each with at most maxPassages of maxPassageBytes bytes.
+	maxHits, maxPassages, maxPassageBytes = 200, 3, 1000
 )
 
 var (
-	words = fhir.SpineWords
-	// table is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
-	table = access.Table{{Operation: "SearchRecord", Worker: access.Open, Needs: append(access.APIScopes("record-search"), "record:search")}}
+	errorCodes = fhir.SpineCodes
+	// accessPolicy is the access policy. A user's token has no application scopes, so the API's scopes are accepted too.
+	accessPolicy = access.Policy{{Operation: "SearchRecord", Worker: access.Open, Scopes: append(access.APIScopes("record-search"), "record:search")}}
 
 	errTooLarge = errors.New("recordsearch: too much to read")
 )
@@ -47,7 +47,7 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	activities := service.Section{Name: "activities", Read: readActivities,
 		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
-	s := &server{env: env, policy: c.Policy, sections: append(slices.Clip(c.Sections), Section{activities, table[0]})}
+	s := &server{env: env, policy: c.Policy, sections: append(slices.Clip(c.Sections), Section{activities, accessPolicy[0]})}
 	return service.Module{
 		Name: "recordsearch",
 		API: service.API{
@@ -55,10 +55,10 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.RecordSearchServer](s,
 				vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer),
 		},
-		Errors: service.ErrorFormat{Codes: words},
-		Access: service.Access{Policy: table, Allow: func(operation string, caller access.Caller) error {
-			if !table.Line(operation).Admits(caller) {
-				return words.Forbidden("A record is searched by a healthcare worker with the scope record:search")
+		Errors: service.ErrorFormat{Codes: errorCodes},
+		Access: service.Access{Policy: accessPolicy, Allow: func(operation string, caller access.Caller) error {
+			if !accessPolicy.Rule(operation).Allows(caller) {
+				return errorCodes.Forbidden("A record is searched by a healthcare worker with the scope record:search")
 			}
 			return nil
 		}},
@@ -68,7 +68,7 @@ func (c Config) New(env *service.Env) service.Module {
 // Section is a service's section, with the access rule of the operation that reads it.
 type Section struct {
 	service.Section
-	Line access.Line
+	AccessRule access.Rule
 }
 
 // Sections lists the sections of the other services. The search adds one for submitted activities.
@@ -76,7 +76,7 @@ type Sections []Section
 
 // readActivities reads the submitted activity under all of the patient's NHS numbers.
 func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
-	return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+	return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		for rec, err := range r.Scan(record.Subject(holder.Number), record.Activities) {
 			if err == nil {
 				err = found(service.TextOf(rec.Body))
@@ -98,10 +98,10 @@ type server struct {
 
 type (
 	result struct {
-		Number      fhir.Number `json:"nhsNumber"`
-		Total       int         `json:"total"`
-		Hits        []hit       `json:"hits"`
-		NotSearched []refusal   `json:"notSearched"`
+		Number      fhir.Number      `json:"nhsNumber"`
+		Total       int              `json:"total"`
+		Hits        []hit            `json:"hits"`
+		NotSearched []skippedSection `json:"notSearched"`
 	}
 	hit struct {
 		Section  string   `json:"section"`
@@ -110,7 +110,7 @@ type (
 		Date     string   `json:"date,omitempty"`
 		Passages []string `json:"passages"`
 	}
-	refusal struct {
+	skippedSection struct {
 		Section string `json:"section"`
 		Reason  string `json:"reason"`
 	}
@@ -118,26 +118,26 @@ type (
 
 // SearchRecord implements vertebrav1.RecordSearchServer.
 func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordRequest) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchRecord"}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SearchRecord"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		n, valid := fhir.ReadNumber(r.GetNhsNumber())
 		if !valid {
-			return fhir.Answer{}, words.InvalidNumber()
+			return fhir.Response{}, errorCodes.InvalidNumber()
 		}
 		parameters := service.Parameters(r)
 		delete(parameters, "nhsNumber")
 		content, sections, err := s.parse(parameters)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Answer, error) {
+		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
 			found, err := s.search(ctx, c, r, n, content, sections)
 			if errors.Is(err, errTooLarge) {
-				err = words.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections")
+				err = errorCodes.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections")
 			}
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
-			return service.AnswerJSON(200, found)
+			return service.JSONResponse(200, found)
 		})
 	})
 }
@@ -145,10 +145,10 @@ func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordReq
 func (s *server) parse(parameters map[string][]string) (content fhir.Content, sections Sections, err error) {
 	query, err := service.Query(parameters, "_content", "sections")
 	if issue := new(fhir.Issue); errors.As(err, &issue) {
-		return nil, nil, words.BadValue(issue.Expression[0] + " " + issue.Diagnostics)
+		return nil, nil, errorCodes.BadValue(issue.Expression[0] + " " + issue.Diagnostics)
 	}
-	if content = fhir.ParseContent(query["_content"]); len(content) == 0 || len(content) > mostWords {
-		return nil, nil, words.BadValue(fmt.Sprintf("_content must have 1 to %d words of letters or digits", mostWords))
+	if content = fhir.ParseContent(query["_content"]); len(content) == 0 || len(content) > maxWords {
+		return nil, nil, errorCodes.BadValue(fmt.Sprintf("_content must have 1 to %d words of letters or digits", maxWords))
 	}
 	named := strings.Fields(strings.ToLower(strings.ReplaceAll(query["sections"], ",", " ")))
 	var known []string
@@ -158,14 +158,14 @@ func (s *server) parse(parameters map[string][]string) (content fhir.Content, se
 		}
 	}
 	if slices.ContainsFunc(named, func(name string) bool { return !slices.Contains(known, name) }) {
-		return nil, nil, words.BadValue("sections must be some of " + strings.Join(known, ", "))
+		return nil, nil, errorCodes.BadValue("sections must be some of " + strings.Join(known, ", "))
 	}
 	return content, sections, nil
 }
 
 // search searches some sections of the patient with NHS number n. r is a view of the patient's shard.
 func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, content fhir.Content, sections Sections) (result, error) {
-	found := result{Number: n, Hits: []hit{}, NotSearched: []refusal{}}
+	found := result{Number: n, Hits: []hit{}, NotSearched: []skippedSection{}}
 	holder, err := people.HolderOf(r, n)
 	switch {
 	case err != nil:
@@ -173,22 +173,22 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 	case holder.Into != "":
 		return found, &people.SupersededError{By: holder.Into}
 	case !holder.Known || holder.Invalidated:
-		return found, words.NotFound("No person has this NHS number")
+		return found, errorCodes.NotFound("No person has this NHS number")
 	}
-	concealed, read := holder.Concealed.From(c.Caller()), 0
+	concealed, read := holder.Restrictions.For(c.Caller()), 0
 	for _, section := range sections {
 		match := func(t service.Text, rule visibility.Rule) error {
-			if read += len(t.JSON); read > mostBytes {
+			if read += len(t.JSON); read > maxBytes {
 				return errTooLarge
 			}
 			shown, err := rule.Show(visibility.RecordSearch, concealed, t.JSON)
 			if err != nil || !content.In(shown) {
 				return cmp.Or(err, ctx.Err())
 			}
-			passages := content.Passages(shown, mostPassages)
+			passages := content.Passages(shown, maxPassages)
 			for i, passage := range passages {
-				if len(passage) > longestPassage {
-					passages[i] = strings.ToValidUTF8(passage[:longestPassage], "") + "..."
+				if len(passage) > maxPassageBytes {
+					passages[i] = strings.ToValidUTF8(passage[:maxPassageBytes], "") + "..."
 				}
 			}
 			found.Hits = append(found.Hits, hit{section.Name, t.Type, t.ID, t.Date, passages})
@@ -196,14 +196,14 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 		}
 		err := s.readVisible(ctx, c, r, n, section, concealed.Security(), match)
 		if issue := new(fhir.Issue); errors.As(err, &issue) {
-			found.NotSearched = append(found.NotSearched, refusal{section.Name, cmp.Or(issue.Diagnostics, issue.Coding.Display, "Refused")})
+			found.NotSearched = append(found.NotSearched, skippedSection{section.Name, cmp.Or(issue.Diagnostics, issue.Coding.Display, "Refused")})
 		} else if err != nil {
 			return found, err
 		}
 	}
 	// Sorting as text is chronological, except for nearby times in different zones.
 	slices.SortStableFunc(found.Hits, func(a, b hit) int { return cmp.Compare(b.Date, a.Date) })
-	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), mostHits)]
+	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), maxHits)]
 	return found, nil
 }
 
@@ -225,7 +225,7 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 		}
 	}
 	if len(rules) == 0 {
-		return words.Forbidden("The " + section.Name + " of a restricted person are not shown")
+		return errorCodes.Forbidden("The " + section.Name + " of a restricted person are not shown")
 	}
 	return s.read(ctx, c, r, n, section, func(t service.Text) error {
 		rule, visible := rules[t.Type]
@@ -239,8 +239,8 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 // read calls found for each record of a section, if the caller may use the operation that reads such records.
 func (s *server) read(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section, found func(service.Text) error) error {
 	switch {
-	case !section.Line.Admits(c.Caller()) || s.env.Server.Strict() && !section.Line.Within(c.Caller()):
-		return words.Forbidden("The caller's token or role is not for these records")
+	case !section.AccessRule.Allows(c.Caller()) || s.env.Server.Strict() && !section.AccessRule.CoversAPI(c.Caller()):
+		return errorCodes.Forbidden("The caller's token or role is not for these records")
 	case section.Enabled == nil || section.Enabled():
 		return section.Read(ctx, c, r, n, found)
 	}

@@ -70,7 +70,7 @@ type searchset struct {
 	next     url.Values
 }
 
-func (s *server) found(set searchset) fhir.Answer {
+func (s *server) searchResponse(set searchset) fhir.Response {
 	bundle := fhir.Bundle{Total: max(set.total, len(set.matches))}
 	bundle.Links = []fhir.Link{{Relation: "self", URL: s.url(set.kind, set.query)}}
 	if set.next != nil {
@@ -84,7 +84,7 @@ func (s *server) found(set searchset) fhir.Answer {
 		at := s.url(resource.Get("resourceType").Str()+"/"+resource.Get("id").Str(), nil)
 		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: at, Value: resource, Mode: mode})
 	}
-	return fhir.Answer{Status: 200, Body: bundle.JSON()}
+	return fhir.Response{Status: 200, Body: bundle.JSON()}
 }
 
 // envelope holds the header fields of a message that the server generates.

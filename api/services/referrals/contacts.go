@@ -45,22 +45,22 @@ func classOf(encounter *fhir.Value) *fhir.Value {
 	if class.Get("code").Str() == "" {
 		return coding("http://terminology.hl7.org/CodeSystem/v3-NullFlavor", "UNK")
 	}
-	return fhir.Object("system", optional(fhir.Shortened(class.Get("system").Str())), "code", fhir.Shortened(class.Get("code").Str()))
+	return fhir.Object("system", optional(fhir.Truncate(class.Get("system").Str())), "code", fhir.Truncate(class.Get("code").Str()))
 }
 
 // contactAt summarises an Encounter at a service. Its time is now unless the Encounter has a valid start.
 func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.Time) contact {
 	class := classOf(encounter)
 	c := contact{ID: id, Time: now, Status: encounter.Get("status").Str(), Class: fhir.Coding{System: class.Get("system").Str(), Code: class.Get("code").Str()},
-		Service: at.Service, Organisation: at.Organisation, Name: fhir.Shortened(at.resource.Get("name").Str()), UseCase: useCase}
+		Service: at.Service, Organisation: at.Organisation, Name: fhir.Truncate(at.resource.Get("name").Str()), UseCase: useCase}
 	if start, ok := fhir.ParseDateTime(encounter.Get("period").Get("start").Str()); ok && start.Time.Year() >= 1970 && start.Time.Before(now.Add(contactAhead)) {
 		c.Time = start.Time
 	}
 	return c
 }
 
-// keepContacts adds encounters for the transaction's patient, and drops those beyond the age and count limits.
-func keepContacts(tx *txn.Tx, now time.Time, more ...contact) error {
+// addContacts adds encounters for the transaction's patient, and drops those beyond the age and count limits.
+func addContacts(tx *txn.Tx, now time.Time, more ...contact) error {
 	key := contactTable.Key(tx.Subject(), "")
 	all, version, err := contactTable.Get(tx, key)
 	if err != nil {
@@ -80,7 +80,7 @@ func keepContacts(tx *txn.Tx, now time.Time, more ...contact) error {
 
 // trimContacts is the timer that drops expired encounters.
 func trimContacts(tx *txn.Tx, key record.Key, now time.Time) error {
-	return keepContacts(tx, now)
+	return addContacts(tx, now)
 }
 
 // resource returns the contact as an Encounter, which names the provider only if place is set.
@@ -97,8 +97,8 @@ func (c contact) resource(n fhir.Number, place bool) *fhir.Value {
 	return encounter
 }
 
-// providing returns the caller's own service, and rejects an organisation that has none.
-func (c *call) providing(ctx context.Context) (provider, error) {
+// requireProvider returns the caller's own service, and rejects an organisation that has none.
+func (c *call) requireProvider(ctx context.Context) (provider, error) {
 	own, err := c.ownProvider(ctx)
 	if err == nil && own.resource == nil {
 		err = forbidden("Encounters are for organisations that provide a registered service")
@@ -108,10 +108,10 @@ func (c *call) providing(ctx context.Context) (provider, error) {
 
 // NoteEncounter implements vertebrav1.ReferralsServer.
 func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "NoteEncounter", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Answer, error) {
-		own, err := c.providing(ctx)
+	return s.serve(ctx, operation{name: "NoteEncounter", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Response, error) {
+		own, err := c.requireProvider(ctx)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		sent, err := parseResource(c.body, "Encounter")
 		status, number := sent.Get("status").Str(), identifierIn(sent.Get("subject").Get("identifier"), people.NumberSystem)
@@ -119,25 +119,25 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 		start, dated := fhir.ParseDateTime(sent.Get("period").Get("start").Str())
 		switch {
 		case err != nil:
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		case status == "" || number == "" || sent.Get("class").Get("code").Str() == "" || sent.Get("period").Get("start") == nil:
-			return fhir.Answer{}, badContent("required", "An Encounter has status, class, period.start, and an NHS number in subject.identifier")
+			return fhir.Response{}, badContent("required", "An Encounter has status, class, period.start, and an NHS number in subject.identifier")
 		case !among("planned arrived triaged in-progress onleave finished cancelled entered-in-error unknown", status):
-			return fhir.Answer{}, badContent("value", "status is not that of an Encounter")
+			return fhir.Response{}, badContent("value", "status is not that of an Encounter")
 		case !valid:
-			return fhir.Answer{}, badContent("value", "The NHS number is not ten digits with the right check digit")
+			return fhir.Response{}, badContent("value", "The NHS number is not ten digits with the right check digit")
 		case !dated || start.Time.Year() < 1970 || !start.Time.Before(c.now.Add(contactAhead)):
-			return fhir.Answer{}, badContent("value", "period.start must be a date or a time that is not in the future")
+			return fhir.Response{}, badContent("value", "period.start must be a date or a time that is not in the future")
 		}
 		p, err := c.personOf(ctx, c.current, n, nil)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		noted := contactAt(own, sent, derivedID(string(c.request[:])), "", c.now)
-		return c.decide(ctx, record.Subject(p.Number), func(tx *txn.Tx, _ *record.Outcome) error {
-			return cmp.Or(p.living(), keepContacts(tx, c.now, noted))
-		}, func(record.Outcome) fhir.Answer {
-			return fhir.Answer{Status: 200, Body: noted.resource(p.Number, true).JSON()}
+		return c.write(ctx, record.Subject(p.Number), func(tx *txn.Tx, _ *record.Outcome) error {
+			return cmp.Or(p.checkAlive(), addContacts(tx, c.now, noted))
+		}, func(record.Outcome) fhir.Response {
+			return fhir.Response{Status: 200, Body: noted.resource(p.Number, true).JSON()}
 		})
 	})
 }
@@ -145,13 +145,13 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 // SearchEncounters implements vertebrav1.ReferralsServer. For a restricted patient, it names the provider only of the
 // caller's own encounters.
 func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncountersRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SearchEncounters"}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "SearchEncounters"}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		sent := parameters(service.Parameters(r))
-		_, refused := c.providing(ctx)
+		_, refused := c.requireProvider(ctx)
 		n, unnamed := sent.person()
 		date, err := sent.one("date", false)
 		if err := cmp.Or(refused, unnamed, err); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		set := searchset{kind: "Encounter", query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
 		since := c.now.Add(-contactsShown)
@@ -159,7 +159,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 			bound, text := params.CutPrefix(withPlus(date))
 			first, ok := fhir.ParseDateTime(text)
 			if bound != params.Ge || !ok {
-				return fhir.Answer{}, badRequest("value", "The parameter date must be ge and a date or time")
+				return fhir.Response{}, badRequest("value", "The parameter date must be ge and a date or time")
 			}
 			since, set.query["date"] = first.Time, []string{withPlus(date)}
 		}
@@ -170,7 +170,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 			return err
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
 		for _, one := range all {
@@ -178,6 +178,6 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 				set.matches = append(set.matches, one.resource(p.Number, p.Redaction == nil || one.Organisation == c.organisation))
 			}
 		}
-		return s.found(set), nil
+		return s.searchResponse(set), nil
 	})
 }

@@ -23,5 +23,5 @@ func invalidContent(faults validate.Faults) *fhir.Issue {
 	if faults[0].Missing {
 		code = "required"
 	}
-	return refuse(400, "REC_BAD_REQUEST", code, faults.Error())
+	return reject(400, "REC_BAD_REQUEST", code, faults.Error())
 }

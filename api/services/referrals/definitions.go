@@ -34,22 +34,22 @@ const (
 
 // SearchMessageDefinitions implements vertebrav1.ReferralsServer.
 func (s *server) SearchMessageDefinitions(ctx context.Context, r *vertebrav1.SearchMessageDefinitionsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SearchMessageDefinitions"}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "SearchMessageDefinitions"}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		token, err := parameters(service.Parameters(r)).one("context", true)
 		number := tokenIn(token, serviceSystem)
 		switch {
 		case err != nil:
-			return fhir.Answer{}, err
-		case !idForm.MatchString(number):
-			return fhir.Answer{}, badRequest("value", "The parameter context must be "+serviceSystem+"|NUMBER")
+			return fhir.Response{}, err
+		case !idPattern.MatchString(number):
+			return fhir.Response{}, badRequest("value", "The parameter context must be "+serviceSystem+"|NUMBER")
 		}
 		p, err := c.provider(ctx, number, noService())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		set := searchset{kind: "MessageDefinition", query: map[string][]string{"context": {token}}}
 		if !p.open() {
-			return s.found(set), nil
+			return s.searchResponse(set), nil
 		}
 		codes := fhir.Array(coding("https://fhir.nhs.uk/CodeSystem/dos-id", number))
 		for _, code := range p.useCases() {
@@ -64,7 +64,7 @@ func (s *server) SearchMessageDefinitions(ctx context.Context, r *vertebrav1.Sea
 				"url", "https://fhir.nhs.uk/MessageDefinition/bars-message-"+d.event, "name", d.name, "status", "active",
 				"date", p.resource.Get("meta").Get("lastUpdated"), "useContext", fhir.Array(fhir.Object("code", codes)), "eventCoding", coding(eventSystem, d.event)))
 		}
-		return s.found(set), nil
+		return s.searchResponse(set), nil
 	})
 }
 

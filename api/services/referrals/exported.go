@@ -6,8 +6,8 @@ import (
 )
 
 // Exported describes how bulk exports read referrals and bookings.
-func Exported() service.Exported {
-	return service.Exported{Table: record.Referrals, Types: []string{referral, appointment},
+func Exported() service.ExportSpec {
+	return service.ExportSpec{Table: record.Referrals, Types: []string{referral, appointment},
 		Resources: func(r record.Reader, rec record.Record) ([]service.Resource, error) {
 			if rec.Key.Rest == "" {
 				return nil, nil

@@ -49,7 +49,7 @@ func FuzzReferralBodies(f *testing.F) {
 			if err := decode(encode(tr.next), &again); err != nil || !tr.creates() {
 				t.Fatal(err, tr.next)
 			}
-			if _, err := fhir.ParseJSON(again.message(envelope{}, again.over(tr.content)).JSON()); err != nil && len(body) < 200 { // a longer one may be nested to the limit
+			if _, err := fhir.ParseJSON(again.message(envelope{}, again.applyTo(tr.content)).JSON()); err != nil && len(body) < 200 { // a longer one may be nested to the limit
 				t.Fatal(err)
 			}
 		}
@@ -65,9 +65,9 @@ func FuzzReferralBodies(f *testing.F) {
 		}
 		accepted(t, err)
 
-		for _, in := range []section{services, endpoints} {
+		for _, in := range []registryKind{services, endpoints} {
 			if resource, err := in.parse(body, "X26"); accepted(t, err) {
-				for _, key := range in.leads(stamp(resource, "id", fhir.NewObject())) {
+				for _, key := range in.indexKeys(stamp(resource, "id", fhir.NewObject())) {
 					if len(key.Rest) > record.MaxRestBytes {
 						t.Fatal(key.Rest)
 					}
@@ -84,7 +84,7 @@ func FuzzReferralHeaders(f *testing.F) {
 			sent := map[string]string{"X-Request-Id": derivedID(), "X-Correlation-Id": derivedID(),
 				"NHSD-End-User-Organisation": encode([]byte(organisation)), "NHSD-Target-Identifier": encode([]byte(target))}
 			h, err := readHeaders(func(name string) (string, bool) { return sent[name], true }, access.Caller{Mode: access.Application, Organisation: "X26"}, true)
-			if accepted(t, err) && (h.organisation != "X26" || !idForm.MatchString(h.target)) {
+			if accepted(t, err) && (h.organisation != "X26" || !idPattern.MatchString(h.target)) {
 				t.Fatal(h)
 			}
 		}

@@ -17,8 +17,8 @@ const (
 	// holdTime is how long a request may hold a slot. holdWait is how long other requests wait for it.
 	holdTime = time.Minute
 	holdWait = 2 * time.Second
-	// refusalKept is the lifetime of a fence. No proposal stays in flight that long.
-	refusalKept = 24 * time.Hour
+	// fenceRetention is the lifetime of a fence. No proposal stays in flight that long.
+	fenceRetention = 24 * time.Hour
 	// retryAfter is the delay before a task is retried that could not reach another shard.
 	retryAfter = 2 * time.Second
 )
@@ -61,7 +61,7 @@ func (s slot) write() record.Write {
 }
 
 func decodeSlot(rec record.Record) (slot, error) {
-	c := record.Cutter{Rest: rec.Attributes}
+	c := record.Decoder{Rest: rec.Attributes}
 	format := c.Byte()
 	s := slot{record: rec, Start: time.UnixMicro(c.Varint()), End: time.UnixMicro(c.Varint())}
 	if len(c.Rest) > 0 {
@@ -164,8 +164,8 @@ func endHold(key record.Key, appointment string, booked bool) txn.Func {
 	}
 }
 
-func refusalKey(person record.Subject, appointment string) record.Key {
-	return record.Key{Subject: person, Table: record.BookingRefusals, Rest: appointment}
+func fenceKey(person record.Subject, appointment string) record.Key {
+	return record.Key{Subject: person, Table: record.BookingFences, Rest: appointment}
 }
 
 // settle reports whether a booking occupies its slot. If the booking does not exist, settle writes a fence that
@@ -177,8 +177,8 @@ func (s *server) settle(ctx context.Context, person record.Subject, appointment 
 		if booked = made.hasSlot(); err != nil || made.Version != 0 {
 			return err
 		}
-		if fence := refusalKey(person, appointment); tx.Version(fence) == 0 {
-			tx.Put(record.Write{Key: fence, Postings: due(now.Add(refusalKept))})
+		if fence := fenceKey(person, appointment); tx.Version(fence) == 0 {
+			tx.Put(record.Write{Key: fence, Postings: due(now.Add(fenceRetention))})
 		}
 		return nil
 	})

@@ -7,39 +7,39 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// words is the code system of the service's errors. Their diagnostics contain no personal data.
-var words = fhir.Words{System: "https://fhir.nhs.uk/Codesystem/http-error-codes"}
+// errorCodes is the code system of the service's errors. Their diagnostics contain no personal data.
+var errorCodes = fhir.ErrorCodes{System: "https://fhir.nhs.uk/Codesystem/http-error-codes"}
 
-func refuse(status int, coding, code, diagnostics string) *fhir.Issue {
-	return words.Coded(status, code, coding, "", diagnostics)
+func reject(status int, coding, code, diagnostics string) *fhir.Issue {
+	return errorCodes.Coded(status, code, coding, "", diagnostics)
 }
 
 // badRequest reports an invalid header or parameter, and badContent an invalid body.
-func badRequest(code, text string) error { return refuse(400, "SEND_BAD_REQUEST", code, text) }
-func badContent(code, text string) error { return refuse(400, "REC_BAD_REQUEST", code, text) }
+func badRequest(code, text string) error { return reject(400, "SEND_BAD_REQUEST", code, text) }
+func badContent(code, text string) error { return reject(400, "REC_BAD_REQUEST", code, text) }
 
-func forbidden(text string) error { return refuse(403, "SEND_FORBIDDEN", "forbidden", text) }
+func forbidden(text string) error { return reject(403, "SEND_FORBIDDEN", "forbidden", text) }
 func notFound(what string) error {
-	return refuse(404, "REC_NOT_FOUND", "not-found", "There is no such "+what)
+	return reject(404, "REC_NOT_FOUND", "not-found", "There is no such "+what)
 }
-func noService() error           { return refuse(404, "NOT_FOUND", "not-found", "There is no such service") }
-func conflict(text string) error { return refuse(409, "REC_CONFLICT", "conflict", text) }
+func noService() error           { return reject(404, "NOT_FOUND", "not-found", "There is no such service") }
+func conflict(text string) error { return reject(409, "REC_CONFLICT", "conflict", text) }
 func unprocessable(code, text string) error {
-	return refuse(422, "REC_UNPROCESSABLE_ENTITY", code, text)
+	return reject(422, "REC_UNPROCESSABLE_ENTITY", code, text)
 }
-func tooLong(text string) error { return refuse(413, "SEND_BAD_REQUEST", "too-long", text) }
+func tooLong(text string) error { return reject(413, "SEND_BAD_REQUEST", "too-long", text) }
 
-// overtaken returns the retryable error for a request whose hold expired or whose patient changed while it ran.
-func overtaken() error {
-	return refuse(503, "REC_SERVICE_UNAVAILABLE", "transient", "Nothing was changed. Retry the request with the same X-Request-Id")
+// staleRequest returns the retryable error for a request whose hold expired or whose patient changed while it ran.
+func staleRequest() error {
+	return reject(503, "REC_SERVICE_UNAVAILABLE", "transient", "Nothing was changed. Retry the request with the same X-Request-Id")
 }
 
-// say translates a server error to the service's codes.
-func say(issue *fhir.Issue, unknown bool) error {
-	if issue.Coding.System == words.System {
+// translateIssue translates a server error to the service's codes.
+func translateIssue(issue *fhir.Issue, unknown bool) error {
+	if issue.Coding.System == errorCodes.System {
 		return issue
 	}
-	general := fhir.SpineWords.InOwnWords(issue, unknown)
+	general := fhir.SpineCodes.Translate(issue, unknown)
 	code, coding := general.Type, "SEND_BAD_REQUEST"
 	switch general.Status {
 	case 401:
@@ -61,12 +61,12 @@ func say(issue *fhir.Issue, unknown bool) error {
 	case 504:
 		coding = "REC_TIMEOUT"
 	}
-	return refuse(general.Status, coding, code, general.Diagnostics)
+	return reject(general.Status, coding, code, general.Diagnostics)
 }
 
 // deleted returns the response to a deletion.
-func deleted(what string) fhir.Answer {
-	return fhir.Answer{Status: 200, Body: fhir.OutcomeJSON(&fhir.Issue{Severity: "information", Type: "informational", Diagnostics: "The " + what + " was deleted"})}
+func deleted(what string) fhir.Response {
+	return fhir.Response{Status: 200, Body: fhir.OutcomeJSON(&fhir.Issue{Severity: "information", Type: "informational", Diagnostics: "The " + what + " was deleted"})}
 }
 
 // parseResource parses a body, and checks its resourceType.
@@ -74,7 +74,7 @@ func parseResource(body []byte, kind string) (*fhir.Value, error) {
 	resource, err := fhir.ParseJSON(body)
 	switch {
 	case err != nil:
-		return nil, badContent("structure", "The body is not JSON: "+fhir.Shortened(err.Error()))
+		return nil, badContent("structure", "The body is not JSON: "+fhir.Truncate(err.Error()))
 	case resource.Get("resourceType").Str() != kind:
 		return nil, badContent("structure", "The body must be a resource of type "+kind)
 	}

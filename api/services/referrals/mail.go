@@ -29,8 +29,8 @@ const (
 	partWait = 24 * time.Hour
 )
 
-// letter is a message for one mailbox. The Bundle is the record's body, and the exported fields are its attributes.
-type letter struct {
+// outboundMessage is a message for one mailbox. The Bundle is the record's body, and the exported fields are its attributes.
+type outboundMessage struct {
 	key    record.Key
 	bundle []byte
 
@@ -42,17 +42,17 @@ type letter struct {
 	Headers map[string]string `json:"headers,omitempty"`
 }
 
-func (l letter) parts() service.Parts {
+func (l outboundMessage) parts() service.Parts {
 	return service.Parts{Table: l.key.Table, ID: l.key.Rest, Count: l.Parts}
 }
 
 // prepare redacts a Bundle and addresses it. If it is large, prepare also stores it in parts.
-func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fhir.Value, to party) (letter, error) {
+func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fhir.Value, to party) (outboundMessage, error) {
 	name, err := service.NewUUID(s.env.Random)
 	if err != nil {
-		return letter{}, err
+		return outboundMessage{}, err
 	}
-	l := letter{
+	l := outboundMessage{
 		key:     record.Key{Subject: t.next.person(), Table: record.ReferralMessages, Rest: t.next.ID + "/" + name},
 		Mailbox: to.Mailbox, LocalID: bundle.Get("id").Str(), Subject: t.event + "|" + t.reason + "|" + t.status, Headers: map[string]string{},
 	}
@@ -61,7 +61,7 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 			l.Headers[name] = value
 		}
 	}
-	if l.bundle, err = t.person.Concealed.JSON(bundle.JSON()); err != nil || len(l.bundle) <= service.MaxNoticeBytes {
+	if l.bundle, err = t.person.Restrictions.JSON(bundle.JSON()); err != nil || len(l.bundle) <= service.MaxNoticeBytes {
 		return l, err
 	}
 	for part := range slices.Chunk(l.bundle, partBytes) {
@@ -80,7 +80,7 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 }
 
 // send stores the message and emits the event that delivers it.
-func (l letter) send(tx *txn.Tx) {
+func (l outboundMessage) send(tx *txn.Tx) {
 	tx.BlindWrite(record.Write{Key: l.key, Version: 1, Attributes: encode(l), Body: l.bundle})
 	if l.Mailbox != "" {
 		tx.Emit(record.Event{Type: eventMessage, Subject: l.key.Subject, Body: []byte(l.key.Rest)})
@@ -94,19 +94,19 @@ func sweepPart(tx *txn.Tx, key record.Key, now time.Time) error {
 	if _, sent, err := tx.Untracked().Get(message); err != nil {
 		return err
 	} else if !sent {
-		return forget(tx, key, now)
+		return deleteExpired(tx, key, now)
 	}
 	part, _, err := tx.Get(key)
 	tx.Put(record.Write{Key: key, Body: bytes.Clone(part.Body)})
 	return err
 }
 
-// told is the Notify hook. It skips a corrupt record, because an error would block the shard's later events.
-func told(r record.Reader, e service.Event) (notices []service.Notice, err error) {
-	notice := service.Notice{ID: "referrals/" + e.Place, Workflow: workflow, ContentType: contentType, Parts: service.Parts{Table: record.ReferralMessages}}
+// notifications is the Notify hook. It skips a corrupt record, because an error would block the shard's later events.
+func notifications(r record.Reader, e service.Event) (notices []service.Notice, err error) {
+	notice := service.Notice{ID: "referrals/" + e.Position, Workflow: workflow, ContentType: contentType, Parts: service.Parts{Table: record.ReferralMessages}}
 	switch e.Type {
 	case eventMessage:
-		l := letter{key: record.Key{Subject: e.Subject, Table: record.ReferralMessages, Rest: string(e.Body)}}
+		l := outboundMessage{key: record.Key{Subject: e.Subject, Table: record.ReferralMessages, Rest: string(e.Body)}}
 		rec, found, err := r.Get(l.key)
 		if err != nil || !found || decode(rec.Attributes, &l) != nil {
 			return nil, err
@@ -128,9 +128,9 @@ func told(r record.Reader, e service.Event) (notices []service.Notice, err error
 				continue
 			}
 			side.id, side.event, side.reason = derivedID(s.ID, "ended", side.to.name()), event, "update"
-			notice.ID = "referrals/" + e.Place + "/" + side.to.name()
+			notice.ID = "referrals/" + e.Position + "/" + side.to.name()
 			notice.Mailbox, notice.LocalID, notice.Subject = side.to.Mailbox, side.id, event+"|update|"+s.Status
-			notice.Body = s.message(side, s.over(s.outline())).JSON() // both sides already have the full content
+			notice.Body = s.message(side, s.applyTo(s.outline())).JSON() // both sides already have the full content
 			notices = append(notices, notice)
 		}
 	}

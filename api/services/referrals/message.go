@@ -123,7 +123,7 @@ func (t *transition) readFocus() error {
 	}
 	for _, id := range asList(patients[0].Get("identifier")) {
 		// An identifier without a value only says that the number is not known yet.
-		if value := id.Get("value"); value != nil && t.number == "" && plainSystem(id.Get("system").Str()) == plainSystem(people.NumberSystem) {
+		if value := id.Get("value"); value != nil && t.number == "" && normaliseSystem(id.Get("system").Str()) == normaliseSystem(people.NumberSystem) {
 			var valid bool
 			if t.number, valid = fhir.ReadNumber(value.Str()); !valid {
 				return badContent("value", "The Patient's NHS number is not ten digits with the right check digit")
@@ -153,21 +153,21 @@ func (t *transition) readFocus() error {
 
 // SendReferralMessage implements vertebrav1.ReferralsServer.
 func (s *server) SendReferralMessage(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SendReferralMessage", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "SendReferralMessage", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		t, err := parseMessage(c.body, c.target.Service)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if t.source, err = c.provider(ctx, t.sent.source, notFound("service as MessageHeader.source.endpoint names")); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if t.source.Organisation != c.organisation {
-			return fhir.Answer{}, forbidden("MessageHeader.source.endpoint is a service of another organisation")
+			return fhir.Response{}, forbidden("MessageHeader.source.endpoint is a service of another organisation")
 		}
 		if err := t.readFocus(); err != nil {
-			return fhir.Answer{}, t.faults.Reject(err, invalidContent)
+			return fhir.Response{}, t.faults.Reject(err, invalidContent)
 		}
-		return s.carryOut(ctx, c, t)
+		return s.runTransition(ctx, c, t)
 	})
 }
 
@@ -199,36 +199,36 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 
 // CreateAppointment implements vertebrav1.ReferralsServer.
 func (s *server) CreateAppointment(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "CreateAppointment", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "CreateAppointment", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		t, err := parseAppointment(c.body, "new")
 		if err == nil {
 			t.source, err = c.ownProvider(ctx)
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return s.carryOut(ctx, c, t)
+		return s.runTransition(ctx, c, t)
 	})
 }
 
 // UpdateAppointment implements vertebrav1.ReferralsServer.
 func (s *server) UpdateAppointment(ctx context.Context, r *vertebrav1.ReferralsPutRequest) (*httpbody.HttpBody, error) {
 	update := operation{name: "UpdateAppointment", writes: true, body: service.Body(r.GetBody()), id: r.GetId()}
-	return s.serve(ctx, update, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, update, func(ctx context.Context, c *call) (fhir.Response, error) {
 		t, err := parseAppointment(c.body, "update")
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if t.id = r.GetId(); !strings.EqualFold(cmp.Or(t.focus.Get("id").Str(), t.id), t.id) {
-			return fhir.Answer{}, badContent("invariant", "The id in the body is not that of the path")
+			return fhir.Response{}, badContent("invariant", "The id in the body is not that of the path")
 		}
 		stored, err := s.locate(ctx, c, c.current, appointment, t.id)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if !isPlaceholder(stored) {
 			t.number = stored // checkBooking rejects a body that names another patient
 		}
-		return s.carryOut(ctx, c, t)
+		return s.runTransition(ctx, c, t)
 	})
 }

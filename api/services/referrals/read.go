@@ -31,13 +31,13 @@ func (s *server) ReadAppointment(ctx context.Context, r *vertebrav1.ReferralsIDR
 
 // readByID serves both organisations, the patient, and any healthcare worker, who learns the ID from a pointer.
 func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		n, err := s.locate(ctx, c, c.View, kind, id)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		look := people.ViewFunc(c.View)
-		if !idName(id).AtHome(record.Subject(n)) {
+		if !idName(id).InSlotOf(record.Subject(n)) {
 			look = c.current // the record has moved to its patient, where a stale view may lack it
 		}
 		var resource *fhir.Value
@@ -50,17 +50,17 @@ func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody
 		found, application := p.state(kind, id), isApplication(c.Caller())
 		switch {
 		case err != nil:
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		case resource == nil:
-			return fhir.Answer{}, notFound(kind)
+			return fhir.Response{}, notFound(kind)
 		case application && !found.involves(c.organisation), p.OtherPatient:
-			return fhir.Answer{}, forbidden("The " + kind + " is another organisation's, or another person's")
+			return fhir.Response{}, forbidden("The " + kind + " is another organisation's, or another person's")
 		case !application && found.unidentified(): // it has no pointer that could lead a user to it
-			return fhir.Answer{}, forbidden("Only its two organisations may read a " + kind + " without an NHS number")
+			return fhir.Response{}, forbidden("Only its two organisations may read a " + kind + " without an NHS number")
 		case application && !found.between(c.target.party):
-			return fhir.Answer{}, notFound(kind + " at the target service")
+			return fhir.Response{}, notFound(kind + " at the target service")
 		}
-		return fhir.Answer{Status: 200, Version: found.Version, Body: resource.JSON()}, nil
+		return fhir.Response{Status: 200, Version: found.Version, Body: resource.JSON()}, nil
 	})
 }
 
@@ -75,10 +75,10 @@ func (s *server) SearchAppointments(ctx context.Context, r *vertebrav1.Referrals
 }
 
 func (s *server) searchByPerson(ctx context.Context, name, kind string, sent parameters) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: name}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		n, err := sent.person()
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		type match struct {
 			state
@@ -101,25 +101,25 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 		})
 		switch {
 		case err != nil:
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		case p.OtherPatient:
-			return fhir.Answer{}, forbidden("Patients may ask for their own referrals and bookings only")
+			return fhir.Response{}, forbidden("Patients may ask for their own referrals and bookings only")
 		case size > maxFoundBytes:
-			return fhir.Answer{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
+			return fhir.Response{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
 		}
 		slices.SortFunc(matches, func(a, b match) int { return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.ID, b.ID)) })
 		set := searchset{kind: kind, query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
 		for _, m := range matches {
 			set.matches = append(set.matches, m.resource)
 		}
-		return s.found(set), nil
+		return s.searchResponse(set), nil
 	})
 }
 
 // sections declares the service's part of the record search, which shows only what the caller's pointers lead to.
 func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
-		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 			states, err := statesOf(r, record.Subject(holder.Number))
 			for i := 0; i < len(states) && err == nil; i++ {
 				var resource *fhir.Value

@@ -24,9 +24,9 @@ const (
 )
 
 var (
-	// idForm matches a FHIR ID or a service number.
-	idForm  = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
-	odsForm = regexp.MustCompile(`^[A-Za-z0-9]{1,20}$`)
+	// idPattern matches a FHIR ID or a service number.
+	idPattern  = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
+	odsPattern = regexp.MustCompile(`^[A-Za-z0-9]{1,20}$`)
 )
 
 // headers holds the organisation and the target service that an application's headers name.
@@ -51,7 +51,7 @@ func readHeaders(header access.Headers, caller access.Caller, targeted bool) (h 
 	switch code := identifierIn(organisation.Get("identifier"), odsSystem); {
 	case sent == "":
 		return h, badRequest("required", "The header NHSD-End-User-Organisation is missing")
-	case !odsForm.MatchString(code):
+	case !odsPattern.MatchString(code):
 		return h, badRequest("value", "The header NHSD-End-User-Organisation must be base64 of an Organization with an ODS code")
 	case !strings.EqualFold(code, caller.Organisation):
 		return h, forbidden("The header NHSD-End-User-Organisation must name the organisation of the access token")
@@ -66,9 +66,9 @@ func readHeaders(header access.Headers, caller access.Caller, targeted bool) (h 
 	case sent == "":
 		return h, badRequest("required", "The header NHSD-Target-Identifier is missing")
 	case !encoded:
-		return h, refuse(400, "BAD_REQUEST", "invalid", "The header NHSD-Target-Identifier is not base64")
-	case !idForm.MatchString(h.target):
-		return h, refuse(400, "BAD_REQUEST", "structure", `The header NHSD-Target-Identifier must be base64 of {"system":"`+serviceSystem+`","value":"NUMBER"}`)
+		return h, reject(400, "BAD_REQUEST", "invalid", "The header NHSD-Target-Identifier is not base64")
+	case !idPattern.MatchString(h.target):
+		return h, reject(400, "BAD_REQUEST", "structure", `The header NHSD-Target-Identifier must be base64 of {"system":"`+serviceSystem+`","value":"NUMBER"}`)
 	}
 	return h, nil
 }
@@ -89,8 +89,8 @@ func isJSON(contentType string) bool {
 	return kind == "application/fhir+json" || kind == "application/json"
 }
 
-// plainSystem normalises a system URL, because published examples vary in scheme and case.
-func plainSystem(system string) string {
+// normaliseSystem normalises a system URL, because published examples vary in scheme and case.
+func normaliseSystem(system string) string {
 	return strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(system, "https://"), "http://"))
 }
 
@@ -105,7 +105,7 @@ func asList(v *fhir.Value) []*fhir.Value {
 // identifierIn returns the value of the first identifier with a system, or "".
 func identifierIn(identifiers *fhir.Value, system string) string {
 	for _, id := range asList(identifiers) {
-		if plainSystem(id.Get("system").Str()) == plainSystem(system) {
+		if normaliseSystem(id.Get("system").Str()) == normaliseSystem(system) {
 			return id.Get("value").Str()
 		}
 	}
@@ -116,7 +116,7 @@ func identifierIn(identifiers *fhir.Value, system string) string {
 func codesIn(concepts *fhir.Value, system string) (codes []string) {
 	for _, concept := range asList(concepts) {
 		for _, coding := range asList(concept.Get("coding")) {
-			if system == "" || plainSystem(coding.Get("system").Str()) == plainSystem(system) {
+			if system == "" || normaliseSystem(coding.Get("system").Str()) == normaliseSystem(system) {
 				codes = append(codes, coding.Get("code").Str())
 			}
 		}
@@ -126,7 +126,7 @@ func codesIn(concepts *fhir.Value, system string) (codes []string) {
 
 // tokenIn returns the value of a system|value token, or "" if it has another system.
 func tokenIn(token, system string) string {
-	if sent, value, _ := params.Token(token); plainSystem(sent) == plainSystem(system) {
+	if sent, value, _ := params.Token(token); normaliseSystem(sent) == normaliseSystem(system) {
 		return value
 	}
 	return ""

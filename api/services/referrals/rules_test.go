@@ -17,13 +17,13 @@ const testPatient = "9990000018"
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
 // update runs a transaction that must succeed, and applies it.
-func update(t *testing.T, shard *recordtest.Shelf, subject record.Subject, fn txn.Func) record.Mutation {
+func update(t *testing.T, shard *recordtest.FakeShard, subject record.Subject, fn txn.Func) record.Mutation {
 	t.Helper()
 	m, err := txn.Run(shard, subject, fn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	shard.Put(t, m)
+	shard.MustApply(t, m)
 	return m
 }
 
@@ -96,9 +96,9 @@ func TestDeathEndsOpenRecords(t *testing.T) {
 		shard := recordtest.New()
 		update(t, shard, testPatient, func(tx *txn.Tx) error {
 			s := state{ID: "a", Number: testPatient, Kind: c.kind, Status: c.status, Start: noon.Add(c.start), Slot: "s"}
-			return Node{}.save(tx, state{}, &s, noon)
+			return Config{}.save(tx, state{}, &s, noon)
 		})
-		m := update(t, shard, testPatient, func(tx *txn.Tx) error { return Node{}.endAll(tx, testPatient, noon) })
+		m := update(t, shard, testPatient, func(tx *txn.Tx) error { return Config{}.endAll(tx, testPatient, noon) })
 		got, err := loadState(shard, testPatient, "a")
 		if err != nil || got.Status != c.want || (len(m.Events) == 1) != (c.want != c.status) {
 			t.Errorf("%+v: status %s, %d events, error %v", c, got.Status, len(m.Events), err)
@@ -127,7 +127,7 @@ func TestEncounterRetention(t *testing.T) {
 	} {
 		shard := recordtest.New()
 		for _, age := range c.ages {
-			update(t, shard, testPatient, func(tx *txn.Tx) error { return keepContacts(tx, noon, contact{Time: noon.Add(-age)}) })
+			update(t, shard, testPatient, func(tx *txn.Tx) error { return addContacts(tx, noon, contact{Time: noon.Add(-age)}) })
 		}
 		got, _, err := contactTable.Get(shard, contactTable.Key(testPatient, ""))
 		hasAge := func(c contact, age time.Duration) bool { return noon.Sub(c.Time) == age }
@@ -151,14 +151,14 @@ func TestRegistryIdentifiersAreUnique(t *testing.T) {
 		if c.number != "" {
 			entry = fhir.Object("identifier", identifier(serviceSystem, c.number))
 		}
-		m, err := txn.Run(shard, registerSubject, func(tx *txn.Tx) error {
+		m, err := txn.Run(shard, registrySubject, func(tx *txn.Tx) error {
 			_, err := services.replace(tx, c.id, entry, noon)
 			return err
 		})
 		if statusOf(err) != c.want {
 			t.Fatalf("step %d: error %v, want status %d", i, err, c.want)
 		}
-		shard.Put(t, m)
+		shard.MustApply(t, m)
 	}
 	if len(shard.Records) != 0 {
 		t.Errorf("%d records remain", len(shard.Records))

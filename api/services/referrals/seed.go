@@ -10,14 +10,14 @@ import (
 )
 
 // seedFixtures registers three sample services if the seed requests the fixture mailboxes.
-func seedFixtures(seed service.Seed) (service.Seeding, error) {
+func seedFixtures(seed service.Seed) (service.SeedFunc, error) {
 	var mailboxes json.RawMessage
 	err := seed.Take("mailboxes", &mailboxes)
 	return func(ctx context.Context, change service.UpdateFunc) error {
 		if string(mailboxes) != `"fixtures"` {
 			return nil
 		}
-		return service.SeedAt("seed.mailboxes", change(ctx, registerSubject, func(tx *txn.Tx) error {
+		return service.SeedAt("seed.mailboxes", change(ctx, registrySubject, func(tx *txn.Tx) error {
 			for _, f := range [...]struct{ number, name, organisation, mailbox string }{
 				{"2000099991", "Halifax Urgent Treatment Centre", "X26", "X26ABC1"},
 				{"2000099992", "West Yorkshire 111", "X27", "X26ABC3"},

@@ -21,25 +21,25 @@ const (
 	prefix      = "/booking-and-referral/FHIR/R4"
 	apiName     = "booking-and-referral"
 	contentType = "application/fhir+json"
-	// answerTime is the timeout of a request.
-	answerTime = 5 * time.Second
+	// requestTimeout is the timeout of a request.
+	requestTimeout = 5 * time.Second
 )
 
-// Node holds the service's dependencies.
-type Node struct {
+// Config holds the service's dependencies.
+type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
 	// Pointers keeps the record locator's pointers to referrals and bookings.
 	Pointers service.Pointers
 	// Post looks up the owners of mailboxes.
-	Post service.Post
+	Post service.Mailboxes
 	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
 	AcceptsUnidentified func() bool
 }
 
 // New returns the referrals and bookings service.
-func (n Node) New(env *service.Env) service.Module {
-	s := &server{env: env, Node: n}
+func (n Config) New(env *service.Env) service.Module {
+	s := &server{env: env, Config: n}
 	return service.Module{
 		Name:  "referrals",
 		Since: n.Since,
@@ -49,15 +49,15 @@ func (n Node) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.ReferralsServer](s,
 				vertebrav1.RegisterReferralsServer, vertebrav1.RegisterReferralsHandlerServer),
 		},
-		Access:  service.Access{Policy: table},
-		Errors:  service.ErrorFormat{Codes: fhir.SpineWords, Translate: say},
+		Access:  service.Access{Policy: accessPolicy},
+		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translateIssue},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Hooks: service.Hooks{
-			OnMutation: n.endAtDeath, Notify: told, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
-			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralErrands: s.errandDue},
+			OnMutation: n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
+			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralTasks: s.runFollowUp},
 			Timers: map[record.Table]service.Timer{
 				record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
-				record.BookingRefusals: forget, record.ReferralRequests: forget,
+				record.BookingFences: deleteExpired, record.ReferralRequests: deleteExpired,
 			},
 		},
 	}
@@ -66,23 +66,23 @@ func (n Node) New(env *service.Env) service.Module {
 var (
 	stateTable   = txn.Table[state]{ID: record.Referrals}
 	contactTable = txn.Table[[]contact]{ID: record.CareContacts}
-	taskTable    = txn.Table[errand]{ID: record.ReferralErrands}
+	taskTable    = txn.Table[followUpTask]{ID: record.ReferralTasks}
 )
 
-// table is the access policy. Applications may call every operation, which then checks ownership itself.
-var table = func() (lines access.Table) {
+// accessPolicy is the access policy. Applications may call every operation, which then checks ownership itself.
+var accessPolicy = func() (lines access.Policy) {
 	for _, name := range []string{
 		"SendReferralMessage", "SearchReferrals", "ReadReferral", "SearchAppointments", "ReadAppointment", "CreateAppointment", "UpdateAppointment",
 		"SearchSlots", "OfferSlots", "DeleteSlot", "SearchEncounters", "NoteEncounter", "SearchMessageDefinitions",
 		"SearchHealthcareServices", "CreateHealthcareService", "ReadHealthcareService", "PutHealthcareService", "DeleteHealthcareService",
 		"SearchEndpoints", "CreateEndpoint", "ReadEndpoint", "PutEndpoint", "DeleteEndpoint",
 	} {
-		line := access.Line{Operation: name, Application: access.Open, Privileged: access.Open, APIs: []string{apiName}}
+		line := access.Rule{Operation: name, Application: access.Open, Privileged: access.Open, APIs: []string{apiName}}
 		switch name {
 		case "ReadReferral", "ReadAppointment":
-			line.Worker, line.Patient = access.Open, access.Own
+			line.Worker, line.Patient = access.Open, access.OwnRecord
 		case "SearchReferrals", "SearchAppointments", "UpdateAppointment":
-			line.Patient = access.Own
+			line.Patient = access.OwnRecord
 		}
 		lines = append(lines, line)
 	}
@@ -91,7 +91,7 @@ var table = func() (lines access.Table) {
 
 type server struct {
 	vertebrav1.UnsafeReferralsServer
-	Node
+	Config
 	env *service.Env
 }
 
@@ -122,28 +122,28 @@ type operation struct {
 }
 
 // serve checks the caller, the headers, the target and the content type, in that order, and then calls the handler.
-func (s *server) serve(ctx context.Context, o operation, answer func(context.Context, *call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+func (s *server) serve(ctx context.Context, o operation, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	var sent headers
 	admit := func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := identify()
-		switch line := table.Line(o.name); {
-		case service.Is[*access.Refusal](err) && header.Get("Authorization") == "":
-			return caller, refuse(401, "SEND_UNAUTHORIZED", "unknown", "The request has no access token")
-		case service.Is[*access.Refusal](err):
-			return caller, refuse(401, "SEND_UNAUTHORIZED", "security", "The access token is invalid or has expired")
+		switch line := accessPolicy.Rule(o.name); {
+		case service.Is[*access.AuthError](err) && header.Get("Authorization") == "":
+			return caller, reject(401, "SEND_UNAUTHORIZED", "unknown", "The request has no access token")
+		case service.Is[*access.AuthError](err):
+			return caller, reject(401, "SEND_UNAUTHORIZED", "security", "The access token is invalid or has expired")
 		case err != nil:
 			return caller, err
-		case !line.Admits(caller) || caller.Roleless || caller.Mode == access.Patient && !caller.Proved():
+		case !line.Allows(caller) || caller.Roleless || caller.Mode == access.Patient && !caller.IdentityVerified():
 			return caller, forbidden("This kind of caller may not use the operation")
-		case !line.Within(caller) && (s.env.Server.Strict() || isApplication(caller)):
+		case !line.CoversAPI(caller) && (s.env.Server.Strict() || isApplication(caller)):
 			return caller, forbidden("The access token has no scope for " + apiName)
 		}
 		sent, err = readHeaders(header, caller, !o.register)
 		return caller, err
 	}
 	general := service.Operation{Name: o.name, Writes: o.writes, Body: o.body, NoCorrelationID: true, Admit: admit}
-	return s.env.Server.Serve(ctx, general, func(ctx context.Context, admitted service.Call) (fhir.Answer, error) {
-		ctx, cancel := context.WithTimeout(ctx, answerTime)
+	return s.env.Server.Serve(ctx, general, func(ctx context.Context, admitted service.Call) (fhir.Response, error) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		admitted.Request().OnBehalfOf(sent.organisation + admitted.Caller().Patient)
 		c := &call{Call: admitted, organisation: sent.organisation, body: o.body.GetData(), now: s.env.Now(), current: admitted.Store().View}
@@ -151,11 +151,11 @@ func (s *server) serve(ctx context.Context, o operation, answer func(context.Con
 		if sent.target != "" {
 			var err error
 			if c.target, err = c.provider(ctx, sent.target, noService()); err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		if o.body != nil && !isJSON(o.body.GetContentType()) {
-			return fhir.Answer{}, fhir.SpineWords.UnsupportedType(contentType)
+			return fhir.Response{}, fhir.SpineCodes.UnsupportedType(contentType)
 		}
 		return answer(ctx, c)
 	})
@@ -165,22 +165,22 @@ func isApplication(c access.Caller) bool {
 	return slices.Contains([]access.Mode{access.Application, access.PrivilegedApplication}, c.Mode)
 }
 
-// decide runs a deduplicated transaction, which may modify its outcome. respond builds the response from that outcome,
+// write runs a deduplicated transaction, which may modify its outcome. respond builds the response from that outcome,
 // for both the first request and a retry.
-func (c *call) decide(ctx context.Context, subject record.Subject, fn func(*txn.Tx, *record.Outcome) error,
-	respond func(record.Outcome) fhir.Answer) (fhir.Answer, error) {
-	return c.Write(ctx, subject, c.request, func(tx *txn.Tx) (fhir.Answer, error) {
+func (c *call) write(ctx context.Context, subject record.Subject, fn func(*txn.Tx, *record.Outcome) error,
+	respond func(record.Outcome) fhir.Response) (fhir.Response, error) {
+	return c.Write(ctx, subject, c.request, func(tx *txn.Tx) (fhir.Response, error) {
 		outcome := record.Outcome{Status: 200, Subject: subject}
 		if err := fn(tx, &outcome); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		tx.SetOutcome(c.request, outcome)
 		return respond(outcome), nil
-	}, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) { return respond(o), nil })
+	}, func(_ record.Reader, o record.Outcome) (fhir.Response, error) { return respond(o), nil })
 }
 
-// forget is the timer that deletes an expired record.
-func forget(tx *txn.Tx, key record.Key, _ time.Time) error {
+// deleteExpired is the timer that deletes an expired record.
+func deleteExpired(tx *txn.Tx, key record.Key, _ time.Time) error {
 	tx.BlindDelete(key)
 	return nil
 }

@@ -112,20 +112,20 @@ func readSlots(bundle *fhir.Value, of party, request record.RequestID, now time.
 
 // OfferSlots implements vertebrav1.ReferralsServer.
 func (s *server) OfferSlots(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "OfferSlots", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "OfferSlots", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		if c.target.Organisation != c.organisation {
-			return fhir.Answer{}, forbidden("Only the organisation that provides a service may offer its slots")
+			return fhir.Response{}, forbidden("Only the organisation that provides a service may offer its slots")
 		}
 		slots, late, err := parseSlots(c.body, c.target.party, c.request, c.now)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		offered := fhir.Bundle{Type: "collection", OmitTotal: true}
 		for _, one := range slots {
 			url := s.url("Slot/"+one.record.Key.Rest, nil)
 			offered.Entries = append(offered.Entries, fhir.Entry{FullURL: url, Resource: one.record.Body})
 		}
-		return c.decide(ctx, slots[0].record.Key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
+		return c.write(ctx, slots[0].record.Key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
 			if late != nil {
 				return late
 			}
@@ -139,20 +139,20 @@ func (s *server) OfferSlots(ctx context.Context, r *vertebrav1.ReferralsBodyRequ
 				}
 			}
 			return countSlots(tx, added)
-		}, func(record.Outcome) fhir.Answer {
-			return fhir.Answer{Status: 200, Body: offered.JSON()}
+		}, func(record.Outcome) fhir.Response {
+			return fhir.Response{Status: 200, Body: offered.JSON()}
 		})
 	})
 }
 
 // DeleteSlot implements vertebrav1.ReferralsServer.
 func (s *server) DeleteSlot(ctx context.Context, r *vertebrav1.ReferralsIDRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "DeleteSlot", writes: true, id: r.GetId()}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "DeleteSlot", writes: true, id: r.GetId()}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		if c.target.Organisation != c.organisation {
-			return fhir.Answer{}, forbidden("Only the organisation that provides a service may take its slots back")
+			return fhir.Response{}, forbidden("Only the organisation that provides a service may take its slots back")
 		}
 		key := slotKey(c.target.party, r.GetId())
-		return c.decide(ctx, key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
+		return c.write(ctx, key.Subject, func(tx *txn.Tx, _ *record.Outcome) error {
 			switch old, err := loadSlot(tx, key); {
 			case err != nil:
 				return err
@@ -163,7 +163,7 @@ func (s *server) DeleteSlot(ctx context.Context, r *vertebrav1.ReferralsIDReques
 			}
 			tx.Delete(key)
 			return countSlots(tx, -1)
-		}, func(record.Outcome) fhir.Answer { return deleted("Slot") })
+		}, func(record.Outcome) fhir.Response { return deleted("Slot") })
 	})
 }
 
@@ -227,11 +227,11 @@ func parseSlotQuery(p parameters, target string) (q slotQuery, err error) {
 
 // SearchSlots implements vertebrav1.ReferralsServer. A slot that is held is shown as busy.
 func (s *server) SearchSlots(ctx context.Context, r *vertebrav1.SearchSlotsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SearchSlots"}, func(ctx context.Context, c *call) (fhir.Answer, error) {
+	return s.serve(ctx, operation{name: "SearchSlots"}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		set := searchset{kind: "Slot", query: service.Parameters(r)}
 		q, err := parseSlotQuery(parameters(set.query), c.target.Service)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		const timeBytes = len("00000000-0000") // the timestamp in an ID
 		first, last := slotKey(c.target.party, slotID(q.from, [10]byte{})[:timeBytes]), slotID(q.to, [10]byte{})[:timeBytes]
@@ -263,12 +263,12 @@ func (s *server) SearchSlots(ctx context.Context, r *vertebrav1.SearchSlotsReque
 			return nil
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if set.matches != nil {
 			actor := fhir.Object("reference", services.kind+"/"+c.target.resource.Get("id").Str())
 			set.includes = []*fhir.Value{fhir.Object("resourceType", "Schedule", "id", c.target.Service, "active", true, "actor", fhir.Array(actor)), c.target.resource}
 		}
-		return s.found(set), nil
+		return s.searchResponse(set), nil
 	})
 }

@@ -137,7 +137,7 @@ func (s state) resource(r record.Reader) (*fhir.Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.over(content), nil
+	return s.applyTo(content), nil
 }
 
 // content returns the resource as it was last sent.
@@ -153,8 +153,8 @@ func (s state) content(r record.Reader) (*fhir.Value, error) {
 	return content, nil
 }
 
-// over returns the content with the state's ID, version and status.
-func (s state) over(content *fhir.Value) *fhir.Value {
+// applyTo returns the content with the state's ID, version and status.
+func (s state) applyTo(content *fhir.Value) *fhir.Value {
 	resource := stamp(content, s.ID, fhir.Object("versionId", strconv.FormatUint(s.Version, 10), "lastUpdated", s.LastUpdated))
 	resource.Set("status", fhir.NewString(s.Status))
 	return resource
@@ -171,7 +171,7 @@ func (s *state) touch(now time.Time) {
 
 // save stores next as the version after old. If the new status ends the record, it also removes the pointer and
 // schedules the release of the slot.
-func (n Node) save(tx *txn.Tx, old state, next *state, now time.Time) error {
+func (n Config) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 	next.Version, next.Changed = old.Version+1, now
 	if next.Pointer != "" && !next.current() {
 		if err := n.Pointers.Remove(tx, next.person(), next.Pointer); err != nil {
@@ -180,7 +180,7 @@ func (n Node) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 		next.Pointer = ""
 	}
 	if old.hasSlot() && !next.hasSlot() {
-		errand{Free: next.Slot, Of: next.Receiver}.add(tx, next.person(), next.ID, now)
+		followUpTask{Free: next.Slot, Of: next.Receiver}.schedule(tx, next.person(), next.ID, now)
 	}
 	tx.Put(next.write())
 	return nil
@@ -207,7 +207,7 @@ func (s state) write() record.Write {
 }
 
 // expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
-func (n Node) expire(tx *txn.Tx, key record.Key, now time.Time) error {
+func (n Config) expire(tx *txn.Tx, key record.Key, now time.Time) error {
 	tx.BlindDelete(key)
 	s, err := loadState(tx, key.Subject, key.Rest)
 	if err == nil && s.Pointer != "" {
@@ -228,7 +228,7 @@ func (n Node) expire(tx *txn.Tx, key record.Key, now time.Time) error {
 		}
 	}
 	if s.Adopted { // the alias and the earlier messages are under the placeholder
-		errand{Purge: true}.add(tx, key.Subject, "purge/"+s.ID, now)
+		followUpTask{Purge: true}.schedule(tx, key.Subject, "purge/"+s.ID, now)
 		return nil
 	}
 	return alias.Remove(tx, idName(s.ID), alias.Attempt{})
@@ -266,7 +266,7 @@ func openAt(args []byte) (*index.Query, error) {
 		Any: [][]index.Criterion{{{Fields: []index.Field{fieldParty}, Op: index.Equal, Values: []string{a.Of.name()}}}},
 		Check: func(d index.Document) (index.Match, bool) {
 			end := d.First(fieldEnd)
-			return index.Match{Of: strings.Clone(d.First(fieldID)), Score: 1}, end == "" || end > now
+			return index.Match{Subject: strings.Clone(d.First(fieldID)), Score: 1}, end == "" || end > now
 		},
 	}, err
 }
@@ -314,8 +314,8 @@ func (p person) state(kind, id string) state {
 	return state{}
 }
 
-// living returns the error for a new record of a patient who is unknown or has died.
-func (p person) living() error {
+// checkAlive returns the error for a new record of a patient who is unknown or has died.
+func (p person) checkAlive() error {
 	switch {
 	case isPlaceholder(p.Number):
 	case !p.Known || p.Invalidated:

@@ -59,12 +59,12 @@ type transition struct {
 	// next is the state that was read, with the content's changes. basis is the referral that a booking newly refers
 	// to.
 	next, basis state
-	letters     []letter
+	messages    []outboundMessage
 }
 
-// carryOut executes a transition and returns the response. If the record moves from its placeholder to a patient, it
+// runTransition executes a transition and returns the response. If the record moves from its placeholder to a patient, it
 // starts again on that patient's shard; a record moves only once.
-func (s *server) carryOut(ctx context.Context, c *call, t *transition) (fhir.Answer, error) {
+func (s *server) runTransition(ctx context.Context, c *call, t *transition) (fhir.Response, error) {
 	parsed := *t
 	answer, err := s.execute(ctx, c, t)
 	if errors.Is(err, errMoved) {
@@ -74,7 +74,7 @@ func (s *server) carryOut(ctx context.Context, c *call, t *transition) (fhir.Ans
 }
 
 // execute takes a transition through its steps.
-func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
 	if err := s.findPatient(ctx, c, t); err != nil {
 		return answer, err
 	}
@@ -86,14 +86,14 @@ func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fh
 		return answer, err
 	}
 	if retry {
-		if answer, err := s.firstAnswer(ctx, c, t); err != nil || answer.Status != 0 {
+		if answer, err := s.replayResponse(ctx, c, t); err != nil || answer.Status != 0 {
 			return answer, err
 		}
 	}
 	answer, err = s.attempt(ctx, c, t)
 	if issue := new(fhir.Issue); errors.As(err, &issue) && issue.Status == 409 {
 		// The conflict may be with a concurrent attempt of the same request.
-		if first, unread := s.firstAnswer(ctx, c, t); unread != nil || first.Status != 0 {
+		if first, unread := s.replayResponse(ctx, c, t); unread != nil || first.Status != 0 {
 			return first, unread
 		}
 	}
@@ -112,15 +112,15 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 		case !retry:
 			tx.Put(record.Write{Key: key, Body: c.request[:], Postings: due(c.now.Add(requestKept))})
 		case !bytes.Equal(old.Body, c.request[:]):
-			err = refuse(409, "REC_CONFLICT", "duplicate", "The X-Request-Id was used for another message")
+			err = reject(409, "REC_CONFLICT", "duplicate", "The X-Request-Id was used for another message")
 		}
 		return err
 	})
 	return retry, err
 }
 
-// firstAnswer returns the response that the request has already received, or the zero Answer.
-func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+// replayResponse returns the response that the request has already received, or the zero Answer.
+func (s *server) replayResponse(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
 	numbers := slices.Clone(t.person.numbers)
 	for _, moved := range t.person.states {
 		if moved.Adopted && (t.event == referralResponse || strings.EqualFold(moved.ID, t.id)) {
@@ -128,7 +128,7 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 		}
 	}
 	for _, n := range numbers {
-		answer, err = s.decide(ctx, c, t, record.Subject(n), func(*txn.Tx) (fhir.Answer, error) { return fhir.Answer{}, nil })
+		answer, err = s.write(ctx, c, t, record.Subject(n), func(*txn.Tx) (fhir.Response, error) { return fhir.Response{}, nil })
 		if err != nil || answer.Status != 0 {
 			break
 		}
@@ -136,25 +136,25 @@ func (s *server) firstAnswer(ctx context.Context, c *call, t *transition) (answe
 	return answer, err
 }
 
-// decide runs a deduplicated transaction, whose stored outcome is the resulting state.
-func (s *server) decide(ctx context.Context, c *call, t *transition, person record.Subject, rule service.WriteFunc) (fhir.Answer, error) {
-	return c.Write(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Answer, error) {
+// write runs a deduplicated transaction, whose stored outcome is the resulting state.
+func (s *server) write(ctx context.Context, c *call, t *transition, person record.Subject, rule service.WriteFunc) (fhir.Response, error) {
+	return c.Write(ctx, person, c.request, rule, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 		var made state
 		if err := decode(o.Note, &made); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		resource, err := made.resource(r)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return s.answer(c, t, made, resource), nil
+		return s.response(c, t, made, resource), nil
 	})
 }
 
 // attempt takes steps 2 to 6.
-func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Answer, err error) {
+func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
 	if t.creates() {
-		err = t.person.living()
+		err = t.person.checkAlive()
 	}
 	if err == nil {
 		err = t.plan(c)
@@ -189,10 +189,10 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 
 	var made state
 	if err = s.address(ctx, c, t); err == nil {
-		answer, err = s.decide(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Answer, err error) {
+		answer, err = s.write(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Response, err error) {
 			var resource *fhir.Value
 			if made, resource, err = s.apply(tx, c, t); err == nil {
-				a = s.answer(c, t, made, resource)
+				a = s.response(c, t, made, resource)
 			}
 			return a, err
 		})
@@ -220,7 +220,7 @@ func (s *server) assignIDs(next *state) error {
 	if next.unidentified() {
 		return nil
 	}
-	id, err := alias.DrawAtHome(s.env.Random, idName("").Kind, "", next.person())
+	id, err := alias.NewIDInSlot(s.env.Random, idName("").Kind, "", next.person())
 	if next.ID = id.ID; err == nil {
 		next.Pointer, err = s.Pointers.NewID(s.env.Random, next.Receiver.Organisation, next.person())
 	}
@@ -275,7 +275,7 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 		if err != nil {
 			return err
 		}
-		t.letters = append(t.letters, l)
+		t.messages = append(t.messages, l)
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func (t *transition) admit(others []state, now time.Time) error {
 	}
 	switch {
 	case next.unidentified() && slices.ContainsFunc(others, func(other state) bool { return other.ID == next.ID }):
-		return refuse(409, "REC_CONFLICT", "duplicate", "This message has already been accepted")
+		return reject(409, "REC_CONFLICT", "duplicate", "This message has already been accepted")
 	case next.EncounterStart != "" && slices.ContainsFunc(others, repeats):
 		return conflict("The person has an active referral to this service for this use case. Cancel it first")
 	case countOpen(others, t.kind, now) >= maxOpen:
@@ -329,7 +329,7 @@ func (t *transition) forward(tx *txn.Tx, completed state) (*fhir.Value, error) {
 	if kept > maxVersions {
 		return nil, tooMany(maxVersions, "messages about one "+t.kind)
 	}
-	for _, l := range t.letters {
+	for _, l := range t.messages {
 		l.send(tx)
 	}
 	return completed.resource(tx.Untracked())
@@ -404,12 +404,12 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 	if err := s.save(tx, old, &next, c.now); err != nil {
 		return next, nil, err
 	}
-	for _, l := range t.letters {
+	for _, l := range t.messages {
 		l.send(tx)
 	}
 	tx.SetOutcome(c.request, next.outcome())
 	if t.step.replaces {
-		return next, next.over(t.content), nil
+		return next, next.applyTo(t.content), nil
 	}
 	resource, err = next.resource(tx.Untracked())
 	return next, resource, err
@@ -422,7 +422,7 @@ func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 	// Reading the Patient makes a concurrent death or merge either visible here, or later than the new record.
 	patient, _, err := tx.Get(people.Key(t.person.Number))
 	if _, merged := people.SupersededBy(patient); err == nil && (merged || people.DeathOf(patient.Body).Dead) {
-		err = overtaken()
+		err = staleRequest()
 	}
 	if err == nil {
 		err = alias.Add(tx, idName(next.ID), person)
@@ -434,8 +434,8 @@ func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 		return err
 	}
 	if t.kind == appointment {
-		if tx.Version(refusalKey(person, next.ID)) != 0 {
-			err = overtaken()
+		if tx.Version(fenceKey(person, next.ID)) != 0 {
+			err = staleRequest()
 		}
 	} else if !next.unidentified() {
 		err = t.noteEncounter(tx, c.now)
@@ -448,7 +448,7 @@ func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 
 // noteEncounter adds the referral's Encounter to the patient's recent contacts.
 func (t *transition) noteEncounter(tx *txn.Tx, now time.Time) error {
-	return keepContacts(tx, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
+	return addContacts(tx, now, contactAt(t.source, t.encounter, derivedID(t.next.ID, "encounter"), t.next.UseCase, now))
 }
 
 // pointerTo returns the record locator's pointer to a referral or booking.
@@ -506,10 +506,10 @@ func (t *transition) advance(old state, c *call) (state, error) {
 // references encodes references that are read out by phone. It omits I, L, O and U.
 var references = base32.NewEncoding("0123456789ABCDEFGHJKMNPQRSTVWXYZ")
 
-// answer returns the response to a transition that resulted in the given state.
-func (s *server) answer(c *call, t *transition, made state, resource *fhir.Value) fhir.Answer {
+// response returns the response to a transition that resulted in the given state.
+func (s *server) response(c *call, t *transition, made state, resource *fhir.Value) fhir.Response {
 	if t.sent == nil {
-		return fhir.Answer{Status: 200, Version: made.Version, Body: resource.JSON(), Header: map[string]string{"Location": s.url(appointment+"/"+made.ID, nil)}}
+		return fhir.Response{Status: 200, Version: made.Version, Body: resource.JSON(), Header: map[string]string{"Location": s.url(appointment+"/"+made.ID, nil)}}
 	}
 	var encounter *fhir.Value
 	if t.creates() && t.kind == referral {
@@ -520,5 +520,5 @@ func (s *server) answer(c *call, t *transition, made state, resource *fhir.Value
 			"subject", patientReference(fhir.Number(made.Number)), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
 	}
 	e := envelope{id: derivedID(string(c.request[:]), "answer"), event: t.event, reason: t.reason, from: c.target.party, to: t.source.party, answers: t.sent.bundle.Get("id").Str()}
-	return fhir.Answer{Status: 200, Body: e.message(timestamp(made.Changed), resource, encounter).JSON()}
+	return fhir.Response{Status: 200, Body: e.message(timestamp(made.Changed), resource, encounter).JSON()}
 }

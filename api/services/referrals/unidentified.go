@@ -101,7 +101,7 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 		}
 	} else if t.creates() {
 		if !s.AcceptsUnidentified() {
-			return refuse(503, "REC_SERVICE_UNAVAILABLE", "transient", "Patients without an NHS number are accepted once every node of the cluster has been upgraded")
+			return reject(503, "REC_SERVICE_UNAVAILABLE", "transient", "Patients without an NHS number are accepted once every node of the cluster has been upgraded")
 		}
 		if t.id, err = c.unidentifiedID(ctx); err != nil {
 			return err
@@ -140,7 +140,7 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 			continue
 		}
 		if named := t.person; t.number != "" && isPlaceholder(n) {
-			if holder.Concealed = named.Concealed; t.event != referralResponse {
+			if holder.Restrictions = named.Restrictions; t.event != referralResponse {
 				t.claimant = &named
 			}
 		}
@@ -158,7 +158,7 @@ func (c *call) unidentifiedID(ctx context.Context) (string, error) {
 		id, refused := derivedID(string(c.request[:]), "unidentified", strconv.Itoa(attempt)), false
 		subject := record.Subject(placeholderOf(id))
 		err := c.current(ctx, subject, func(r record.Reader) (err error) {
-			_, refused, err = r.Get(refusalKey(subject, id))
+			_, refused, err = r.Get(fenceKey(subject, id))
 			return err
 		})
 		if err != nil || !refused {
@@ -244,7 +244,7 @@ func (s *server) identify(ctx context.Context, c *call, t *transition) error {
 		}
 		old.Owner = string(t.claimant.Number)
 		stateTable.Put(tx, stateKey(subject, old.ID), old)
-		errand{Move: true}.add(tx, subject, "move", c.now)
+		followUpTask{Move: true}.schedule(tx, subject, "move", c.now)
 		return nil
 	})
 	if err != nil {

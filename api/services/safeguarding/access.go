@@ -8,8 +8,8 @@ import (
 // authorityScope is the scope of a local authority's token, whose organisation is the authority's code.
 const authorityScope = "cpis:local-authority"
 
-var policy = access.Table{
-	{Operation: "StorePlan", Application: access.Open, Needs: []string{authorityScope}},
+var policy = access.Policy{
+	{Operation: "StorePlan", Application: access.Open, Scopes: []string{authorityScope}},
 	{Operation: "FindPlans", Worker: access.Open, APIs: []string{"child-protection-information-sharing", "cpis"}},
 }
 
@@ -17,7 +17,7 @@ var policy = access.Table{
 func allow(operation string, caller access.Caller) error {
 	stores := operation == "StorePlan"
 	switch {
-	case policy.Line(operation).Admits(caller) && (!stores || caller.Organisation != ""):
+	case policy.Rule(operation).Allows(caller) && (!stores || caller.Organisation != ""):
 		return nil
 	case stores:
 		return codes.Forbidden("Only a local authority may upload a plan")
@@ -25,4 +25,4 @@ func allow(operation string, caller access.Caller) error {
 	return codes.Forbidden("Only a user may ask for plans")
 }
 
-var codes = fhir.SpineWords
+var codes = fhir.SpineCodes

@@ -58,7 +58,7 @@ func notify(r record.Reader, e service.Event) ([]service.Notice, error) {
 		if err != nil {
 			return nil, err
 		}
-		if s, err := people.StandingOf(rec); err != nil || s.Status.State == people.Live {
+		if s, err := people.AccessStatusOf(rec); err != nil || s.Status.State == people.Live {
 			return nil, nil
 		}
 		plans, err := planTable.All(r, e.Subject)
@@ -78,7 +78,7 @@ func notices(e service.Event, event string, types map[string][]string, a *Access
 			return nil
 		}
 		all = append(all, service.Notice{
-			ID: fmt.Sprintf("cpis/%s/%d", e.Place, n), Authority: authority,
+			ID: fmt.Sprintf("cpis/%s/%d", e.Position, n), Authority: authority,
 			Workflow: noticeWorkflow, ContentType: service.PlainJSON, Body: body,
 		})
 	}

@@ -145,20 +145,20 @@ func numberUnknown() error { return codes.NotFound("No person has this NHS numbe
 
 // storePlan replaces the authority's plan of the same type. It rejects an unknown NHS number, under which no query
 // would find the plan.
-func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Answer, error) {
+func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Response, error) {
 	if tx.Version(people.Key(p.NHSNumber)) == 0 {
-		return fhir.Answer{}, numberUnknown()
+		return fhir.Response{}, numberUnknown()
 	}
 	// The limit only bounds the cost of a scan, so concurrent uploads may exceed it slightly.
 	plans, err := planTable.All(tx.Untracked(), tx.Subject())
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	key := planTable.Key(tx.Subject(), p.PlanType+"/"+p.Authority.Code)
 	if tx.Version(key) == 0 && len(plans) >= maxPlans {
-		return fhir.Answer{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans")
+		return fhir.Response{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans")
 	}
 	version := planTable.Put(tx, key, p)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: tx.Subject()})
-	return service.AnswerJSON(200, p)
+	return service.JSONResponse(200, p)
 }

@@ -64,9 +64,9 @@ type result struct {
 	Accesses []Access `json:"accesses"`
 }
 
-func (f result) response() (fhir.Answer, error) {
+func (f result) response() (fhir.Response, error) {
 	// Empty lists are encoded as [], not null.
-	return service.AnswerJSON(200, result{append([]plan{}, f.Plans...), append([]Access{}, f.Accesses...)})
+	return service.JSONResponse(200, result{append([]plan{}, f.Plans...), append([]Access{}, f.Accesses...)})
 }
 
 // activePlans returns the plans that have not ended, including future ones. An end date is the plan's last day.
@@ -79,7 +79,7 @@ func activePlans(r record.Reader, patient record.Subject, now time.Time) ([]plan
 
 // readPlans responds to a query without recording it: to one from scheduled care, which does not see the accesses, or
 // to a retry.
-func readPlans(r record.Reader, q query, now time.Time) (fhir.Answer, error) {
+func readPlans(r record.Reader, q query, now time.Time) (fhir.Response, error) {
 	patient := record.Subject(q.person)
 	plans, err := activePlans(r, patient, now)
 	var accesses []Access
@@ -87,17 +87,17 @@ func readPlans(r record.Reader, q query, now time.Time) (fhir.Answer, error) {
 		accesses, _, err = accessTable.Get(r, accessTable.Key(patient, ""))
 	}
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return result{plans, accesses}.response()
 }
 
 // recordAccess responds to a query from unscheduled care. If the patient has an active plan, it records the access
 // and emits the event that notifies the authorities.
-func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) (fhir.Answer, error) {
+func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) (fhir.Response, error) {
 	plans, err := activePlans(tx, tx.Subject(), now)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if len(plans) == 0 {
 		return result{}.response()
@@ -105,12 +105,12 @@ func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) 
 	key := accessTable.Key(tx.Subject(), "")
 	accesses, _, err := accessTable.Get(tx, key)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	q.access.Time = now.UTC().Format("2006-01-02T15:04:05.000Z")
 	event, err := json.Marshal(accessEvent{q.access, typesByAuthority(plans)})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	accesses = append([]Access{q.access}, accesses[:min(len(accesses), maxAccesses-1)]...)
 	version := accessTable.Put(tx, key, accesses)
@@ -121,7 +121,7 @@ func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) 
 
 // mergeResponses combines the responses for each of a patient's numbers. An access that is recorded under several
 // numbers appears once.
-func mergeResponses(responses []fhir.Answer) (fhir.Answer, error) {
+func mergeResponses(responses []fhir.Response) (fhir.Response, error) {
 	if len(responses) == 1 {
 		return responses[0], nil
 	}
@@ -129,7 +129,7 @@ func mergeResponses(responses []fhir.Answer) (fhir.Answer, error) {
 	for _, response := range responses {
 		var one result
 		if err := json.Unmarshal(response.Body, &one); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		all.Plans = append(all.Plans, one.Plans...)
 		for _, access := range one.Accesses {

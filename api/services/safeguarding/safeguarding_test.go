@@ -37,7 +37,7 @@ func authority(code string) access.Caller {
 }
 
 // shelf is a shard that holds the child's Patient record.
-type shelf struct{ *recordtest.Shelf }
+type shelf struct{ *recordtest.FakeShard }
 
 func newShelf() shelf {
 	return shelf{recordtest.New(record.Record{Key: record.Key{Subject: child, Table: record.Demographics}, Version: 1})}
@@ -84,7 +84,7 @@ func (s shelf) ask(t testing.TB, organisation string, now time.Time) (string, re
 	if err != nil || a.Status != 200 {
 		t.Fatal(a, err)
 	}
-	s.Put(t, m)
+	s.MustApply(t, m)
 	return string(a.Body), m
 }
 
@@ -196,7 +196,7 @@ func TestAccesses(t *testing.T) {
 }
 
 func TestMergeResponses(t *testing.T) {
-	var answers []fhir.Answer
+	var answers []fhir.Response
 	for i, authority := range []string{leeds, bradford} {
 		s := newShelf()
 		s.store(t, "CPP", authority)
@@ -204,7 +204,7 @@ func TestMergeResponses(t *testing.T) {
 			s.ask(t, fmt.Sprintf("R%d%02d", i, n), at.Add(time.Duration(2*n+i)*time.Minute))
 		}
 		both, _ := s.ask(t, "R999", at.Add(time.Hour))
-		answers = append(answers, fhir.Answer{Status: 200, Body: []byte(both)})
+		answers = append(answers, fhir.Response{Status: 200, Body: []byte(both)})
 	}
 	a, err := mergeResponses(answers)
 	if err != nil || gjson.GetBytes(a.Body, "plans.#.localAuthority.code").Raw != `["`+leeds+`","`+bradford+`"]` {
@@ -241,7 +241,7 @@ func TestNotices(t *testing.T) {
 	s.store(t, "LAC", bradford, "endDate", `"2024-02-01"`)
 	_, m := s.ask(t, "RR801", at)
 	for range 20 {
-		sent, err := notify(s, service.Event{Event: m.Events[0], Place: "1/2/0"})
+		sent, err := notify(s, service.Event{Event: m.Events[0], Position: "1/2/0"})
 		if err != nil || len(sent) != 2 || sent[0].Authority != bradford || sent[1].Authority != leeds || sent[1].ID != "cpis/1/2/0/1" {
 			t.Fatal(sent, err)
 		}
@@ -257,7 +257,7 @@ func TestNotices(t *testing.T) {
 			t.Error(eventType, sent, err)
 		}
 	}
-	attributes, err := people.Attributes{Standing: people.Standing{Status: people.Status{State: people.Invalidated}}}.Bytes()
+	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Status: people.Status{State: people.Invalidated}}}.Bytes()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -333,7 +333,7 @@ func FuzzPlan(f *testing.F) {
 	})
 }
 
-func (s shelf) upload(p plan) (response fhir.Answer, err error) {
+func (s shelf) upload(p plan) (response fhir.Response, err error) {
 	subject := record.Subject(p.NHSNumber)
 	_, err = s.Decide(subject, record.RequestID{}, txn.Rule(subject, func(tx *txn.Tx) (err error) {
 		response, err = storePlan(tx, p, record.RequestID{})

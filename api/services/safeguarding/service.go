@@ -38,41 +38,41 @@ type server struct {
 // StorePlan implements vertebrav1.SafeguardingServer.
 func (s *server) StorePlan(ctx context.Context, r *vertebrav1.StorePlanRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "StorePlan", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		body := r.GetBody().GetData()
 		plan, err := parsePlan(r.GetNhsNumber(), r.GetPlanType(), body, c.Caller())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := service.RejectInvalidated(ctx, s.env.Store, plan.NHSNumber, numberUnknown()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request := c.Request().ID(body)
 		return c.Write(ctx, record.Subject(plan.NHSNumber), request,
-			func(tx *txn.Tx) (fhir.Answer, error) { return storePlan(tx, plan, request) },
-			func(record.Reader, record.Outcome) (fhir.Answer, error) { return service.AnswerJSON(200, plan) })
+			func(tx *txn.Tx) (fhir.Response, error) { return storePlan(tx, plan, request) },
+			func(record.Reader, record.Outcome) (fhir.Response, error) { return service.JSONResponse(200, plan) })
 	})
 }
 
 // FindPlans implements vertebrav1.SafeguardingServer. It counts as a write, because it may record an access.
 func (s *server) FindPlans(ctx context.Context, r *vertebrav1.FindPlansRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "FindPlans", Writes: true}
-	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		organisation, _, allowed := c.Caller().ActsFor(c.Request().Header("Nhsd-End-User-Organisation-Ods"), "")
 		if !allowed {
-			return fhir.Answer{}, codes.Forbidden(access.OtherOrganisation)
+			return fhir.Response{}, codes.Forbidden(access.OtherOrganisation)
 		}
 		query, err := parseQuery(service.Parameters(r), organisation)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		c.Request().ActFor(organisation)
 		numbers, err := people.ViewFunc(c.View).Numbers(ctx, query.person)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request, now := c.Request().ID(query.fingerprint()), s.env.Now()
-		responses := make([]fhir.Answer, len(numbers))
+		responses := make([]fhir.Response, len(numbers))
 		for i, n := range numbers {
 			query, request := query, request
 			query.person = n
@@ -81,14 +81,14 @@ func (s *server) FindPlans(ctx context.Context, r *vertebrav1.FindPlansRequest) 
 			}
 			if query.unscheduled {
 				responses[i], err = c.Write(ctx, record.Subject(n), request,
-					func(tx *txn.Tx) (fhir.Answer, error) { return recordAccess(tx, query, request, now) },
-					func(r record.Reader, _ record.Outcome) (fhir.Answer, error) { return readPlans(r, query, now) })
+					func(tx *txn.Tx) (fhir.Response, error) { return recordAccess(tx, query, request, now) },
+					func(r record.Reader, _ record.Outcome) (fhir.Response, error) { return readPlans(r, query, now) })
 			} else {
 				responses[i], err = c.Read(ctx, record.Subject(n),
-					func(r record.Reader) (fhir.Answer, error) { return readPlans(r, query, now) })
+					func(r record.Reader) (fhir.Response, error) { return readPlans(r, query, now) })
 			}
 			if err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		return mergeResponses(responses)

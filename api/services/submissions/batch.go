@@ -23,9 +23,9 @@ const (
 	batchLines, batchBytes, nameCost = 1024, 1 << 20, 1
 	// readers is the number of concurrent reads, to hide the latency of remote shards.
 	readers = 16
-	// decisionBytes limits the input of one transaction, allowing for rewritten references to double its size.
+	// transactionBytes limits the input of one transaction, allowing for rewritten references to double its size.
 	// stepBytes estimates the keys and preconditions of one line.
-	decisionBytes, stepBytes = 192 << 10, 512
+	transactionBytes, stepBytes = 192 << 10, 512
 )
 
 // readBatch parses the next lines, and reports whether the file has ended with them.
@@ -48,7 +48,7 @@ func readBatch(ctx context.Context, w *background.Worker, f *file, organisation 
 			why = l.parse(organisation)
 		}
 		if why != 0 {
-			l.verdict = verdict{outcome: refused, reason: why}
+			l.verdict = lineResult{outcome: rejected, reason: why}
 		}
 		lines, cost = append(lines, l), cost+1+nameCost*len(l.details.Names)
 	}
@@ -80,12 +80,12 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 		}
 		c.lines = append(c.lines, l)
 	}
-	var updates decisions
+	var updates updateBatch
 	for _, c := range claims {
 		last := c.lines[len(c.lines)-1]
 		updates.add(last.owner.Subject, len(last.text), func(tx *txn.Tx) error { return c.decide(tx, stamp, from, now) })
 	}
-	if err := s.env.Store.UpdateMany(ctx, updates.rules); err != nil {
+	if err := s.env.Store.UpdateMany(ctx, updates.updates); err != nil {
 		for _, c := range claims {
 			ahead = max(ahead, c.owner.stamp)
 		}
@@ -112,20 +112,20 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 	}
 	switch result.Outcome {
 	case matching.Matched:
-		l.person, l.verdict = result.Person.Number, verdict{step: result.Step}
+		l.person, l.verdict = result.Person.Number, lineResult{step: result.Step}
 	case matching.Several:
-		l.verdict = verdict{outcome: unmatched, reason: severalPeople}
-	case matching.TooLittle:
-		l.verdict = verdict{outcome: unmatched, reason: tooLittle}
+		l.verdict = lineResult{outcome: unmatched, reason: severalPeople}
+	case matching.Insufficient:
+		l.verdict = lineResult{outcome: unmatched, reason: tooLittle}
 	default:
-		l.verdict = verdict{outcome: unmatched, reason: noPerson}
+		l.verdict = lineResult{outcome: unmatched, reason: noPerson}
 	}
 	return err
 }
 
 // holder matches a subject that is an NHS number alone, which counts as the cross-check.
 func holder(ctx context.Context, in people.ViewFunc, n fhir.Number) (matching.Result, error) {
-	h, err := in.Retained(ctx, n)
+	h, err := in.Survivor(ctx, n)
 	if errors.Is(err, people.ErrCircle) || err == nil && (!h.Known || h.Invalidated) {
 		return matching.Result{Outcome: matching.None}, nil
 	}
@@ -165,39 +165,39 @@ func (s *server) settle(ctx context.Context, claims []*claim, from sender) error
 		return err
 	}
 	for _, placements := range [...][]placement{all[:len(removals)], all[len(removals):]} {
-		var changes decisions
+		var changes updateBatch
 		for i := range placements {
 			if p := &placements[i]; p.needed {
 				changes.add(record.Subject(p.person), p.bytes(), func(tx *txn.Tx) error { return p.add(tx, from.organisation, now) })
 			}
 		}
-		if err := s.env.Store.UpdateMany(ctx, changes.rules); err != nil {
+		if err := s.env.Store.UpdateMany(ctx, changes.updates); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// decisions groups steps into one transaction per subject, or several if they are large.
-type decisions struct {
-	rules []service.Update
-	open  map[record.Subject]*decision
+// updateBatch groups steps into one transaction per subject, or several if they are large.
+type updateBatch struct {
+	updates []service.Update
+	open    map[record.Subject]*updateGroup
 }
 
-type decision struct {
+type updateGroup struct {
 	steps []txn.Func
 	bytes int
 }
 
 // add adds a step that writes about the given number of bytes.
-func (all *decisions) add(subject record.Subject, bytes int, step txn.Func) {
+func (all *updateBatch) add(subject record.Subject, bytes int, step txn.Func) {
 	d := all.open[subject]
-	if d == nil || d.bytes > decisionBytes {
-		if d = new(decision); all.open == nil {
-			all.open = map[record.Subject]*decision{}
+	if d == nil || d.bytes > transactionBytes {
+		if d = new(updateGroup); all.open == nil {
+			all.open = map[record.Subject]*updateGroup{}
 		}
 		all.open[subject] = d
-		all.rules = append(all.rules, service.Update{Subject: subject, Func: func(tx *txn.Tx) (err error) {
+		all.updates = append(all.updates, service.Update{Subject: subject, Func: func(tx *txn.Tx) (err error) {
 			for i := 0; i < len(d.steps) && err == nil; i++ {
 				err = d.steps[i](tx)
 			}

@@ -29,7 +29,7 @@ var errLost = errors.New("the leader is lost")
 type unreliable struct {
 	service.Store
 	service.Server
-	shelf *recordtest.Shelf
+	shelf *recordtest.FakeShard
 	dice  *rand.Rand
 	late  []record.Mutation
 	// after is called after each mutation.
@@ -72,7 +72,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 	for seed := range uint64(150) {
 		u := &unreliable{shelf: recordtest.New(), dice: rand.New(rand.NewPCG(seed, 30))}
 		for _, n := range numbers[:2] {
-			attributes, _ := people.Attributes{Standing: people.Standing{Security: people.Unrestricted}}.Bytes()
+			attributes, _ := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
 			key := people.Key(fhir.Number(n))
 			u.shelf.Records[key] = record.Record{Key: key, Version: 1, Attributes: attributes}
 		}
@@ -94,7 +94,7 @@ func TestBatchesAgainstAModel(t *testing.T) {
 		s, model, waits := &server{env: &service.Env{Store: u, Server: u, Now: u.Now}}, map[string]string{}, map[string]bool{}
 		var batches []string
 		run := func(i int) ([]*line, error) {
-			f, _ := openFile((&counted{bytes: []byte(batches[i])}).stored, place{})
+			f, _ := openFile((&counted{bytes: []byte(batches[i])}).stored, filePosition{})
 			lines, _, _ := readBatch(t.Context(), background.New(1).Worker(background.Submission), f, "RR8")
 			_, err := s.storeBatch(t.Context(), lines, uint64(1+i), sender{"CLINIC", "RR8"}, 0)
 			return lines, err

@@ -62,7 +62,7 @@ func (n *notes) add(line int64, texts []string) {
 // byLine returns the text to append to the report's entry of each line that has notes.
 func (n *notes) byLine() map[uint64]string {
 	texts := map[uint64]string{}
-	for uses := (record.Cutter{Rest: n.Uses}); len(uses.Rest) > 0 && !uses.Bad; {
+	for uses := (record.Decoder{Rest: n.Uses}); len(uses.Rest) > 0 && !uses.Bad; {
 		if line, i := uses.Uvarint(), uses.Uvarint(); i < uint64(len(n.Texts)) {
 			texts[line] += " " + n.Texts[i]
 		}

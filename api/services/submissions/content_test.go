@@ -22,7 +22,7 @@ func reportOf(t *testing.T, texts ...string) []string {
 	for i, text := range texts {
 		l := line{text: []byte(text)}
 		if why := l.parse("RR8"); why != 0 {
-			written.add(int64(i+1), verdict{outcome: refused, reason: why}, l.notes...)
+			written.add(int64(i+1), lineResult{outcome: rejected, reason: why}, l.notes...)
 		}
 	}
 	stored, err := json.Marshal(&written)

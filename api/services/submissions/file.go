@@ -16,14 +16,14 @@ const (
 	maxLayers = 2
 )
 
-// place is the point in a file at which reading continues.
-type place struct {
+// filePosition is the point in a file at which reading continues.
+type filePosition struct {
 	Checkpoints []checkpoint `json:"checkpoints,omitempty"`
 	textlines.Position
 }
 
-// beginning detects how a file is compressed and encoded, whatever the message's headers say.
-func beginning(stored func(int64) io.Reader) (at place, err error) {
+// detectFormat detects how a file is compressed and encoded, whatever the message's headers say.
+func detectFormat(stored func(int64) io.Reader) (at filePosition, err error) {
 	for {
 		in, err := openStream(stored, at.Checkpoints, 0)
 		if err != nil {
@@ -45,24 +45,24 @@ func beginning(stored func(int64) io.Reader) (at place, err error) {
 
 // file reads the lines of a submitted file.
 type file struct {
-	at     place
+	at     filePosition
 	stream stream
 	lines  *textlines.Reader
 }
 
-func openFile(stored func(int64) io.Reader, at place) (*file, error) {
+func openFile(stored func(int64) io.Reader, at filePosition) (*file, error) {
 	s, err := openStream(stored, at.Checkpoints, at.Offset)
 	return &file{at: at, stream: s, lines: textlines.Resume(s, at.Position)}, err
 }
 
 // place returns the point at which the next call of next reads.
-func (f *file) place() place {
+func (f *file) place() filePosition {
 	f.at.Checkpoints = f.stream.checkpoints(f.at.Offset)
 	return f.at
 }
 
 // next returns the next line without surrounding white space. The text is valid until the next call, and is empty for a
-// line that is blank or too long. The errors are io.EOF, errDamaged and those of reading the message.
+// line that is blank or too long. The errors are io.EOF, errCorruptGzip and those of reading the message.
 func (f *file) next() (text []byte, tooLong bool, err error) {
 	line, err := f.lines.Next()
 	f.at.Position = f.lines.Position()

@@ -44,7 +44,7 @@ func (c *counted) stored(offset int64) io.Reader {
 
 // linesOf reads a file, resuming from a JSON-encoded position after every turn lines.
 func linesOf(t testing.TB, c *counted, turn int) (lines []string, err error) {
-	at, err := beginning(c.stored)
+	at, err := detectFormat(c.stored)
 	for err == nil {
 		var f *file
 		f, err = openFile(c.stored, at)
@@ -60,7 +60,7 @@ func linesOf(t testing.TB, c *counted, turn int) (lines []string, err error) {
 		}
 		if err == nil {
 			saved, _ := json.Marshal(f.place())
-			if at = (place{}); json.Unmarshal(saved, &at) != nil {
+			if at = (filePosition{}); json.Unmarshal(saved, &at) != nil {
 				t.Fatal("a place cannot be read")
 			}
 		}
@@ -68,7 +68,7 @@ func linesOf(t testing.TB, c *counted, turn int) (lines []string, err error) {
 	return lines, err
 }
 
-func TestATurnGoesOnWhereTheLastEnded(t *testing.T) {
+func TestResumeFromPosition(t *testing.T) {
 	dice := rand.New(rand.NewPCG(1, 2))
 	var text []byte
 	var want []string
@@ -135,7 +135,7 @@ func TestEveryCheckpointResumes(t *testing.T) {
 				t.Fatal(level, offset, err)
 			}
 			n, err := io.ReadFull(s, part)
-			if errors.Is(err, errDamaged) || !bytes.Equal(part[:n], text.Bytes()[offset:min(offset+len(part), text.Len())]) {
+			if errors.Is(err, errCorruptGzip) || !bytes.Equal(part[:n], text.Bytes()[offset:min(offset+len(part), text.Len())]) {
 				t.Fatal(level, offset, err)
 			}
 			at = s.checkpoints(int64(offset + n))
@@ -174,7 +174,7 @@ func TestAFileIsRefusedAsAWhole(t *testing.T) {
 		"wrong checksum":  {stored: of(flipped), why: damagedFile},
 		"the last line":   {from: progress{Surveyed: maxLines - 1000}, stored: of(good)},
 		"a line too many": {from: progress{Surveyed: maxLines - 999}, stored: of(good), why: longFile},
-		"too many bytes": {from: progress{At: place{Position: textlines.Position{Offset: maxFileBytes - 1<<20}}}, why: longFile,
+		"too many bytes": {from: progress{At: filePosition{Position: textlines.Position{Offset: maxFileBytes - 1<<20}}}, why: longFile,
 			stored: func(at int64) io.Reader { return &endless{strings.Repeat("x", 4096), at} }},
 		"a node is lost": {stored: func(int64) io.Reader { return io.MultiReader(bytes.NewReader(good[:40]), iotest.ErrReader(lost)) }, err: lost},
 	} {

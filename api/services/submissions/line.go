@@ -33,7 +33,7 @@ type line struct {
 	local    string
 
 	person  fhir.Number
-	verdict verdict
+	verdict lineResult
 	// notes name the invalid fields of a rejected line.
 	notes []string
 	// retried is true for an unmatched line that was accepted earlier, perhaps by a release with other content rules.

@@ -25,7 +25,7 @@ const traced = `{"resourceType":"Observation","id":"own","meta":{"versionId":"3"
 	`"identifier":[{"system":"urn:hospital","value":"9995939339"}],"address":[{"use":"work","postalCode":"N1 1AA"},{"use":"home","postalCode":"LS1 4AP"}]},` +
 	`{"resourceType":"Device","id":"d"}],"subject":{"reference":"#p","display":"Megan Kenworth"},"performer":[{"reference":"#p","display":"Megan Kenworth"}]}`
 
-func TestWhyALineIsRefused(t *testing.T) {
+func TestLineErrors(t *testing.T) {
 	const n = `"9995939339"`
 	for text, want := range map[string]reason{
 		visit("1", n, ""):                0,
@@ -80,7 +80,7 @@ func TestWhatIsStoredOfALine(t *testing.T) {
 func TestAReportListsTheFirstFaults(t *testing.T) {
 	var r report
 	for n := range int64(maxListed + 5) {
-		r.add(n+1, verdict{outcome: refused, reason: wrongType})
+		r.add(n+1, lineResult{outcome: rejected, reason: wrongType})
 	}
 	lines := strings.Split(string(r.ndjson()), "\n")
 	if len(lines) != maxListed+2 || !strings.HasPrefix(lines[0], `{"lines":10005,`) || !strings.HasPrefix(lines[maxListed], `{"line":10000,"code":"type",`) {

@@ -19,7 +19,7 @@ const maxDepartures = 8
 type owner struct {
 	// stamp identifies the last batch with this identifier, and verdicts holds the results of its lines.
 	stamp    uint64
-	verdicts []verdict
+	verdicts []lineResult
 	// state counts the changes. person is empty if no resource is stored.
 	state   uint64
 	person  fhir.Number
@@ -39,7 +39,7 @@ type departure struct {
 var owners = txn.Table[owner]{ID: record.ActivityOwners, Encode: encodeOwner, Decode: decodeOwner}
 
 func decodeOwner(rec record.Record) (o owner, err error) {
-	c := record.Cutter{Rest: rec.Body}
+	c := record.Decoder{Rest: rec.Body}
 	o = owner{stamp: c.Uvarint(), state: c.Uvarint(), waits: c.Uvarint() == 1, person: fhir.Number(c.Bytes())}
 	o.content.kind = string(c.Bytes())
 	if copy(o.content.hash[:], c.Bytes()) != len(o.content.hash) {
@@ -49,7 +49,7 @@ func decodeOwner(rec record.Record) (o owner, err error) {
 		if len(v) < 3 || outcome(v[0]) >= outcomes || matching.Step(v[2]) > matching.Algorithmic {
 			return o, txn.ErrCorrupt
 		}
-		o.verdicts = append(o.verdicts, verdict{outcome(v[0]), reason(v[1]), matching.Step(v[2])})
+		o.verdicts = append(o.verdicts, lineResult{outcome(v[0]), reason(v[1]), matching.Step(v[2])})
 	}
 	for range min(c.Uvarint(), maxDepartures) {
 		o.departures = append(o.departures, departure{fhir.Number(c.Bytes()), c.Uvarint()})
@@ -79,9 +79,9 @@ func encodeOwner(o owner, w *record.Write) error {
 	return nil
 }
 
-// become sets the patient and content, and reports whether they changed. A resource whose type changes is removed
+// setState sets the patient and content, and reports whether they changed. A resource whose type changes is removed
 // first, because readers see it as a different resource.
-func (o *owner) become(person fhir.Number, c content) bool {
+func (o *owner) setState(person fhir.Number, c content) bool {
 	if person == o.person && c == o.content {
 		return false
 	}
@@ -118,12 +118,12 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 	}
 	var before record.Record
 	if o.waits || slices.ContainsFunc(c.lines, func(l *line) bool { return l.verdict.outcome == unmatched }) {
-		if before, _, err = tx.Get(keptKey(key)); err != nil {
+		if before, _, err = tx.Get(unmatchedKey(key)); err != nil {
 			return err
 		}
 	}
 	person, held, waits := o.person, o.content, o.waits && before.Version != 0
-	o.stamp, o.verdicts = stamp, make([]verdict, len(c.lines))
+	o.stamp, o.verdicts = stamp, make([]lineResult, len(c.lines))
 	for i, l := range c.lines {
 		v := l.verdict
 		switch {
@@ -139,13 +139,13 @@ func (c *claim) decide(tx *txn.Tx, stamp uint64, from sender, now time.Time) (er
 			person, held = l.person, l.content
 		}
 	}
-	c.changed, o.waits = o.become(person, held), waits
+	c.changed, o.waits = o.setState(person, held), waits
 	owners.Put(tx, key, *o)
 	if waits {
-		k := kept{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
+		k := unmatchedLine{stamp: stamp, until: now.Add(keepTime), from: from, text: c.lines[len(c.lines)-1].text}
 		k.put(tx, key, now)
 	} else if before.Version != 0 {
-		tx.Delete(keptKey(key))
+		tx.Delete(unmatchedKey(key))
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func redactPlaces(resource *fhir.Value) {
 	if list := fhir.Array(contained...); len(list.Items) > 0 {
 		resource.Set("contained", list)
 	}
-	people.StrikePlaces(resource, source)
+	people.RedactPlaces(resource, source)
 }
 
 // clinicalPart returns the clinical elements of a resource, or nil for a type that has none.

@@ -32,8 +32,8 @@ const (
 	badContent
 )
 
-// words returns the code and the text for the report. The text never quotes the input.
-func (r reason) words() (code, text string) {
+// message returns the code and the text for the report. The text never quotes the input.
+func (r reason) message() (code, text string) {
 	const kept = " The line is kept for 30 days and tried again each night."
 	switch r {
 	case wrongType:
@@ -63,7 +63,7 @@ func (r reason) words() (code, text string) {
 	case severalPeople:
 		return string(matching.Several), "Several people fit the subject." + kept
 	case tooLittle:
-		return string(matching.TooLittle), "The Patient needs a birth date with an NHS number, or with a name and a gender or postcode." + kept
+		return string(matching.Insufficient), "The Patient needs a birth date with an NHS number, or with a name and a gender or postcode." + kept
 	case longFile:
 		return "too-long", "The file has more than 10 million lines or 10 GiB. Nothing of it was stored."
 	case damagedFile:
@@ -80,7 +80,7 @@ const (
 	replaced
 	unchanged
 	deleted
-	refused
+	rejected
 	unmatched
 	outcomes
 )
@@ -90,8 +90,8 @@ func (o outcome) String() string {
 	return [...]string{"stored", "replaced", "unchanged", "deleted", "refused", "unmatched"}[o]
 }
 
-// verdict is the result of a line.
-type verdict struct {
+// lineResult is the result of a line.
+type lineResult struct {
 	outcome outcome
 	reason  reason
 	// step is the matching step that found the patient, or 0.
@@ -112,7 +112,7 @@ type report struct {
 }
 
 // add counts a line. If the line was not stored and the report has room, it also lists the line with its notes.
-func (r *report) add(line int64, v verdict, notes ...string) {
+func (r *report) add(line int64, v lineResult, notes ...string) {
 	r.Counts[v.outcome]++
 	r.ByStep[v.step]++
 	if v.reason != 0 && r.Listed < maxListed {
@@ -133,10 +133,10 @@ func (r *report) ndjson() []byte {
 		b = fmt.Appendf(b, `,"%s":%d`, outcome(o), n)
 	}
 	b = fmt.Appendf(b, `,"byStep":{"1":%d,"3":%d,"4":%d}}`+"\n", r.ByStep[matching.CrossCheck], r.ByStep[matching.Alphanumeric], r.ByStep[matching.Algorithmic])
-	faults, notes := record.Cutter{Rest: r.Faults}, r.Notes.byLine()
+	faults, notes := record.Decoder{Rest: r.Faults}, r.Notes.byLine()
 	for range r.Listed {
 		line := faults.Uvarint()
-		code, text := reason(faults.Uvarint()).words()
+		code, text := reason(faults.Uvarint()).message()
 		b = append(fhir.AppendString(fmt.Appendf(b, `{"line":%d,"code":"%s","text":`, line, code), text+notes[line]), "}\n"...)
 	}
 	return b

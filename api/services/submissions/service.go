@@ -26,8 +26,8 @@ const (
 )
 
 const (
-	// turnTime is the time slice for starting new steps. The whole turn times out after 30 seconds.
-	turnTime = 10 * time.Second
+	// timeSlice is the time slice for starting new steps. The whole turn times out after 30 seconds.
+	timeSlice = 10 * time.Second
 	// surveyBytes is how much of a file is validated between checkpoints.
 	surveyBytes = 64 << 20
 	// lineCost estimates the CPU time to store one line after it has been parsed.
@@ -78,14 +78,14 @@ type server struct {
 }
 
 // receive works on a file for one time slice. It ignores a message with another workflow or from a deleted mailbox.
-func (s *server) receive(ctx context.Context, l service.Letter) error {
+func (s *server) receive(ctx context.Context, l service.InboundMessage) error {
 	if l.Workflow != fileWorkflow || l.From.Organisation == "" {
 		s.files.WithLabelValues("ignored").Inc()
 		return nil
 	}
 	err := s.turn(ctx, l)
 	if errors.Is(err, job.ErrSuperseded) {
-		l.Later(time.Second / 4)
+		l.RedeliverAfter(time.Second / 4)
 		return nil
 	}
 	return err
@@ -101,9 +101,9 @@ const (
 // progress is the state of an organisation's current file. It outlives the file, to preserve Stamp.
 type progress struct {
 	// Message is the message ID of the file.
-	Message string `json:"message"`
-	Phase   string `json:"phase"`
-	At      place  `json:"at"`
+	Message string       `json:"message"`
+	Phase   string       `json:"phase"`
+	At      filePosition `json:"at"`
 	// Stamp is the sequence number of the next batch.
 	Stamp uint64 `json:"stamp"`
 	// Surveyed counts the lines that are not blank.
@@ -115,11 +115,11 @@ type progress struct {
 var progresses = txn.Table[progress]{ID: record.Submissions}
 
 // turn continues the steps in the package comment for one time slice.
-func (s *server) turn(ctx context.Context, l service.Letter) error {
+func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	began := time.Now()
 	patience := min(s.env.Now().Sub(l.Arrived).Abs()/8, time.Second)
 	if !s.env.Cluster.Enabled() {
-		l.Later(time.Second/4 + 10*patience)
+		l.RedeliverAfter(time.Second/4 + 10*patience)
 		return nil
 	}
 	c, err := job.Load(ctx, s.env.Store, progresses, progresses.Key(record.Subject("submission/"+l.From.Organisation), ""))
@@ -129,21 +129,21 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 	p := &c.State
 	if p.Message != l.ID {
 		// Check the queue after loading the checkpoint, so that a delayed turn cannot restart a finished file.
-		ahead, err := l.Ahead(ctx, p.Message)
+		ahead, err := l.CountAhead(ctx, p.Message)
 		if err != nil || ahead > 0 {
-			l.Later(time.Duration(ahead)*time.Second/20 + patience)
+			l.RedeliverAfter(time.Duration(ahead)*time.Second/20 + patience)
 			return err
 		}
 		*p = progress{Message: l.ID, Phase: surveying, Stamp: p.Stamp + 1}
 	}
 	var f *file
-	done, err := job.Run(ctx, turnTime-time.Since(began), func() (_ bool, err error) {
+	done, err := job.Run(ctx, timeSlice-time.Since(began), func() (_ bool, err error) {
 		switch {
 		case p.Phase == reporting:
 		case p.Phase == surveying:
 			err = s.survey(ctx, l, c)
 		case f == nil:
-			f, err = openFile(l.Stored, p.At)
+			f, err = openFile(l.RawBody, p.At)
 		default:
 			err = s.storeNext(ctx, l, f, c, began)
 		}
@@ -153,7 +153,7 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 		return err
 	}
 	if !done {
-		l.Later(0)
+		l.RedeliverAfter(0)
 		return nil
 	}
 	_, err = l.ReplyInChunks(ctx, reportWorkflow, 1, func(int) io.Reader { return bytes.NewReader(p.Report.ndjson()) })
@@ -161,15 +161,15 @@ func (s *server) turn(ctx context.Context, l service.Letter) error {
 }
 
 // survey validates the next part of the file, and saves the checkpoint.
-func (s *server) survey(ctx context.Context, l service.Letter, c *job.Checkpoint[progress]) error {
+func (s *server) survey(ctx context.Context, l service.InboundMessage, c *job.Checkpoint[progress]) error {
 	p := &c.State
-	why, err := p.survey(l.Stored)
+	why, err := p.survey(l.RawBody)
 	if err != nil {
 		return err
 	}
 	if why != 0 {
-		p.Report.add(max(p.At.Line, 1), verdict{outcome: refused, reason: why})
-		p.Phase, p.At, p.Report.Counts[refused] = reporting, place{}, max(p.Surveyed, 1)
+		p.Report.add(max(p.At.Line, 1), lineResult{outcome: rejected, reason: why})
+		p.Phase, p.At, p.Report.Counts[rejected] = reporting, filePosition{}, max(p.Surveyed, 1)
 	}
 	if err = c.Save(ctx, s.env.Store, nil); err == nil && why != 0 {
 		s.files.WithLabelValues("refused").Inc()
@@ -181,7 +181,7 @@ func (s *server) survey(ctx context.Context, l service.Letter, c *job.Checkpoint
 // storing phase.
 func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) {
 	if p.At.Offset == 0 {
-		p.At, err = beginning(stored)
+		p.At, err = detectFormat(stored)
 	}
 	var f *file
 	if err == nil {
@@ -201,18 +201,18 @@ func (p *progress) survey(stored func(int64) io.Reader) (why reason, err error) 
 	case err == nil:
 		p.At = f.place()
 	case err == io.EOF:
-		start := place{make([]checkpoint, len(p.At.Checkpoints)), textlines.Position{Encoding: p.At.Encoding}}
+		start := filePosition{make([]checkpoint, len(p.At.Checkpoints)), textlines.Position{Encoding: p.At.Encoding}}
 		p.Phase, p.At, err = storing, start, nil
-	case errors.Is(err, errDamaged):
+	case errors.Is(err, errCorruptGzip):
 		return damagedFile, nil
 	}
 	return 0, err
 }
 
 // storeNext stores the next batch, unless the time slice ends while it waits for other files.
-func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, c *job.Checkpoint[progress], began time.Time) error {
+func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *file, c *job.Checkpoint[progress], began time.Time) error {
 	p := &c.State
-	over := time.NewTimer(turnTime - time.Since(began) + time.Millisecond)
+	over := time.NewTimer(timeSlice - time.Since(began) + time.Millisecond)
 	defer over.Stop()
 	select {
 	case s.storing <- struct{}{}:
@@ -242,7 +242,7 @@ func (s *server) storeNext(ctx context.Context, l service.Letter, f *file, c *jo
 		p.Report.add(l.number, l.verdict, l.notes...)
 	}
 	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
-		p.Phase, p.At = reporting, place{}
+		p.Phase, p.At = reporting, filePosition{}
 	}
 	if err := c.Save(ctx, s.env.Store, nil); err != nil {
 		return err

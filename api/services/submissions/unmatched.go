@@ -30,8 +30,8 @@ func (s sender) caller() access.Caller {
 	return access.Caller{Mode: "mailbox", Application: s.mailbox, Organisation: s.organisation}
 }
 
-// kept is an unmatched line. It has the same subject as its owner, and is written with it.
-type kept struct {
+// unmatchedLine is an unmatched line. It has the same subject as its owner, and is written with it.
+type unmatchedLine struct {
 	// stamp identifies the line's batch.
 	stamp uint64
 	until time.Time
@@ -39,23 +39,23 @@ type kept struct {
 	text  []byte
 }
 
-// keptKey returns the key of an owner's unmatched line.
-func keptKey(of record.Key) record.Key {
+// unmatchedKey returns the key of an owner's unmatched line.
+func unmatchedKey(of record.Key) record.Key {
 	return record.Key{Subject: of.Subject, Table: record.Unmatched, Rest: of.Rest}
 }
 
-var keptLines = txn.Table[kept]{ID: record.Unmatched, Encode: encodeKept, Decode: decodeKept}
+var unmatchedLines = txn.Table[unmatchedLine]{ID: record.Unmatched, Encode: encodeUnmatched, Decode: decodeUnmatched}
 
-func encodeKept(k kept, w *record.Write) error {
+func encodeUnmatched(k unmatchedLine, w *record.Write) error {
 	b := binary.AppendUvarint(binary.AppendUvarint(nil, k.stamp), uint64(k.until.UnixMicro()))
 	b = record.AppendBytes(record.AppendBytes(b, []byte(k.from.mailbox)), []byte(k.from.organisation))
 	w.Body = record.AppendBytes(b, k.text)
 	return nil
 }
 
-func decodeKept(rec record.Record) (k kept, err error) {
-	c := record.Cutter{Rest: rec.Body}
-	k = kept{stamp: c.Uvarint(), until: time.UnixMicro(int64(c.Uvarint())), from: sender{string(c.Bytes()), string(c.Bytes())}, text: bytes.Clone(c.Bytes())}
+func decodeUnmatched(rec record.Record) (k unmatchedLine, err error) {
+	c := record.Decoder{Rest: rec.Body}
+	k = unmatchedLine{stamp: c.Uvarint(), until: time.UnixMicro(int64(c.Uvarint())), from: sender{string(c.Bytes()), string(c.Bytes())}, text: bytes.Clone(c.Bytes())}
 	if c.Bad {
 		err = txn.ErrCorrupt
 	}
@@ -63,7 +63,7 @@ func decodeKept(rec record.Record) (k kept, err error) {
 }
 
 // put stores the line, with a timer for the next retry or its expiry.
-func (k kept) put(tx *txn.Tx, of record.Key, now time.Time) {
+func (k unmatchedLine) put(tx *txn.Tx, of record.Key, now time.Time) {
 	due := now.Truncate(day).Add(nightBegins + time.Duration(xxhash.Sum64String(of.Rest)%uint64(nightLasts)).Truncate(time.Second))
 	if !due.After(now) {
 		due = due.Add(day)
@@ -71,13 +71,13 @@ func (k kept) put(tx *txn.Tx, of record.Key, now time.Time) {
 	if due.After(k.until) {
 		due = k.until
 	}
-	keptLines.Put(tx, keptKey(of), k, record.Due(due))
+	unmatchedLines.Put(tx, unmatchedKey(of), k, record.Due(due))
 }
 
 // tasks returns the task that retries an unmatched line.
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-		tried, _, err := keptLines.Get(r, key)
+		tried, _, err := unmatchedLines.Get(r, key)
 		return func(ctx context.Context) service.Timer {
 			matched, failed := s.retry(ctx, tried)
 			switch {
@@ -90,7 +90,7 @@ func (s *server) tasks() map[record.Table]service.Task {
 				s.retries.WithLabelValues("expired").Inc()
 			}
 			return func(tx *txn.Tx, key record.Key, now time.Time) error {
-				k, _, err := keptLines.Get(tx, key)
+				k, _, err := unmatchedLines.Get(tx, key)
 				switch {
 				case failed != nil || err != nil:
 					return cmp.Or(failed, err)
@@ -109,7 +109,7 @@ func (s *server) tasks() map[record.Table]service.Task {
 
 // retry matches a line again, stores it on success, and reports whether it can be deleted. If the owner is no longer
 // waiting, an earlier attempt matched the line but may not have stored it, so that step is repeated.
-func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
+func (s *server) retry(ctx context.Context, k unmatchedLine) (matched bool, err error) {
 	l := &line{text: k.text, retried: true}
 	if l.parse(k.from.organisation) != 0 {
 		return false, nil // this release may reject what an earlier one accepted
@@ -125,7 +125,7 @@ func (s *server) retry(ctx context.Context, k kept) (matched bool, err error) {
 		if c.owner.stamp != k.stamp {
 			return job.ErrSuperseded
 		}
-		c.owner.become(l.person, l.content)
+		c.owner.setState(l.person, l.content)
 		c.owner.waits = false
 		owners.Put(tx, key, c.owner)
 		return nil

@@ -16,8 +16,8 @@ import (
 // apis lists the API names whose scopes cover the service.
 var apis = []string{"summary-care-record"}
 
-// table is the access policy. Patients have no access.
-var table = access.Table{
+// policy is the access policy. Patients have no access.
+var policy = access.Policy{
 	{Operation: "FindSummary", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "GetSummary", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "UploadSummary", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
@@ -27,7 +27,7 @@ var table = access.Table{
 
 // Allow returns an error if the caller may not use the operation.
 func Allow(operation string, caller access.Caller) error {
-	if table.Line(operation).Admits(caller) {
+	if policy.Rule(operation).Allows(caller) {
 		return nil
 	}
 	return refusedMode(caller.Mode)
@@ -45,7 +45,7 @@ func Admit(operation string, body *httpbody.HttpBody) service.Admission {
 				return access.Caller{}, badValue("Invalid " + name + `. Should be a UUIDv4 matching "^[0-9a-fA-F]{8}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{4}+-[0-9a-fA-F]{12}+$"`)
 			}
 		}
-		caller, err := identified(identify)
+		caller, err := authenticate(identify)
 		if err != nil {
 			return access.Caller{}, err
 		}
@@ -56,18 +56,18 @@ func Admit(operation string, body *httpbody.HttpBody) service.Admission {
 			return access.Caller{}, err
 		}
 		if body != nil && fhir.MediaType(cmp.Or(body.GetContentType(), header.Get("Content-Type"))) != contentType {
-			return access.Caller{}, UnsupportedType()
+			return access.Caller{}, unsupportedType()
 		}
 		return caller, nil
 	}
 }
 
-// identified calls identify, and converts a rejection to the service's 401 error.
-func identified(identify func() (access.Caller, error)) (access.Caller, error) {
+// authenticate calls identify, and converts a rejection to the service's 401 error.
+func authenticate(identify func() (access.Caller, error)) (access.Caller, error) {
 	caller, err := identify()
-	var refusal *access.Refusal
+	var refusal *access.AuthError
 	if errors.As(err, &refusal) {
-		return access.Caller{}, Unauthorised(refusal.Reason)
+		return access.Caller{}, unauthorised(refusal.Reason)
 	}
 	return caller, err
 }
@@ -89,7 +89,7 @@ func checkSessionRole(operation string, caller access.Caller, role string) error
 // CheckRole returns an error unless the user has the role.
 func CheckRole(caller access.Caller, role string) error {
 	if !slices.Contains(caller.RoleIDs, role) {
-		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + fhir.Shortened(role))
+		return badValue("Unable to determine Job Role Code for the given RoleID via the SDS Service: " + fhir.Truncate(role))
 	}
 	return nil
 }
@@ -98,9 +98,9 @@ func CheckRole(caller access.Caller, role string) error {
 // instead gets 403 for methods other than GET and POST, and 401 on the paths that require a user.
 func Unrouted(method string, allowed []string, identify func() (access.Caller, error)) error {
 	if len(allowed) == 0 {
-		return UnknownPath()
+		return unknownPath()
 	}
-	caller, err := identified(identify)
+	caller, err := authenticate(identify)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func Unrouted(method string, allowed []string, identify func() (access.Caller, e
 			return refusedMode(caller.Mode)
 		}
 	}
-	return MethodNotAllowed()
+	return methodNotAllowed()
 }
 
 // systemAndNumber parses an NHS number in the form system|number.

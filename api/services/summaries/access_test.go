@@ -82,7 +82,7 @@ func TestAdmit(t *testing.T) {
 func identify(caller access.Caller) func() (access.Caller, error) {
 	return func() (access.Caller, error) {
 		if caller.Mode == "" {
-			return access.Caller{}, &access.Refusal{Reason: "Missing access token"}
+			return access.Caller{}, &access.AuthError{Reason: "Missing access token"}
 		}
 		return caller, nil
 	}
@@ -136,7 +136,7 @@ func TestIssuesQuoteLittle(t *testing.T) {
 	}
 }
 
-func TestInOwnWords(t *testing.T) {
+func TestTranslate(t *testing.T) {
 	edge := func(status int) *fhir.Issue {
 		return &fhir.Issue{Status: status, Severity: "error", Type: "timeout", Coding: fhir.Coding{Code: "SERVICE_UNAVAILABLE"}, Diagnostics: "d"}
 	}
@@ -150,7 +150,7 @@ func TestInOwnWords(t *testing.T) {
 		{500, false, "500 exception d"},
 		{413, false, "413 timeout d"},
 	} {
-		if i := summaries.InOwnWords(edge(c.status), c.unknown); textOf(i) != c.want || i.Coding.Code != "" {
+		if i := summaries.Translate(edge(c.status), c.unknown); textOf(i) != c.want || i.Coding.Code != "" {
 			t.Errorf("%d: %q %q", c.status, textOf(i), i.Coding.Code)
 		}
 	}

@@ -15,8 +15,8 @@ type Alert struct {
 // Subject returns the patient whose summary was viewed.
 func (a Alert) Subject() record.Subject { return record.Subject(a.number) }
 
-// Raise appends an alert unconditionally. An alert does not override the patient's permission.
-func Raise(tx *txn.Tx, a Alert, request record.RequestID) (fhir.Answer, error) {
+// RaiseAlert appends an alert unconditionally. An alert does not override the patient's permission.
+func RaiseAlert(tx *txn.Tx, a Alert, request record.RequestID) (fhir.Response, error) {
 	tx.Append(record.Key{Subject: a.Subject(), Table: record.SummaryAlerts}, a.body)
 	return accepted(tx, request, 0), nil
 }

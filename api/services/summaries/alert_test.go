@@ -134,7 +134,7 @@ func TestAlertSource(t *testing.T) {
 
 // Every alert is stored, and none overrides the permission.
 func TestAlertsAreKept(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	c.must(t, c.upload(summary(ann, firstID)))
 	c.must(t, c.permit(ann, "No"))
 	for range 2 {

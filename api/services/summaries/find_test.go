@@ -37,7 +37,7 @@ func TestParseFind(t *testing.T) {
 
 // The total counts the DocumentReference but not the Patient.
 func TestFind(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	const none = `{"resourceType":"Bundle","id":"` + answerID + `","type":"searchset","total":0}`
 	if got := c.find(t, ann); got != none {
 		t.Errorf("nothing held: %s", got)
@@ -102,7 +102,7 @@ func TestParseGet(t *testing.T) {
 
 // Only the patient's current identifier matches, ignoring case.
 func TestGet(t *testing.T) {
-	c := newCabinet(ann, bob)
+	c := newFakeShard(ann, bob)
 	c.must(t, c.upload(summary(ann, firstID)))
 	c.must(t, c.upload(summary(bob, "00000000-0000-0000-0000-000000000001")))
 	got := c.get(t, ann, firstID)
@@ -140,12 +140,12 @@ func TestGet(t *testing.T) {
 }
 
 // The locator returns the same summary as GET, and a denial as an OperationOutcome.
-func TestHeld(t *testing.T) {
-	c := newCabinet(ann)
+func TestLocatorResponse(t *testing.T) {
+	c := newFakeShard(ann)
 	held := func() string {
-		found, err := summaries.Look(c, ann)
+		found, err := summaries.ReadLatest(c, ann)
 		c.must(t, err)
-		answer, err := summaries.Held(c, found, ann)
+		answer, err := summaries.LocatorResponse(c, found, ann)
 		return answered(t, answer, err)
 	}
 	if got := held(); got != `{"resourceType":"Bundle","type":"searchset","total":0}` {
@@ -157,10 +157,10 @@ func TestHeld(t *testing.T) {
 	}
 	c.must(t, c.permit(ann, "No"))
 	var refused *fhir.Issue
-	if _, err := summaries.Look(c, ann); !errors.As(err, &refused) {
+	if _, err := summaries.ReadLatest(c, ann); !errors.As(err, &refused) {
 		t.Fatal("a refusal:", err)
 	}
-	if a := summaries.Withheld(refused); a.Status != 403 || at(string(a.Body), "issue.0.details.text") != strings.TrimPrefix(refusal, "403 forbidden ") {
+	if a := summaries.DeniedResponse(refused); a.Status != 403 || at(string(a.Body), "issue.0.details.text") != strings.TrimPrefix(refusal, "403 forbidden ") {
 		t.Error("a refusal:", a)
 	}
 }

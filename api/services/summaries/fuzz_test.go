@@ -22,7 +22,7 @@ func FuzzUpload(f *testing.F) {
 			return
 		}
 		number := string(u.Subject())
-		c := newCabinet(number)
+		c := newFakeShard(number)
 		c.must(t, c.make(c.store(u, record.RequestID{1})))
 		id := at(c.find(t, number), "entry.0.resource.masterIdentifier.value")
 		got := c.get(t, number, id)
@@ -61,7 +61,7 @@ func FuzzPermission(f *testing.F) {
 			return
 		}
 		number := string(p.Subject())
-		c := newCabinet(number)
+		c := newFakeShard(number)
 		c.must(t, c.upload(summary(number, firstID)))
 		c.must(t, c.make(c.setPermission(p, record.RequestID{})))
 		switch shown := at(c.find(t, number), "entry.0.resource.securityLabel.0.coding.0.code"); shown {

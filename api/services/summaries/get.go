@@ -23,7 +23,7 @@ func ParseGet(parameters map[string][]string) (Selection, error) {
 	const id, subject = "composition.identifier", "composition.subject:Patient.identifier"
 	for _, name := range [...]string{id, subject} {
 		if value, _ := parameter(parameters, name); value == "" {
-			return Selection{}, MissingValue(name)
+			return Selection{}, missingValue(name)
 		}
 	}
 	value, _ := parameter(parameters, subject)
@@ -39,29 +39,29 @@ func ParseGet(parameters map[string][]string) (Selection, error) {
 
 // Get returns the response to GET /Bundle: the current summary if the identifier matches, and otherwise an empty
 // searchset. f must come from r.
-func Get(r record.Reader, f Found, s Selection, answerID string) (fhir.Answer, error) {
+func Get(r record.Reader, f Latest, s Selection, answerID string) (fhir.Response, error) {
 	if f.Current == "" || f.Current != s.ID {
-		return nothing(answerID), nil
+		return emptySearchset(answerID), nil
 	}
 	return f.summary(r, s.Number)
 }
 
-// Held returns the current summary for the locator, or an empty searchset. f must come from r.
-func Held(r record.Reader, f Found, n fhir.Number) (fhir.Answer, error) {
+// LocatorResponse returns the current summary for the locator, or an empty searchset. f must come from r.
+func LocatorResponse(r record.Reader, f Latest, n fhir.Number) (fhir.Response, error) {
 	if f.Current == "" {
-		return nothing(""), nil
+		return emptySearchset(""), nil
 	}
 	return f.summary(r, n)
 }
 
-// Withheld converts a denial to an OperationOutcome, so that the locator can still return the patient's other records.
-func Withheld(refusal *fhir.Issue) fhir.Answer {
-	return fhir.Answer{Status: refusal.Status, Body: fhir.OutcomeJSON(refusal)}
+// DeniedResponse converts a denial to an OperationOutcome, so that the locator can still return the patient's other records.
+func DeniedResponse(refusal *fhir.Issue) fhir.Response {
+	return fhir.Response{Status: refusal.Status, Body: fhir.OutcomeJSON(refusal)}
 }
 
 // summary returns the stored summary. After a merge it substitutes the requested NHS number n, because a client would
 // take a summary with another number for another patient's.
-func (f Found) summary(r record.Reader, n fhir.Number) (fhir.Answer, error) {
+func (f Latest) summary(r record.Reader, n fhir.Number) (fhir.Response, error) {
 	rec, found, err := r.Get(summaryKey(f.number))
 	if err == nil && !found {
 		err = fmt.Errorf("%w: the current summary is missing", txn.ErrCorrupt)
@@ -70,7 +70,7 @@ func (f Found) summary(r record.Reader, n fhir.Number) (fhir.Answer, error) {
 	if n != f.number {
 		body = bytes.ReplaceAll(body, identifying(f.number), identifying(n))
 	}
-	return fhir.Answer{Status: 200, Body: body}, err
+	return fhir.Response{Status: 200, Body: body}, err
 }
 
 // identifying returns an NHS number as it appears in a stored Identifier.

@@ -16,25 +16,25 @@ func badValue(text string) *fhir.Issue { return issue(400, "value", text) }
 
 // InvalidValue returns the error for an invalid value, which it quotes.
 func InvalidValue(value, field string) *fhir.Issue {
-	return badValue("Invalid value - " + fhir.Shortened(value) + " in field '" + field + "'")
+	return badValue("Invalid value - " + fhir.Truncate(value) + " in field '" + field + "'")
 }
 
-// MissingValue returns the error for a missing field.
-func MissingValue(field string) *fhir.Issue {
+// missingValue returns the error for a missing field.
+func missingValue(field string) *fhir.Issue {
 	return badValue("Missing value - '" + field + "'")
 }
 
-// Malformed returns the error for a body that is not JSON.
-func Malformed(err *fhir.SyntaxError) *fhir.Issue {
-	return badValue("Failed to parse JSON encoded FHIR content: " + fhir.Shortened(err.Error()))
+// malformed returns the error for a body that is not JSON.
+func malformed(err *fhir.SyntaxError) *fhir.Issue {
+	return badValue("Failed to parse JSON encoded FHIR content: " + fhir.Truncate(err.Error()))
 }
 
-// TooLarge returns the error for an oversized body.
-func TooLarge() *fhir.Issue { return issue(413, "too-long", "The Bundle is too large") }
+// tooLarge returns the error for an oversized body.
+func tooLarge() *fhir.Issue { return issue(413, "too-long", "The Bundle is too large") }
 
-// ConsentRefused returns the error for a patient who has withheld permission. The two spaces after "control" match the
+// consentRefused returns the error for a patient who has withheld permission. The two spaces after "control" match the
 // national service.
-func ConsentRefused() *fhir.Issue {
+func consentRefused() *fhir.Issue {
 	return issue(403, "forbidden", "Code: 420, Display: Business condition related to access control  which prevents the action "+
 		"being performed by PSIS;Code: 30418, Display: [PSIS-30418] - ACF does not permit access to resource")
 }
@@ -47,13 +47,13 @@ func DuplicateEvent(id string, n fhir.Number) *fhir.Issue {
 // missingNumber is the national service's text for an invalid or unknown NHS number.
 const missingNumber = "[PSIS-35160] - Invalid input message. Mandatory field NHS Number is missing or incorrect"
 
-// UploadNumberUnknown returns the error for an upload with an invalid or unknown NHS number.
-func UploadNumberUnknown() *fhir.Issue {
+// uploadNumberUnknown returns the error for an upload with an invalid or unknown NHS number.
+func uploadNumberUnknown() *fhir.Issue {
 	return badValue("Spine processing finished with errors:\n- 400: Invalid Request\n- 35160: " + missingNumber)
 }
 
-// PermissionNumberUnknown is like UploadNumberUnknown, for $setPermission.
-func PermissionNumberUnknown() *fhir.Issue {
+// permissionNumberUnknown is like uploadNumberUnknown, for $setPermission.
+func permissionNumberUnknown() *fhir.Issue {
 	return badValue("Code: 400, Display: Invalid Request;Code: 35160, Display: " + missingNumber)
 }
 
@@ -62,8 +62,8 @@ func TimedOut() *fhir.Issue {
 	return issue(504, "transient", "Request processing timed out. Spine POST + polling GET has timed out")
 }
 
-// InOwnWords translates a server error to the service's format. unknown reports that the request may have been applied.
-func InOwnWords(i *fhir.Issue, unknown bool) *fhir.Issue {
+// Translate translates a server error to the service's format. unknown reports that the request may have been applied.
+func Translate(i *fhir.Issue, unknown bool) *fhir.Issue {
 	switch {
 	case i.Text != "":
 		return i
@@ -77,23 +77,23 @@ func InOwnWords(i *fhir.Issue, unknown bool) *fhir.Issue {
 	return issue(i.Status, i.Type, i.Diagnostics)
 }
 
-// UnknownPath returns the 404 error for an unknown path.
-func UnknownPath() *fhir.Issue {
+// unknownPath returns the 404 error for an unknown path.
+func unknownPath() *fhir.Issue {
 	return issue(404, "not-found", "The requested resource is not available")
 }
 
-// MethodNotAllowed returns the 405 error.
-func MethodNotAllowed() *fhir.Issue {
+// methodNotAllowed returns the 405 error.
+func methodNotAllowed() *fhir.Issue {
 	return issue(405, "not-supported", "The request method is not supported by this resource")
 }
 
-// UnsupportedType returns the error for a body that is not FHIR JSON.
-func UnsupportedType() *fhir.Issue {
+// unsupportedType returns the error for a body that is not FHIR JSON.
+func unsupportedType() *fhir.Issue {
 	return issue(415, "not-supported", "The content type must be "+contentType)
 }
 
-// Unauthorised returns the 401 error for a caller who is unauthenticated or has the wrong access mode.
-func Unauthorised(reason string) *fhir.Issue {
+// unauthorised returns the 401 error for a caller who is unauthenticated or has the wrong access mode.
+func unauthorised(reason string) *fhir.Issue {
 	i := coded(401, "ACCESS_DENIED", reason)
 	i.Coding.Display = "Access Denied - Unauthorised"
 	return i
@@ -109,5 +109,5 @@ func coded(status int, code, text string) *fhir.Issue {
 
 // refusedMode returns the error for an access mode that may not use an operation.
 func refusedMode(mode access.Mode) *fhir.Issue {
-	return Unauthorised("Cannot use this operation with " + string(mode) + " access token")
+	return unauthorised("Cannot use this operation with " + string(mode) + " access token")
 }

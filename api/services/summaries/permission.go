@@ -61,7 +61,7 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 	}
 	n, ok := fhir.ParseNumber(number)
 	if !ok {
-		return PermissionChange{}, PermissionNumberUnknown()
+		return PermissionChange{}, permissionNumberUnknown()
 	}
 	return PermissionChange{n, to}, nil
 }
@@ -69,13 +69,13 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 // parseForm reads a small body of one resource type.
 func parseForm(body []byte, kind string) (*fhir.Value, error) {
 	if len(body) > maxFormBytes {
-		return nil, TooLarge()
+		return nil, tooLarge()
 	}
 	form, err := parse(body)
 	if err != nil {
 		return nil, err
 	}
-	return form, is(form.Get("resourceType"), kind, "resourceType")
+	return form, requireEqual(form.Get("resourceType"), kind, "resourceType")
 }
 
 // permissionParts returns the parts of the setPermissions parameter, which must occur once.
@@ -119,13 +119,13 @@ func permissionCode(parts []*fhir.Value) (Permission, error) {
 
 // SetPermission stores a permission. Withholding it hides the summary but does not delete it. An unchanged permission
 // is stored too, as evidence that the patient was asked.
-func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fhir.Answer, error) {
+func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fhir.Response, error) {
 	if !isRegistered(tx, c.number) {
-		return fhir.Answer{}, PermissionNumberUnknown()
+		return fhir.Response{}, permissionNumberUnknown()
 	}
 	s, _, err := states.Get(tx, stateKey(c.number))
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	s.Permission = c.to
 	return accepted(tx, request, states.Put(tx, stateKey(c.number), s)), nil

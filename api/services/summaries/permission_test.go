@@ -41,7 +41,7 @@ func TestParsePermission(t *testing.T) {
 			t.Errorf("%s = %v: %q, want %q", c.path, c.value, textOf(err), c.want)
 		}
 	}
-	if err := newCabinet(ann).permit(stranger, "No"); textOf(err) != numberUnknown {
+	if err := newFakeShard(ann).permit(stranger, "No"); textOf(err) != numberUnknown {
 		t.Errorf("nobody's number: %q", textOf(err))
 	}
 	if _, err := summaries.ParsePermission(make([]byte, 1<<20)); textOf(err) != "413 too-long The Bundle is too large" {
@@ -54,7 +54,7 @@ const numberUnknown = "400 value Code: 400, Display: Invalid Request;Code: 35160
 
 // A find shows the stored permission, and Yes behaves like Ask.
 func TestPermission(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	c.must(t, c.permit(ann, "No"))
 	if got := c.find(t, ann); got != refusal {
 		t.Error("a refusal before there is a summary:", got)
@@ -74,16 +74,16 @@ func TestPermission(t *testing.T) {
 
 // The error for a corrupt record must not quote it.
 func TestCorruptState(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	key := record.Key{Subject: ann, Table: record.SummaryStates}
 	c.Records[key] = record.Record{Key: key, Version: 1, Body: []byte(`{"permission":7,"secret":1}`)}
-	if _, err := summaries.Look(c, ann); !errors.Is(err, txn.ErrCorrupt) || strings.Contains(err.Error(), "secret") {
+	if _, err := summaries.ReadLatest(c, ann); !errors.Is(err, txn.ErrCorrupt) || strings.Contains(err.Error(), "secret") {
 		t.Error(err)
 	}
 	c.Records[key] = record.Record{Key: key, Version: 1, Body: []byte(`{"current":"` + secondID + `"}`)}
-	found, err := summaries.Look(c, ann)
+	found, err := summaries.ReadLatest(c, ann)
 	c.must(t, err)
-	if _, err := summaries.Held(c, found, ann); !errors.Is(err, txn.ErrCorrupt) {
+	if _, err := summaries.LocatorResponse(c, found, ann); !errors.Is(err, txn.ErrCorrupt) {
 		t.Error("a state without its summary:", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // TestServiceAgainstModel compares random uploads and permission changes with a model.
 func TestServiceAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		c := newCabinet(ann)
+		c := newFakeShard(ann)
 		permitted, came := "Ask", []string{}
 		pick := rapid.IntRange(0, 5)
 		name := func(i int) string { return fmt.Sprintf("00000000-0000-0000-0000-%012d", i) }

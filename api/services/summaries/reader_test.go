@@ -41,14 +41,14 @@ var (
 	themselves = access.Caller{Mode: access.Patient, Patient: ann}
 )
 
-// cabinet is a fake shard that counts the reads of summaries.
-type cabinet struct {
-	*recordtest.Shelf
+// fakeShard is a fake shard that counts the reads of summaries.
+type fakeShard struct {
+	*recordtest.FakeShard
 	opened int
 }
 
-func newCabinet(people ...string) *cabinet {
-	c := &cabinet{Shelf: recordtest.New()}
+func newFakeShard(people ...string) *fakeShard {
+	c := &fakeShard{FakeShard: recordtest.New()}
 	for _, n := range people {
 		k := record.Key{Subject: record.Subject(n), Table: record.Demographics}
 		c.Records[k] = record.Record{Key: k, Version: 1, Body: []byte(`{}`)}
@@ -57,21 +57,21 @@ func newCabinet(people ...string) *cabinet {
 }
 
 // Get implements record.Reader.
-func (c *cabinet) Get(k record.Key) (record.Record, bool, error) {
+func (c *fakeShard) Get(k record.Key) (record.Record, bool, error) {
 	if k.Table == record.Summaries {
 		c.opened++
 	}
-	return c.Shelf.Get(k)
+	return c.FakeShard.Get(k)
 }
 
 // apply applies a mutation, one second after the previous one.
-func (c *cabinet) apply(m record.Mutation) error {
+func (c *fakeShard) apply(m record.Mutation) error {
 	m.Time = time.Date(2026, 12, 23, 12, 0, int(c.Index)+1, 0, time.UTC).UnixMicro()
 	return c.Apply(m)
 }
 
 // versions returns the versions that survive garbage collection, oldest first.
-func (c *cabinet) versions(k record.Key) (all []record.Record) {
+func (c *fakeShard) versions(k record.Key) (all []record.Record) {
 	c.Collect()
 	for r := range c.History(k) {
 		all = append(all, r)
@@ -81,7 +81,7 @@ func (c *cabinet) versions(k record.Key) (all []record.Record) {
 }
 
 // upload parses and stores a summary.
-func (c *cabinet) upload(body string) error {
+func (c *fakeShard) upload(body string) error {
 	u, err := summaries.ParseUpload([]byte(body))
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (c *cabinet) upload(body string) error {
 	return c.make(c.store(u, record.RequestID{1}))
 }
 
-func (c *cabinet) permit(number, code string) error {
+func (c *fakeShard) permit(number, code string) error {
 	p, err := summaries.ParsePermission([]byte(permission(number, code)))
 	if err != nil {
 		return err
@@ -97,37 +97,37 @@ func (c *cabinet) permit(number, code string) error {
 	return c.make(c.setPermission(p, record.RequestID{2}))
 }
 
-func (c *cabinet) make(d written, err error) error {
+func (c *fakeShard) make(d written, err error) error {
 	if err != nil {
 		return err
 	}
 	return c.apply(d.Mutation)
 }
 
-func (c *cabinet) must(t testing.TB, err error) {
+func (c *fakeShard) must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(textOf(err))
 	}
 }
 
-func (c *cabinet) find(t testing.TB, number string) string {
+func (c *fakeShard) find(t testing.TB, number string) string {
 	t.Helper()
 	n, err := summaries.ParseFind(map[string][]string{"patient": {numberSystem + "|" + number}})
 	c.must(t, err)
-	found, err := summaries.Look(c, n)
+	found, err := summaries.ReadLatest(c, n)
 	if err != nil {
 		return textOf(err)
 	}
 	return answered(t, summaries.Find(found, n, answerID, "https://api.service.nhs.uk"), nil)
 }
 
-func (c *cabinet) get(t testing.TB, number, id string) string {
+func (c *fakeShard) get(t testing.TB, number, id string) string {
 	t.Helper()
 	s, err := summaries.ParseGet(map[string][]string{"composition.identifier": {id},
 		"composition.subject:Patient.identifier": {numberSystem + "|" + number}})
 	c.must(t, err)
-	found, err := summaries.Look(c, s.Number)
+	found, err := summaries.ReadLatest(c, s.Number)
 	if err != nil {
 		return textOf(err)
 	}
@@ -136,7 +136,7 @@ func (c *cabinet) get(t testing.TB, number, id string) string {
 }
 
 // answered returns the response body or the error text.
-func answered(t testing.TB, a fhir.Answer, err error) string {
+func answered(t testing.TB, a fhir.Response, err error) string {
 	t.Helper()
 	if err != nil {
 		return textOf(err)
@@ -214,32 +214,32 @@ func at(body, path string) string { return gjson.Get(body, path).String() }
 // written is the result of a transaction that has not been applied.
 type written struct {
 	Mutation record.Mutation
-	Answer   fhir.Answer
+	Answer   fhir.Response
 }
 
-func (c *cabinet) run(subject record.Subject, fn service.WriteFunc) (w written, err error) {
+func (c *fakeShard) run(subject record.Subject, fn service.WriteFunc) (w written, err error) {
 	tx := txn.Begin(c, subject)
 	w.Answer, err = fn(tx)
 	w.Mutation, err = tx.End(err)
 	return w, err
 }
 
-func (c *cabinet) store(u summaries.Upload, request record.RequestID) (written, error) {
-	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Store(tx, u, nil, request) })
+func (c *fakeShard) store(u summaries.Upload, request record.RequestID) (written, error) {
+	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return summaries.Store(tx, u, nil, request) })
 }
 
-func (c *cabinet) load(u summaries.Upload) (written, error) {
-	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Load(tx, u) })
+func (c *fakeShard) load(u summaries.Upload) (written, error) {
+	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return summaries.Load(tx, u) })
 }
 
-func (c *cabinet) setPermission(p summaries.PermissionChange, request record.RequestID) (written, error) {
-	return c.run(p.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.SetPermission(tx, p, request) })
+func (c *fakeShard) setPermission(p summaries.PermissionChange, request record.RequestID) (written, error) {
+	return c.run(p.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return summaries.SetPermission(tx, p, request) })
 }
 
 func raise(t *testing.T, a summaries.Alert, request record.RequestID) written {
 	t.Helper()
-	c := newCabinet()
-	w, err := c.run(a.Subject(), func(tx *txn.Tx) (fhir.Answer, error) { return summaries.Raise(tx, a, request) })
+	c := newFakeShard()
+	w, err := c.run(a.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return summaries.RaiseAlert(tx, a, request) })
 	c.must(t, err)
 	return w
 }

@@ -25,14 +25,14 @@ func New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.SummariesServer](&server{env: env},
 				vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
 		},
-		Access: service.Access{Policy: table},
+		Access: service.Access{Policy: policy},
 		Errors: service.ErrorFormat{
-			Translate: func(issue *fhir.Issue, unknown bool) error { return InOwnWords(issue, unknown) },
+			Translate: func(issue *fhir.Issue, unknown bool) error { return Translate(issue, unknown) },
 			Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
 				return Unrouted(method, allowed, identify)
 			},
 		},
-		Hooks: service.Hooks{Kinds: []service.Held{kind}, Sections: []service.Section{kind.Section("summary")}},
+		Hooks: service.Hooks{Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")}},
 	}
 }
 
@@ -44,16 +44,16 @@ type server struct {
 // FindSummary implements vertebrav1.SummariesServer.
 func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryRequest) (*httpbody.HttpBody, error) {
 	find := service.Operation{Name: "FindSummary", Admit: Admit("FindSummary", nil)}
-	return s.env.Server.Serve(ctx, find, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, find, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := ParseFind(service.Parameters(r))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		answerID, err := service.NewUUID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return newest(ctx, c, c.View, number, func(_ record.Reader, found Found) (fhir.Answer, error) {
+		return newest(ctx, c, c.View, number, func(_ record.Reader, found Latest) (fhir.Response, error) {
 			return Find(found, number, answerID, s.env.Server.BaseURL()), nil
 		})
 	})
@@ -62,16 +62,16 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 // GetSummary implements vertebrav1.SummariesServer.
 func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest) (*httpbody.HttpBody, error) {
 	get := service.Operation{Name: "GetSummary", Admit: Admit("GetSummary", nil)}
-	return s.env.Server.Serve(ctx, get, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, get, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		selection, err := ParseGet(service.Parameters(r))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		answerID, err := service.NewUUID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Found) (fhir.Answer, error) {
+		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Latest) (fhir.Response, error) {
 			return Get(r, found, selection, answerID)
 		})
 	})
@@ -79,12 +79,12 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 
 // newest returns the response that rule builds for the newest summary under any of the patient's NHS numbers. It fails
 // if permission is withheld under any of them.
-func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Found) (fhir.Answer, error)) (fhir.Answer, error) {
-	var answer fhir.Answer
-	var newest Found
+func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
+	var answer fhir.Response
+	var newest Latest
 	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
 		c.Redact(summaryRule, of)
-		found, err := Look(r, of.Number)
+		found, err := ReadLatest(r, of.Number)
 		if err != nil || !found.Newer(newest) {
 			return err
 		}
@@ -93,7 +93,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 		return err
 	})
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	return answer, nil
 }
@@ -101,23 +101,23 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 // UploadSummary implements vertebrav1.SummariesServer.
 func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.env.Server.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		upload, err := ParseUpload(body.GetData())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, UploadNumberUnknown()); err != nil {
-			return fhir.Answer{}, err
+		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, uploadNumberUnknown()); err != nil {
+			return fhir.Response{}, err
 		}
 		// Check the permission under the patient's other numbers. The transaction reports the error in the right order.
 		elsewhere := s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
 			if of.Number == upload.number {
 				return nil // checked in the transaction
 			}
-			return Consent(r, of.Number)
+			return consent(r, of.Number)
 		})
 		request := c.Request().ID(body.GetData())
-		return c.Write(ctx, upload.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return c.Write(ctx, upload.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Store(tx, upload, elsewhere, request)
 		}, Replay)
 	})
@@ -128,16 +128,16 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 // stays hidden. Each write has its own request ID, so a retry resumes the work.
 func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.env.Server.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		change, err := ParsePermission(body.GetData())
 		if err == nil {
 			err = CheckRole(c.Caller(), c.Request().Header("NHSD-Session-URID"))
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		set := func(change PermissionChange, request record.RequestID) (fhir.Answer, error) {
-			return c.Write(ctx, change.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
+		set := func(change PermissionChange, request record.RequestID) (fhir.Response, error) {
+			return c.Write(ctx, change.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 				return SetPermission(tx, change, request)
 			}, Replay)
 		}
@@ -148,13 +148,13 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 		}
 		numbers, err := s.env.Store.Within(0).Numbers(ctx, change.Number())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for _, n := range numbers[1:] {
 			_, err := set(change.Under(n), service.RequestFor(request, record.Subject(n)))
 			var refusal *fhir.Issue // the number has no Patient record
 			if err != nil && !errors.As(err, &refusal) {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		return answer, nil
@@ -164,39 +164,39 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 // RaiseAlert implements vertebrav1.SummariesServer.
 func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		alert, err := ParseAlert(body.GetData(), c.Request().Header("NHSD-ASID")) // the calling system, set by the gateway
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request := c.Request().ID(body.GetData())
-		return c.Write(ctx, alert.Subject(), request, func(tx *txn.Tx) (fhir.Answer, error) {
-			return Raise(tx, alert, request)
+		return c.Write(ctx, alert.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
+			return RaiseAlert(tx, alert, request)
 		}, Replay)
 	})
 }
 
 // recordKind lets the locator read and load summaries.
-func recordKind() service.Held {
-	return service.Held{
+func recordKind() service.RecordKind {
+	return service.RecordKind{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
-		Read: func(ctx context.Context, c service.Call) (service.Reading, error) {
-			return service.Reading{Answer: func(r record.Reader, n fhir.Number) (answer fhir.Answer, err error) {
+		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
+			return service.KindReader{Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
-					answer, err = newest(ctx, c, people.ViewFunc(c.View).Having(r, n), n, func(r record.Reader, found Found) (fhir.Answer, error) {
-						return Held(r, found, n)
+					answer, err = newest(ctx, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
+						return LocatorResponse(r, found, n)
 					})
 				}
 				var refusal *fhir.Issue
 				if errors.As(err, &refusal) {
-					return Withheld(refusal), nil
+					return DeniedResponse(refusal), nil
 				}
 				return answer, err
 			}}, nil
 		},
-		Load: func(resource []byte) (service.Loading, error) {
+		Load: func(resource []byte) (service.LoadSpec, error) {
 			upload, err := ParseUpload(resource)
-			return service.Loading{Subject: upload.Subject(), Rule: func(tx *txn.Tx) (fhir.Answer, error) { return Load(tx, upload) }}, err
+			return service.LoadSpec{Subject: upload.Subject(), Rule: func(tx *txn.Tx) (fhir.Response, error) { return Load(tx, upload) }}, err
 		},
 	}
 }

@@ -46,8 +46,8 @@ func eventKey(n fhir.Number, id string) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.SummaryEvents, Rest: id}
 }
 
-// Consent returns an error if the patient has withheld permission.
-func Consent(r record.Reader, n fhir.Number) error {
+// consent returns an error if the patient has withheld permission.
+func consent(r record.Reader, n fhir.Number) error {
 	_, err := permitted(r, n)
 	return err
 }
@@ -56,23 +56,23 @@ func Consent(r record.Reader, n fhir.Number) error {
 func permitted(r record.Reader, n fhir.Number) (state, error) {
 	h, _, err := states.Get(r, stateKey(n))
 	if err == nil && h.refused() {
-		err = ConsentRefused()
+		err = consentRefused()
 	}
 	return h, err
 }
 
-// Found describes the current summary under one NHS number.
-type Found struct {
+// Latest describes the current summary under one NHS number.
+type Latest struct {
 	state
 	number fhir.Number
 	// at is the time of the upload, or the timestamp of a loaded summary, in Unix microseconds.
 	at int64
 }
 
-// Look describes the current summary under an NHS number. It fails if the patient has withheld permission.
-func Look(r record.Reader, n fhir.Number) (Found, error) {
+// ReadLatest describes the current summary under an NHS number. It fails if the patient has withheld permission.
+func ReadLatest(r record.Reader, n fhir.Number) (Latest, error) {
 	h, err := permitted(r, n)
-	f := Found{state: h, number: n}
+	f := Latest{state: h, number: n}
 	if err != nil || f.Current == "" {
 		return f, err
 	}
@@ -85,7 +85,7 @@ func Look(r record.Reader, n fhir.Number) (Found, error) {
 }
 
 // Newer reports whether f takes precedence over another result. Any result does over the zero value.
-func (f Found) Newer(than Found) bool {
+func (f Latest) Newer(than Latest) bool {
 	return than.number == "" || cmp.Or(cmp.Compare(f.at, than.at), cmp.Compare(f.Current, than.Current)) > 0
 }
 
@@ -93,12 +93,12 @@ func (f Found) Newer(than Found) bool {
 func isRegistered(tx *txn.Tx, n fhir.Number) bool { return tx.Version(people.Key(n)) != 0 }
 
 // accepted stores the outcome of a write, and returns its response: 201 without a body.
-func accepted(tx *txn.Tx, request record.RequestID, version uint64) fhir.Answer {
+func accepted(tx *txn.Tx, request record.RequestID, version uint64) fhir.Response {
 	tx.SetOutcome(request, record.Outcome{Status: 201, Version: version, Subject: tx.Subject()})
-	return fhir.Answer{Status: 201}
+	return fhir.Response{Status: 201}
 }
 
 // Replay returns the response to a retry.
-func Replay(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
-	return fhir.Answer{Status: int(o.Status)}, nil
+func Replay(_ record.Reader, o record.Outcome) (fhir.Response, error) {
+	return fhir.Response{Status: int(o.Status)}, nil
 }

@@ -14,16 +14,16 @@ import (
 //
 // It checks that the patient exists, then the permission, and only then for a duplicate, so that a denied caller learns
 // nothing about stored summaries.
-func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhir.Answer, error) {
+func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhir.Response, error) {
 	if !isRegistered(tx, u.number) {
-		return fhir.Answer{}, UploadNumberUnknown()
+		return fhir.Response{}, uploadNumberUnknown()
 	}
 	s, err := permitted(tx, u.number)
 	if err := cmp.Or(err, elsewhere); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	if tx.Version(eventKey(u.number, u.id)) != 0 {
-		return fhir.Answer{}, DuplicateEvent(u.id, u.number)
+		return fhir.Response{}, DuplicateEvent(u.id, u.number)
 	}
 	version, err := u.put(tx, s.Permission, nil)
 	return accepted(tx, request, version), err
@@ -34,10 +34,10 @@ func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhi
 //
 // It ignores the permission, because it discloses nothing. The patient need not exist, because patients are loaded
 // concurrently. Loads arrive in any order, so the summary's timestamp determines which is newest after a merge.
-func Load(tx *txn.Tx, u Upload) (fhir.Answer, error) {
+func Load(tx *txn.Tx, u Upload) (fhir.Response, error) {
 	s, _, err := states.Get(tx, stateKey(u.number))
 	if err != nil || tx.Version(eventKey(u.number, u.id)) != 0 {
-		return fhir.Answer{Status: 200}, err
+		return fhir.Response{Status: 200}, err
 	}
 	var made []byte
 	if !u.made.IsZero() {

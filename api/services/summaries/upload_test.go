@@ -77,7 +77,7 @@ func TestParseUpload(t *testing.T) {
 			t.Errorf("%s = %v: %q, want %q", c.path, c.value, textOf(err), c.want)
 		}
 	}
-	if err := newCabinet(ann).upload(summary(stranger, firstID)); textOf(err) != unknown {
+	if err := newFakeShard(ann).upload(summary(stranger, firstID)); textOf(err) != unknown {
 		t.Errorf("nobody's number: %q", textOf(err))
 	}
 	if _, err := summaries.ParseUpload([]byte(`{"a":`)); textOf(err) != "400 value Failed to parse JSON encoded FHIR content: unexpected end at byte 5 in 'a'" {
@@ -99,14 +99,14 @@ func TestUploadForms(t *testing.T) {
 		patientPath + "identifier.-1":         m{"system": "local", "value": "1"},
 		"identifier.system":                   nil,
 	} {
-		if err := newCabinet(ann).upload(with(t, summary(ann, firstID), path, value)); err != nil {
+		if err := newFakeShard(ann).upload(with(t, summary(ann, firstID), path, value)); err != nil {
 			t.Errorf("%s = %v: %s", path, value, textOf(err))
 		}
 	}
 }
 
-// TestMoments checks which forms of meta.lastUpdated are accepted.
-func TestMoments(t *testing.T) {
+// TestDateTimes checks which forms of meta.lastUpdated are accepted.
+func TestDateTimes(t *testing.T) {
 	accepts := func(moment string) bool {
 		_, err := summaries.ParseUpload([]byte(with(t, summary(ann, firstID), compositionPath+"meta.lastUpdated", moment)))
 		return err == nil
@@ -128,7 +128,7 @@ func TestMoments(t *testing.T) {
 
 // Validation errors are always reported, but a duplicate only if the patient has given permission.
 func TestValidationComesBeforeConsent(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	c.must(t, c.upload(summary(ann, firstID)))
 	c.must(t, c.permit(ann, "No"))
 	wrong := with(t, summary(ann, firstID), compositionPath+"status", "draft")
@@ -157,7 +157,7 @@ func TestValidationComesBeforeConsent(t *testing.T) {
 
 // An identifier can be used once per patient, ignoring case.
 func TestDuplicateEvent(t *testing.T) {
-	c := newCabinet(ann, bob)
+	c := newFakeShard(ann, bob)
 	c.must(t, c.upload(summary(ann, firstID)))
 	want := "400 value [PSIS-30134] - Duplicate event with eventId " + strings.ToUpper(firstID) + " and nhsNumber " + ann + "."
 	again := func(when string) {
@@ -175,7 +175,7 @@ func TestDuplicateEvent(t *testing.T) {
 
 // Replaced summaries stay in the history, in order of arrival.
 func TestReplacementChain(t *testing.T) {
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	ids := []string{strings.ToUpper(firstID), secondID, "00000000-0000-0000-0000-00000000000A"}
 	for _, id := range ids {
 		c.must(t, c.upload(summary(ann, id)))
@@ -194,8 +194,8 @@ func TestReplacementChain(t *testing.T) {
 }
 
 // Of two transactions on the same snapshot, the second must fail its preconditions.
-func TestDecisionsDoNotCross(t *testing.T) {
-	decide := func(c *cabinet, what string) written {
+func TestConcurrentWritesConflict(t *testing.T) {
+	decide := func(c *fakeShard, what string) written {
 		if what == "No" {
 			p, err := summaries.ParsePermission([]byte(permission(ann, what)))
 			c.must(t, err)
@@ -210,13 +210,13 @@ func TestDecisionsDoNotCross(t *testing.T) {
 		return d
 	}
 	for _, pair := range [][2]string{{firstID, firstID}, {firstID, secondID}, {firstID, "No"}, {"No", firstID}, {"No", "No"}} {
-		c := newCabinet(ann)
+		c := newFakeShard(ann)
 		a, b := decide(c, pair[0]), decide(c, pair[1])
 		if c.apply(a.Mutation) != nil || !errors.Is(c.apply(b.Mutation), recordtest.ErrCondition) {
 			t.Errorf("%v: both or neither were applied", pair)
 		}
 	}
-	c := newCabinet(ann)
+	c := newFakeShard(ann)
 	d := decide(c, firstID)
 	delete(c.Records, record.Key{Subject: ann, Table: record.Demographics})
 	if !errors.Is(c.apply(d.Mutation), recordtest.ErrCondition) {
@@ -225,8 +225,8 @@ func TestDecisionsDoNotCross(t *testing.T) {
 }
 
 // Every write and its retry get 201 without a body.
-func TestAnswersToWrites(t *testing.T) {
-	c := newCabinet(ann)
+func TestWriteResponses(t *testing.T) {
+	c := newFakeShard(ann)
 	u, err := summaries.ParseUpload([]byte(summary(ann, firstID)))
 	c.must(t, err)
 	p, err := summaries.ParsePermission([]byte(permission(ann, "Yes")))
@@ -259,7 +259,7 @@ func TestAnswersToWrites(t *testing.T) {
 
 // A load is idempotent, needs neither permission nor a patient, and preserves the permission.
 func TestLoad(t *testing.T) {
-	c := newCabinet()
+	c := newFakeShard()
 	u, err := summaries.ParseUpload([]byte(summary(ann, firstID)))
 	c.must(t, err)
 	d, err := c.load(u)
@@ -271,7 +271,7 @@ func TestLoad(t *testing.T) {
 	if err != nil || again.Answer.Status != 200 || !again.Mutation.IsZero() {
 		t.Error(again, err)
 	}
-	c = newCabinet(ann)
+	c = newFakeShard(ann)
 	c.must(t, c.permit(ann, "No"))
 	d, err = c.load(u)
 	c.must(t, c.make(d, err))
@@ -297,7 +297,7 @@ func TestASummaryThatComesLate(t *testing.T) {
 		"by Composition":          {"00000000-0000-4000-8000-0000000000c1", "00000000-0000-4000-8000-0000000000c2", "00000000-0000-4000-8000-0000000000c3"},
 		"all Compositions as one": {constantID, constantID, constantID},
 	} {
-		c := newCabinet(ann)
+		c := newFakeShard(ann)
 		c.must(t, c.upload(made("10", secondID, of[1], of[0])))
 		c.must(t, c.upload(made("11", newestID, of[2], of[1])))
 		first := made("09", firstID, of[0], constantID)
@@ -318,7 +318,7 @@ func TestASummaryThatComesLate(t *testing.T) {
 func TestAWrongReferenceHidesNoSummary(t *testing.T) {
 	type m = map[string]any
 	for _, clock := range []string{"2020-12-14T13:23:09Z", "2999-01-01T00:00:00Z"} {
-		c := newCabinet(ann)
+		c := newFakeShard(ann)
 		wrong := with(t, summary(ann, firstID), compositionPath+"relatesTo", []m{{"code": "replaces", "targetIdentifier": m{"value": secondID}}})
 		c.must(t, c.upload(with(t, wrong, "timestamp", clock)))
 		c.must(t, c.upload(with(t, summary(ann, secondID), "timestamp", "2026-12-23T12:30:00Z")))

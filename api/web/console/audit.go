@@ -31,7 +31,7 @@ type auditPage struct {
 	TokenCommand     string
 	Problem, Command string
 	// Answer is nil until the form is submitted.
-	Answer *web.Answer
+	Answer *web.Response
 	// Total counts the accesses. More is set if Rows was truncated.
 	Rows  []accessRow
 	Total int

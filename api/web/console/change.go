@@ -19,7 +19,7 @@ type changePage struct {
 	placement.Intent
 	// Title describes the change, and Subject is the text that the operator must type to confirm it.
 	Title, Subject, Command string
-	Outlook                 placement.Outlook
+	Outlook                 placement.Forecast
 	// Refusal is the reason why the change is impossible. Problem is the reason why a confirmation was rejected.
 	Refusal, Problem string
 	// Seen is a hash of the dry run, which ties a confirmation to the result that was shown.

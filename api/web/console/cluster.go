@@ -55,7 +55,7 @@ type clusterPage struct {
 func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
 	body.Changed = r.URL.Query().Has("changed")
-	body.Rows, body.Certificates = c.measured(s)
+	body.Rows, body.Certificates = c.nodesAndCertificates(s)
 	body.Pressure = pressureOf(c.gauges.read(c.config.Metrics))
 	var lostFor time.Duration
 	for _, n := range s.Nodes {
@@ -72,7 +72,7 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 
 // node shows one node, including whether it is safe to stop.
 func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Status) {
-	rows, _ := c.measured(s)
+	rows, _ := c.nodesAndCertificates(s)
 	at := slices.IndexFunc(rows, func(n nodeRow) bool { return n.ID == r.PathValue("id") })
 	if at < 0 {
 		c.notice(w, r, http.StatusNotFound, "There is no such node", "It was removed, or was never a member of this cluster.")
@@ -146,7 +146,7 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 			case len(stops(s, n.ID)) > 0:
 				f.Advice = append(f.Advice, "Do not remove it: shards need its vote for a majority.")
 			case n.State == placement.Lost:
-				if wait := n.Replaces.Sub(s.At); wait > 0 {
+				if wait := n.ReplaceAt.Sub(s.At); wait > 0 {
 					f.Advice = append(f.Advice, fmt.Sprintf("If you do nothing, in %s its replicas move to other nodes, if any can hold them.", duration(wait)))
 				}
 				f.Advice = append(f.Advice, "Only if it will never return:")
@@ -158,8 +158,8 @@ func findings(r *http.Request, s placement.Status, node string) (all []finding) 
 	return all
 }
 
-// measured returns the nodes, unreachable ones first, and this node's certificates in order of expiry.
-func (c *Console) measured(s placement.Status) (rows []nodeRow, certificates []certificate) {
+// nodesAndCertificates returns the nodes, unreachable ones first, and this node's certificates in order of expiry.
+func (c *Console) nodesAndCertificates(s placement.Status) (rows []nodeRow, certificates []certificate) {
 	lag, roundTrip := map[string]float64{}, map[string]float64{}
 	led := map[string]bool{} // a node reports a lag of 0 for shards that it does not lead
 	for _, shard := range s.Shards {

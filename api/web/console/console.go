@@ -36,7 +36,7 @@ type Config struct {
 	// Admin is the admin port's API handler.
 	Admin http.Handler
 	// Preview is the dry run of a change.
-	Preview func(placement.Intent) (placement.Outlook, error)
+	Preview func(placement.Intent) (placement.Forecast, error)
 	// Metrics holds all the node's metrics, which are gathered on demand.
 	Metrics prometheus.Gatherer
 	// Ready returns an error if the node is not accepting requests.
@@ -66,14 +66,14 @@ func New(config Config) *Console {
 	mux.HandleFunc("GET "+nodesPath+"{id}", c.withStatus(c.node))
 	for _, method := range []string{"GET ", "POST "} {
 		mux.HandleFunc(method+changePath, c.withStatus(c.change))
-		mux.HandleFunc(method+lettersPath, c.letters)
+		mux.HandleFunc(method+lettersPath, c.deadLetters)
 		mux.HandleFunc(method+auditPath, c.audit)
 		mux.HandleFunc(method+versionsPath, c.versions)
 	}
 	mux.HandleFunc("GET "+Path, func(w http.ResponseWriter, r *http.Request) {
 		c.notice(w, r, http.StatusNotFound, "There is no such page", "The bar above lists the pages of the console.")
 	})
-	c.Handler = web.Confine(mux)
+	c.Handler = web.Secure(mux)
 	return c
 }
 
@@ -128,7 +128,7 @@ func (c *Console) notice(w http.ResponseWriter, r *http.Request, status int, hea
 }
 
 // call sends a request to the admin API. It uses POST if there is a body.
-func (c *Console) call(r *http.Request, target string, body any, header map[string]string) web.Answer {
+func (c *Console) call(r *http.Request, target string, body any, header map[string]string) web.Response {
 	request := web.Request{Target: target, Header: header}
 	if body != nil {
 		text, _ := json.Marshal(body) // maps of strings and times

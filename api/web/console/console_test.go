@@ -33,7 +33,7 @@ func statusOf(t *testing.T, shards, lost int) placement.Status {
 		t.Fatal(err)
 	}
 	for i := range lost {
-		nodes[i], _ = nodes[i].Witness(true, now.Add(-time.Minute))
+		nodes[i], _ = nodes[i].WithLiveness(true, now.Add(-time.Minute))
 	}
 	var groups []placement.Group
 	for _, shard := range all {
@@ -123,7 +123,7 @@ func TestMeter(t *testing.T) {
 		if page := pageOf(t, c, Path); !strings.Contains(page, "100 ms to 1 s") || !strings.Contains(page, `class="fault"`) || strings.Contains(page, "NaN") {
 			t.Error(page)
 		}
-		pass(int(keptFor/sampleEvery) + 1)
+		pass(int(historyWindow/sampleEvery) + 1)
 		if got = c.meter.traffic(time.Now(), 0); got.Failed != 0 || len(got.Slow) != 0 || len(c.meter.points) > 721 {
 			t.Errorf("after an hour: %v failed, slow %v, %d points", got.Failed, got.Slow, len(c.meter.points))
 		}

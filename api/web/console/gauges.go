@@ -7,9 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// gaugeRest is the time for which gauges are cached, as a multiple of the time taken to gather them. With encryption,
+// gaugeCacheFactor is the time for which gauges are cached, as a multiple of the time taken to gather them. With encryption,
 // gathering inspects every file, and open consoles must not keep a core busy.
-const gaugeRest = 50
+const gaugeCacheFactor = 50
 
 // gauges caches the node's gauge values.
 type gauges struct {
@@ -49,6 +49,6 @@ func (g *gauges) read(metrics prometheus.Gatherer) (all []gauge) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.all, g.until = all, time.Now().Add(min(gaugeRest*time.Since(began), time.Minute))
+	g.all, g.until = all, time.Now().Add(min(gaugeCacheFactor*time.Since(began), time.Minute))
 	return all
 }

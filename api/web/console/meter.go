@@ -15,8 +15,8 @@ import (
 
 const (
 	sampleEvery = 5 * time.Second
-	// keptFor is how far charts and slow requests go back.
-	keptFor = time.Hour
+	// historyWindow is how far charts and slow requests go back.
+	historyWindow = time.Hour
 	// slowAfter is the time, in seconds, above which a request is listed as slow, and maxSlow how many lines that list has.
 	slowAfter = 0.1
 	maxSlow   = 8
@@ -115,7 +115,7 @@ func totalsOf(metrics prometheus.Gatherer) map[string]tally {
 }
 
 // meter keeps an hour of traffic statistics by sampling the API's metrics, so it adds no cost to requests. Its size is
-// bounded by keptFor and the number of operations.
+// bounded by historyWindow and the number of operations.
 type meter struct {
 	mu sync.Mutex
 	// recent holds the samples that span the last minute, oldest first.
@@ -165,7 +165,7 @@ func (m *meter) add(totals map[string]tally, now time.Time) {
 			p.rate[i] = t.calls / now.Sub(last.at).Seconds()
 			p.p99[i], _, _ = t.quantile(0.99)
 		}
-		m.points = append(slices.DeleteFunc(m.points, func(p point) bool { return now.Sub(p.at) > keptFor }), p)
+		m.points = append(slices.DeleteFunc(m.points, func(p point) bool { return now.Sub(p.at) > historyWindow }), p)
 	}
 	m.recent = append(m.recent[max(len(m.recent)-int(time.Minute/sampleEvery), 0):], sample{now, totals})
 }
@@ -212,7 +212,7 @@ func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 	slices.SortFunc(t.Slow, func(a, b slowCall) int { return cmp.Or(cmp.Compare(b.Low, a.Low), b.At.Compare(a.At)) })
 	t.Slow = t.Slow[:min(len(t.Slow), maxSlow)]
 	// Shorten the time axis on a recently started node, so that its data fills the chart.
-	minutes := min(2*(int(now.Sub(m.points[0].at).Minutes())/2+1), int(keptFor.Minutes()))
+	minutes := min(2*(int(now.Sub(m.points[0].at).Minutes())/2+1), int(historyWindow.Minutes()))
 	t.Period = fmt.Sprintf("%d minutes", minutes)
 	t.Charts = charts(m.points, now, time.Duration(minutes)*time.Minute, lostFor)
 	return t

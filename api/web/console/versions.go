@@ -11,7 +11,7 @@ import (
 type versionsPage struct {
 	Number, Problem, Command string
 	// Answer is nil until the form is submitted.
-	Answer *web.Answer
+	Answer *web.Response
 	web.History
 }
 

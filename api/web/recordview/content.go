@@ -7,8 +7,8 @@ import (
 	"vertebra/api/web"
 )
 
-// longestContent bounds the typed words in bytes: they become part of a sealed URL.
-const longestContent = 200
+// maxContentBytes bounds the typed words in bytes: they become part of a sealed URL.
+const maxContentBytes = 200
 
 // contentSearch is the search for words in the open record.
 type contentSearch struct {
@@ -28,7 +28,7 @@ type contentHit struct {
 func (v *view) findContent(w http.ResponseWriter, r *http.Request, s session, about string) {
 	about, _, _ = strings.Cut(about, "\n")
 	words := strings.Join(strings.Fields(r.PostFormValue("content")), " ")
-	if len(words) > longestContent {
+	if len(words) > maxContentBytes {
 		v.notice(w, r, http.StatusBadRequest, web.Notice{Heading: "No search was made", Text: "That is too long. Search for a few words.",
 			Next: web.Link{Text: "Back to the record", URL: r.URL.Path}})
 		return
@@ -48,7 +48,7 @@ func searchContent(client web.Client, number, words string, summary summary) con
 		found.NotSearched = []web.Fact{{Label: "summary", Values: []string{"It has not been opened"}}}
 	}
 	answer := client.Do(web.Request{Target: "/record-search/v1/Patient/" + number + query("_content", words, "sections", sections)})
-	found.Calls, found.Total = []web.Answer{answer}, int(answer.Get("total").Int())
+	found.Calls, found.Total = []web.Response{answer}, int(answer.Get("total").Int())
 	for _, hit := range answer.Get("hits").Array() {
 		found.Items = append(found.Items, contentHit{hit.Get("section").Str, hit.Get("date").Str, web.Texts(hit.Get("passages"))})
 	}

@@ -46,7 +46,7 @@ func (v *view) example(w http.ResponseWriter, r *http.Request) {
 			Body:   strings.ReplaceAll(string(body), "{{today}}", v.Now().UTC().Format(time.DateOnly)),
 			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation}})
 		if !answer.OK() {
-			v.notice(w, r, answer.Status, web.Notice{Heading: "The example’s " + step.file + " could not be created", Text: answer.Reason(), Calls: []web.Answer{answer}})
+			v.notice(w, r, answer.Status, web.Notice{Heading: "The example’s " + step.file + " could not be created", Text: answer.Reason(), Calls: []web.Response{answer}})
 			return
 		}
 	}

@@ -25,8 +25,8 @@ type findPage struct {
 	// BySound is set if a fuzzy search was run.
 	BySound bool
 	// Failed is the first failed search, if any. The results may then lack the right patient.
-	Failed *web.Answer
-	Calls  []web.Answer
+	Failed *web.Response
+	Calls  []web.Response
 }
 
 // hit is a search result.
@@ -70,7 +70,7 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 		s.begin(w, r)
 	}
 	line := strings.TrimSpace(r.PostFormValue("q"))
-	switch t := readTyped(line, v.Now()); {
+	switch t := parseSearchLine(line, v.Now()); {
 	case !signedIn:
 		http.Redirect(w, r, signInPath, http.StatusSeeOther)
 	case line == "":
@@ -86,7 +86,7 @@ func (v *view) find(w http.ResponseWriter, r *http.Request) {
 
 // found runs exact and fuzzy searches for the interpretations of line, and lists each patient once.
 func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line string) {
-	t := readTyped(line, v.Now())
+	t := parseSearchLine(line, v.Now())
 	body := findPage{Line: line, Problem: t.problem}
 	if t.problem != "" || t.number != "" {
 		v.pages.Render(w, http.StatusOK, "find", v.page(r, "Find a person", findPath, body))
@@ -148,7 +148,7 @@ type search struct {
 }
 
 // searches returns up to twelve requests for the query, exact ones first.
-func (t typed) searches(now time.Time) (all []search) {
+func (t searchLine) searches(now time.Time) (all []search) {
 	births := t.births
 	if births == nil { // the API requires a birth date, but accepts a range
 		births = []span{{first: time.Date(1800, 1, 1, 0, 0, 0, 0, time.UTC), last: now.AddDate(0, 0, 1)}}

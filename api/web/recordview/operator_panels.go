@@ -13,7 +13,7 @@ type operatorPanels struct {
 	// HistoryCall and EventsCall are empty where they were not made.
 	HistoryCall, EventsCall panel[struct{}]
 	History                 web.History
-	Events                  []moment
+	Events                  []timelineEntry
 	Subscribers             []subscriber
 }
 
@@ -31,7 +31,7 @@ func (v *view) readOperatorPanels(r *http.Request, number string) (p operatorPan
 	p.HistoryCall.Calls, p.EventsCall.Calls = answers[:1], answers[1:]
 	p.History = web.ReadHistory(answers[0], web.Date)
 	for _, e := range answers[1].Get("events").Array() {
-		p.Events = append(p.Events, moment{At: e.Get("time").Str, What: e.Get("type").Str})
+		p.Events = append(p.Events, timelineEntry{At: e.Get("time").Str, What: e.Get("type").Str})
 	}
 	for _, s := range answers[1].Get("subscriptions").Array() {
 		p.Subscribers = append(p.Subscribers, subscriber{s.Get("owner").Str, s.Get("endpoint").Str, s.Get("criteria").Str, s.Get("created").Str})

@@ -124,7 +124,7 @@ type visit struct {
 // readAccesses fetches the access record. The API rejects a period with too many accesses, so it tries shorter ones in
 // turn.
 func readAccesses(client web.Client, subject string, now time.Time) (a accesses) {
-	var answer web.Answer
+	var answer web.Response
 	for _, period := range []struct {
 		words  string
 		length time.Duration
@@ -135,7 +135,7 @@ func readAccesses(client web.Client, subject string, now time.Time) (a accesses)
 			break
 		}
 	}
-	a.Calls, a.Incomplete = []web.Answer{answer}, !answer.Get("total").Exists()
+	a.Calls, a.Incomplete = []web.Response{answer}, !answer.Get("total").Exists()
 	for _, event := range answer.Resources("AuditEvent") {
 		var callers []string
 		for _, agent := range event.Get("agent").Array() {

@@ -26,7 +26,7 @@ const (
 // personPage is the body of the page "person".
 type personPage struct {
 	web.Patient
-	Read   []web.Answer
+	Read   []web.Response
 	Alerts []string
 	// Own is set if the user is the patient.
 	Own, Sandbox bool
@@ -40,20 +40,20 @@ type personPage struct {
 	Referrals     panel[referral]
 	Issues        panel[string]
 	Accesses      accesses
-	Timeline      []moment
+	Timeline      []timelineEntry
 	operatorPanels
 }
 
 // panel is a list and the responses that it came from. Calls is empty if it was not requested.
 type panel[T any] struct {
-	Calls []web.Answer
+	Calls []web.Response
 	Items []T
 	// Truncated is set if there may be more items than the page has read.
 	Truncated bool
 }
 
 // Failed returns the last response if it was unsuccessful, and otherwise nil.
-func (p panel[T]) Failed() *web.Answer {
+func (p panel[T]) Failed() *web.Response {
 	if n := len(p.Calls); n > 0 && !p.Calls[n-1].OK() {
 		return &p.Calls[n-1]
 	}
@@ -61,8 +61,8 @@ func (p panel[T]) Failed() *web.Answer {
 }
 
 // panelOf builds a panel from the resources of one type in a response.
-func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Result) T) panel[T] {
-	p := panel[T]{Calls: []web.Answer{answer}}
+func panelOf[T any](answer web.Response, resourceType string, read func(gjson.Result) T) panel[T] {
+	p := panel[T]{Calls: []web.Response{answer}}
 	if answer.OK() {
 		for _, resource := range answer.Resources(resourceType) {
 			p.Items = append(p.Items, read(resource))
@@ -71,8 +71,8 @@ func panelOf[T any](answer web.Answer, resourceType string, read func(gjson.Resu
 	return p
 }
 
-// moment is an entry of the timeline. At is a FHIR date or time.
-type moment struct{ At, What, Detail string }
+// timelineEntry is an entry of the timeline. At is a FHIR date or time.
+type timelineEntry struct{ At, What, Detail string }
 
 // person shows a record. about is the NHS number, optionally followed by a space and the reason for opening the
 // summary, and by a newline and the search words.
@@ -86,7 +86,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		return
 	}
 	if !read.OK() {
-		n := web.Notice{Heading: "The record could not be read just now", Text: read.Reason(), Calls: []web.Answer{read}}
+		n := web.Notice{Heading: "The record could not be read just now", Text: read.Reason(), Calls: []web.Response{read}}
 		switch {
 		case read.Get("issue.0.details.coding.0.code").Str == "INVALIDATED_RESOURCE":
 			n.Heading, n.Text = "This record was withdrawn", "The NHS number "+web.Number(asked)+" must not be used any more. Search by name and birth date."
@@ -100,7 +100,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		v.notice(w, r, max(read.Status, http.StatusBadRequest), n)
 		return
 	}
-	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Answer{read},
+	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Response{read},
 		Own: s.Patient, Sandbox: v.Access == Sandbox, Console: v.Console}
 	p.Alerts = alerts(p.Patient, asked)
 	// Skip requests that are certain to be denied, because they would appear in the audit log. For a restricted
@@ -161,10 +161,10 @@ func alerts(p web.Patient, asked string) (all []string) {
 }
 
 // timeline returns all dated items, newest first.
-func (p personPage) timeline() (all []moment) {
+func (p personPage) timeline() (all []timelineEntry) {
 	add := func(at, what, detail string) {
 		if at != "" {
-			all = append(all, moment{at, what, detail})
+			all = append(all, timelineEntry{at, what, detail})
 		}
 	}
 	add(p.Get("deceasedDateTime").Str, "Died", web.Concept(web.Extension(web.Extension(p.Result, "DeathNotificationStatus"), "deathNotificationStatus").Get("valueCodeableConcept")))
@@ -193,6 +193,6 @@ func (p personPage) timeline() (all []moment) {
 	}
 	add(born, "Born", "")
 	// Text order is chronological, except for nearby times in different zones.
-	slices.SortStableFunc(all, func(a, b moment) int { return cmp.Compare(b.At, a.At) })
+	slices.SortStableFunc(all, func(a, b timelineEntry) int { return cmp.Compare(b.At, a.At) })
 	return all
 }

@@ -6,8 +6,8 @@ import (
 	"vertebra/api/web"
 )
 
-// issueWords maps data-quality codes to descriptions for users.
-var issueWords = map[string]string{
+// issueDescriptions maps data-quality codes to descriptions for users.
+var issueDescriptions = map[string]string{
 	"no-birth-date": "No full birth date", "default-birth-date": "The birth date looks like a default", "placeholder-name": "The name looks like a placeholder",
 	"no-address": "No home address", "no-postcode": "No postcode", "pseudo-postcode": "The postcode is a placeholder", "no-mobile": "No mobile number",
 	"no-email": "No email address", "bad-phone": "A phone number is too short or too long", "no-practice": "No practice", "implausible-age": "Older than 115",
@@ -19,10 +19,10 @@ func findIssues(number string) web.Request {
 }
 
 // readIssues builds the panel of data-quality issues.
-func readIssues(answer web.Answer) panel[string] {
-	p := panel[string]{Calls: []web.Answer{answer}}
+func readIssues(answer web.Response) panel[string] {
+	p := panel[string]{Calls: []web.Response{answer}}
 	for _, code := range web.Texts(answer.Get("issues.#.code")) {
-		p.Items = append(p.Items, cmp.Or(issueWords[code], code))
+		p.Items = append(p.Items, cmp.Or(issueDescriptions[code], code))
 	}
 	return p
 }

@@ -26,14 +26,14 @@ func readReferral(r gjson.Result) referral {
 		web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...)}
 }
 
-func askReferrals(target string) web.Request {
+func referralsRequest(target string) web.Request {
 	return web.Request{Target: referralsPath + target, Header: map[string]string{"X-Correlation-ID": uuid.NewString()}}
 }
 
 // ownReferrals returns all referrals and bookings of the signed-in patient.
 func ownReferrals(client web.Client, subject string) (p panel[referral]) {
 	for _, kind := range []string{"ServiceRequest", "Appointment"} {
-		one := panelOf(client.Do(askReferrals("/"+kind+query("patient:identifier", subject))), kind, readReferral)
+		one := panelOf(client.Do(referralsRequest("/"+kind+query("patient:identifier", subject))), kind, readReferral)
 		if p.Calls, p.Items = append(p.Calls, one.Calls...), append(p.Items, one.Items...); p.Failed() != nil {
 			break
 		}
@@ -45,8 +45,8 @@ func ownReferrals(client web.Client, subject string) (p panel[referral]) {
 // requested.
 var referralAddress = regexp.MustCompile(referralsPath + `(/(?:ServiceRequest|Appointment)/[0-9a-f-]{36})$`)
 
-// mostReferrals bounds the calls of one page.
-const mostReferrals = 20
+// maxReferrals bounds the calls of one page.
+const maxReferrals = 20
 
 // pointedReferrals follows a patient's pointers to the open referrals, because healthcare workers cannot search for
 // them.
@@ -55,13 +55,13 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 	var requests []web.Request
 	for _, one := range pointers.Items {
 		if found := referralAddress.FindStringSubmatch(strings.Join(one.Addresses, "\n")); found != nil {
-			requests = append(requests, askReferrals(found[1]))
+			requests = append(requests, referralsRequest(found[1]))
 		}
 	}
-	if len(requests) > mostReferrals {
-		requests, p.Truncated = requests[:mostReferrals], true
+	if len(requests) > maxReferrals {
+		requests, p.Truncated = requests[:maxReferrals], true
 	}
-	var failed []web.Answer
+	var failed []web.Response
 	for _, answer := range client.DoAll(requests...) {
 		about := web.Texts(answer.Get("[subject.reference,participant.#.actor.reference]|@flatten"))
 		switch {

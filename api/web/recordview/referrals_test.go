@@ -15,8 +15,8 @@ func TestUnreadReferralsDoNotLookAbsent(t *testing.T) {
 		status, pointers  int
 		failed, truncated bool
 	}{
-		{http.StatusOK, mostReferrals, false, false},
-		{http.StatusOK, mostReferrals + 1, false, true},
+		{http.StatusOK, maxReferrals, false, false},
+		{http.StatusOK, maxReferrals + 1, false, true},
 		{http.StatusNotFound, 1, false, false},
 		{http.StatusTooManyRequests, 1, true, false},
 		{http.StatusServiceUnavailable, 1, true, false},

@@ -89,7 +89,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 func (v *view) persona(w http.ResponseWriter, r *http.Request, name string) (s session, ok bool) {
 	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
 	if !answer.OK() {
-		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox could not issue a token", Text: answer.Reason(), Calls: []web.Answer{answer}})
+		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox could not issue a token", Text: answer.Reason(), Calls: []web.Response{answer}})
 		return s, false
 	}
 	caller, _ := access.PersonaCaller(name)

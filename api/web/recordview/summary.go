@@ -74,8 +74,8 @@ func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, ab
 
 // readSummary fetches the summary that findSummary located. For a restricted patient it keeps only allergies and
 // medicines, because other sections name the practice.
-func readSummary(client web.Client, found web.Answer, ground string, restricted bool) (s summary) {
-	s.Calls = []web.Answer{found}
+func readSummary(client web.Client, found web.Response, ground string, restricted bool) (s summary) {
+	s.Calls = []web.Response{found}
 	references := found.Resources("DocumentReference")
 	if s.Exists = len(references) > 0; !s.Exists {
 		return s

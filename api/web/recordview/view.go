@@ -87,7 +87,7 @@ func Handler(c Config) http.Handler {
 	mux.HandleFunc("GET "+findPath, func(w http.ResponseWriter, r *http.Request) {
 		v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "There is no such page", Text: "The start page lists what this node has.", Next: web.Link{Text: "Start", URL: "/"}})
 	})
-	pages := web.Confine(mux)
+	pages := web.Secure(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
 		case path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead),

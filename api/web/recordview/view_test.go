@@ -72,7 +72,7 @@ func TestSignInWithSeveralRoles(t *testing.T) {
 }
 
 // A failed or denied request is never shown as an empty result.
-func TestWhatCouldNotBeReadIsNotNothing(t *testing.T) {
+func TestFailureIsNotShownAsEmpty(t *testing.T) {
 	for _, c := range []struct {
 		line, path string
 		status     int

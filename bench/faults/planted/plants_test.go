@@ -61,8 +61,8 @@ func plants() []plant {
 			name: "reads are not proved",
 			edits: []edit{{
 				"cluster/shard/leader.go",
-				"func (r *Replica) Prove(ctx context.Context) error {\n",
-				"func (r *Replica) Prove(ctx context.Context) error {\n\tif r.Visible.Load() > 0 {\n\t\treturn nil\n\t}\n",
+				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n",
+				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n\tif r.Visible.Load() > 0 {\n\t\treturn nil\n\t}\n",
 			}},
 			mix: "process", nodes: 3, during: 20 * time.Second,
 		},
@@ -77,27 +77,27 @@ func plants() []plant {
 		},
 		{
 			name:  "copies of a restricted person's address leave in answers",
-			edits: []edit{{"api/server/edge/concealment.go", "if c.redaction == nil {", "if c != nil {"}},
-			pkg:   "./api/e2e", test: "^TestWaysOut$",
+			edits: []edit{{"api/server/edge/redaction.go", "if c.redaction == nil {", "if c != nil {"}},
+			pkg:   "./api/e2e", test: "^TestDisclosurePaths$",
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if g.earlier.IsZero() && len(g.Given) == 0 {", "if g.term > 0 {"}},
-			pkg:   "./cluster", test: "^TestNothingIsShownBehindALease$",
+			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
 			name: "a new leader forgets the read leases of the last one", leases: true,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if r.ID != 0 && r.Host.EarlierLeases() {", "if r.ID == 0 {"}},
-			pkg:   "./cluster", test: "^TestNothingIsShownBehindALease$",
+			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
 			name: "a leased read does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/touched.go", "return max(t.all.Load(), t.slots[slot-t.low].Load())", "return t.all.Load()"}},
+			edits: []edit{{"cluster/shard/slot_tracker.go", "return max(t.all.Load(), t.slots[slot-t.low].Load())", "return t.all.Load()"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
 			name: "a leased search does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/touched.go", "return t.Last.Load()", "return t.all.Load()"}},
+			edits: []edit{{"cluster/shard/slot_tracker.go", "return t.Last.Load()", "return t.all.Load()"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
@@ -108,7 +108,7 @@ func plants() []plant {
 		{
 			name: "a read lease counts from its answer", leases: true,
 			edits: []edit{{"cluster/shard/rounds.go", "r.Lease.hold(sent, 0)", "r.Lease.hold(r.Clock.Base.Now(), 0)"}},
-			pkg:   "./cluster", test: "^TestALeaseCountsFromItsQuestion$",
+			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{
 			name:  "an entry is applied without its conditions",
@@ -160,7 +160,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a posting written during a split does not reach the new shard",
-			edits: []edit{{"storage/split.go", "if err := a.batch.Set(renumbered(key, a.next.Next), value, nil); err != nil {", "if err := error(nil); err != nil {"}},
+			edits: []edit{{"storage/split.go", "if err := a.batch.Set(renumbered(key, a.next.PendingChild), value, nil); err != nil {", "if err := error(nil); err != nil {"}},
 			pkg:   "./storage", test: "^TestHalvesEqualTheWhole$",
 			splits: true,
 		},
@@ -172,20 +172,20 @@ func plants() []plant {
 		},
 		{
 			name:  "a new replica of a split shard applies the log from before the split",
-			edits: []edit{{"cluster/shard/open.go", "config.FirstState = binary", "_ = binary"}},
+			edits: []edit{{"cluster/shard/open.go", "config.InitialState = binary", "_ = binary"}},
 			pkg:   "./cluster", test: "^TestSplitOfThreeNodes$",
 			splits: true,
 		},
 		{
 			name:  "a shard absorbs another at a lower log index",
 			edits: []edit{{"storage/merge.go", " || a.next.index <= c.Merge.Frozen {", " {"}},
-			pkg:   "./storage", test: "^TestWhatAMergeRefuses$",
+			pkg:   "./storage", test: "^TestMergePreconditions$",
 			splits: true,
 		},
 		{
 			name:  "a frozen shard collects",
 			edits: []edit{{"storage/apply.go", "e.Commands[i].Kind != record.KindMarker {", "e.Commands[i].Kind != record.KindMarker && e.Commands[i].Kind != record.KindCollect {"}},
-			pkg:   "./storage", test: "^TestWhatAMergeRefuses$",
+			pkg:   "./storage", test: "^TestMergePreconditions$",
 			splits: true,
 		},
 		{
@@ -208,7 +208,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a frozen shard answers reads",
-			edits: []edit{{"cluster/shard/view.go", "return b.Into != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view.go", "if r.State.Bounds().Into != 0 {", "if false {"}},
+			edits: []edit{{"cluster/shard/view.go", "return b.MergeTarget != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view.go", "if r.State.Bounds().MergeTarget != 0 {", "if false {"}},
 			pkg:   "./cluster", test: "^TestMergeOutlivesItsLeader$",
 			splits: true,
 		},
@@ -253,7 +253,7 @@ func plants() []plant {
 		},
 		{
 			name: "uncommitted entries are shipped", backups: true,
-			edits: []edit{{"consensus/log_range.go", "!l.Mark().Is(m))", "m != through && !l.Mark().Is(m))"}},
+			edits: []edit{{"consensus/log_range.go", "!l.ID().Matches(m))", "m != through && !l.ID().Matches(m))"}},
 			pkg:   "./consensus", test: "^TestReadRange$",
 		},
 		{
@@ -268,24 +268,24 @@ func plants() []plant {
 		{
 			name: "a restore that is under way leaves no note", backups: true,
 			edits: []edit{{"cluster/folder/restore.go", "restoreNote: raw, ", ""}},
-			pkg:   "./cluster", test: "^TestARestoreGoesOn$",
+			pkg:   "./cluster", test: "^TestRestoreResumes$",
 		},
 		{
 			name: "a recovered cluster stays in its era", backups: true,
-			edits: []edit{{"consensus/refound.go", "return g.beginAt(first)", "return g.beginAt(max(g.logs.last, g.feed.applied.load()) + 1)"}},
+			edits: []edit{{"consensus/force_new_group.go", "return g.beginAt(first)", "return g.beginAt(max(g.logs.last, g.feed.applied.load()) + 1)"}},
 		},
 		{
 			name: "a recovery drops what the log has behind the state", backups: true,
-			edits: []edit{{"consensus/refound.go", "index <= g.logs.last; index++", "index <= 0; index++"}},
+			edits: []edit{{"consensus/force_new_group.go", "index <= g.logs.last; index++", "index <= 0; index++"}},
 		},
 		{
 			name: "a copy counts as complete up to an uncommitted entry", backups: true,
-			edits: []edit{{"consensus/refound.go", "index := min(last, committed);", "index := max(last, committed);"}},
-			pkg:   "./consensus", test: "^TestRemains$",
+			edits: []edit{{"consensus/force_new_group.go", "index := min(last, committed);", "index := max(last, committed);"}},
+			pkg:   "./consensus", test: "^TestInspectReplica$",
 		},
 		{
 			name:  "a vote is not saved while its term is",
-			edits: []edit{{"consensus/promises.go", "return v.setVote(v.voteIn, value)", "return nil"}},
+			edits: []edit{{"consensus/election_state.go", "return v.setVote(v.voteIn, value)", "return nil"}},
 		},
 		{
 			name:  "a search does not wait for the index to catch up",
@@ -306,15 +306,15 @@ func plants() []plant {
 		},
 		{
 			name:  "a timer's change is made without a condition",
-			edits: []edit{{"cluster/jobs/due_run.go", "\tfor _, read := range m.Reads {\n", "\tif version > 0 {\n\t\treturn m, nil\n\t}\n\tfor _, read := range m.Reads {\n"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "\tfor _, read := range m.Reads {\n", "\tif version > 0 {\n\t\treturn m, nil\n\t}\n\tfor _, read := range m.Reads {\n"}},
 		},
 		{
 			name:  "the scan of timers misses what is due before its place",
-			edits: []edit{{"cluster/jobs/due_run.go", "t.goBackTo(t.jobs.timers.noticed())", "t.jobs.timers.noticed()"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "t.goBackTo(t.jobs.timers.noticed())", "t.jobs.timers.noticed()"}},
 		},
 		{
 			name:  "a timer that has failed is not tried again",
-			edits: []edit{{"cluster/jobs/due_run.go", "t.parked.park(each.timer, t.jobs.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "t.parked.park(each.timer, t.jobs.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,

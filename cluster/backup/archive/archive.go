@@ -155,7 +155,7 @@ func (a *Archive) get(ctx context.Context, name string) (content []byte, err err
 		if content, err = a.store.get(ctx, name); err == nil {
 			content, err = decodeObject(name, content, a.keys)
 		}
-		if !IsFinding(err) {
+		if !IsDamage(err) {
 			break
 		}
 	}
@@ -173,7 +173,7 @@ func decodeObject(name string, object []byte, keys *sealed.Keyring) ([]byte, err
 	if end <= len(objectMagic) || !bytes.HasPrefix(object, []byte(objectMagic)) || sha256.Sum256(object[:end]) != [sha256.Size]byte(object[end:]) {
 		return nil, ErrDamaged
 	}
-	r := record.Cutter{Rest: object[len(objectMagic):end]}
+	r := record.Decoder{Rest: object[len(objectMagic):end]}
 	if format := r.Byte(); format != objectFormat && format != journalFormat {
 		return nil, fmt.Errorf("%w: it has format %d", ErrNewer, format)
 	}
@@ -215,13 +215,13 @@ func (a *Archive) getJSON(ctx context.Context, name string, into any) error {
 	return err
 }
 
-// IsFinding reports whether err means that an object is missing or corrupt, rather than that the archive could not be
+// IsDamage reports whether err means that an object is missing or corrupt, rather than that the archive could not be
 // read.
-func IsFinding(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) }
+func IsDamage(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrDamaged) }
 
 // IsUnreadable reports whether err means that this process cannot read an object, however often it tries.
 func IsUnreadable(err error) bool {
-	return IsFinding(err) || errors.Is(err, ErrKey) || errors.Is(err, ErrNewer)
+	return IsDamage(err) || errors.Is(err, ErrKey) || errors.Is(err, ErrNewer)
 }
 
 // forEach calls do for 0 to n-1, at most limit at a time, and stops at the first error.

@@ -103,7 +103,7 @@ func TestAnObjectIsWhatWasWritten(t *testing.T) {
 
 func FuzzDecodeSegment(f *testing.F) {
 	c := must(Open(f.TempDir(), nil)).Cluster("c1").Chain("a")
-	must(c.PutSegment(f.Context(), consensus.Mark{Index: 1, Term: 1}, entries(2, 4, "x")))
+	must(c.PutSegment(f.Context(), consensus.EntryID{Index: 1, Term: 1}, entries(2, 4, "x")))
 	f.Add(must(c.archive.get(f.Context(), c.segmentName(span{2, 4}))))
 	f.Add(must(c.archive.store.get(f.Context(), c.segmentName(span{2, 4}))))
 	f.Add([]byte("\x00\x04[{}]\x01a\x01b"))
@@ -119,9 +119,9 @@ func FuzzDecodeSegment(f *testing.F) {
 }
 
 // entries returns part of a log. Different values of history give different entries.
-func entries(first, last uint64, history string) (all []consensus.Logged) {
+func entries(first, last uint64, history string) (all []consensus.RawEntry) {
 	for index := first; index <= last; index++ {
-		all = append(all, consensus.Logged{Index: index, Term: 1, Data: fmt.Append(nil, history, index)})
+		all = append(all, consensus.RawEntry{Index: index, Term: 1, Data: fmt.Append(nil, history, index)})
 	}
 	return all
 }
@@ -146,11 +146,11 @@ func newChain(t testing.TB, c Cluster, job string, spans ...span) Chain {
 }
 
 func putSegment(t testing.TB, to Chain, s span, history string) {
-	must(to.PutSegment(t.Context(), entries(s.first-1, s.first-1, history)[0].Mark(), entries(s.first, s.last, history)))
+	must(to.PutSegment(t.Context(), entries(s.first-1, s.first-1, history)[0].ID(), entries(s.first, s.last, history)))
 }
 
 func cutAt(chain Chain, index uint64) ShardCut {
-	return ShardCut{Shard: 1, High: 9, Mark: entries(index, index, "a")[0].Mark(), Chain: chain.Name}
+	return ShardCut{Shard: 1, High: 9, EntryID: entries(index, index, "a")[0].ID(), Chain: chain.Name}
 }
 
 func TestReplay(t *testing.T) {
@@ -174,8 +174,8 @@ func TestReplay(t *testing.T) {
 		for _, s := range c.foreign {
 			putSegment(t, chain, s, "b")
 		}
-		var got []consensus.Logged
-		err := must(chain.Contents(t.Context())).Replay(t.Context(), cutAt(chain, c.to), func(some []consensus.Logged) error {
+		var got []consensus.RawEntry
+		err := must(chain.Contents(t.Context())).Replay(t.Context(), cutAt(chain, c.to), func(some []consensus.RawEntry) error {
 			got = append(got, some...)
 			return nil
 		})

@@ -32,7 +32,7 @@ type ShardCut struct {
 	Shard uint16      `json:"shard"`
 	Low   record.Slot `json:"low"`
 	High  record.Slot `json:"high"`
-	consensus.Mark
+	consensus.EntryID
 	// Chain is the name of the shard's chain. It is set when the cut is archived.
 	Chain string `json:"chain,omitempty"`
 	// Journal locates the entries that were not yet in a segment when the cut was written.

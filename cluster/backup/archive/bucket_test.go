@@ -48,7 +48,7 @@ func TestABucket(t *testing.T) {
 	}
 
 	// Neither error may look like an empty archive.
-	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || IsFinding(err) {
+	if _, _, err := open("no-such-bucket").Backups(t.Context()); err == nil || IsDamage(err) {
 		t.Errorf("a bucket that is not there: %v", err)
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong-secret")

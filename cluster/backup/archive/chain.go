@@ -98,7 +98,7 @@ func jobOfChain(name string) string {
 
 // PutSegment writes the entries that follow a mark, and returns their stored size. It returns ErrExists if the chain
 // has a damaged segment or different entries for the same range.
-func (c Chain) PutSegment(ctx context.Context, after consensus.Mark, entries []consensus.Logged) (int64, error) {
+func (c Chain) PutSegment(ctx context.Context, after consensus.EntryID, entries []consensus.RawEntry) (int64, error) {
 	content, err := EncodeSegment(after, entries)
 	if err != nil {
 		return 0, err
@@ -106,7 +106,7 @@ func (c Chain) PutSegment(ctx context.Context, after consensus.Mark, entries []c
 	s := span{after.Index + 1, after.Index + uint64(len(entries))}
 	bytes, err := c.archive.put(ctx, c.segmentName(s), content)
 	if errors.Is(err, ErrExists) { // another leader may have encoded the same entries differently
-		if last, failed := c.lastEntry(ctx, s); failed == nil && last == entries[len(entries)-1].Mark() {
+		if last, failed := c.lastEntry(ctx, s); failed == nil && last == entries[len(entries)-1].ID() {
 			return 0, nil
 		}
 	}
@@ -116,7 +116,7 @@ func (c Chain) PutSegment(ctx context.Context, after consensus.Mark, entries []c
 // EncodeSegment encodes the entries that follow a mark:
 //
 //	index, term and sum of the mark, as uvarints | a MinLZ block with the term, length and data of each entry
-func EncodeSegment(after consensus.Mark, entries []consensus.Logged) ([]byte, error) {
+func EncodeSegment(after consensus.EntryID, entries []consensus.RawEntry) ([]byte, error) {
 	var head, plain []byte
 	for _, n := range []uint64{after.Index, after.Term, after.Sum} {
 		head = binary.AppendUvarint(head, n)
@@ -176,9 +176,9 @@ func contiguous(items []Item, end uint64) (segments []segment) {
 }
 
 // DecodeSegment is the inverse of EncodeSegment. A segment has at least one entry.
-func DecodeSegment(content []byte) (after consensus.Mark, entries []consensus.Logged, err error) {
-	r := record.Cutter{Rest: content}
-	after = consensus.Mark{Index: r.Uvarint(), Term: r.Uvarint(), Sum: r.Uvarint()}
+func DecodeSegment(content []byte) (after consensus.EntryID, entries []consensus.RawEntry, err error) {
+	r := record.Decoder{Rest: content}
+	after = consensus.EntryID{Index: r.Uvarint(), Term: r.Uvarint(), Sum: r.Uvarint()}
 	if size, err := minlz.DecodedLen(r.Rest); r.Bad || err != nil || size > minlz.MaxBlockSize {
 		return after, nil, ErrDamaged
 	}
@@ -186,7 +186,7 @@ func DecodeSegment(content []byte) (after consensus.Mark, entries []consensus.Lo
 		return after, nil, ErrDamaged
 	}
 	for len(r.Rest) > 0 && !r.Bad {
-		entries = append(entries, consensus.Logged{Index: after.Index + 1 + uint64(len(entries)), Term: r.Uvarint(), Data: r.Bytes()})
+		entries = append(entries, consensus.RawEntry{Index: after.Index + 1 + uint64(len(entries)), Term: r.Uvarint(), Data: r.Bytes()})
 	}
 	if r.Bad || len(entries) == 0 {
 		return after, nil, ErrDamaged
@@ -249,24 +249,24 @@ func (c Contents) End() uint64 {
 }
 
 // Tail reads the entry at End.
-func (c Contents) Tail(ctx context.Context) (consensus.Mark, error) {
+func (c Contents) Tail(ctx context.Context) (consensus.EntryID, error) {
 	if len(c.segments) == 0 {
-		return consensus.Mark{Index: c.Manifest.Index, Term: c.Manifest.Term}, nil
+		return consensus.EntryID{Index: c.Manifest.Index, Term: c.Manifest.Term}, nil
 	}
 	return c.lastEntry(ctx, c.segments[len(c.segments)-1].span)
 }
 
-func (c Chain) lastEntry(ctx context.Context, s span) (consensus.Mark, error) {
+func (c Chain) lastEntry(ctx context.Context, s span) (consensus.EntryID, error) {
 	name := c.segmentName(s)
 	content, err := c.archive.get(ctx, name)
 	if err != nil {
-		return consensus.Mark{}, err
+		return consensus.EntryID{}, err
 	}
 	_, entries, err := DecodeSegment(content)
 	if err != nil {
-		return consensus.Mark{}, fmt.Errorf("%s: %w", name, err)
+		return consensus.EntryID{}, fmt.Errorf("%s: %w", name, err)
 	}
-	return entries[len(entries)-1].Mark(), nil
+	return entries[len(entries)-1].ID(), nil
 }
 
 // Reaches returns nil if the chain matches the shard of a cut, and the listings show every object up to the cut.
@@ -292,7 +292,7 @@ func (c Contents) segmentsReach(to ShardCut) error {
 
 // Replay passes the entries from the base up to a cut to apply, in batches. It rejects entries of another history by
 // checking that each segment continues from the previous entry, and that the last entry is the cut's.
-func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensus.Logged) error) error {
+func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensus.RawEntry) error) error {
 	if err := c.segmentsReach(to); err != nil {
 		return err
 	}
@@ -300,23 +300,23 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 	for i := 0; i < len(c.segments) && c.Manifest.Index < to.Index && (i == 0 || c.segments[i-1].last < to.Index); i++ {
 		names = append(names, c.segmentName(c.segments[i].span))
 	}
-	at, read := consensus.Mark{Index: c.Manifest.Index, Term: c.Manifest.Term}, 0
+	at, read := consensus.EntryID{Index: c.Manifest.Index, Term: c.Manifest.Term}, 0
 	for content, err := range c.archive.getAll(ctx, names, readAhead) {
 		if err != nil {
 			return err
 		}
 		joint, entries, err := DecodeSegment(content)
 		for ; len(entries) > 0 && entries[0].Index <= at.Index; entries = entries[1:] {
-			joint = entries[0].Mark()
+			joint = entries[0].ID()
 		}
-		if err != nil || len(entries) == 0 || !joint.Is(at) {
+		if err != nil || len(entries) == 0 || !joint.Matches(at) {
 			return fmt.Errorf("%s: %w: it does not continue from entry %d", names[read], ErrDamaged, at.Index)
 		}
 		entries = entries[:min(uint64(len(entries)), to.Index-at.Index)]
 		if err := apply(entries); err != nil {
 			return err
 		}
-		at, read = entries[len(entries)-1].Mark(), read+1
+		at, read = entries[len(entries)-1].ID(), read+1
 	}
 	if at.Index < to.Index {
 		rest := &tail{to: to, end: at}
@@ -330,7 +330,7 @@ func (c Contents) Replay(ctx context.Context, to ShardCut, apply func([]consensu
 			return err
 		}
 	}
-	if !at.Is(to.Mark) {
+	if !at.Matches(to.EntryID) {
 		return fmt.Errorf("%s: %w: entry %d does not match the cut", c.folder, ErrDamaged, to.Index)
 	}
 	return nil

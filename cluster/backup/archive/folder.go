@@ -74,7 +74,7 @@ func (f *folder) path(name string) string { return filepath.Join(f.root, filepat
 func (f *folder) Create(ctx context.Context, name string, content []byte) error {
 	_, err := interruptibly(ctx, f, func() (none struct{}, _ error) {
 		dir := filepath.Dir(f.path(name))
-		if err := storage.MakeFolder(storage.MachineFS(), dir); err != nil {
+		if err := storage.MakeDir(storage.OSFS(), dir); err != nil {
 			return none, err
 		}
 		draft, err := os.CreateTemp(dir, ".draft-") // a unique name, because two nodes may write the same object
@@ -93,7 +93,7 @@ func (f *folder) Create(ctx context.Context, name string, content []byte) error 
 		}
 		_ = os.Remove(draft.Name())                  // a leftover is pruned with its directory
 		if err == nil || errors.Is(err, ErrExists) { // an earlier attempt may have linked it and failed to sync
-			if err := storage.SyncFolders(storage.MachineFS(), dir); err != nil {
+			if err := storage.SyncDirs(storage.OSFS(), dir); err != nil {
 				return none, err
 			}
 		}
@@ -177,7 +177,7 @@ func (f *folder) Remove(ctx context.Context, names ...string) error {
 			dirs[path.Dir(name)] = true
 		}
 		for dir := range dirs {
-			err := storage.SyncFolders(storage.MachineFS(), f.path(dir))
+			err := storage.SyncDirs(storage.OSFS(), f.path(dir))
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return none, err
 			}

@@ -43,7 +43,7 @@ type intactSearch struct {
 type readableChain struct {
 	base bool
 	// end is the last entry before any gap or damage.
-	end consensus.Mark
+	end consensus.EntryID
 	// allSegments is true if no segment is corrupt, so that a restore would continue in the journal.
 	allSegments bool
 }
@@ -56,7 +56,7 @@ func (s intactSearch) newestAfter(ctx context.Context, b Backup) (Cut, error) {
 	for len(names) > 0 && err == nil {
 		middle := len(names) / 2
 		var cuts []Cut
-		if cuts, err = s.cluster.archive.getCuts(ctx, names[middle]); IsFinding(err) {
+		if cuts, err = s.cluster.archive.getCuts(ctx, names[middle]); IsDamage(err) {
 			names, err = slices.Delete(names, middle, middle+1), nil
 			continue
 		}
@@ -86,7 +86,7 @@ func (s intactSearch) accepts(ctx context.Context, cut Cut) (bool, error) {
 		chain, known := s.chains[shard.Chain]
 		if !known {
 			var err error
-			if chain, err = s.readChain(ctx, shard); err != nil && !IsFinding(err) {
+			if chain, err = s.readChain(ctx, shard); err != nil && !IsDamage(err) {
 				return false, err
 			}
 			s.chains[shard.Chain] = chain
@@ -102,7 +102,7 @@ func (s intactSearch) accepts(ctx context.Context, cut Cut) (bool, error) {
 		}
 	}
 	err := s.cluster.readTails(ctx, tails)
-	return err == nil && !slices.ContainsFunc(tails, func(t *tail) bool { return !t.end.Is(t.to.Mark) }), err
+	return err == nil && !slices.ContainsFunc(tails, func(t *tail) bool { return !t.end.Matches(t.to.EntryID) }), err
 }
 
 // readChain reads a shard's chain up to its end or the first error.
@@ -120,10 +120,10 @@ func (s intactSearch) readChain(ctx context.Context, shard ShardCut) (readable r
 			return readable, err
 		}
 	}
-	readable = readableChain{base: true, end: consensus.Mark{Index: has.Manifest.Index, Term: has.Manifest.Term}}
+	readable = readableChain{base: true, end: consensus.EntryID{Index: has.Manifest.Index, Term: has.Manifest.Term}}
 	shard.Index = has.End() // Replay rejects this mark in the end, but only after it has checked every segment
-	err = has.Replay(ctx, shard, func(entries []consensus.Logged) error {
-		readable.end = entries[len(entries)-1].Mark()
+	err = has.Replay(ctx, shard, func(entries []consensus.RawEntry) error {
+		readable.end = entries[len(entries)-1].ID()
 		return nil
 	})
 	readable.allSegments = readable.end.Index == has.End()

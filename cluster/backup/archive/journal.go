@@ -26,7 +26,7 @@ import (
 // JournalRange locates the fragments of one chain. The zero value means that segments hold all entries.
 type JournalRange struct {
 	// After is the last entry in the chain's segments.
-	After consensus.Mark `json:"after"`
+	After consensus.EntryID `json:"after"`
 	// Backup is the ID of the backup whose journal has the fragments.
 	Backup string `json:"backup"`
 	// First and Last name the objects with the first and last fragments, and Objects counts that range.
@@ -38,9 +38,9 @@ type JournalRange struct {
 }
 
 // segmentsEnd returns an entry that the chain's segments had reached when the cut was written.
-func (s ShardCut) segmentsEnd() consensus.Mark {
+func (s ShardCut) segmentsEnd() consensus.EntryID {
 	if s.Journal.Objects == 0 {
-		return s.Mark
+		return s.EntryID
 	}
 	return s.Journal.After
 }
@@ -75,7 +75,7 @@ func splitJournal(content []byte) (cuts []byte, fragments map[string][]byte) {
 	if !framed {
 		return content, nil
 	}
-	r := record.Cutter{Rest: rest}
+	r := record.Decoder{Rest: rest}
 	cuts, fragments = r.Bytes(), map[string][]byte{}
 	for len(r.Rest) > 0 && !r.Bad {
 		chain := string(r.Bytes())
@@ -144,8 +144,8 @@ func (c Cluster) journalNames(ctx context.Context, shards []ShardCut) (names []s
 // tail collects the entries between a chain's last segment and a cut.
 type tail struct {
 	to      ShardCut
-	end     consensus.Mark // the last entry so far
-	entries []consensus.Logged
+	end     consensus.EntryID // the last entry so far
+	entries []consensus.RawEntry
 	damage  error // the first unreadable object, which matters only if end falls short of the cut
 }
 
@@ -153,8 +153,8 @@ type tail struct {
 func (t *tail) add(fragment []byte) {
 	previous, entries, _ := DecodeSegment(fragment) // without entries the tail falls short, which the caller notices
 	for _, entry := range entries {
-		mark := entry.Mark()
-		if previous.Is(t.end) && entry.Index <= t.to.Index {
+		mark := entry.ID()
+		if previous.Matches(t.end) && entry.Index <= t.to.Index {
 			t.entries, t.end = append(t.entries, entry), mark
 		}
 		previous = mark
@@ -190,8 +190,8 @@ func (c Cluster) readTails(ctx context.Context, tails []*tail) error {
 // segments, and returns the last entry of each chain, or the zero mark if the chain cannot be continued.
 //
 // It lists only what was written since the cut, so its cost does not depend on the length of the chains.
-func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.Mark, error) {
-	ends, tails := make([]consensus.Mark, len(cut.Shards)), make([]*tail, len(cut.Shards))
+func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.EntryID, error) {
+	ends, tails := make([]consensus.EntryID, len(cut.Shards)), make([]*tail, len(cut.Shards))
 	err := forEach(ctx, len(ends), 4*readAhead, func(ctx context.Context, i int) error {
 		to := cut.Shards[i]
 		chain, end := c.Chain(to.Chain), to.segmentsEnd()
@@ -214,7 +214,7 @@ func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.Mark, error) 
 		if t := tails[i]; len(t.entries) > 0 {
 			_, err = c.Chain(t.to.Chain).PutSegment(ctx, ends[i], t.entries)
 			if ends[i] = t.end; errors.Is(err, ErrExists) {
-				ends[i], err = consensus.Mark{}, nil
+				ends[i], err = consensus.EntryID{}, nil
 			}
 		}
 		return err

@@ -15,11 +15,11 @@ func putJournalled(t *testing.T, c Cluster, history string, spans ...span) Momen
 	for i, s := range spans {
 		m.Cut = Cut{Time: minute(float64(i + 1)), Shards: []ShardCut{cutAt(c.Chain(start.Chain), s.last)}}
 		m.Cut.Shards[0].Journal = JournalRange{
-			After: start.Mark, Backup: m.Backup.ID, Objects: i + 1,
+			After: start.EntryID, Backup: m.Backup.ID, Objects: i + 1,
 			First: Cut{Time: minute(1)}.JournalName(), Last: m.Cut.JournalName(),
 		}
 		logged := entries(s.first-1, s.last, history)
-		fragments := map[string][]byte{start.Chain: must(EncodeSegment(logged[0].Mark(), logged[1:])), "other": {1}}
+		fragments := map[string][]byte{start.Chain: must(EncodeSegment(logged[0].ID(), logged[1:])), "other": {1}}
 		check(t, c.PutJournal(t.Context(), m.Backup.ID, []Cut{m.Cut}, fragments))
 	}
 	return m
@@ -40,8 +40,8 @@ func TestReplayFromTheJournal(t *testing.T) {
 		putJournalled(t, c, test.history, test.spans...)
 		cut := must(c.archive.Find(ctx, Choice{})).Cut
 		chain := c.Chain(cut.Shards[0].Chain)
-		var got []consensus.Logged
-		err := must(chain.Contents(ctx)).Replay(ctx, cut.Shards[0], func(some []consensus.Logged) error {
+		var got []consensus.RawEntry
+		err := must(chain.Contents(ctx)).Replay(ctx, cut.Shards[0], func(some []consensus.RawEntry) error {
 			got = append(got, some...)
 			return nil
 		})

@@ -98,7 +98,7 @@ func (r retrier) do(ctx context.Context, what string, request func(context.Conte
 	var last error
 	for timeout, backoff := stallTimeout, minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
 		err := attempt(ctx, timeout, request)
-		if err == nil || IsFinding(err) || errors.Is(err, ErrExists) || errors.Is(err, ErrRejected) {
+		if err == nil || IsDamage(err) || errors.Is(err, ErrExists) || errors.Is(err, ErrRejected) {
 			return err
 		}
 		if ctx.Err() != nil {

@@ -10,7 +10,7 @@ import (
 	"vertebra/consensus"
 )
 
-func discard([]consensus.Logged) error { return nil }
+func discard([]consensus.RawEntry) error { return nil }
 
 // readParts reads the base and checks its checksums.
 func (c Contents) readParts(ctx context.Context) error {
@@ -82,7 +82,7 @@ func (c Cluster) listChain(ctx context.Context, to ShardCut) (has Contents, err 
 		if has, err = c.Chain(to.Chain).Contents(ctx); err == nil {
 			err = has.segmentsReach(to)
 		}
-		if !IsFinding(err) {
+		if !IsDamage(err) {
 			break
 		}
 	}
@@ -230,7 +230,7 @@ type Verifier struct {
 func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings []error, err error) {
 	c := v.Archive.Cluster(b.Cluster)
 	note := func(failed error) {
-		if !IsFinding(failed) {
+		if !IsDamage(failed) {
 			if err == nil {
 				err = failed
 			}

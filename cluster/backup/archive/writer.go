@@ -68,7 +68,7 @@ func (c Cluster) CheckClaim(ctx context.Context, w Writer) error {
 	}
 	var stored Writer
 	err := c.unencrypted().getJSON(ctx, c.writerName(w.Epoch), &stored)
-	if IsFinding(err) || err == nil && stored != w {
+	if IsDamage(err) || err == nil && stored != w {
 		return ErrSuperseded
 	}
 	return err

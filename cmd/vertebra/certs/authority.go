@@ -12,22 +12,22 @@ import (
 )
 
 // authority is a set of CAs and their CRLs, reloaded when the files change.
-type authority struct{ watched[trusted] }
+type authority struct{ watched[trustStore] }
 
 // newAuthority returns an authority for a CA file and a CRL file. If listed is true, the CRL file must exist.
 func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *authority {
-	return &authority{watched[trusted]{
+	return &authority{watched[trustStore]{
 		files: []string{file, revokedFile}, log: log,
-		read: func() (trusted, error) { return readTrusted(file, revokedFile, listed) },
-		taken: func(t trusted) {
+		read: func() (trustStore, error) { return readTrusted(file, revokedFile, listed) },
+		onReload: func(t trustStore) {
 			log.Info("reloaded the CAs and CRLs", "file", file, "revoked", len(t.revoked))
 		},
-		refused: "cannot reload the CAs and CRLs; keeping the current ones",
+		failureMessage: "cannot reload the CAs and CRLs; keeping the current ones",
 	}}
 }
 
-// trusted is the parsed content of a CA file and its CRL file.
-type trusted struct {
+// trustStore is the parsed content of a CA file and its CRL file.
+type trustStore struct {
 	roots *x509.CertPool
 	// revoked maps the revokedName of a certificate to its revocation time.
 	revoked map[string]time.Time
@@ -38,8 +38,8 @@ type trusted struct {
 	lists []*x509.RevocationList
 }
 
-// has reports whether c has been revoked.
-func (t trusted) has(c *x509.Certificate) bool {
+// isRevoked reports whether c has been revoked.
+func (t trustStore) isRevoked(c *x509.Certificate) bool {
 	_, revoked := t.revoked[nameOf(c)]
 	return revoked
 }
@@ -49,7 +49,7 @@ func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.Seri
 // revokedName identifies a certificate. A serial number is unique only within its issuer.
 func revokedName(issuer, serial []byte) string { return string(issuer) + "\x00" + string(serial) }
 
-func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
+func readTrusted(file, revokedFile string, listed bool) (t trustStore, err error) {
 	var certificates []*x509.Certificate
 	data, err := os.ReadFile(file)
 	if err != nil {
@@ -58,12 +58,12 @@ func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return t, fmt.Errorf("%w: %s: %w", ErrFolder, file, err)
+			return t, fmt.Errorf("%w: %s: %w", ErrInvalid, file, err)
 		}
 		certificates = append(certificates, c)
 	}
 	if len(certificates) == 0 {
-		return t, fmt.Errorf("%w: %s holds no certificate", ErrFolder, file)
+		return t, fmt.Errorf("%w: %s holds no certificate", ErrInvalid, file)
 	}
 	t.roots, t.authorities, t.known = x509.NewCertPool(), certificates, map[string]bool{}
 	for _, c := range certificates {
@@ -75,7 +75,7 @@ func readTrusted(file, revokedFile string, listed bool) (t trusted, err error) {
 
 // readRevoked reads a file of CRLs, each of which must be signed by one of the CAs in by. A missing file is an error
 // only if listed is true.
-func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) error {
+func (t *trustStore) readRevoked(path string, listed bool, by []*x509.Certificate) error {
 	t.revoked = map[string]time.Time{}
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) && !listed {
@@ -87,10 +87,10 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		list, err := x509.ParseRevocationList(block.Bytes)
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
+			return fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 		}
 		if !slices.ContainsFunc(by, func(c *x509.Certificate) bool { return list.CheckSignatureFrom(c) == nil }) {
-			return fmt.Errorf("%w: %s: a CRL is not signed by any of the CAs", ErrFolder, path)
+			return fmt.Errorf("%w: %s: a CRL is not signed by any of the CAs", ErrInvalid, path)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
 			t.revoked[revokedName(list.RawIssuer, entry.SerialNumber.Bytes())] = entry.RevocationTime
@@ -98,7 +98,7 @@ func (t *trusted) readRevoked(path string, listed bool, by []*x509.Certificate) 
 		t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	}
 	if len(t.lists) == 0 {
-		return fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
+		return fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
 	return nil
 }

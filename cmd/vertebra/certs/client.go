@@ -19,14 +19,14 @@ const (
 // Client returns the TLS configuration for a command that connects to a node. It trusts clients-ca.pem in dir and
 // presents the named key pair. The files are not reloaded, because commands are short-lived.
 func Client(dir, name string) (*tls.Config, error) {
-	f := &Folder{dir: dir}
+	f := &Directory{dir: dir}
 	data, err := os.ReadFile(f.path("clients-ca.pem"))
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(data) {
-		return nil, fmt.Errorf("%w: %s holds no certificate", ErrFolder, f.path("clients-ca.pem"))
+		return nil, fmt.Errorf("%w: %s holds no certificate", ErrInvalid, f.path("clients-ca.pem"))
 	}
 	key := filepath.Join(dir, name+".key")
 	if err := sealed.CheckPrivate(key); err != nil {
@@ -34,7 +34,7 @@ func Client(dir, name string) (*tls.Config, error) {
 	}
 	shown, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".pem"), key)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrFolder, key, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, key, err)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{shown}}, nil
 }

@@ -33,7 +33,7 @@ func makeFolder(t *testing.T, o Options) string {
 	return dir
 }
 
-func open(dir, node string) (*Folder, error) {
+func open(dir, node string) (*Directory, error) {
 	return Open(dir, node, time.Now, slog.New(slog.DiscardHandler))
 }
 
@@ -149,7 +149,7 @@ func TestAMountedSecret(t *testing.T) {
 		if err := os.Chmod(behind, 0o444); err != nil {
 			t.Fatal(err)
 		}
-		if err := use(); !errors.Is(err, sealed.ErrPublic) {
+		if err := use(); !errors.Is(err, sealed.ErrWorldAccessible) {
 			t.Errorf("%s for everybody: %v", name, err)
 		}
 		if err := os.Chmod(behind, 0o440); err != nil {
@@ -315,7 +315,7 @@ func TestServer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if f, err := open(dir, "n1"); err != nil || f.ServesTLS() || f.AsksClients() || f.Server() != nil {
+	if f, err := open(dir, "n1"); err != nil || f.ServesTLS() || f.RequiresClientCert() || f.Server() != nil {
 		t.Errorf("TLS without a certificate, %v", err)
 	}
 }

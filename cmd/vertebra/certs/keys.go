@@ -41,7 +41,7 @@ func AddKey(dir string, key []byte) ([][]byte, error) {
 }
 
 // UseKey makes a key the primary key, which encrypts gossip, and returns all keys. Every node must already have the
-// key. It returns [ErrFolder] if no key has the fingerprint.
+// key. It returns [ErrInvalid] if no key has the fingerprint.
 func UseKey(dir, fingerprint string) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		i, err := find(keys, fingerprint)
@@ -53,12 +53,12 @@ func UseKey(dir, fingerprint string) ([][]byte, error) {
 	})
 }
 
-// RemoveKey removes a gossip key and returns the rest. It returns [ErrFolder] for an unknown key or the primary key.
+// RemoveKey removes a gossip key and returns the rest. It returns [ErrInvalid] for an unknown key or the primary key.
 func RemoveKey(dir, fingerprint string) ([][]byte, error) {
 	return changeKeys(dir, func(keys [][]byte) ([][]byte, error) {
 		i, err := find(keys, fingerprint)
 		if err == nil && i == 0 {
-			err = fmt.Errorf("%w: %s is the primary key: use another first", ErrFolder, fingerprint)
+			err = fmt.Errorf("%w: %s is the primary key: use another first", ErrInvalid, fingerprint)
 		}
 		if err != nil {
 			return nil, err
@@ -70,13 +70,13 @@ func RemoveKey(dir, fingerprint string) ([][]byte, error) {
 func find(keys [][]byte, fingerprint string) (int, error) {
 	i := slices.IndexFunc(keys, func(k []byte) bool { return Fingerprint(k) == fingerprint })
 	if i < 0 {
-		return 0, fmt.Errorf("%w: there is no key %.20q", ErrFolder, fingerprint)
+		return 0, fmt.Errorf("%w: there is no key %.20q", ErrInvalid, fingerprint)
 	}
 	return i, nil
 }
 
 // Keys reads the gossip keys in dir.
-func Keys(dir string) ([][]byte, error) { return (&Folder{dir: dir}).GossipKeys() }
+func Keys(dir string) ([][]byte, error) { return (&Directory{dir: dir}).GossipKeys() }
 
 func changeKeys(dir string, change func([][]byte) ([][]byte, error)) ([][]byte, error) {
 	keys, err := Keys(dir)

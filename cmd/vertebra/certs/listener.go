@@ -13,10 +13,10 @@ import (
 // errRevoked means that an otherwise valid certificate has been revoked.
 var errRevoked = errors.New("certs: certificate revoked")
 
-// Listener wraps a client listener to track its connections, so that [Folder.Recheck] can close them. It returns l if
+// Listener wraps a client listener to track its connections, so that [Directory.Recheck] can close them. It returns l if
 // client certificates are not required.
-func (f *Folder) Listener(l net.Listener) net.Listener {
-	if !f.AsksClients() {
+func (f *Directory) Listener(l net.Listener) net.Listener {
+	if !f.RequiresClientCert() {
 		return l
 	}
 	return &listener{l, f.clients}
@@ -24,26 +24,26 @@ func (f *Folder) Listener(l net.Listener) net.Listener {
 
 // Admin wraps the admin listener in TLS that requires an operator's certificate. It returns l if f is nil or has no
 // operator CA.
-func (f *Folder) Admin(l net.Listener) net.Listener {
-	if !f.AsksOperators() {
+func (f *Directory) Admin(l net.Listener) net.Listener {
+	if !f.RequiresOperatorCert() {
 		return l
 	}
-	c := f.greeting("http/1.1")
-	c.GetConfigForClient = f.operators.greet(c)
+	c := f.serverConfig("http/1.1")
+	c.GetConfigForClient = f.operators.configForClient(c)
 	return tls.NewListener(&listener{l, f.operators}, c)
 }
 
-// door verifies client certificates against an authority and tracks the connections that it has accepted.
-type door struct {
-	by     *authority
-	mu     sync.Mutex
-	inside map[*client]struct{}
+// clientVerifier verifies client certificates against an authority and tracks the connections that it has accepted.
+type clientVerifier struct {
+	by    *authority
+	mu    sync.Mutex
+	conns map[*client]struct{}
 }
 
-// listener associates each accepted connection with a [door].
+// listener associates each accepted connection with a [clientVerifier].
 type listener struct {
 	net.Listener
-	door *door
+	door *clientVerifier
 }
 
 // Accept implements net.Listener.
@@ -58,7 +58,7 @@ func (l *listener) Accept() (net.Conn, error) {
 // client is an accepted connection and its verified certificate chains.
 type client struct {
 	net.Conn
-	door   *door
+	door   *clientVerifier
 	chains [][]*x509.Certificate
 }
 
@@ -68,38 +68,38 @@ func (c *client) Close() error {
 	return c.Conn.Close()
 }
 
-func (d *door) keep(c *client, chains [][]*x509.Certificate) {
+func (d *clientVerifier) keep(c *client, chains [][]*x509.Certificate) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.inside == nil {
-		d.inside = map[*client]struct{}{}
+	if d.conns == nil {
+		d.conns = map[*client]struct{}{}
 	}
 	c.chains = chains
-	d.inside[c] = struct{}{}
+	d.conns[c] = struct{}{}
 }
 
-func (d *door) forget(c *client) {
+func (d *clientVerifier) forget(c *client) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.inside, c)
+	delete(d.conns, c)
 }
 
-func (d *door) list() []*client {
+func (d *clientVerifier) list() []*client {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Collect(maps.Keys(d.inside))
+	return slices.Collect(maps.Keys(d.conns))
 }
 
 // Recheck closes client and operator connections whose certificate has been revoked or whose CA is no longer trusted.
 // It returns the number closed.
-func (f *Folder) Recheck() (cut int) {
-	for _, d := range []*door{f.clients, f.operators} {
+func (f *Directory) Recheck() (cut int) {
+	for _, d := range []*clientVerifier{f.clients, f.operators} {
 		if d == nil {
 			continue
 		}
 		trust := d.by.get()
 		for _, c := range d.list() {
-			if !trust.believes(c.chains) {
+			if !trust.trusts(c.chains) {
 				_ = c.Close()
 				cut++
 			}
@@ -108,18 +108,18 @@ func (f *Folder) Recheck() (cut int) {
 	return cut
 }
 
-// believes reports whether any chain ends at a trusted CA and contains no revoked certificate.
-func (t trusted) believes(chains [][]*x509.Certificate) bool {
+// trusts reports whether any chain ends at a trusted CA and contains no revoked certificate.
+func (t trustStore) trusts(chains [][]*x509.Certificate) bool {
 	return slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool {
-		if len(chain) == 0 || slices.ContainsFunc(chain, t.has) {
+		if len(chain) == 0 || slices.ContainsFunc(chain, t.isRevoked) {
 			return false
 		}
 		return t.known[string(chain[len(chain)-1].Raw)]
 	})
 }
 
-// greet returns a GetConfigForClient function that verifies each client against the current CAs and CRLs.
-func (d *door) greet(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
+// configForClient returns a GetConfigForClient function that verifies each client against the current CAs and CRLs.
+func (d *clientVerifier) configForClient(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		trust := d.by.get()
 		c := base.Clone()
@@ -127,7 +127,7 @@ func (d *door) greet(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, 
 		c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, trust.roots
 		c.SessionTicketsDisabled = true // a reconnecting client must present its certificate again
 		c.VerifyConnection = func(s tls.ConnectionState) error {
-			if !trust.believes(s.VerifiedChains) {
+			if !trust.trusts(s.VerifiedChains) {
 				return errRevoked
 			}
 			if met, ok := hello.Conn.(*client); ok {

@@ -10,8 +10,8 @@ import (
 // pair is a certificate and its key on disk.
 type pair struct{ watched[*tls.Certificate] }
 
-// shown returns the current certificate, reloading it if its files have changed.
-func (p *pair) shown() (*tls.Certificate, error) { return p.get(), nil }
+// certificate returns the current certificate, reloading it if its files have changed.
+func (p *pair) certificate() (*tls.Certificate, error) { return p.get(), nil }
 
 // chainOf returns the leaf certificate followed by its intermediates.
 func chainOf(certificate *tls.Certificate) []*x509.Certificate {

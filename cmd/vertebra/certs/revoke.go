@@ -15,11 +15,11 @@ import (
 )
 
 // Revoke adds the certificate NAME.pem, for each name, to the CRL of an authority ("nodes", "clients" or "operators").
-// It replaces the CRL atomically. It returns [ErrFolder] if a file is invalid or was signed by another CA.
+// It replaces the CRL atomically. It returns [ErrInvalid] if a file is invalid or was signed by another CA.
 func Revoke(dir, authority string, names []string, now time.Time, random io.Reader) error {
 	by, err := tls.LoadX509KeyPair(filepath.Join(dir, authority+"-ca.pem"), filepath.Join(dir, authority+"-ca.key"))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrFolder, err)
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	path := filepath.Join(dir, authority+"-crl.pem")
 	entries, others, err := revokedBefore(path, by.Leaf)
@@ -34,14 +34,14 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		}
 		block, _ := pem.Decode(data)
 		if block == nil {
-			return fmt.Errorf("%w: %s holds no certificate", ErrFolder, file)
+			return fmt.Errorf("%w: %s holds no certificate", ErrInvalid, file)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err == nil {
 			err = c.CheckSignatureFrom(by.Leaf)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %s: %w", ErrFolder, file, err)
+			return fmt.Errorf("%w: %s: %w", ErrInvalid, file, err)
 		}
 		entries = append(entries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 	}
@@ -50,7 +50,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		Number: big.NewInt(now.UnixNano()), ThisUpdate: now, NextUpdate: by.Leaf.NotAfter, RevokedCertificateEntries: entries,
 	}, by.Leaf, signer)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrFolder, err)
+		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return putFile(path, append(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: list}), others...))
 }
@@ -67,14 +67,14 @@ func revokedBefore(path string, by *x509.Certificate) (entries []x509.Revocation
 	}
 	block, others := pem.Decode(data)
 	if block == nil {
-		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrFolder, path)
+		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
 	list, err := x509.ParseRevocationList(block.Bytes)
 	if err == nil {
 		err = list.CheckSignatureFrom(by)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %s: %w", ErrFolder, path, err)
+		return nil, nil, fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 	}
 	return list.RevokedCertificateEntries, others, nil
 }

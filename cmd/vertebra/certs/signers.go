@@ -10,7 +10,7 @@ import (
 // safe for concurrent use.
 type Signers struct{ by *authority }
 
-// OpenSigners loads a CA file and, unless revokedFile is empty, a CRL file. It returns [ErrFolder] if either is
+// OpenSigners loads a CA file and, unless revokedFile is empty, a CRL file. It returns [ErrInvalid] if either is
 // invalid. The outcome of each later reload is written to log.
 func OpenSigners(file, revokedFile string, log *slog.Logger) (*Signers, error) {
 	s := &Signers{newAuthority(file, revokedFile, revokedFile != "", log)}

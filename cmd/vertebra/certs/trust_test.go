@@ -71,7 +71,7 @@ func TestRevoked(t *testing.T) {
 }
 
 // During a CA rotation, exactly the CAs in the file are trusted. A truncated file is ignored.
-func TestAuthoritiesFollowEachOther(t *testing.T) {
+func TestCARotation(t *testing.T) {
 	dir, next := makeFolder(t, options("n1")), makeFolder(t, options("n1"))
 	f, err := open(dir, "n1")
 	if err != nil {
@@ -111,19 +111,19 @@ func TestAuthoritiesFollowEachOther(t *testing.T) {
 func TestClientIsCutOff(t *testing.T) {
 	for _, c := range []struct {
 		name, authority, other string
-		serve                  func(*http.Server, *Folder, net.Listener) error
+		serve                  func(*http.Server, *Directory, net.Listener) error
 	}{
-		{Gateway, "clients", Operator, func(s *http.Server, f *Folder, l net.Listener) error {
+		{Gateway, "clients", Operator, func(s *http.Server, f *Directory, l net.Listener) error {
 			s.TLSConfig = f.Server("http/1.1")
 			return s.ServeTLS(f.Listener(l), "", "")
 		}},
-		{Operator, "operators", Gateway, func(s *http.Server, f *Folder, l net.Listener) error { return s.Serve(f.Admin(l)) }},
+		{Operator, "operators", Gateway, func(s *http.Server, f *Directory, l net.Listener) error { return s.Serve(f.Admin(l)) }},
 	} {
 		t.Run(c.name, func(t *testing.T) { isCutOff(t, c.name, c.authority, c.other, c.serve) })
 	}
 }
 
-func isCutOff(t *testing.T, name, authority, other string, serve func(*http.Server, *Folder, net.Listener) error) {
+func isCutOff(t *testing.T, name, authority, other string, serve func(*http.Server, *Directory, net.Listener) error) {
 	o := options("n1")
 	o.Operators = true
 	dir := makeFolder(t, o)

@@ -15,13 +15,13 @@ type watched[T any] struct {
 	// files lists the inputs of read. Creating or removing one counts as a change.
 	files []string
 	read  func() (T, error)
-	// again retries a failed reload on every access, even if the files are unchanged. It is set when the outcome also
+	// retry retries a failed reload on every access, even if the files are unchanged. It is set when the outcome also
 	// depends on the time or on the trusted CAs.
-	again bool
+	retry bool
 	// A successful reload calls the function with the new value, and a failed one logs the message.
-	taken   func(T)
-	refused string
-	log     *slog.Logger
+	onReload       func(T)
+	failureMessage string
+	log            *slog.Logger
 
 	mu      sync.Mutex
 	last    T
@@ -41,12 +41,12 @@ func (w *watched[T]) load() (err error) {
 
 // get returns the current value, reloading it if necessary.
 func (w *watched[T]) get() T {
-	now, _ := w.look()
+	now, _ := w.refresh()
 	return now
 }
 
-// look is like get, but also returns the error if the current files fail to load.
-func (w *watched[T]) look() (T, error) {
+// refresh is like get, but also returns the error if the current files fail to load.
+func (w *watched[T]) refresh() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := stampsOf(w.files)
@@ -55,18 +55,18 @@ func (w *watched[T]) look() (T, error) {
 		return w.last, nil
 	}
 	tried := slices.EqualFunc(now, w.tried, stamp.same)
-	if tried && !w.again {
+	if tried && !w.retry {
 		return w.last, w.problem
 	}
 	read, err := w.read()
 	if w.problem = err; err != nil {
 		if !tried {
-			w.log.Warn(w.refused, "file", w.files[0], "error", err)
+			w.log.Warn(w.failureMessage, "file", w.files[0], "error", err)
 		}
 		w.tried = now
 		return w.last, err
 	}
-	w.taken(read)
+	w.onReload(read)
 	w.last, w.seen, w.tried = read, now, nil
 	return read, nil
 }

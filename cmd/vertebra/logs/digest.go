@@ -13,8 +13,8 @@ const (
 	// digestEvery is the delay before the first summary. It doubles each time, up to digestMost.
 	digestEvery = 10 * time.Second
 	digestMost  = 10 * time.Minute
-	// newsAfter is how long a message must be absent before it is logged in full again.
-	newsAfter = time.Minute
+	// quietPeriod is how long a message must be absent before it is logged in full again.
+	quietPeriod = time.Minute
 )
 
 // digest is a handler that rate-limits per-shard messages. When a node or disk fails, every shard logs the same message
@@ -74,13 +74,13 @@ func (d *digest) Handle(ctx context.Context, r slog.Record) error {
 		ofShard = ofShard || namesShard(a)
 		return !ofShard
 	})
-	if !ofShard || r.Level < slog.LevelInfo || d.kinds.comesWhole(r, d.Handler) {
+	if !ofShard || r.Level < slog.LevelInfo || d.kinds.allow(r, d.Handler) {
 		return d.Handler.Handle(ctx, r)
 	}
 	return nil
 }
 
-func (k *digestKinds) comesWhole(r slog.Record, to slog.Handler) bool {
+func (k *digestKinds) allow(r slog.Record, to slog.Handler) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	key := digestKey{r.Level, r.Message}
@@ -88,7 +88,7 @@ func (k *digestKinds) comesWhole(r slog.Record, to slog.Handler) bool {
 	if kind == nil {
 		kind = &digestKind{every: digestEvery}
 		k.lines[key] = kind
-		time.AfterFunc(kind.every, func() { k.sum(key) })
+		time.AfterFunc(kind.every, func() { k.summarise(key) })
 	}
 	if kind.whole < fullLines {
 		kind.whole++
@@ -99,12 +99,12 @@ func (k *digestKinds) comesWhole(r slog.Record, to slog.Handler) bool {
 	return false
 }
 
-// sum logs the summary of a message, or discards its state if the message has stopped.
-func (k *digestKinds) sum(key digestKey) {
+// summarise logs the summary of a message, or discards its state if the message has stopped.
+func (k *digestKinds) summarise(key digestKey) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	kind := k.lines[key]
-	if kind.leftOut == 0 && kind.every >= newsAfter {
+	if kind.leftOut == 0 && kind.every >= quietPeriod {
 		delete(k.lines, key)
 		return
 	}
@@ -114,5 +114,5 @@ func (k *digestKinds) sum(key digestKey) {
 		kind.leftOut, kind.newest, kind.to = 0, slog.Record{}, nil
 	}
 	kind.every = min(2*kind.every, digestMost)
-	time.AfterFunc(kind.every, func() { k.sum(key) })
+	time.AfterFunc(kind.every, func() { k.summarise(key) })
 }

@@ -14,9 +14,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// TakeAll redirects the standard logger and gRPC's logger to log, so that library messages use the same format and
+// RedirectLibraries redirects the standard logger and gRPC's logger to log, so that library messages use the same format and
 // never block.
-func TakeAll(log *slog.Logger) {
+func RedirectLibraries(log *slog.Logger) {
 	slog.SetDefault(log)
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, grpcErrors{log})) // lower levels are per-connection noise
 }
@@ -40,11 +40,11 @@ func New(w io.Writer, format, level string) (*slog.Logger, error) {
 	if err != nil {
 		return nil, err
 	}
-	return At(w, format, threshold), nil
+	return NewWithLeveler(w, format, threshold), nil
 }
 
-// At is like [New], but accepts a level that can change at run time.
-func At(w io.Writer, format string, level slog.Leveler) *slog.Logger {
+// NewWithLeveler is like [New], but accepts a level that can change at run time.
+func NewWithLeveler(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level, ReplaceAttr: redact}
 	if format == "json" {
 		return slog.New(newDigest(slog.NewJSONHandler(w, options)))

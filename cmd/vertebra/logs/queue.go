@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// queuedLines is the queue's capacity in bytes, enough for several minutes of normal logging.
-	queuedLines = 1 << 20
-	// rewriteEvery is the retry interval after a failed write, such as to a broken pipe or a full disk.
-	rewriteEvery = 500 * time.Millisecond
+	// queueBytes is the queue's capacity in bytes, enough for several minutes of normal logging.
+	queueBytes = 1 << 20
+	// retryInterval is the retry interval after a failed write, such as to a broken pipe or a full disk.
+	retryInterval = 500 * time.Millisecond
 	// flushTime limits how long Close waits for queued lines to be written.
 	flushTime = 500 * time.Millisecond
 )
@@ -20,10 +20,10 @@ const (
 // stalled reader must not block them. A single goroutine drains the queue. If the output is blocked, queued lines are
 // kept until it recovers, and lines that do not fit are dropped and counted.
 type Queue struct {
-	to   io.Writer
-	wake chan struct{}      // signals that lines are queued
-	asks chan chan struct{} // flush requests, each closed once earlier lines are written
-	end  chan struct{}
+	to      io.Writer
+	wake    chan struct{}      // signals that lines are queued
+	flushes chan chan struct{} // flush requests, each closed once earlier lines are written
+	end     chan struct{}
 
 	mu      sync.Mutex
 	queued  []byte
@@ -34,7 +34,7 @@ type Queue struct {
 
 // NewQueue returns a queue that writes to the given writer until it is closed.
 func NewQueue(to io.Writer) *Queue {
-	q := &Queue{to: to, wake: make(chan struct{}, 1), asks: make(chan chan struct{}), end: make(chan struct{})}
+	q := &Queue{to: to, wake: make(chan struct{}, 1), flushes: make(chan chan struct{}), end: make(chan struct{})}
 	go q.run()
 	return q
 }
@@ -43,7 +43,7 @@ func NewQueue(to io.Writer) *Queue {
 func (q *Queue) Write(lines []byte) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.queued)+len(lines) > queuedLines {
+	if len(q.queued)+len(lines) > queueBytes {
 		q.dropped += uint64(max(bytes.Count(lines, []byte("\n")), 1))
 		return len(lines), nil
 	}
@@ -55,8 +55,8 @@ func (q *Queue) Write(lines []byte) (int, error) {
 	return len(lines), nil
 }
 
-// Missing returns the total number of dropped lines, or 0 if q is nil.
-func (q *Queue) Missing() uint64 {
+// Dropped returns the total number of dropped lines, or 0 if q is nil.
+func (q *Queue) Dropped() uint64 {
 	if q == nil {
 		return 0
 	}
@@ -77,7 +77,7 @@ func (q *Queue) Close() {
 	late := time.After(flushTime)
 	written := make(chan struct{})
 	select {
-	case q.asks <- written:
+	case q.flushes <- written:
 		select {
 		case <-written:
 		case <-late:
@@ -94,7 +94,7 @@ func (q *Queue) run() {
 		var written chan struct{}
 		select {
 		case <-q.wake:
-		case written = <-q.asks:
+		case written = <-q.flushes:
 		case <-q.end:
 			return
 		}
@@ -128,7 +128,7 @@ func (q *Queue) write(batch []byte) bool {
 			return true
 		}
 		select {
-		case <-time.After(rewriteEvery):
+		case <-time.After(retryInterval):
 		case <-q.end:
 			return false
 		}

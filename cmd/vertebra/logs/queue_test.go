@@ -64,8 +64,8 @@ func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 		q.Close()
 		came := strings.SplitAfter(strings.TrimSuffix(r.String(), "\n"), "\n")
 		missing := lines + 1 - len(came)
-		if q.Missing() != uint64(missing) || missing < lines/2 || len(told) != 1 || told[0] != uint64(missing) {
-			t.Errorf("%d lines are missing, %d counted, %d told", missing, q.Missing(), told)
+		if q.Dropped() != uint64(missing) || missing < lines/2 || len(told) != 1 || told[0] != uint64(missing) {
+			t.Errorf("%d lines are missing, %d counted, %d told", missing, q.Dropped(), told)
 		}
 		for i, text := range came[:len(came)-1] {
 			if text != string(line(i)) {
@@ -85,19 +85,19 @@ func TestLinesWaitForANewReader(t *testing.T) {
 		r.gone.Store(true)
 		q := NewQueue(r)
 		_, _ = q.Write([]byte("the first line\n"))
-		time.Sleep(rewriteEvery / 2)
+		time.Sleep(retryInterval / 2)
 		_, _ = q.Write([]byte("the second\n"))
 		r.gone.Store(false)
-		time.Sleep(rewriteEvery)
+		time.Sleep(retryInterval)
 		q.Close()
-		if got := r.String(); got != "the first line\nthe second\n" || q.Missing() != 0 {
-			t.Errorf("%q, and %d lines are missing", got, q.Missing())
+		if got := r.String(); got != "the first line\nthe second\n" || q.Dropped() != 0 {
+			t.Errorf("%q, and %d lines are missing", got, q.Dropped())
 		}
 	})
 }
 
 // Close flushes queued lines, but waits only briefly for a blocked reader.
-func TestTheLastLines(t *testing.T) {
+func TestCloseFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		q := NewQueue(&out)

@@ -27,7 +27,7 @@ type machine struct {
 // Recommended and minimum resources. A node does not start below the minimum.
 const (
 	// Each store opens up to a thousand files, and each client needs a connection.
-	OpenFilesWanted, openFilesLeast = 65_536, 1_024
+	RecommendedOpenFiles, openFilesLeast = 65_536, 1_024
 	// Compacting a large shard during a snapshot transfer needs temporary space.
 	freeBytesWanted, freeBytesLeast = 10 << 30, 256 << 20
 )
@@ -57,7 +57,7 @@ func check(m machine, log *slog.Logger) error {
 			log.Warn("a system resource is below the recommended level", "limit", what, "have", have, "wanted", wanted)
 		}
 	}
-	scarce("open files (ulimit -n)", m.OpenFiles, OpenFilesWanted, openFilesLeast)
+	scarce("open files (ulimit -n)", m.OpenFiles, RecommendedOpenFiles, openFilesLeast)
 	scarce("free bytes on the data disk", m.FreeBytes, freeBytesWanted, freeBytesLeast)
 	if m.ClockSource != "" && !slices.Contains(quickClocks(), m.ClockSource) {
 		log.Warn("the kernel's clock source is slow and adds latency to requests", "clock_source", m.ClockSource, "wanted", strings.Join(quickClocks(), ", "))
@@ -78,7 +78,7 @@ func read(data string, now time.Time) machine {
 		m.OpenFiles = uint64(files.Cur)
 	}
 	var disk syscall.Statfs_t
-	if syscall.Statfs(firstThere(data), &disk) == nil {
+	if syscall.Statfs(existingAncestor(data), &disk) == nil {
 		// Zero means unknown, so a full disk reports one byte.
 		m.FreeBytes = max(1, uint64(disk.Bavail)*uint64(disk.Bsize))
 	}
@@ -89,8 +89,8 @@ func read(data string, now time.Time) machine {
 	return m
 }
 
-// firstThere returns path or its nearest existing ancestor.
-func firstThere(path string) string {
+// existingAncestor returns path or its nearest existing ancestor.
+func existingAncestor(path string) string {
 	path, err := filepath.Abs(path)
 	for err == nil {
 		if _, missing := os.Stat(path); !errors.Is(missing, fs.ErrNotExist) {

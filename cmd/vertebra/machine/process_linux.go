@@ -15,7 +15,7 @@ import (
 const (
 	prSetTimerSlack = 29
 	prGetTimerSlack = 30
-	slackUnchosen   = 50 * time.Microsecond
+	defaultSlack    = 50 * time.Microsecond
 )
 
 // TimerSlack is a node's timer slack. The node's shortest timers last milliseconds, and a late one delays only work
@@ -44,7 +44,7 @@ func RestartTuned() {
 	runtime.LockOSThread() // slack is per thread, and exec keeps the calling thread's
 	defer runtime.UnlockOSThread()
 	slack, _, code := syscall.RawSyscall(syscall.SYS_PRCTL, prGetTimerSlack, 0, 0)
-	if code == 0 && time.Duration(slack) == slackUnchosen {
+	if code == 0 && time.Duration(slack) == defaultSlack {
 		_, _, code = syscall.RawSyscall(syscall.SYS_PRCTL, prSetTimerSlack, uintptr(TimerSlack), 0)
 		tuned = tuned || code == 0
 	}
@@ -56,13 +56,13 @@ func RestartTuned() {
 	}
 }
 
-// HugeHeap asks the kernel to back the Go heap with huge pages. With 4 KB pages, TLB misses cost about a tenth of the
+// AdviseHugePages asks the kernel to back the Go heap with huge pages. With 4 KB pages, TLB misses cost about a tenth of the
 // CPU time of a write (see docs/benchmarks.md).
 //
-// Most systems provide huge pages only after madvise, which Go does not call. HugeHeap therefore allocates one large
+// Most systems provide huge pages only after madvise, which Go does not call. AdviseHugePages therefore allocates one large
 // block, advises it without touching it, and frees it for the heap to grow into. Advising mappings later does not work,
 // because memory that has been touched stays in small pages.
-func HugeHeap() {
+func AdviseHugePages() {
 	if enabled, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled"); err != nil || !strings.Contains(string(enabled), "[madvise]") {
 		return
 	}
@@ -78,13 +78,13 @@ const fcntlSetPipeSize = 1031
 // pipeBytes is the largest pipe buffer allowed without privileges. The runtime writes a goroutine dump in one burst.
 const pipeBytes = 1 << 20
 
-// Unblocked makes the descriptor of standard output or standard error non-blocking, and returns a file whose writes
+// NonBlocking makes the descriptor of standard output or standard error non-blocking, and returns a file whose writes
 // still wait. The runtime writes a panic directly to the descriptor after stopping all goroutines, so a full pipe would
 // otherwise leave the process unable to run or exit.
 //
 // A pipe is reopened, because its blocking mode is shared with every process that inherited it. A socket, such as the
 // one that journald gives each service, cannot be reopened and is changed in place. Other files are returned unchanged.
-func Unblocked(file *os.File) *os.File {
+func NonBlocking(file *os.File) *os.File {
 	var is syscall.Stat_t
 	fd := int(file.Fd())
 	if syscall.Fstat(fd, &is) != nil {
@@ -119,9 +119,9 @@ func Unblocked(file *os.File) *os.File {
 // prSetDumpable is PR_SET_DUMPABLE of prctl.
 const prSetDumpable = 4
 
-// ForbidDumps disables core dumps and prevents users other than root from reading the process's memory, which holds
+// DisableCoreDumps disables core dumps and prevents users other than root from reading the process's memory, which holds
 // keys and patient data.
-func ForbidDumps() error {
+func DisableCoreDumps() error {
 	if err := syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}); err != nil {
 		return fmt.Errorf("core dumps: %w", err)
 	}

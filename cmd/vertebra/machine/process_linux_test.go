@@ -28,7 +28,7 @@ func TestHugeHeap(t *testing.T) {
 		return
 	}
 	before := residentKB(t)
-	HugeHeap()
+	AdviseHugePages()
 	if grown := residentKB(t) - before; grown > heapBytes>>10>>4 {
 		t.Errorf("%d KB more are in use", grown)
 	}

@@ -10,11 +10,11 @@ import (
 // RestartTuned does nothing on this platform.
 func RestartTuned() {}
 
-// HugeHeap does nothing on this platform.
-func HugeHeap() {}
+// AdviseHugePages does nothing on this platform.
+func AdviseHugePages() {}
 
 // Unblocked returns file unchanged on this platform.
 func Unblocked(file *os.File) *os.File { return file }
 
-// ForbidDumps always returns an error on this platform.
-func ForbidDumps() error { return errors.New("core dumps cannot be disabled on this platform") }
+// DisableCoreDumps always returns an error on this platform.
+func DisableCoreDumps() error { return errors.New("core dumps cannot be disabled on this platform") }

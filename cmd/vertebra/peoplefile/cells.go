@@ -61,8 +61,8 @@ func isGivenName(text, family string) bool {
 	return false
 }
 
-// isNothing reports whether text is a placeholder that databases or people write for an empty cell.
-func isNothing(text string) bool {
+// isPlaceholder reports whether text is a placeholder that databases or people write for an empty cell.
+func isPlaceholder(text string) bool {
 	switch strings.ToLower(text) {
 	case "null", "n/a", "na", "nan", "none", "nil", "-", "\\n":
 		return true

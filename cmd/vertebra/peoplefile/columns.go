@@ -80,8 +80,8 @@ var names = map[field]string{
 	fieldCounty:   "county",
 }
 
-// besides lists prefixes that are ignored in column names, as in "Patient's surname" and "Home postcode".
-var besides = []string{"patients", "patient", "persons", "person", "pat", "pt", "current", "usual", "home"}
+// ignoredPrefixes lists prefixes that are ignored in column names, as in "Patient's surname" and "Home postcode".
+var ignoredPrefixes = []string{"patients", "patient", "persons", "person", "pat", "pt", "current", "usual", "home"}
 
 // plain returns the letters and digits of a column name, in lower case.
 func plain(name string) string {
@@ -102,11 +102,11 @@ func fieldOf(name string) field {
 				return f
 			}
 		}
-		beside := slices.IndexFunc(besides, func(b string) bool { return strings.HasPrefix(name, b) })
+		beside := slices.IndexFunc(ignoredPrefixes, func(b string) bool { return strings.HasPrefix(name, b) })
 		if beside < 0 {
 			return ""
 		}
-		name = name[len(besides[beside]):]
+		name = name[len(ignoredPrefixes[beside]):]
 	}
 }
 

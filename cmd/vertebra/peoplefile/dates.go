@@ -108,8 +108,8 @@ func dateOf(year, month, day string) (string, error) {
 	return date.Format(time.DateOnly), nil
 }
 
-// showsOrder returns the only order in which text can be a date, or "" if it does not determine one.
-func showsOrder(text string) DateOrder {
+// impliedOrder returns the only order in which text can be a date, or "" if it does not determine one.
+func impliedOrder(text string) DateOrder {
 	if m := timePattern.FindStringSubmatch(text); m != nil {
 		text = m[1]
 	}

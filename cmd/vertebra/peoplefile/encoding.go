@@ -14,14 +14,14 @@ import (
 // encoding differs only at accented letters, which may first occur beyond the part that [Open] has seen. Those patients
 // would otherwise be skipped.
 func (f *File) CheckEncoding(r io.Reader) error {
-	if !f.open || f.Columns == nil {
+	if !f.assumedUTF8 || f.Columns == nil {
 		return nil
 	}
-	raw, _, err := unpack(r)
+	raw, _, err := decompress(r)
 	if err != nil {
 		return err
 	}
-	c := letters{line: 1}
+	c := encodingCounts{line: 1}
 	for {
 		chunk, err := raw.Peek(sampleBytes)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -36,8 +36,8 @@ func (f *File) CheckEncoding(r io.Reader) error {
 	}
 }
 
-// letters counts the non-ASCII characters in a text.
-type letters struct {
+// encodingCounts counts the non-ASCII characters in a text.
+type encodingCounts struct {
 	// wide counts valid UTF-8 characters. narrow counts invalid bytes that are letters in Windows-1252.
 	wide, narrow int64
 	// line is the current line, and first is the line of the first Windows-1252 letter.
@@ -46,7 +46,7 @@ type letters struct {
 
 // count scans part and returns the number of bytes consumed. Unless last is true, it leaves an incomplete character at
 // the end for the next call.
-func (c *letters) count(part []byte, last bool) int {
+func (c *encodingCounts) count(part []byte, last bool) int {
 	for i := 0; i < len(part); {
 		if part[i] < utf8.RuneSelf {
 			if part[i] == '\n' {
@@ -73,7 +73,7 @@ func (c *letters) count(part []byte, last bool) int {
 
 // fault returns an error if the text appears to use another encoding. It accepts UTF-8 with occasional corruption,
 // which affects only single rows.
-func (c *letters) fault() error {
+func (c *encodingCounts) fault() error {
 	if c.narrow <= c.wide {
 		return nil
 	}

@@ -36,16 +36,16 @@ type File struct {
 	Split load.Splitter
 	// If set, Prepare transforms each record; see load.Options.
 	Prepare func([]byte) ([]byte, error)
-	// Form describes the detected format. Packed is true if the file is compressed or transcoded, so that its offsets
+	// Format describes the detected format. Transformed is true if the file is compressed or transcoded, so that its offsets
 	// differ from those of Text.
-	Form   string
-	Packed bool
+	Format      string
+	Transformed bool
 	// Columns is set only for a table.
 	Columns []Column
-	// open is true if UTF-8 was assumed because nothing indicates another encoding.
-	open bool
-	// passed counts the content skipped so far.
-	passed passed
+	// assumedUTF8 is true if UTF-8 was assumed because nothing indicates another encoding.
+	assumedUTF8 bool
+	// counts counts the content skipped so far.
+	counts skipCounts
 	// table is nil unless the file is a table.
 	table *table
 }
@@ -59,12 +59,12 @@ func Open(r io.Reader, o Options) (*File, error) {
 	if o.TestNumbers {
 		f.Prepare = f.number
 	}
-	raw, packed, err := unpack(r)
+	raw, packed, err := decompress(r)
 	if err != nil {
 		return nil, err
 	}
-	f.Packed = packed
-	start, err := look(raw)
+	f.Transformed = packed
+	start, err := peekStart(raw)
 	if err != nil {
 		return nil, err
 	}
@@ -77,10 +77,10 @@ func Open(r io.Reader, o Options) (*File, error) {
 		return nil, fmt.Errorf("--encoding: %q is not a known encoding such as windows-1252", o.Encoding)
 	}
 	if e != unicode.UTF8 { // the UTF-8 decoder would hide invalid bytes
-		text, f.Packed = transform.NewReader(raw, e.NewDecoder()), true
+		text, f.Transformed = transform.NewReader(raw, e.NewDecoder()), true
 	} else {
-		f.open = !textfile.IsUTF16(start)
-		f.Packed = f.Packed || !f.open
+		f.assumedUTF8 = !textfile.IsUTF16(start)
+		f.Transformed = f.Transformed || !f.assumedUTF8
 		if text, err = textfile.NewReader(raw); err != nil {
 			return nil, err
 		}
@@ -89,11 +89,11 @@ func Open(r io.Reader, o Options) (*File, error) {
 	return f, f.recognise(o)
 }
 
-// unpack removes any number of layers of gzip compression.
-func unpack(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
+// decompress removes any number of layers of gzip compression.
+func decompress(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
 	raw = bufio.NewReaderSize(r, sampleBytes)
 	for {
-		start, err := look(raw)
+		start, err := peekStart(raw)
 		if err != nil {
 			return nil, packed, err
 		}
@@ -104,15 +104,15 @@ func unpack(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
 		if err != nil {
 			return nil, packed, fmt.Errorf("gzip: %w", err)
 		}
-		raw, packed = bufio.NewReaderSize(&unpacking{unpacked}, sampleBytes), true
+		raw, packed = bufio.NewReaderSize(&gzipReader{unpacked}, sampleBytes), true
 	}
 }
 
-// unpacking is a gzip reader whose errors distinguish a truncated file from a corrupt one.
-type unpacking struct{ *gzip.Reader }
+// gzipReader is a gzip reader whose errors distinguish a truncated file from a corrupt one.
+type gzipReader struct{ *gzip.Reader }
 
 // Read implements io.Reader.
-func (u *unpacking) Read(p []byte) (int, error) {
+func (u *gzipReader) Read(p []byte) (int, error) {
 	n, err := u.Reader.Read(p)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = errors.New("the gzip file was cut off: fetch or copy it again")
@@ -122,8 +122,8 @@ func (u *unpacking) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// look returns the buffered input without consuming it: at least 4 KiB, unless the file is shorter.
-func look(r *bufio.Reader) ([]byte, error) {
+// peekStart returns the buffered input without consuming it: at least 4 KiB, unless the file is shorter.
+func peekStart(r *bufio.Reader) ([]byte, error) {
 	if _, err := r.Peek(4096); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func look(r *bufio.Reader) ([]byte, error) {
 func (f *File) number(text []byte) ([]byte, error) {
 	numbered, given, err := api.WithTestNumber(text)
 	if given {
-		f.passed.numbered++
+		f.counts.numbered++
 	}
 	return numbered, err
 }

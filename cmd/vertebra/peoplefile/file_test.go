@@ -185,7 +185,7 @@ func TestKinds(t *testing.T) {
 	}
 	// One malformed line does not reject the whole file.
 	for _, input := range []string{"{\n" + person(1) + "\n", `{"id":"9990000026"` + "\n" + person(1) + "\n", person(1), `"9990000018"` + "\n"} {
-		if _, _, f, err := records(t, input, Options{}); err != nil || f.Form != "NDJSON" {
+		if _, _, f, err := records(t, input, Options{}); err != nil || f.Format != "NDJSON" {
 			t.Errorf("%q: %v", input, err)
 		}
 	}

@@ -76,7 +76,7 @@ func FuzzTable(f *testing.F) {
 			if err != nil || row.Line <= line || row.End <= end {
 				t.Fatalf("%+v behind line %d at %d: %v", row, line, end, err)
 			}
-			line, end, damaged = row.Line, row.End, damaged || row.Fault != "" || row.Marked
+			line, end, damaged = row.Line, row.End, damaged || row.Fault != "" || row.BareQuotes
 			if strings.TrimSpace(strings.Join(row.Cells, "x")) != "" {
 				got = append(got, row.Cells)
 			}

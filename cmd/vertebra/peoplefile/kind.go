@@ -63,7 +63,7 @@ func binaryKind(start []byte) error {
 
 // recognise detects the format of the decoded text.
 func (f *File) recognise(o Options) error {
-	start, err := look(f.Text)
+	start, err := peekStart(f.Text)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (f *File) recognise(o Options) error {
 	case bytes.HasPrefix(text, []byte("```")):
 		return &KindError{"text between code fences", "remove the lines of ``` above and below"}
 	case hasComment(text) && hasLine(text): // the comment is reported as an invalid line
-		f.Form = "NDJSON"
+		f.Format = "NDJSON"
 		return nil
 	case hasComment(text):
 		return &KindError{"text that starts with a comment", "remove the lines above the people that begin with # or //"}
@@ -109,7 +109,7 @@ func (f *File) recogniseJSON(text []byte, o Options) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	err := decoder.Decode(&first)
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && hasLine(text) { // the first line is invalid, but others are not
-		f.Form = "NDJSON"
+		f.Format = "NDJSON"
 		return nil
 	}
 	if first == nil {
@@ -123,11 +123,11 @@ func (f *File) recogniseJSON(text []byte, o Options) error {
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	alone := len(bytes.TrimSpace(line)) <= len(first) && !bytes.ContainsRune(first, '\n')
-	if text[0] != '[' && text[0] != recordSeparator && alone && !carries(first) && !holdsOthers(text) {
-		f.Form = "NDJSON"
+	if text[0] != '[' && text[0] != recordSeparator && alone && !isContainer(first) && !hasOnlyUnsupported(text) {
+		f.Format = "NDJSON"
 		return nil
 	}
-	f.Form, f.Split = "FHIR resources in JSON", f.splitJSON
+	f.Format, f.Split = "FHIR resources in JSON", f.splitJSON
 	return nil
 }
 
@@ -178,14 +178,14 @@ func hasLine(text []byte) bool {
 	return false
 }
 
-// holdsOthers reports whether text contains only unsupported resource types, as most files of a bulk export do.
-func holdsOthers(text []byte) bool {
+// hasOnlyUnsupported reports whether text contains only unsupported resource types, as most files of a bulk export do.
+func hasOnlyUnsupported(text []byte) bool {
 	others := false
 	for line := range bytes.Lines(text) {
 		if line = bytes.TrimSpace(line); len(line) == 0 || !gjson.ValidBytes(line) {
 			continue
 		}
-		if others = isOther(gjson.GetBytes(line, "resourceType").String()); !others {
+		if others = isUnsupported(gjson.GetBytes(line, "resourceType").String()); !others {
 			return false
 		}
 	}

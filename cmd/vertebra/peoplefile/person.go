@@ -93,7 +93,7 @@ func (h header) patient(cells []string, order DateOrder) (*patient, error) {
 		}
 		text, err := clean(cells[i])
 		isName := f == fieldFamily || (f == fieldGiven || f == fieldMiddle) && isGivenName(text, family)
-		if err == nil && text != "" && (isName || !isNothing(text)) {
+		if err == nil && text != "" && (isName || !isPlaceholder(text)) {
 			err = p.set(f, text, order, lines)
 		}
 		if err != nil {

@@ -65,7 +65,7 @@ func (r *resources) next() (load.Record, error) {
 	for {
 		c, err := r.peek()
 		if errors.Is(err, io.EOF) && len(r.open) == 0 {
-			return load.Record{}, r.file.nobody()
+			return load.Record{}, r.file.endError()
 		}
 		if err != nil {
 			if len(r.began) > 0 {
@@ -138,8 +138,8 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 	// Other servers use these types differently. A DocumentReference is a pointer only if its subject is an NHS number,
 	// and an Immunization is a vaccination record only if it contains its Patient.
 	vaccination := kind == "Immunization" && gjson.GetBytes(text, `contained.#(resourceType=="Patient")`).Exists()
-	if isOther(kind) && !vaccination || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
-		passed := &r.file.passed
+	if isUnsupported(kind) && !vaccination || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
+		passed := &r.file.counts
 		if passed.kinds == nil {
 			passed.kinds = map[string]int64{}
 		}
@@ -156,7 +156,7 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 		record.Fault = "not JSON"
 		return record, true, nil
 	}
-	r.file.passed.taken++
+	r.file.counts.taken++
 	record.Text = bytes.Clone(text)
 	return record, true, nil
 }
@@ -233,7 +233,7 @@ func (r *resources) lookAt(bundle []byte) error {
 		return &KindError{"a Bundle of former versions", "ask for people as they are now, by a search or an export"}
 	}
 	if gjson.GetBytes(bundle, `link.#(relation=="next").url`).Exists() {
-		r.file.passed.more = true
+		r.file.counts.more = true
 	}
 	return nil
 }
@@ -280,8 +280,8 @@ func (r *resources) skipMember(c byte) error {
 	return r.lookAt(r.kept)
 }
 
-// carries reports whether a value is a container whose resources are loaded individually.
-func carries(first []byte) bool {
+// isContainer reports whether a value is a container whose resources are loaded individually.
+func isContainer(first []byte) bool {
 	kind := gjson.GetBytes(first, "type")
 	if gjson.GetBytes(first, "resourceType").Str == "Bundle" || gjson.GetBytes(first, "entry").IsArray() {
 		return kind.Str != "document" && (kind.Exists() || !bytes.Contains(first, []byte(`"Composition"`)))
@@ -292,7 +292,7 @@ func carries(first []byte) bool {
 
 var typePattern = regexp.MustCompile(`^[A-Z][A-Za-z]{1,40}$`)
 
-// isOther reports whether kind is a resource type other than Patient, DocumentReference and Bundle.
-func isOther(kind string) bool {
+// isUnsupported reports whether kind is a resource type other than Patient, DocumentReference and Bundle.
+func isUnsupported(kind string) bool {
 	return typePattern.MatchString(kind) && kind != "Patient" && kind != "DocumentReference" && kind != "Bundle"
 }

@@ -42,7 +42,7 @@ func (f *File) openTable(o Options) error {
 	if whole := bytes.LastIndexAny(sample, "\r\n"); err == nil && whole > 0 {
 		sample = sample[:whole]
 	}
-	encoded := letters{line: 1}
+	encoded := encodingCounts{line: 1}
 	encoded.count(sample, false)
 	if err := encoded.fault(); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (f *File) openTable(o Options) error {
 	if err := t.dates.observeAll(t.header, textfile.NewRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)); err != nil {
 		return err
 	}
-	f.table, f.Form = t, t.String()
+	f.table, f.Format = t, t.String()
 	f.Columns, f.Split = nil, t.split
 	for i, name := range t.header.cells {
 		if strings.TrimSpace(name) != "" {
@@ -144,7 +144,7 @@ func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 				continue
 			}
 			text, _ := clean(cell) // the error is reported when the row is loaded
-			shown := showsOrder(code(text))
+			shown := impliedOrder(code(text))
 			if shown != "" && order != "" && shown != order {
 				return "", &KindError{"a table with dates of both orders, day first and month first", fmt.Sprintf("lines %d and %d do not go together; write the dates as 1975-04-23", since, row.Line)}
 			}
@@ -172,20 +172,20 @@ func (t *table) next() (load.Record, error) {
 	for {
 		row, err := t.rows.Next()
 		if errors.Is(err, io.EOF) {
-			return load.Record{}, t.file.nobody()
+			return load.Record{}, t.file.endError()
 		}
 		if err != nil {
 			return load.Record{}, err
 		}
-		if row.Line <= t.header.line || row.Fault == "" && t.header.isNobody(row) {
+		if row.Line <= t.header.line || row.Fault == "" && t.header.hasNoPatient(row) {
 			if row.Line > t.header.line && strings.TrimSpace(strings.Join(row.Cells, "")) != "" {
-				if t.file.passed.rows++; t.file.passed.rows == 1 {
-					t.file.passed.firstRow = row.Line
+				if t.file.counts.rows++; t.file.counts.rows == 1 {
+					t.file.counts.firstRow = row.Line
 				}
 			}
 			continue
 		}
-		t.file.passed.taken++
+		t.file.counts.taken++
 		record := load.Record{Line: row.Line, End: row.End, Fault: row.Fault}
 		if record.Fault == "" {
 			record.Fault = t.header.lengthFault(row)
@@ -215,8 +215,8 @@ func (t *table) convert(r textfile.Row) ([]byte, error) {
 	return p.encode()
 }
 
-// isNobody reports whether a row describes no patient, such as an empty row, a total or a repeated header.
-func (h header) isNobody(r textfile.Row) bool {
+// hasNoPatient reports whether a row describes no patient, such as an empty row, a total or a repeated header.
+func (h header) hasNoPatient(r textfile.Row) bool {
 	if slices.Equal(r.Cells, h.cells) {
 		return true
 	}
@@ -247,7 +247,7 @@ func (h header) lengthFault(r textfile.Row) string {
 			return "it has more cells than the header: put quotation marks around values that contain the separator"
 		}
 	}
-	if r.Marked && len(r.Cells) != len(h.cells) {
+	if r.BareQuotes && len(r.Cells) != len(h.cells) {
 		return textfile.MisquotedRow
 	}
 	return ""

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// unseen describes characters that are easily mistaken for ASCII ones.
-var unseen = []struct{ text, is string }{
+// lookalikes describes characters that are easily mistaken for ASCII ones.
+var lookalikes = []struct{ text, is string }{
 	{"\u00a0", "a no-break space, which a web page or word processor put in place of a space"},
 	{"\u201c", "curly quotation marks, which a word processor put in place of straight ones"},
 	{"\u201d", "curly quotation marks, which a word processor put in place of straight ones"},
@@ -32,7 +32,7 @@ func Explain(text []byte, err error) error {
 	} else if value, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		err = fmt.Errorf("line %d: %w", lineAt(text, int(value.Offset)-1), err)
 	}
-	for _, u := range unseen {
+	for _, u := range lookalikes {
 		if at := strings.Index(string(text), u.text); at >= 0 {
 			return fmt.Errorf("%w (line %d has %s)", err, lineAt(text, at), u.is)
 		}

@@ -45,9 +45,9 @@ type Row struct {
 	Line, End int64
 	// If set, Fault is the reason why the row could not be read.
 	Fault string
-	// Marked is set if the row has quotation marks inside a cell. Such a row may have been split wrongly unless it has
+	// BareQuotes is set if the row has quotation marks inside a cell. Such a row may have been split wrongly unless it has
 	// as many cells as the header.
-	Marked bool
+	BareQuotes bool
 }
 
 // NewRowReader returns a reader of the rows of UTF-8 text whose cells are separated by comma.
@@ -70,7 +70,7 @@ func (r *RowReader) Next() (Row, error) {
 	default:
 		found.Cells, lines, err = r.parse(first.text)
 		if errors.Is(err, csv.ErrQuote) || errors.Is(err, csv.ErrBareQuote) {
-			found.Cells, found.Marked, err = r.parseMarked(first.text)
+			found.Cells, found.BareQuotes, err = r.parseMarked(first.text)
 		}
 		if errors.Is(err, errMark) {
 			found.Fault, err = err.Error(), nil

@@ -57,7 +57,7 @@ func TestShortTexts(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTextIsRefused(t *testing.T) {
+func TestBinaryInputIsRejected(t *testing.T) {
 	for name, test := range map[string]struct {
 		saved string
 		want  error

@@ -30,7 +30,7 @@ func anchorKey(log string) record.Key {
 // ReadAnchor returns the anchor of the named log, or false if it has none.
 func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, found bool, err error) {
 	key := anchorKey(log)
-	err = backend.Look(ctx, c, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, c, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
 		a, _, found, err = backend.Read[Anchor](v, key)
 		return err
 	})
@@ -40,8 +40,8 @@ func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, f
 // errShortSecret means that the stored audit secret has the wrong length.
 var errShortSecret = errors.New("archive: the audit secret is corrupt")
 
-// Secret returns the secret that encrypts the cluster's audit logs, and creates it on first use.
-func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []byte, err error) {
+// secret returns the secret that encrypts the cluster's audit logs, and creates it on first use.
+func secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []byte, err error) {
 	fresh := make([]byte, audit.SecretBytes)
 	if _, err := io.ReadFull(random, fresh); err != nil {
 		return nil, fmt.Errorf("archive: make a secret: %w", err)

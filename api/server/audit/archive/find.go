@@ -24,14 +24,14 @@ type Archive struct{ Cluster backend.Cluster }
 var _ audit.Archive = (*Archive)(nil)
 
 const (
-	// mostBlocks limits the results of one search. A time range with more blocks is split.
-	mostBlocks = 4000
+	// maxSearchBlocks limits the results of one search. A time range with more blocks is split.
+	maxSearchBlocks = 4000
 	// shortestSpan is the length at which a time range is no longer split.
 	shortestSpan = 2 * time.Second
-	// patience is the timeout for one search, or for reading one batch of blocks.
-	patience = 30 * time.Second
-	// blocksAView is the number of blocks read from one view.
-	blocksAView = 16
+	// queryTimeout is the timeout for one search, or for reading one batch of blocks.
+	queryTimeout = 30 * time.Second
+	// blocksPerView is the number of blocks read from one view.
+	blocksPerView = 16
 )
 
 // errEnough stops an iteration early.
@@ -39,7 +39,7 @@ var errEnough = errors.New("archive: enough accesses")
 
 // errTooBroad returns the error for a time range that has too many blocks but cannot be split.
 func errTooBroad() error {
-	return fhir.Refused(503, "too-costly", "There is too much to look through in a moment: ask for a shorter time")
+	return fhir.GenericError(503, "too-costly", "There is too much to look through in a moment: ask for a shorter time")
 }
 
 // Numbers implements audit.Archive. An entry names the number that was accessed, so this includes superseded numbers.
@@ -47,7 +47,7 @@ func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.
 	if person == "" {
 		return []record.Subject{""}, nil
 	}
-	numbers, err := backend.People(a.Cluster, cluster.Freshness{}).Numbers(ctx, fhir.Number(person))
+	numbers, err := backend.ViewFunc(a.Cluster, cluster.Freshness{}).Numbers(ctx, fhir.Number(person))
 	if err != nil && !errors.Is(err, people.ErrCircle) { // accesses to numbers in a merge cycle still count
 		return nil, err
 	}
@@ -59,10 +59,10 @@ func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.
 }
 
 // each yields the entries that match q, for each number in turn.
-func (a *Archive) each(ctx context.Context, q audit.Question, numbers []record.Subject, yield func(*audit.Record) error) error {
+func (a *Archive) each(ctx context.Context, q audit.Query, numbers []record.Subject, yield func(*audit.Record) error) error {
 	for _, n := range numbers {
 		q.Person = n
-		err := a.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return a.eachAnswer(ctx, &q, blocks, yield) })
+		err := a.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return a.eachMatch(ctx, &q, blocks, yield) })
 		if errors.Is(err, cluster.ErrTooBroad) { // the default error text is meant for patient searches
 			return errTooBroad()
 		}
@@ -75,17 +75,17 @@ func (a *Archive) each(ctx context.Context, q audit.Question, numbers []record.S
 
 // eachBlock yields the blocks that may match q. For a patient it reads the shard's index, and searches only for
 // unindexed blocks.
-func (a *Archive) eachBlock(ctx context.Context, q *audit.Question, yield func([]audit.FoundBlock) error) error {
-	from, to := q.Blocks()
+func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]audit.FoundBlock) error) error {
+	from, to := q.BlockTimeRange()
 	if q.Person == "" {
-		return a.eachBlocks(ctx, q, from, to, yield)
+		return a.searchRange(ctx, q, from, to, yield)
 	}
 	indexed, err := a.indexedBlocks(ctx, q, math.MaxInt)
 	if err != nil {
 		return err
 	}
 	if indexed.through.IsZero() {
-		return a.eachBlocks(ctx, q, from, to, yield)
+		return a.searchRange(ctx, q, from, to, yield)
 	}
 	known := make(map[record.Key]bool, len(indexed.blocks))
 	for _, b := range indexed.blocks {
@@ -98,13 +98,13 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Question, yield func([
 	if behind := indexed.through.Add(time.Second); from.Before(behind) {
 		from = behind
 	}
-	return a.eachBlocks(ctx, q, from, a.Cluster.Now().Add(time.Hour), func(blocks []audit.FoundBlock) error {
+	return a.searchRange(ctx, q, from, a.Cluster.Now().Add(time.Hour), func(blocks []audit.FoundBlock) error {
 		return yield(slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] }))
 	})
 }
 
-// eachBlocks yields the blocks that end in [from, to] in batches, splitting a range that has too many.
-func (a *Archive) eachBlocks(ctx context.Context, q *audit.Question, from, to time.Time, yield func([]audit.FoundBlock) error) error {
+// searchRange yields the blocks that end in [from, to] in batches, splitting a range that has too many.
+func (a *Archive) searchRange(ctx context.Context, q *audit.Query, from, to time.Time, yield func([]audit.FoundBlock) error) error {
 	blocks, err := a.blocksWithin(ctx, q, from, to)
 	if err == nil {
 		return yield(blocks)
@@ -113,20 +113,20 @@ func (a *Archive) eachBlocks(ctx context.Context, q *audit.Question, from, to ti
 		return err
 	}
 	middle := a.divide(from, to)
-	if err := a.eachBlocks(ctx, q, from, middle, yield); err != nil {
+	if err := a.searchRange(ctx, q, from, middle, yield); err != nil {
 		return err
 	}
-	return a.eachBlocks(ctx, q, middle.Add(time.Second), to, yield)
+	return a.searchRange(ctx, q, middle.Add(time.Second), to, yield)
 }
 
 // blocksWithin returns the blocks that end in [from, to] in time order, or cluster.ErrTooBroad if there are too many
 // for one search.
-func (a *Archive) blocksWithin(ctx context.Context, q *audit.Question, from, to time.Time) ([]audit.FoundBlock, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (a *Archive) blocksWithin(ctx context.Context, q *audit.Query, from, to time.Time) ([]audit.FoundBlock, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	query := q.Query(from, to, mostBlocks)
+	query := q.BlockSearch(from, to, maxSearchBlocks)
 	if q.Person != "" {
-		query.In = string(homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person)))
+		query.ShardOf = string(homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person)))
 	}
 	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
 	if err == nil && found.TooMany {
@@ -153,10 +153,10 @@ func (a *Archive) divide(from, to time.Time) time.Time {
 }
 
 // foundBlocks decodes search results and sorts them by time.
-func foundBlocks(found backend.Found) ([]audit.FoundBlock, error) {
+func foundBlocks(found backend.SearchResult) ([]audit.FoundBlock, error) {
 	names := make([]string, 0, len(found.Matches))
 	for _, match := range found.Matches {
-		names = append(names, match.Of)
+		names = append(names, match.Subject)
 	}
 	slices.Sort(names)
 	blocks := make([]audit.FoundBlock, 0, len(names))
@@ -170,14 +170,14 @@ func foundBlocks(found backend.Found) ([]audit.FoundBlock, error) {
 	return blocks, nil
 }
 
-// eachAnswer yields the matching entries of blocks. Consecutive blocks of one shard share a view.
-func (a *Archive) eachAnswer(ctx context.Context, q *audit.Question, blocks []audit.FoundBlock, yield func(*audit.Record) error) error {
+// eachMatch yields the matching entries of blocks. Consecutive blocks of one shard share a view.
+func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock, yield func(*audit.Record) error) error {
 	for len(blocks) > 0 {
 		n := 1
-		for n < min(len(blocks), blocksAView) && blocks[n].Key.Subject == blocks[0].Key.Subject {
+		for n < min(len(blocks), blocksPerView) && blocks[n].Key.Subject == blocks[0].Key.Subject {
 			n++
 		}
-		answers, err := a.answersIn(ctx, q, blocks[:n])
+		answers, err := a.matchesIn(ctx, q, blocks[:n])
 		if err != nil {
 			return err
 		}
@@ -191,8 +191,8 @@ func (a *Archive) eachAnswer(ctx context.Context, q *audit.Question, blocks []au
 	return nil
 }
 
-func (a *Archive) answersIn(ctx context.Context, q *audit.Question, blocks []audit.FoundBlock) (answers []audit.Record, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (a *Archive) matchesIn(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock) (answers []audit.Record, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	view, err := a.Cluster.View(ctx, blocks[0].Key.Subject, cluster.Freshness{})
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *Archive) answersIn(ctx context.Context, q *audit.Question, blocks []aud
 		if err != nil {
 			return nil, err
 		}
-		some, err := q.Answers(&block)
+		some, err := q.Filter(&block)
 		if err != nil {
 			return nil, err
 		}

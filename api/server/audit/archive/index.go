@@ -22,8 +22,8 @@ import (
 const (
 	// indexEvery is how often a shard's new blocks are indexed.
 	indexEvery = 10 * time.Minute
-	// indexTold delays the first step, so that all nodes learn that the cluster supports the index.
-	indexTold = 10 * time.Second
+	// indexStartDelay delays the first step, so that all nodes learn that the cluster supports the index.
+	indexStartDelay = 10 * time.Second
 )
 
 // errIndexChanged means that another writer updated the index record during a step.
@@ -53,12 +53,12 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 	if !x.mu.TryLock() {
 		return nil, cluster.ErrLater
 	}
-	return func(ctx context.Context) cluster.TimerRule {
+	return func(ctx context.Context) cluster.TimerFunc {
 		defer x.mu.Unlock()
 		began := time.Now()
-		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.UsualSteps, x.Log)
+		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.DefaultStepSizes, x.Log)
 		if err == nil && step.More {
-			step.Rest = time.Millisecond
+			step.Delay = time.Millisecond
 			// The step is complete, so it is recorded even if ctx ends during the wait.
 			_ = backend.SchedulerOf(x.Cluster).Spend(ctx, background.AuditIndex, time.Since(began))
 		}
@@ -71,18 +71,18 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 	}, nil
 }
 
-// IndexedStep is an indexing step whose runs are stored, but whose index record is not yet updated.
-type IndexedStep struct {
+// PendingStep is an indexing step whose runs are stored, but whose index record is not yet updated.
+type PendingStep struct {
 	home  record.Subject
 	was   uint64 // the record's version
 	index audit.PeopleIndex
-	// More reports whether further work is ready. Rest is the delay before the next step.
-	More bool
-	Rest time.Duration
+	// More reports whether further work is ready. Delay is the delay before the next step.
+	More  bool
+	Delay time.Duration
 }
 
 // IndexStep runs one step of a shard's index. Commit it with Finish.
-func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*IndexedStep, error) {
+func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*PendingStep, error) {
 	view, err := over.View(ctx, home, cluster.Freshness{})
 	if err != nil {
 		return nil, err
@@ -95,13 +95,13 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	if !found {
 		return nil, errIndexChanged
 	}
-	s := &IndexedStep{home: home, was: rec.Version, Rest: indexEvery}
+	s := &PendingStep{home: home, was: rec.Version, Delay: indexEvery}
 	if s.index, err = audit.DecodePeopleIndex(rec); err != nil {
 		return nil, err
 	}
 	find := func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
-		q := (&audit.Question{}).Query(from, to, limit)
-		q.In = string(home)
+		q := (&audit.Query{}).BlockSearch(from, to, limit)
+		q.ShardOf = string(home)
 		found, err := over.Search(ctx, q, cluster.Freshness{})
 		if errors.Is(err, cluster.ErrTooBroad) {
 			return nil, false, nil
@@ -114,7 +114,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	}
 	var damaged int
 	s.More, damaged, err = s.index.Step(view, home, over.Now(), sizes, find, func(writes []record.Write) error {
-		_, err := over.Decide(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
+		_, err := over.Update(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
 		return err
 	})
 	if damaged > 0 {
@@ -124,7 +124,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 }
 
 // write returns a mutation that applies only if the index record is unchanged. This fences off a deposed leader.
-func (s *IndexedStep) write(v record.Reader, writes []record.Write) (record.Mutation, error) {
+func (s *PendingStep) write(v record.Reader, writes []record.Write) (record.Mutation, error) {
 	now, _, err := v.Get(audit.IndexKey(s.home))
 	if err == nil && now.Version != s.was {
 		err = errIndexChanged
@@ -133,8 +133,8 @@ func (s *IndexedStep) write(v record.Reader, writes []record.Write) (record.Muta
 }
 
 // Finish returns the mutation that commits the step and schedules the next.
-func (s *IndexedStep) Finish(v record.Reader, now time.Time) (record.Mutation, error) {
-	write, err := s.index.Write(s.home, s.was+1, now.Add(s.Rest))
+func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, error) {
+	write, err := s.index.Write(s.home, s.was+1, now.Add(s.Delay))
 	if err != nil {
 		return record.Mutation{}, err
 	}
@@ -150,20 +150,20 @@ func (s *Shipper) putBlock(tx *txn.Tx, block record.Write) error {
 	case err != nil:
 		return err
 	case found:
-		writes, err = audit.Admit(block, indexed)
+		writes, err = audit.PrepareBlockWrite(block, indexed)
 	case s.Indexed != nil && s.Indexed():
 		now := s.Cluster.Now()
 		fresh := audit.NewPeopleIndex(now)
 		var write record.Write
-		write, err = fresh.Write(tx.Subject(), 1, now.Add(indexTold))
+		write, err = fresh.Write(tx.Subject(), 1, now.Add(indexStartDelay))
 		writes = append(writes, write)
 	}
 	tx.BlindWrite(writes...)
 	return err
 }
 
-// indexed is the result of an index look-up.
-type indexed struct {
+// indexResult is the result of an index look-up.
+type indexResult struct {
 	// blocks lists the candidate blocks, oldest first.
 	blocks []audit.FoundBlock
 	// through is the time up to which blocks is complete, or zero if the index cannot be used.
@@ -175,8 +175,8 @@ type indexed struct {
 
 // indexedBlocks looks q up in the index. The parameter own limits the blocks that have only the patient's own accesses,
 // keeping the newest.
-func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Question, own int) (of indexed, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Query, own int) (of indexResult, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	home := homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person))
 	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})

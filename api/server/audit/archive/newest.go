@@ -15,8 +15,8 @@ import (
 // That normally happens only while the shard's index is being built.
 
 const (
-	// personTime is the approximate time budget of a query.
-	personTime = 300 * time.Millisecond
+	// patientQueryBudget is the approximate time budget of a query.
+	patientQueryBudget = 300 * time.Millisecond
 	// firstSpan is the longest range to try after a search was too broad. The range quadruples after a search faster
 	// than quickSearch, or after four successes.
 	firstSpan, quickSearch = 24 * time.Hour, 10 * time.Millisecond
@@ -27,7 +27,7 @@ const (
 // newestWalk scans a patient's candidate blocks, newest first.
 type newestWalk struct {
 	archive  *Archive
-	question audit.Question
+	question audit.Query
 	now      time.Time // cluster time
 	until    time.Time
 	stepped  bool // the walk has progressed past the query's upper bound
@@ -35,8 +35,8 @@ type newestWalk struct {
 }
 
 // Newest implements audit.Archive.
-func (a *Archive) Newest(ctx context.Context, q audit.Question, numbers []record.Subject, yield func(*audit.Record) bool) (since time.Time, err error) {
-	until := time.Now().Add(personTime)
+func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Subject, yield func(*audit.Record) bool) (since time.Time, err error) {
+	until := time.Now().Add(patientQueryBudget)
 	each := func(r *audit.Record) error {
 		if !yield(r) {
 			return errEnough
@@ -63,10 +63,10 @@ func (a *Archive) Newest(ctx context.Context, q audit.Question, numbers []record
 }
 
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
-	from, to := w.question.Blocks()
+	from, to := w.question.BlockTimeRange()
 	latest := w.now.Add(time.Hour) // allow for clock skew
 	to = earlier(to, latest)
-	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MostShown)
+	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MaxResults)
 	if err != nil {
 		return since, err
 	}
@@ -129,11 +129,11 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[r
 // read yields the matching entries of blocks, which must be oldest first. It reverses the slice.
 func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since time.Time, err error) {
 	slices.Reverse(blocks)
-	for some := range slices.Chunk(blocks, blocksAView) {
+	for some := range slices.Chunk(blocks, blocksPerView) {
 		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
 			return since, nil
 		}
-		if err := w.archive.eachAnswer(ctx, &w.question, some, w.yield); err != nil {
+		if err := w.archive.eachMatch(ctx, &w.question, some, w.yield); err != nil {
 			return since, err
 		}
 		w.stepped = w.stepped || since.Before(w.newest())

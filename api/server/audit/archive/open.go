@@ -19,7 +19,7 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 		var known Anchor
 		var log *audit.Log
 		var err error
-		if o.Secret, err = Secret(ctx, c, o.Random); err == nil {
+		if o.Secret, err = secret(ctx, c, o.Random); err == nil {
 			known, _, err = ReadAnchor(ctx, c, o.Name)
 		}
 		if o.AtLeast = known.Number; err != nil {

@@ -25,19 +25,19 @@ const ContentType = "application/fhir+ndjson"
 //
 //	POST /admin/v1/accesses {"nhsNumber"|"user", "from", "to"}   export signed AuditEvents, one per line
 //	POST /admin/v1/accesses/log {"log": "node@incarnation"}      get a log's anchor
-func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
-	return []service.OperatorCall{
-		{Pattern: "POST /admin/v1/accesses", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+func (a *Archive) Operate(log *audit.Log) []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "POST /admin/v1/accesses", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var asked request
 			unread := service.DecodeOperation(body, &asked)
-			question, wrong := asked.question(a.Cluster.Now())
-			service.LineOf(ctx).About(question.Person) // audit rejected queries too
-			caller, err := service.LineOf(ctx).Identify(ctx)
+			question, wrong := asked.query(a.Cluster.Now())
+			service.AdminAudit(ctx).AddPatient(question.Person) // audit rejected queries too
+			caller, err := service.AdminAudit(ctx).Identify(ctx)
 			if err != nil {
 				return nil, err
 			}
 			if !slices.Contains(caller.Scopes, access.AuditScope) {
-				return nil, fhir.Refused(403, "forbidden", "The token has not the scope "+access.AuditScope)
+				return nil, fhir.GenericError(403, "forbidden", "The token has not the scope "+access.AuditScope)
 			}
 			if unread != nil {
 				return nil, unread
@@ -59,7 +59,7 @@ func (a *Archive) Operate(log *audit.Log) []service.OperatorCall {
 				return errors.Join(export.Close(log, a.Cluster.Now().UTC().Format(time.RFC3339)), buffer.Flush())
 			}}, wrong
 		}},
-		{Pattern: "POST /admin/v1/accesses/log", Answer: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+		{Pattern: "POST /admin/v1/accesses/log", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var asked struct {
 				Log string `json:"log"`
 			}
@@ -83,13 +83,13 @@ type request struct {
 	To     time.Time `json:"to,omitzero"`
 }
 
-// question validates r and converts it to a query. The default range covers all retained entries.
-func (r request) question(now time.Time) (q audit.Question, err error) {
-	q = audit.Question{User: r.User, From: r.From, To: r.To}
+// query validates r and converts it to a query. The default range covers all retained entries.
+func (r request) query(now time.Time) (q audit.Query, err error) {
+	q = audit.Query{User: r.User, From: r.From, To: r.To}
 	if r.Number != "" {
 		number, ok := fhir.ParseNumber(r.Number)
 		if !ok {
-			return q, fhir.CatalogueWords.Coded(400, "value", "INVALID_RESOURCE_ID", "Resource Id is invalid", "")
+			return q, fhir.CatalogueCodes.Coded(400, "value", "INVALID_RESOURCE_ID", "Resource Id is invalid", "")
 		}
 		q.Person = record.Subject(number)
 	}
@@ -112,8 +112,8 @@ func (r request) question(now time.Time) (q audit.Question, err error) {
 var errNoLog = errors.New("archive: there is no audit log")
 
 // Timers returns the timer rule that deletes expired blocks.
-func Timers() map[record.Table]cluster.TimerRule {
-	return map[record.Table]cluster.TimerRule{record.AuditBlocks: func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
+func Timers() map[record.Table]cluster.TimerFunc {
+	return map[record.Table]cluster.TimerFunc{record.AuditBlocks: func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 	}}
 }

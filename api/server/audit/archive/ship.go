@@ -27,10 +27,10 @@ const (
 	shipLines = 20_000
 	// shipParts exceeds the number of blocks that a round can write to one shard.
 	shipParts = 1 << 12
-	// shipAtOnce limits concurrent block writes.
-	shipAtOnce = 4
-	// shipPatience is the timeout for one write.
-	shipPatience = 5 * time.Second
+	// shipConcurrency limits concurrent block writes.
+	shipConcurrency = 4
+	// shipTimeout is the timeout for one write.
+	shipTimeout = 5 * time.Second
 	// anchorEvery is the interval between updates of the log's anchor.
 	anchorEvery = 10 * time.Second
 )
@@ -48,8 +48,8 @@ type Shipper struct {
 	homes   map[cluster.ShardID]record.Subject
 	read    uint64 // last sequence number read
 	pending *shipment
-	// rested is when the next round is due. blocksShipped counts the blocks since the last pause.
-	rested        time.Time
+	// nextRound is when the next round is due. blocksShipped counts the blocks since the last pause.
+	nextRound     time.Time
 	blocksShipped int
 	// anchored is the time of the last anchor update, and anchoredAt the end of the log at that time.
 	anchored   time.Time
@@ -69,11 +69,11 @@ type shipment struct {
 	through uint64
 	// more is set if entries may remain, because the round was full or was resumed after a restart.
 	more   bool
-	blocks []homed
+	blocks []addressedBlock
 }
 
-// homed is a block with the subject that it is kept under.
-type homed struct {
+// addressedBlock is a block with the subject that it is kept under.
+type addressedBlock struct {
 	block audit.Block
 	home  record.Subject
 }
@@ -97,7 +97,7 @@ func (s *Shipper) Run(ctx context.Context) {
 			err = s.ship(ctx)
 		}
 		if err == nil {
-			err = s.settle(ctx)
+			err = s.anchorAndTrim(ctx)
 		}
 		if err != nil && !s.failing && ctx.Err() == nil {
 			s.Logger.Warn("cannot ship audit entries to the shards; keeping them on this node and retrying", "error", err)
@@ -108,9 +108,9 @@ func (s *Shipper) Run(ctx context.Context) {
 
 // isDue reports whether the pause has ended, or the backlog is about to outgrow the log's cache.
 func (s *Shipper) isDue(now time.Time) bool {
-	shipped, _ := s.Log.Unshipped()
+	shipped, _ := s.Log.ShippingProgress()
 	number, _ := s.Log.End()
-	return !now.Before(s.rested) || number-min(number, shipped) >= shipLines
+	return !now.Before(s.nextRound) || number-min(number, shipped) >= shipLines
 }
 
 // ship runs rounds until the backlog is empty, and schedules the next.
@@ -123,14 +123,14 @@ func (s *Shipper) ship(ctx context.Context) error {
 			return err
 		}
 	}
-	s.rested = began.Add(time.Duration(s.blocksShipped) * shipPace)
+	s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace)
 	return nil
 }
 
 // shipLast makes a brief attempt at shutdown to ship entries delayed by pacing. Any others are shipped after the
 // restart.
 func (s *Shipper) shipLast(ctx context.Context) {
-	if time.Until(s.rested) > shipEvery {
+	if time.Until(s.nextRound) > shipEvery {
 		ctx, cancel := context.WithTimeout(ctx, shipEvery)
 		defer cancel()
 		_ = s.ship(ctx) // the entries remain in the log
@@ -147,7 +147,7 @@ func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
 	s.blocksShipped += len(s.pending.blocks)
 	done := make([]bool, len(s.pending.blocks))
 	var writing errgroup.Group
-	writing.SetLimit(shipAtOnce)
+	writing.SetLimit(shipConcurrency)
 	for i, b := range s.pending.blocks {
 		writing.Go(func() error {
 			err := s.writeBlock(ctx, b)
@@ -166,15 +166,15 @@ func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := s.Log.Shipped(s.pending.through); err != nil {
+	if err := s.Log.MarkShipped(s.pending.through); err != nil {
 		return false, err
 	}
 	more, s.pending = s.pending.more, nil
-	return more, s.settle(ctx)
+	return more, s.anchorAndTrim(ctx)
 }
 
-// settle periodically updates the anchor and trims expired segments.
-func (s *Shipper) settle(ctx context.Context) error {
+// anchorAndTrim periodically updates the anchor and trims expired segments.
+func (s *Shipper) anchorAndTrim(ctx context.Context) error {
 	now := time.Now()
 	if number, _ := s.Log.End(); now.Sub(s.anchored) < anchorEvery || number == s.anchoredAt {
 		return nil
@@ -190,7 +190,7 @@ func (s *Shipper) settle(ctx context.Context) error {
 // next builds the next shipment, or returns nil if there are no entries. It rebuilds an interrupted round with the same
 // range.
 func (s *Shipper) next() (*shipment, error) {
-	shipped, under := s.Log.Unshipped()
+	shipped, under := s.Log.ShippingProgress()
 	s.read = max(s.read, shipped)
 	var lines []audit.Line
 	for s.read < under || under == 0 && len(lines) < shipLines {
@@ -218,7 +218,7 @@ func (s *Shipper) next() (*shipment, error) {
 	through := s.read
 	if under != 0 {
 		through, s.read = under, under
-	} else if err := s.Log.Shipping(through); err != nil {
+	} else if err := s.Log.MarkShipping(through); err != nil {
 		s.read = shipped
 		return nil, err
 	}
@@ -233,7 +233,7 @@ func (s *Shipper) next() (*shipment, error) {
 
 // blocks partitions entries by their patients' shards. Entries without a patient go to a shard chosen by the log's
 // name.
-func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed, err error) {
+func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []addressedBlock, err error) {
 	by := map[cluster.ShardID][]audit.Line{}
 	nobody := backend.FirstShard(s.Cluster, record.Subject("audit/"+s.Log.Name()))
 	var people []record.Subject
@@ -253,7 +253,7 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 				parts[shard] = append(parts[shard], subject)
 			}
 			for shard, held := range parts {
-				part, err := line.About(held)
+				part, err := line.WithSubjects(held)
 				if err != nil {
 					return nil, err
 				}
@@ -270,7 +270,7 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 		}
 		home := s.homes[shard]
 		for _, block := range audit.Blocks(s.Log.Name(), after, through, lines) {
-			all = append(all, homed{block, home})
+			all = append(all, addressedBlock{block, home})
 		}
 	}
 	return all, nil
@@ -278,8 +278,8 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []homed
 
 // writeBlock stores a block unless an earlier attempt already did. The key may instead hold a different block, because
 // a truncated or lost log reuses sequence numbers. It then tries another Part.
-func (s *Shipper) writeBlock(ctx context.Context, b homed) error {
-	ctx, cancel := context.WithTimeout(ctx, shipPatience)
+func (s *Shipper) writeBlock(ctx context.Context, b addressedBlock) error {
+	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
 	defer cancel()
 	for taken := true; taken; b.block.Part += shipParts {
 		write, err := b.block.Write(b.home, s.Keep)
@@ -288,7 +288,7 @@ func (s *Shipper) writeBlock(ctx context.Context, b homed) error {
 		}
 		err = backend.Update(ctx, s.Cluster, b.home, func(tx *txn.Tx) error {
 			old, found, err := tx.Get(write.Key)
-			taken = found && !b.block.IsIn(old.Body)
+			taken = found && !b.block.EqualsEncoded(old.Body)
 			if err != nil || found {
 				return err
 			}
@@ -307,7 +307,7 @@ func (s *Shipper) anchor(ctx context.Context) error {
 	if err := s.Log.Sync(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, shipPatience)
+	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
 	defer cancel()
 	body, err := json.Marshal(Anchor{s.Log.Name(), hex.EncodeToString(s.Log.Key()), number, hex.EncodeToString(link[:])})
 	if err != nil {

@@ -19,27 +19,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// hiccup is a disk of which one read fails.
-type hiccup struct {
+// flakyDisk is a disk of which one read fails.
+type flakyDisk struct {
 	apitest.Files
 	left atomic.Int64 // reads until then
 }
 
-type hiccupFile struct {
-	audit.Reading
-	fs *hiccup
+type flakyFile struct {
+	audit.FileReader
+	fs *flakyDisk
 }
 
-func (h *hiccup) Open(path string) (audit.Reading, error) {
+func (h *flakyDisk) Open(path string) (audit.FileReader, error) {
 	f, err := h.Files.Open(path)
-	return hiccupFile{f, h}, err
+	return flakyFile{f, h}, err
 }
 
-func (f hiccupFile) ReadAt(b []byte, at int64) (int, error) {
+func (f flakyFile) ReadAt(b []byte, at int64) (int, error) {
 	if f.fs.left.Add(-1) == 0 {
 		return 0, errors.New("try again")
 	}
-	return f.Reading.ReadAt(b, at)
+	return f.FileReader.ReadAt(b, at)
 }
 
 // countingShards are shards that count the accesses that come to them.
@@ -70,7 +70,7 @@ func TestShippingAfterAFailedRead(t *testing.T) {
 	if err := errors.Join(l.Append(entries...), l.Close()); err != nil {
 		t.Fatal(err)
 	}
-	fs := &hiccup{}
+	fs := &flakyDisk{}
 	l = apitest.OpenLog(t, fs, dir)
 	over, shipped := countingShards()
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}

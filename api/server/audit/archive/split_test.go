@@ -21,7 +21,7 @@ import (
 func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	node, err := cluster.Start(t.Context(), cluster.Config{
 		NodeID: "n1", Dir: t.TempDir(), Shards: 1, CacheBytes: 8 << 20,
-		Queries: map[string]index.QueryMaker{audit.QueryBlocks: audit.MakeBlocks},
+		Queries: map[string]index.QueryMaker{audit.QueryBlocks: audit.DecodeBlockSearch},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	halves := map[cluster.ShardID]bool{}
 	for i, person := range people {
 		halves[node.Shard(person)] = true
-		found, asked := 0, audit.Question{From: time.Now().Add(-time.Hour), To: time.Now()}
+		found, asked := 0, audit.Query{From: time.Now().Add(-time.Hour), To: time.Now()}
 		_, err := (&archive.Archive{Cluster: over}).Newest(t.Context(), asked, people[i:i+1], func(*audit.Record) bool { found++; return true })
 		if found != 2 || err != nil {
 			t.Errorf("person %d of shard %d is told of %d accesses: %v", i, node.Shard(person), found, err)

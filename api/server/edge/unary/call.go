@@ -48,7 +48,7 @@ func (c *conn) begin(call *call) {
 	} else {
 		call.ctx, call.cancel = context.WithCancel(c.ctx)
 	}
-	c.calls[call.id], c.lastTaken = call, call.id
+	c.calls[call.id], c.lastDirectID = call, call.id
 	c.running++
 	c.server.workers.run(call.run)
 }
@@ -134,7 +134,7 @@ func (call *call) SendHeader(md metadata.MD) error {
 		return err
 	}
 	call.sendHeader()
-	call.conn.flushAside()
+	call.conn.flushAsync()
 	return nil
 }
 
@@ -173,7 +173,7 @@ func (call *call) reset(code http2.ErrCode) {
 	if c := call.conn; !call.ended {
 		call.end()
 		c.out.queue(appendWord(c.out.buffer(), http2.FrameRSTStream, call.id, uint32(code)))
-		c.flushAside()
+		c.flushAsync()
 	}
 }
 
@@ -195,7 +195,7 @@ func (call *call) sendBlock(b block, endStream bool) {
 	}
 	if !call.ended {
 		c.out.queue(appendBlock(c.out.buffer(), call.id, b.encoded, endStream))
-		c.pings = pingsPerAnswer
+		c.pings = pingsPerResponse
 	}
 }
 
@@ -223,7 +223,7 @@ func (call *call) sendMessage(message mem.BufferSlice) {
 			frames, piece, n = append(frames, piece[:some]...), piece[some:], n-some
 		}
 		c.out.queue(frames)
-		c.pings = pingsPerAnswer
+		c.pings = pingsPerResponse
 	}
 }
 

@@ -216,15 +216,15 @@ type client struct {
 	window       int64 // connection window for responses
 	streamWindow int64
 	credit       int64 // connection window for requests
-	answers      map[uint32]*answer
+	answers      map[uint32]*response
 	pings, pongs int
 	lastPing     [8]byte
 	goAways      []string
 	closed       bool
 }
 
-// answer holds the frames received on a stream.
-type answer struct {
+// response holds the frames received on a stream.
+type response struct {
 	blocks []string
 	data   []byte
 	reset  string
@@ -232,10 +232,10 @@ type answer struct {
 	credit int64
 }
 
-func (a answer) String() string { return fmt.Sprintf("%q %q %s", a.blocks, a.data, a.reset) }
+func (a response) String() string { return fmt.Sprintf("%q %q %s", a.blocks, a.data, a.reset) }
 
 // is reports whether the call succeeded with that message.
-func (a answer) is(message string) bool {
+func (a response) is(message string) bool {
 	return a.ended && bytes.Equal(a.data, framed(message)) && strings.Contains(a.blocks[len(a.blocks)-1], "grpc-status=0")
 }
 
@@ -250,7 +250,7 @@ func (r *rig) open() *client {
 		r.t.Fatal(err)
 	}
 	c := &client{
-		t: r.t, conn: conn, nextID: 1, paused: make(chan chan struct{}, 1), answers: map[uint32]*answer{},
+		t: r.t, conn: conn, nextID: 1, paused: make(chan chan struct{}, 1), answers: map[uint32]*response{},
 		window: firstWindow, streamWindow: firstWindow, credit: firstWindow,
 	}
 	c.frames, c.encoder = http2.NewFramer(&c.unsent, nil), hpack.NewEncoder(&c.block)
@@ -344,14 +344,14 @@ func (c *client) grant(id uint32, bytes int) {
 	_ = c.frames.WriteWindowUpdate(id, uint32(bytes))
 }
 
-func (c *client) stream(id uint32) *answer {
+func (c *client) stream(id uint32) *response {
 	if c.answers[id] == nil {
-		c.answers[id] = &answer{}
+		c.answers[id] = &response{}
 	}
 	return c.answers[id]
 }
 
-func (c *client) answer(id uint32) answer {
+func (c *client) answer(id uint32) response {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return *c.stream(id)
@@ -402,7 +402,7 @@ func (c *client) note(frame http2.Frame) {
 	switch f := frame.(type) {
 	case *http2.MetaHeadersFrame:
 		if c.reusesIDs && a.reset != "" {
-			*a = answer{}
+			*a = response{}
 		}
 		if a.ended {
 			c.t.Errorf("headers after the end of stream %d", f.StreamID)

@@ -38,13 +38,13 @@ type conn struct {
 	out      output
 	writable sync.Cond // signals window or queue space, or the end of a call
 
-	calls     map[uint32]*call    // direct calls whose streams are open
-	running   int                 // direct calls that have not returned, cancelled ones too
-	streams   map[uint32]struct{} // open streams that gRPC serves
-	lastTaken uint32              // stream ID of the latest direct call
-	draining  bool                // gRPC has sent GOAWAY
-	pings     int                 // pings that may still be acknowledged without gRPC
-	client    settings
+	calls        map[uint32]*call    // direct calls whose streams are open
+	running      int                 // direct calls that have not returned, cancelled ones too
+	streams      map[uint32]struct{} // open streams that gRPC serves
+	lastDirectID uint32              // stream ID of the latest direct call
+	draining     bool                // gRPC has sent GOAWAY
+	pings        int                 // pings that may still be acknowledged without gRPC
+	client       settings
 }
 
 // settings holds the client's HTTP/2 settings.

@@ -6,9 +6,9 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// cutFrame parses the frame at the start of b. Unlike http2.Framer, it does not consume or copy it. h is valid even if
+// peekFrame parses the frame at the start of b. Unlike http2.Framer, it does not consume or copy it. h is valid even if
 // the payload is incomplete.
-func cutFrame(b []byte) (h http2.FrameHeader, payload []byte, whole bool) {
+func peekFrame(b []byte) (h http2.FrameHeader, payload []byte, whole bool) {
 	if len(b) < frameHeadBytes {
 		return h, nil, false
 	}

@@ -25,15 +25,15 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// gathering coalesces the writes of one millisecond, so that every eligible call is direct.
-type gathering struct {
+// coalescingConn coalesces the writes of one millisecond, so that every eligible call is direct.
+type coalescingConn struct {
 	net.Conn
 	mu      sync.Mutex
 	unsent  []byte
 	sending bool
 }
 
-func (g *gathering) Write(p []byte) (int, error) {
+func (g *coalescingConn) Write(p []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.unsent = append(g.unsent, p...); !g.sending {
@@ -43,7 +43,7 @@ func (g *gathering) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (g *gathering) send() {
+func (g *coalescingConn) send() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for len(g.unsent) > 0 {
@@ -56,14 +56,14 @@ func (g *gathering) send() {
 	g.sending = false
 }
 
-// gatheringAboveTLS gathers before encrypting: each write is a record, and a read returns one.
-type gatheringAboveTLS struct {
+// coalescingTLS gathers before encrypting: each write is a record, and a read returns one.
+type coalescingTLS struct {
 	credentials.TransportCredentials
 }
 
-func (g gatheringAboveTLS) ClientHandshake(ctx context.Context, name string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (g coalescingTLS) ClientHandshake(ctx context.Context, name string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := g.TransportCredentials.ClientHandshake(ctx, name, raw)
-	return &gathering{Conn: conn}, info, err
+	return &coalescingConn{Conn: conn}, info, err
 }
 
 // mutualTLS returns settings for both sides, which show the same certificate.
@@ -108,7 +108,7 @@ func TestInterop(t *testing.T) {
 			testpb.RegisterTestServiceServer(server, interop.NewTestServer())
 			listener := bufconn.Listen(1 << 20)
 			go func() { _ = server.Serve(listener) }()
-			conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(gatheringAboveTLS{both}),
+			conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(coalescingTLS{both}),
 				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 			if err != nil {
 				t.Fatal(err)

@@ -15,15 +15,15 @@ import (
 
 const (
 	readBytes = 32 << 10
-	// mostRunning limits a connection's running direct calls. Further calls go to gRPC, which counts cancelled calls
+	// maxRunning limits a connection's running direct calls. Further calls go to gRPC, which counts cancelled calls
 	// until they return, so rapid resets gain a client at most this many.
-	mostRunning = 128
-	// pingsPerAnswer is the number of pings acknowledged here after a direct response. Clients ping on receiving data
+	maxRunning = 128
+	// pingsPerResponse is the number of pings acknowledged here after a direct response. Clients ping on receiving data
 	// to size their windows, and gRPC tolerates as many after its own responses.
-	pingsPerAnswer = 3
-	// signOfLife is the interval at which gRPC gets a dummy frame while a client makes only direct calls, so that its
+	pingsPerResponse = 3
+	// activityInterval is the interval at which gRPC gets a dummy frame while a client makes only direct calls, so that its
 	// keepalive sees activity.
-	signOfLife = time.Second
+	activityInterval = time.Second
 	// frameIgnored is a type of frame that is reserved for experiments.
 	frameIgnored http2.FrameType = 0xff
 )
@@ -107,7 +107,7 @@ func (c *conn) readTurn() {
 	var err error
 	for err == nil && (len(in.forward) == 0 || len(in.forward) < frameBytes && in.arrived()) {
 		err = c.readFrame()
-		if err == nil && len(in.forward) == 0 && !in.arrived() && time.Since(in.lastForward) >= signOfLife {
+		if err == nil && len(in.forward) == 0 && !in.arrived() && time.Since(in.lastForward) >= activityInterval {
 			in.forward = appendHead(in.forward, 0, frameIgnored, 0, 0)
 		}
 	}
@@ -136,7 +136,7 @@ func (in *input) buffered() []byte {
 
 // arrived reports whether readFrame would not wait for the client.
 func (in *input) arrived() bool {
-	h, _, whole := cutFrame(in.buffered())
+	h, _, whole := peekFrame(in.buffered())
 	return whole && (h.Type != http2.FrameHeaders || h.Flags.Has(http2.FlagHeadersEndHeaders))
 }
 
@@ -156,7 +156,7 @@ func (c *conn) readFrame() error {
 	if err != nil {
 		return err
 	}
-	h, _, _ := cutFrame(head)
+	h, _, _ := peekFrame(head)
 	if h.Length > frameBytes {
 		return http2.ErrFrameTooLarge
 	}
@@ -303,7 +303,7 @@ func (c *conn) readCall(first *http2.HeadersFrame) error {
 	}
 	in.lastID = id
 	full := len(c.calls)+len(c.streams) >= config.Streams
-	if direct != nil && !full && c.running < mostRunning && c.err == nil && !c.draining && c.client.ordinary() {
+	if direct != nil && !full && c.running < maxRunning && c.err == nil && !c.draining && c.client.ordinary() {
 		direct.credit = credit
 		c.begin(direct)
 		if in.taken += messageHeadBytes + len(message); in.taken >= config.WindowBytes/8 {
@@ -407,7 +407,7 @@ const messageHeadBytes = 5
 // are unpadded, hold one uncompressed message and end the stream.
 func wholeMessage(b []byte, id uint32) (message []byte, frames int, ok bool) {
 	for {
-		h, payload, whole := cutFrame(b[frames:])
+		h, payload, whole := peekFrame(b[frames:])
 		if !whole || h.Type != http2.FrameData || h.StreamID != id || h.Length > frameBytes || h.Flags.Has(http2.FlagDataPadded) {
 			return nil, 0, false
 		}
@@ -426,7 +426,7 @@ func wholeMessage(b []byte, id uint32) (message []byte, frames int, ok bool) {
 // leadingWindowUpdate returns the increment and the length of a valid WINDOW_UPDATE frame for the stream, if b begins
 // with one. Clients built on gRPC's C core, such as Python's, send one between a request's header and its message.
 func leadingWindowUpdate(b []byte, id uint32) (increment int64, length int) {
-	h, payload, whole := cutFrame(b)
+	h, payload, whole := peekFrame(b)
 	if !whole || h.Type != http2.FrameWindowUpdate || h.StreamID != id || len(payload) != 4 {
 		return 0, 0
 	}

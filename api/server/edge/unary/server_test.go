@@ -310,7 +310,7 @@ func TestStall(t *testing.T) {
 }
 
 // Blocked calls do not exhaust the receive window.
-func TestRequestsAreGivenBack(t *testing.T) {
+func TestReceiveWindowIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRig(t).dial()
 		for range 100 {
@@ -369,10 +369,10 @@ func TestLimitOfStreams(t *testing.T) {
 		r := newRig(t)
 		defer close(r.release)
 		c := r.dial()
-		for range 2 * mostRunning {
+		for range 2 * maxRunning {
 			_ = c.frames.WriteRSTStream(c.call("deaf"), http2.ErrCodeCancel)
 		}
-		if r.direct.Load() != mostRunning {
+		if r.direct.Load() != maxRunning {
 			t.Errorf("%d direct calls", r.direct.Load())
 		}
 	})

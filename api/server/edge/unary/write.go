@@ -76,8 +76,8 @@ func (c *conn) flush() {
 	c.writeQueued()
 }
 
-// flushAside is like flush, but writes in another goroutine.
-func (c *conn) flushAside() {
+// flushAsync is like flush, but writes in another goroutine.
+func (c *conn) flushAsync() {
 	if c.out.writing || c.out.queued == nil {
 		return
 	}
@@ -102,14 +102,14 @@ func (c *conn) writeQueued() {
 		c.fail(err)
 		return
 	}
-	c.flushAside()
+	c.flushAsync()
 	c.writable.Broadcast()
 }
 
 // throttle flushes a frame that the reader has queued, and blocks the reader if the client provokes such frames without
 // reading them. Responses alone never reach this limit. mu is held.
 func (c *conn) throttle() {
-	c.flushAside()
+	c.flushAsync()
 	for c.err == nil && c.out.length() > 4*queueBytes+c.server.config.HeaderBytes {
 		c.writable.Wait()
 	}
@@ -152,7 +152,7 @@ func (c *conn) Write(p []byte) (int, error) {
 // wholeUnit returns the length of the frame or header block at the start of b, or 0 if it is incomplete.
 func wholeUnit(b []byte) (n int) {
 	for {
-		h, payload, whole := cutFrame(b[n:])
+		h, payload, whole := peekFrame(b[n:])
 		if !whole {
 			return 0
 		}
@@ -168,7 +168,7 @@ func (c *conn) relay(unit []byte) {
 	for c.err == nil && c.out.length() >= 2*queueBytes {
 		c.await()
 	}
-	h, payload, _ := cutFrame(unit)
+	h, payload, _ := peekFrame(unit)
 	switch h.Type {
 	case http2.FrameData:
 		c.relayData(h, payload)
@@ -188,7 +188,7 @@ func (c *conn) relay(unit []byte) {
 		}
 	case http2.FrameGoAway: // the last stream ID must cover direct calls, or the client would resend them
 		c.draining, c.out.graceful = true, http2.ErrCode(binary.BigEndian.Uint32(payload[4:])) == http2.ErrCodeNo
-		last := max(binary.BigEndian.Uint32(payload), c.lastTaken)
+		last := max(binary.BigEndian.Uint32(payload), c.lastDirectID)
 		c.out.queue(append(binary.BigEndian.AppendUint32(append(c.out.buffer(), unit[:frameHeadBytes]...), last), payload[4:]...))
 		return
 	}

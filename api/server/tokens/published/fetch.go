@@ -13,12 +13,12 @@ import (
 type Fetch func(ctx context.Context, url string) ([]byte, error)
 
 const (
-	// Wait is the timeout for a fetch.
-	Wait     = 5 * time.Second
+	// Timeout is the timeout for a fetch.
+	Timeout  = 5 * time.Second
 	maxBytes = 256 << 10
 )
 
-var errTooMuch = errors.New("published: response is too large")
+var errTooLarge = errors.New("published: response is too large")
 
 // status is the error for an unexpected HTTP status.
 type status int
@@ -35,7 +35,7 @@ func IsGone(err error) bool {
 
 // OverHTTP returns a Fetch that uses HTTP. It does not follow redirects, because the operator approved only one URL.
 func OverHTTP() Fetch {
-	client := &http.Client{Timeout: Wait, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{Timeout: Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return func(ctx context.Context, url string) ([]byte, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -52,7 +52,7 @@ func OverHTTP() Fetch {
 		}
 		text, err := io.ReadAll(io.LimitReader(response.Body, maxBytes+1))
 		if err == nil && len(text) > maxBytes {
-			err = errTooMuch
+			err = errTooLarge
 		}
 		return text, err
 	}

@@ -14,10 +14,10 @@ import (
 // callers wait for a refresh attempt, and keys that cannot be refreshed are dropped after a day. An unknown kid also
 // triggers a refresh. Fetches are at least ten seconds apart, so that clients cannot make a node flood the publisher.
 const (
-	fresh      = 5 * time.Minute
-	most       = 24 * time.Hour
-	pause      = 10 * time.Second
-	maxSources = 1000
+	freshFor         = 5 * time.Minute
+	maxKeyAge        = 24 * time.Hour
+	minFetchInterval = 10 * time.Second
+	maxSources       = 1000
 )
 
 // errNoKeys means that a discovery document is invalid.
@@ -36,11 +36,11 @@ type Keys struct {
 	Now   func() time.Time
 
 	mu   sync.Mutex
-	held map[Source]*held
+	held map[Source]*cacheEntry
 }
 
-// held is the cache entry for one source.
-type held struct {
+// cacheEntry is the cache entry for one source.
+type cacheEntry struct {
 	keys []json.RawMessage
 	// fetched is the time of the last successful fetch, and tried the start of the last attempt.
 	fetched, tried time.Time
@@ -48,9 +48,9 @@ type held struct {
 	done chan struct{}
 }
 
-// Of returns a source's keys, refreshing them if they are old or lack kid. The result is empty if no keys are
+// Get returns a source's keys, refreshing them if they are old or lack kid. The result is empty if no keys are
 // available. The only error is that of ctx.
-func (k *Keys) Of(ctx context.Context, source Source, kid string) ([]json.RawMessage, error) {
+func (k *Keys) Get(ctx context.Context, source Source, kid string) ([]json.RawMessage, error) {
 	for waited := false; ; waited = true {
 		keys, wait := k.look(source, kid)
 		if wait == nil || waited {
@@ -73,30 +73,30 @@ func (k *Keys) look(source Source, kid string) ([]json.RawMessage, chan struct{}
 	h := k.held[source]
 	if h == nil {
 		if k.held == nil || len(k.held) >= maxSources {
-			k.held = map[Source]*held{}
+			k.held = map[Source]*cacheEntry{}
 		}
-		h = &held{}
+		h = &cacheEntry{}
 		k.held[source] = h
 	}
 	age := now.Sub(h.fetched)
-	if age > most || age < 0 {
+	if age > maxKeyAge || age < 0 {
 		h.keys = nil
 	}
 	known := access.HasKey(h.keys, kid)
 	since := now.Sub(h.tried)
-	if (!known || age > fresh) && h.done == nil && (since >= pause || since < 0) {
+	if (!known || age > freshFor) && h.done == nil && (since >= minFetchInterval || since < 0) {
 		h.tried, h.done = now, make(chan struct{})
 		go k.refresh(source, h, h.done)
 	}
-	if known && age <= 2*fresh {
+	if known && age <= 2*freshFor {
 		return h.keys, nil
 	}
 	return h.keys, h.done
 }
 
 // refresh fetches a source's keys. On failure it keeps the old ones.
-func (k *Keys) refresh(source Source, h *held, done chan struct{}) {
-	ctx, cancel := context.WithTimeout(context.Background(), Wait)
+func (k *Keys) refresh(source Source, h *cacheEntry, done chan struct{}) {
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	keys, err := k.read(ctx, source)
 	k.mu.Lock()

@@ -29,13 +29,13 @@ const (
 	publishPath    = "/Events/1/$process-message"
 )
 
-// followAge is how stale a node's copy of the operators' settings may be.
-const followAge = time.Second
+// settingsAge is how stale a node's copy of the operators' settings may be.
+const settingsAge = time.Second
 
-const contentTypeXML = events.FormXML + "; charset=utf-8"
+const contentTypeXML = events.FormatXML + "; charset=utf-8"
 
-// Messages configures the event message service (NEMS).
-type Messages struct {
+// MessagesConfig configures the event message service (NEMS).
+type MessagesConfig struct {
 	Owner Owner
 	// PublishHooks returns the hooks that receive every published message.
 	PublishHooks func() []service.PublishHook
@@ -44,21 +44,21 @@ type Messages struct {
 }
 
 // New returns the event message service.
-func (c Messages) New(env *service.Env) service.Module {
+func (c MessagesConfig) New(env *service.Env) service.Module {
 	s := &messagesServer{env: env, config: c}
 	return service.Module{
 		Name: "events",
 		API: service.API{
-			Prefix: messagesPrefix, Encode: inFormAskedFor, ContentTypeOptional: true,
-			ContentTypes: []string{events.FormXML, "application/xml+fhir", events.FormJSON, "application/json+fhir"},
+			Prefix: messagesPrefix, Encode: encodeResponse, ContentTypeOptional: true,
+			ContentTypes: []string{events.FormatXML, "application/xml+fhir", events.FormatJSON, "application/json+fhir"},
 			BodyLimits:   map[string]int{publishPath: events.MaxMessageBytes},
 			Capability:   capability.Details{Formats: []string{"json", "xml"}},
 			Proto: service.Bind[vertebrav1.EventMessagesServer](s,
 				vertebrav1.RegisterEventMessagesServer, vertebrav1.RegisterEventMessagesHandlerServer),
 		},
-		Access: service.Access{Policy: events.Rules()},
+		Access: service.Access{Policy: events.AccessPolicy()},
 		Errors: service.ErrorFormat{
-			Codes: fhir.SpineWordsSTU3, Unrouted: withoutID(fhir.SpineWordsSTU3),
+			Codes: fhir.SpineCodesSTU3, Unrouted: withoutID(fhir.SpineCodesSTU3),
 			Mappings: []service.ErrorMapping{
 				service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),
 				service.Corrupt("fact.ErrCorrupt", fact.ErrCorrupt),
@@ -74,7 +74,7 @@ func (c Messages) New(env *service.Env) service.Module {
 }
 
 // withoutID returns an Unrouted hook that gives 404 for a path with an empty ID.
-func withoutID(words fhir.Words) func(string, string, []string, func() (access.Caller, error)) error {
+func withoutID(words fhir.ErrorCodes) func(string, string, []string, func() (access.Caller, error)) error {
 	return func(_, path string, _ []string, _ func() (access.Caller, error)) error {
 		if strings.HasSuffix(path, "/") {
 			return words.NotFound("The requested resource is not available")
@@ -83,24 +83,24 @@ func withoutID(words fhir.Words) func(string, string, []string, func() (access.C
 	}
 }
 
-// inFormAskedFor converts a response to the format in _format or Accept, or else to that of the request body.
-func inFormAskedFor(sent service.RequestInfo, json []byte) (body []byte, contentType string) {
-	if formAskedFor(sent) != events.FormXML {
+// encodeResponse converts a response to the format in _format or Accept, or else to that of the request body.
+func encodeResponse(sent service.RequestInfo, json []byte) (body []byte, contentType string) {
+	if responseFormat(sent) != events.FormatXML {
 		return json, ""
 	}
-	if body, form := events.InForm(events.FormXML, json); form == events.FormXML {
+	if body, form := events.Convert(events.FormatXML, json); form == events.FormatXML {
 		return body, contentTypeXML
 	}
 	return json, ""
 }
 
-func formAskedFor(sent service.RequestInfo) string {
+func responseFormat(sent service.RequestInfo) string {
 	if query, err := url.ParseQuery(sent.Query); err == nil {
 		switch named := query.Get("_format"); {
 		case strings.Contains(named, "xml"):
-			return events.FormXML
+			return events.FormatXML
 		case strings.Contains(named, "json"):
-			return events.FormJSON
+			return events.FormatJSON
 		}
 	}
 	form, best := "", 0.0
@@ -109,7 +109,7 @@ func formAskedFor(sent service.RequestInfo) string {
 		if _, q, ok := strings.Cut(part, "q="); ok {
 			weight, _ = strconv.ParseFloat(strings.TrimSpace(q), 64) // an invalid weight is 0
 		}
-		if named := events.FormNamed(part); named != "" && weight > best {
+		if named := events.FormatOfContentType(part); named != "" && weight > best {
 			form, best = named, weight
 		}
 	}
@@ -118,9 +118,9 @@ func formAskedFor(sent service.RequestInfo) string {
 	}
 	contentType := strings.Join(sent.Header("Content-Type"), "")
 	if sent.Body != nil {
-		return cmp.Or(events.FormNamed(cmp.Or(sent.Body.GetContentType(), contentType)), events.FormOf(sent.Body.GetData()))
+		return cmp.Or(events.FormatOfContentType(cmp.Or(sent.Body.GetContentType(), contentType)), events.DetectFormat(sent.Body.GetData()))
 	}
-	return cmp.Or(events.FormNamed(contentType), events.FormJSON)
+	return cmp.Or(events.FormatOfContentType(contentType), events.FormatJSON)
 }
 
 // Owner returns the ODS code of a mailbox's owner, or "" if it is not registered.
@@ -129,21 +129,21 @@ type Owner func(ctx context.Context, in people.ViewFunc, mailbox string) (ods st
 type messagesServer struct {
 	vertebrav1.UnsafeEventMessagesServer
 	env    *service.Env
-	config Messages
+	config MessagesConfig
 }
 
 // serve checks the interaction's headers before it calls the handler.
-func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, answer func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		err := events.CheckHeaders(i, c.Request().Header, c.Caller(), func(asid string) (ods string, err error) {
-			err = s.env.Store.Within(followAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
+			err = s.env.Store.Within(settingsAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
 				ods, err = events.Organisation(r, asid)
 				return err
 			})
 			return ods, err
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return answer(ctx, c)
 	})
@@ -153,40 +153,40 @@ func (s *messagesServer) serve(ctx context.Context, o service.Operation, i event
 func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.CreateSubscriptionRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	create := service.Operation{Name: "CreateSubscription", Writes: true, Body: body}
-	return s.serve(ctx, create, events.CreateInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, create, events.CreateInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, err := events.ParseRequest(body.GetData(), c.Caller())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := q.Criteria.RequireServiceType(); err != nil && !s.config.OptionalServiceType() {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := s.checkOwner(ctx, q); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if q.Criteria.NeedsAreas() {
 			if err := s.env.Store.View(ctx, events.AreasSubject, q.WarnIfAreaUnknown); err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		var stages events.Stages
-		err = s.env.Store.Within(followAge)(ctx, events.Register, func(r record.Reader) error {
+		err = s.env.Store.Within(settingsAge)(ctx, events.RegistrySubject, func(r record.Reader) error {
 			stages, err = events.ReadStages(r)
 			return err
 		})
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		id, err := q.Draw(s.env.Random)
+		id, err := q.NewID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		now, request := s.env.Now(), c.Request().ID(body.GetData())
-		return c.Write(ctx, q.Place(), request,
-			func(tx *txn.Tx) (fhir.Answer, error) {
+		return c.Write(ctx, q.Subject(), request,
+			func(tx *txn.Tx) (fhir.Response, error) {
 				return events.Subscribe(tx, q, id, messagesPrefix, request, stages, now)
 			},
-			func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+			func(_ record.Reader, o record.Outcome) (fhir.Response, error) {
 				return events.ReplaySubscribe(o, messagesPrefix), nil
 			})
 	})
@@ -195,7 +195,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 // checkOwner checks the owner of the subscription's mailbox. It confirms a failure with a linearizable read, because
 // the mailbox may be new.
 func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refusal error) {
-	for _, age := range [...]time.Duration{followAge, 0} {
+	for _, age := range [...]time.Duration{settingsAge, 0} {
 		ods, err := s.config.Owner(ctx, s.env.Store.Within(age), q.Mailbox())
 		if err != nil {
 			return err
@@ -210,8 +210,8 @@ func (s *messagesServer) checkOwner(ctx context.Context, q events.Request) (refu
 // ReadSubscription implements vertebrav1.EventMessagesServer.
 func (s *messagesServer) ReadSubscription(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	read := service.Operation{Name: "ReadSubscription"}
-	return s.serve(ctx, read, events.ReadInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return c.Read(ctx, events.Place(r.GetId()), func(v record.Reader) (fhir.Answer, error) {
+	return s.serve(ctx, read, events.ReadInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		return c.Read(ctx, events.SubjectOf(r.GetId()), func(v record.Reader) (fhir.Response, error) {
 			return events.ReadSubscription(v, r.GetId(), c.Caller(), s.env.Now())
 		})
 	})
@@ -220,13 +220,13 @@ func (s *messagesServer) ReadSubscription(ctx context.Context, r *vertebrav1.Sub
 // DeleteSubscription implements vertebrav1.EventMessagesServer.
 func (s *messagesServer) DeleteSubscription(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	remove := service.Operation{Name: "DeleteSubscription", Writes: true}
-	return s.serve(ctx, remove, events.DeleteInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, remove, events.DeleteInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		request := c.Request().ResourceID(r.GetId(), nil)
-		return c.Write(ctx, events.Place(r.GetId()), request,
-			func(tx *txn.Tx) (fhir.Answer, error) {
+		return c.Write(ctx, events.SubjectOf(r.GetId()), request,
+			func(tx *txn.Tx) (fhir.Response, error) {
 				return events.Unsubscribe(tx, r.GetId(), c.Caller(), request)
 			},
-			func(record.Reader, record.Outcome) (fhir.Answer, error) { return fhir.Answer{Status: 200}, nil })
+			func(record.Reader, record.Outcome) (fhir.Response, error) { return fhir.Response{Status: 200}, nil })
 	})
 }
 
@@ -235,34 +235,34 @@ func (s *messagesServer) DeleteSubscription(ctx context.Context, r *vertebrav1.S
 func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.PublishMessageRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	publish := service.Operation{Name: "PublishMessage", Writes: true, Body: body}
-	return s.serve(ctx, publish, events.PublishInteraction, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, publish, events.PublishInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		p, err := events.ParseMessage(body.GetData(), c.Caller())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := p.CheckInteraction(c.Request().Header("InteractionID")); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := p.CheckContent(); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		id, err := service.NewUUID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		subject, request := record.Subject(p.Person), c.Request().ID(body.GetData())
 		for _, hook := range s.config.PublishHooks() {
-			if err := hook(ctx, c, service.Published{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
-				return fhir.Answer{}, err
+			if err := hook(ctx, c, service.PublishedMessage{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
+				return fhir.Response{}, err
 			}
 		}
 		for _, piece := range p.Pieces(id, s.env.Now()) {
 			if err := s.env.Store.Update(ctx, subject, func(tx *txn.Tx) error { tx.Put(piece); return nil }); err != nil {
-				return fhir.Answer{}, err
+				return fhir.Response{}, err
 			}
 		}
 		return c.Write(ctx, subject, request,
-			func(tx *txn.Tx) (fhir.Answer, error) { return events.Publish(tx, p, id, request), nil },
-			func(record.Reader, record.Outcome) (fhir.Answer, error) { return fhir.Answer{Status: 202}, nil })
+			func(tx *txn.Tx) (fhir.Response, error) { return events.Publish(tx, p, id, request), nil },
+			func(record.Reader, record.Outcome) (fhir.Response, error) { return fhir.Response{Status: 202}, nil })
 	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestResponseFormat(t *testing.T) {
-	const xml, json = events.FormXML, events.FormJSON
+	const xml, json = events.FormatXML, events.FormatJSON
 	for _, c := range []struct{ query, accept, contentType, body, want string }{
 		{want: json},
 		{query: "_format=xml", accept: json, want: xml},
@@ -26,7 +26,7 @@ func TestResponseFormat(t *testing.T) {
 		if c.body != "" {
 			request.Body = &httpbody.HttpBody{Data: []byte(c.body)}
 		}
-		if got := formAskedFor(request); got != c.want {
+		if got := responseFormat(request); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

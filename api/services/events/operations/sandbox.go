@@ -18,7 +18,7 @@ const (
 )
 
 // seedSystems registers the ASIDs of a seed's organisations, and the fixtures.
-func seedSystems(seed service.Seed) (service.Seeding, error) {
+func seedSystems(seed service.Seed) (service.SeedFunc, error) {
 	owners := map[string]string{fixtureASID: fixtureOrganisation}
 	for i, o := range seed.Organisations {
 		for j, asid := range o.ASIDs {

@@ -28,18 +28,18 @@ const (
 )
 
 // New returns the signal service (MNS). Its errors are plain JSON, except for unknown methods and paths.
-func (c Sending) New(env *service.Env) service.Module {
-	s := &signalsServer{env: env, takes: c}
+func (c SignalsConfig) New(env *service.Env) service.Module {
+	s := &signalsServer{env: env, config: c}
 	return service.Module{
 		Name: "events",
 		API: service.API{Prefix: signalsPrefix, Proto: service.Bind[vertebrav1.EventSignalsServer](s,
 			vertebrav1.RegisterEventSignalsServer, vertebrav1.RegisterEventSignalsHandlerServer)},
-		Access: service.Access{Policy: events.Rules()},
+		Access: service.Access{Policy: events.AccessPolicy()},
 		Errors: service.ErrorFormat{
-			Codes: fhir.SpineWords, Unrouted: withoutID(fhir.SpineWords),
-			Mappings: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.Refusal], Issue: issueOf}},
+			Codes: fhir.SpineCodes, Unrouted: withoutID(fhir.SpineCodes),
+			Mappings: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.SignalError], Issue: issueOf}},
 			Render: func(f service.Failure) (body []byte, contentType string) {
-				refusal := events.NewRefusal(f.Status, f.Text)
+				refusal := events.NewSignalError(f.Status, f.Text)
 				return refusal.JSON(), refusal.ContentType()
 			},
 		},
@@ -48,23 +48,23 @@ func (c Sending) New(env *service.Env) service.Module {
 
 // issueOf converts a client error to an issue with the same status.
 func issueOf(err error) *fhir.Issue {
-	var refusal *events.Refusal
+	var refusal *events.SignalError
 	errors.As(err, &refusal)
 	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing"}
 }
 
-// Sending configures the signal service.
-type Sending struct {
-	// Uncorrelated generates a missing correlation ID instead of rejecting the request.
-	Uncorrelated bool
-	// First reports whether every node supports version 1 signals.
-	First func() bool
+// SignalsConfig configures the signal service.
+type SignalsConfig struct {
+	// CorrelationIDOptional generates a missing correlation ID instead of rejecting the request.
+	CorrelationIDOptional bool
+	// AcceptsV1 reports whether every node supports version 1 signals.
+	AcceptsV1 func() bool
 }
 
 type signalsServer struct {
 	vertebrav1.UnsafeEventSignalsServer
-	env   *service.Env
-	takes Sending
+	env    *service.Env
+	config SignalsConfig
 }
 
 // subscribers requires the subscriber's scope. anyCaller leaves authorisation to the operation.
@@ -72,18 +72,18 @@ func subscribers(caller access.Caller) error { return events.MaySubscribe(caller
 func anyCaller(access.Caller) error          { return nil }
 
 // serve checks the token, the IDs, the permission and the content type, in that order, and then calls the handler.
-func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	o.NoCorrelationID = true
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := identify()
-		var refusal *access.Refusal
+		var refusal *access.AuthError
 		if errors.As(err, &refusal) {
 			return access.Caller{}, events.InvalidToken()
 		}
 		if err != nil {
 			return access.Caller{}, err
 		}
-		if s.takes.Uncorrelated && header.Get("X-Correlation-ID") == "" {
+		if s.config.CorrelationIDOptional && header.Get("X-Correlation-ID") == "" {
 			s.env.Server.Correlate(ctx)
 		} else if !fhir.IsUUID(header.Get("X-Correlation-ID")) {
 			return access.Caller{}, events.BadHeader("X-Correlation-ID")
@@ -95,7 +95,7 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 			return access.Caller{}, err
 		}
 		if o.Body != nil && !slices.Contains(types, typeOf(o.Body, header.Get)) {
-			return access.Caller{}, fhir.SpineWords.UnsupportedType(types[0])
+			return access.Caller{}, fhir.SpineCodes.UnsupportedType(types[0])
 		}
 		return caller, nil
 	}
@@ -107,9 +107,9 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 	return fhir.MediaType(cmp.Or(body.GetContentType(), header("Content-Type")))
 }
 
-// decide runs a deduplicated transaction.
-func decide(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Answer, error) {
-	return c.Write(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Answer, error) {
+// write runs a deduplicated transaction.
+func write(ctx context.Context, c service.Call, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Response, error) {
+	return c.Write(ctx, subject, request, rule, func(_ record.Reader, o record.Outcome) (fhir.Response, error) {
 		return events.ReplaySignals(o), nil
 	})
 }
@@ -117,17 +117,17 @@ func decide(ctx context.Context, c service.Call, subject record.Subject, request
 // SubscribeSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.SubscribeSignalsRequest) (*httpbody.HttpBody, error) {
 	subscribe := service.Operation{Name: "SubscribeSignals", Writes: true, Body: r.GetBody()}
-	return s.serve(ctx, subscribe, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, subscribe, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, err := events.ParseSignalRequest(r.GetBody().GetData(), true)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		id, err := events.NewOrganisationID(s.env.Random)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		now, request := s.env.Now(), c.Request().ID(r.GetBody().GetData())
-		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.SubscribeSignals(tx, q, id, c.Caller(), request, now)
 		})
 	})
@@ -135,12 +135,12 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 
 // ListSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ListSignals(ctx context.Context, r *vertebrav1.ListSignalsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ListSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		from, err := events.Continue(service.Parameters(r)["continue_from"])
+	return s.serve(ctx, service.Operation{Name: "ListSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		from, err := events.ParsePageToken(service.Parameters(r)["continue_from"])
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return c.Read(ctx, events.Register, func(v record.Reader) (fhir.Answer, error) {
+		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
 			return events.List(v, c.Caller().Application, from, signalsPrefix)
 		})
 	})
@@ -148,8 +148,8 @@ func (s *signalsServer) ListSignals(ctx context.Context, r *vertebrav1.ListSigna
 
 // ReadSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ReadSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ReadSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return c.Read(ctx, events.Register, func(v record.Reader) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "ReadSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
 			return events.ReadSignals(v, r.GetId(), c.Caller())
 		})
 	})
@@ -158,16 +158,16 @@ func (s *signalsServer) ReadSignals(ctx context.Context, r *vertebrav1.Subscript
 // ReplaceSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.ReplaceSignalsRequest) (*httpbody.HttpBody, error) {
 	replace := service.Operation{Name: "ReplaceSignals", Writes: true, Body: r.GetBody()}
-	return s.serve(ctx, replace, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, replace, subscribers, []string{contentTypeFHIR}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		if err := events.CheckSignalsID(r.GetId()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		q, err := events.ParseSignalRequest(r.GetBody().GetData(), false)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		now, request := s.env.Now(), c.Request().ResourceID(r.GetId(), r.GetBody().GetData())
-		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.ReplaceSignals(tx, q, r.GetId(), c.Caller(), request, now)
 		})
 	})
@@ -176,9 +176,9 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 // UnsubscribeSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) UnsubscribeSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	unsubscribe := service.Operation{Name: "UnsubscribeSignals", Writes: true}
-	return s.serve(ctx, unsubscribe, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, unsubscribe, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		request := c.Request().ResourceID(r.GetId(), nil)
-		return decide(ctx, c, events.Register, request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.UnsubscribeSignals(tx, r.GetId(), c.Caller(), request)
 		})
 	})
@@ -186,32 +186,32 @@ func (s *signalsServer) UnsubscribeSignals(ctx context.Context, r *vertebrav1.Su
 
 // ListEventTypes implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ListEventTypes(ctx context.Context, _ *vertebrav1.ListEventTypesRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ListEventTypes"}, anyCaller, nil, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return c.Read(ctx, events.Register, events.EventTypes)
+	return s.serve(ctx, service.Operation{Name: "ListEventTypes"}, anyCaller, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		return c.Read(ctx, events.RegistrySubject, events.EventTypes)
 	})
 }
 
 // PublishSignal implements vertebrav1.EventSignalsServer. The content type tells version 1 apart.
 func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.PublishSignalRequest) (*httpbody.HttpBody, error) {
 	types := []string{contentTypeCloudEvent}
-	if s.takes.First() {
+	if s.config.AcceptsV1() {
 		types = append(types, contentTypeJSON)
 	}
 	publish := service.Operation{Name: "PublishSignal", Writes: true, Body: r.GetBody()}
-	return s.serve(ctx, publish, anyCaller, types, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
+	return s.serve(ctx, publish, anyCaller, types, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		parse := events.ParseCloudEvent
 		if typeOf(r.GetBody(), c.Request().Header) == contentTypeJSON {
-			parse = events.ParseFirstSignal
+			parse = events.ParseV1Signal
 		}
 		event, err := parse(r.GetBody().GetData())
 		if err == nil {
 			err = events.MayPublish(c.Caller(), event.Type)
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return decide(ctx, c, events.SignalSubject(event), request, func(tx *txn.Tx) (fhir.Answer, error) {
+		return write(ctx, c, events.SignalSubject(event), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.PublishSignal(tx, event, request), nil
 		})
 	})

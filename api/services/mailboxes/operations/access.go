@@ -14,8 +14,8 @@ import (
 // registryAge is how stale a node's copy of a registration may be.
 const registryAge = time.Second
 
-// signer authenticates a request, consumes its nonce and returns its mailbox.
-func (s *Server) signer(ctx context.Context, a mailboxes.Authorization) (mailboxes.Mailbox, error) {
+// authenticate authenticates a request, consumes its nonce and returns its mailbox.
+func (s *Server) authenticate(ctx context.Context, a mailboxes.Authorization) (mailboxes.Mailbox, error) {
 	mailbox, found, err := s.Mailbox(ctx, a.Mailbox)
 	if err != nil {
 		return mailboxes.Mailbox{}, err
@@ -55,12 +55,12 @@ func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, f
 	return m, found, err
 }
 
-// persistence is how long a transaction is retried. Failing earlier would make the client upload its chunk again.
-const persistence = 20 * time.Second
+// retryTimeout is how long a transaction is retried. Failing earlier would make the client upload its chunk again.
+const retryTimeout = 20 * time.Second
 
-// persist runs an idempotent transaction, and retries it during a leader election.
-func (s *Server) persist(ctx context.Context, subject record.Subject, rule txn.Func) error {
-	ctx, cancel := context.WithTimeout(ctx, persistence)
+// updateWithRetry runs an idempotent transaction, and retries it during a leader election.
+func (s *Server) updateWithRetry(ctx context.Context, subject record.Subject, rule txn.Func) error {
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	passing := func(err error) bool { return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) }
 	return s.repeat(ctx, passing, subject, rule)

@@ -19,7 +19,7 @@ var errNoReader = errors.New("mailboxes: no service reads the mailbox")
 
 // followUp is the task that sends a non-delivery report, or passes a message to the service that reads its mailbox.
 func (s *Server) followUp(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-	errand, err := mailboxes.FindErrand(r, key)
+	errand, err := mailboxes.FindTask(r, key)
 	if err != nil {
 		return nil, err
 	}
@@ -31,14 +31,14 @@ func (s *Server) followUp(r record.Reader, key record.Key, _ time.Time) (service
 				return err
 			}
 			if rest > 0 {
-				return mailboxes.PostponeErrand(tx, key, now.Add(rest))
+				return mailboxes.PostponeTask(tx, key, now.Add(rest))
 			}
-			return mailboxes.FinishErrand(tx, key, now)
+			return mailboxes.FinishTask(tx, key, now)
 		}
 	}, nil
 }
 
-func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(time.Duration)) error {
+func (s *Server) run(ctx context.Context, errand mailboxes.FollowUpTask, later func(time.Duration)) error {
 	m := errand.Message
 	sender, registered, err := s.Mailbox(ctx, m.From)
 	if err != nil || errand.Report != nil && !registered {
@@ -46,7 +46,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 	}
 	if errand.Report != nil {
 		now := s.env.Now()
-		return s.persist(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error {
+		return s.updateWithRetry(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error {
 			return mailboxes.Deliver(tx, now, *errand.Report)
 		})
 	}
@@ -63,14 +63,14 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 			LocalID: m.LocalID, Subject: m.Subject, FileName: m.FileName, ContentType: m.ContentType,
 		}, chunk)
 	}
-	return inbox.Receive(ctx, service.Letter{
+	return inbox.Receive(ctx, service.InboundMessage{
 		ID: m.ID, From: access.Caller{Mode: "mailbox", Application: m.From, Organisation: sender.ODS},
 		Workflow: m.Workflow, Subject: m.Subject, LocalID: m.LocalID, Arrived: time.UnixMicro(m.Arrived),
-		Body: &unpacked{ctx: ctx, on: s, message: m}, Later: later, ReplyInChunks: inChunks,
-		Stored: func(offset int64) io.Reader { return &stored{ctx: ctx, on: s, message: m, skip: offset} },
-		Ahead: func(ctx context.Context, running string) (n int, err error) {
+		Body: &decompressingReader{ctx: ctx, on: s, message: m}, RedeliverAfter: later, ReplyInChunks: inChunks,
+		RawBody: func(offset int64) io.Reader { return &rawReader{ctx: ctx, on: s, message: m, skip: offset} },
+		CountAhead: func(ctx context.Context, running string) (n int, err error) {
 			err = s.env.Store.View(ctx, mailboxes.Subject(m.To), func(r record.Reader) (err error) {
-				n, err = mailboxes.Ahead(r, m, running)
+				n, err = mailboxes.CountAhead(r, m, running)
 				return err
 			})
 			return n, err
@@ -86,7 +86,7 @@ func (s *Server) run(ctx context.Context, errand mailboxes.Errand, later func(ti
 func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(int) io.Reader) (whole bool, err error) {
 	var begun mailboxes.Message
 	var found bool
-	err = s.env.Store.View(ctx, mailboxes.Whose(m.ID, m.To), func(r record.Reader) (err error) {
+	err = s.env.Store.View(ctx, mailboxes.SubjectOf(m.ID, m.To), func(r record.Reader) (err error) {
 		begun, found, err = mailboxes.FindOwn(r, m.ID)
 		return err
 	})
@@ -98,12 +98,12 @@ func (s *Server) sendNext(ctx context.Context, m mailboxes.Message, chunk func(i
 	case begun.State != mailboxes.Uploading:
 		return true, nil
 	}
-	content := s.content(chunk(begun.Here+1), func() {}, func() {})
+	content := s.content(chunk(begun.ChunksReceived+1), func() {}, func() {})
 	defer content.close()
 	if err := content.next(); err != nil {
 		return false, err
 	}
-	begun, err = s.upload(ctx, begun, begun.Here+1, content, func(mailboxes.Sum) string { return begun.ID })
+	begun, err = s.upload(ctx, begun, begun.ChunksReceived+1, content, func(mailboxes.Sum) string { return begun.ID })
 	return begun.State != mailboxes.Uploading, err
 }
 
@@ -122,12 +122,12 @@ func (s *Server) Send(ctx context.Context, m mailboxes.Message, body io.Reader) 
 	if err := content.next(); err != nil {
 		return err
 	}
-	_, err = s.take(ctx, m, content, func(mailboxes.Sum) string { return m.ID })
+	_, err = s.storeMessage(ctx, m, content, func(mailboxes.Sum) string { return m.ID })
 	return err
 }
 
-// unpacked reads and decompresses all chunks of a message.
-type unpacked struct {
+// decompressingReader reads and decompresses all chunks of a message.
+type decompressingReader struct {
 	ctx     context.Context
 	on      *Server
 	message mailboxes.Message
@@ -136,7 +136,7 @@ type unpacked struct {
 }
 
 // Read implements io.Reader.
-func (u *unpacked) Read(b []byte) (int, error) {
+func (u *decompressingReader) Read(b []byte) (int, error) {
 	for {
 		if u.chunk != nil {
 			n, err := u.chunk.Read(b)
@@ -165,8 +165,8 @@ func (u *unpacked) Read(b []byte) (int, error) {
 	}
 }
 
-// stored reads a message's chunks from an offset, without decompressing them or fetching earlier pieces.
-type stored struct {
+// rawReader reads a message's chunks from an offset, without decompressing them or fetching earlier pieces.
+type rawReader struct {
 	ctx     context.Context
 	on      *Server
 	message mailboxes.Message
@@ -176,7 +176,7 @@ type stored struct {
 }
 
 // Read implements io.Reader.
-func (s *stored) Read(b []byte) (int, error) {
+func (s *rawReader) Read(b []byte) (int, error) {
 	for {
 		if s.chunk != nil {
 			if n, err := s.chunk.Read(b); err != io.EOF {

@@ -20,10 +20,10 @@ const maxMailboxBytes = 256 << 10
 //
 //	POST /admin/v1/mailboxes {"mailbox_id": "...", ...}   registers or replaces a mailbox
 //	GET  /admin/v1/mailboxes?ods=&id=                     lists the mailboxes after that one, without secrets
-func (s *Server) adminCalls() []service.OperatorCall {
-	return []service.OperatorCall{
-		{Pattern: "POST /admin/v1/mailboxes", Most: maxMailboxBytes, Answer: s.register},
-		{Pattern: "GET /admin/v1/mailboxes", Answer: s.addresses},
+func (s *Server) adminCalls() []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "POST /admin/v1/mailboxes", MaxBodyBytes: maxMailboxBytes, Handle: s.register},
+		{Pattern: "GET /admin/v1/mailboxes", Handle: s.addresses},
 	}
 }
 

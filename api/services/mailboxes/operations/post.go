@@ -11,27 +11,27 @@ import (
 	"vertebra/storage/record"
 )
 
-// Post implements service.Post.
+// Post implements service.Mailboxes.
 type Post struct{}
 
-// Subject implements service.Post.
+// Subject implements service.Mailboxes.
 func (Post) Subject(mailbox string) record.Subject { return mailboxes.Subject(mailbox) }
 
-// Registration implements service.Post.
+// Registration implements service.Mailboxes.
 func (Post) Registration(mailbox string) record.Subject { return mailboxes.RegistrySubject(mailbox) }
 
-// Addressee implements service.Post.
+// Addressee implements service.Mailboxes.
 func (Post) Addressee(registration []byte) service.Addressee {
 	a, _ := mailboxes.ReadAddress(registration)
-	return service.Addressee{Mailbox: a.ID, Organisation: a.ODS, Takes: a.Takes}
+	return service.Addressee{Mailbox: a.ID, Organisation: a.ODS, Accepts: a.Accepts}
 }
 
-// Owner implements service.Post.
+// Owner implements service.Mailboxes.
 func (Post) Owner(ctx context.Context, in people.ViewFunc, mailbox string) (string, error) {
 	return mailboxes.Owner(ctx, in, mailbox)
 }
 
-// Deliver implements service.Post.
+// Deliver implements service.Mailboxes.
 func (Post) Deliver(tx *txn.Tx, now time.Time, messages []service.Message) error {
 	drafts := make([]mailboxes.Draft, len(messages))
 	for i, m := range messages {
@@ -44,6 +44,6 @@ func (Post) Deliver(tx *txn.Tx, now time.Time, messages []service.Message) error
 func Notification(m service.Message) mailboxes.Message {
 	return mailboxes.Message{
 		ID: mailboxes.MessageID(m.Mailbox, m.ID), From: mailboxes.Notifier, To: m.Mailbox,
-		Workflow: m.Workflow, PartnerID: m.Partner, ContentType: m.ContentType, About: m.About, LocalID: m.LocalID, Subject: m.Subject,
+		Workflow: m.Workflow, PartnerID: m.Partner, ContentType: m.ContentType, Patients: m.About, LocalID: m.LocalID, Subject: m.Subject,
 	}
 }

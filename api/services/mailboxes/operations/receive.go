@@ -42,10 +42,10 @@ func (c *call) list(ctx context.Context) error {
 	}
 	var page mailboxes.Page
 	var count int
-	err = c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err = c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		page, err = mailboxes.List(r, c.mailbox.ID, l)
 		if count = len(page.IDs); err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
-			count, err = c.on.tallies.Count(r, c.mailbox.ID)
+			count, err = c.server.tallies.Count(r, c.mailbox.ID)
 		}
 		return err
 	})
@@ -58,14 +58,14 @@ func (c *call) list(ctx context.Context) error {
 
 // count responds with the size of the inbox.
 func (c *call) count(ctx context.Context) error {
-	id, err := service.NewUUID(c.on.env.Random)
+	id, err := service.NewUUID(c.server.env.Random)
 	if err != nil {
 		return err
 	}
 	var count int
 	var all bool
-	err = c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
-		count, all, err = mailboxes.Count(r, c.mailbox.ID, mailboxes.MostCounted)
+	err = c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		count, all, err = mailboxes.Count(r, c.mailbox.ID, mailboxes.MaxCount)
 		return err
 	})
 	if err != nil {
@@ -78,8 +78,8 @@ func (c *call) count(ctx context.Context) error {
 // acknowledge removes a message from the inbox.
 func (c *call) acknowledge(ctx context.Context) error {
 	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
-	now, places := c.on.env.Now(), c.on.node.Places()
-	err := c.on.persist(ctx, mailboxes.Whose(id, mailbox), func(tx *txn.Tx) error {
+	now, places := c.server.env.Now(), c.server.node.StoresPositions()
+	err := c.server.updateWithRetry(ctx, mailboxes.SubjectOf(id, mailbox), func(tx *txn.Tx) error {
 		return mailboxes.Acknowledge(tx, mailbox, id, now, places)
 	})
 	if err != nil {
@@ -106,40 +106,40 @@ func (c *call) download(ctx context.Context) error {
 		return err
 	}
 	defer done()
-	d, err := c.on.open(ctx, c.mailbox.ID, id, n)
+	d, err := c.server.open(ctx, c.mailbox.ID, id, n)
 	if err != nil {
 		return err
 	}
-	c.discloses(d.message)
+	c.auditMessage(d.message)
 	status := 200
 	if n < d.message.Chunks {
 		status = 206
 	}
 	out, unpack := c.head(status, d.message, n, d.bytes)
-	d.moving = c.ExtendDeadline
+	d.onProgress = c.ExtendDeadline
 	return c.stream(out, d, unpack)
 }
 
-// discloses adds a message's patients to the audit entry. A notification is audited as an access to its service.
-func (c *call) discloses(m mailboxes.Message) {
-	for _, person := range m.About {
+// auditMessage adds a message's patients to the audit entry. A notification is audited as an access to its service.
+func (c *call) auditMessage(m mailboxes.Message) {
+	for _, person := range m.Patients {
 		c.Audit().AddPatient(record.Subject(person))
 	}
 	if m.From != mailboxes.Notifier {
 		return
 	}
-	if service := c.on.node.Notifier(m.Workflow); service != "" {
+	if service := c.server.node.Notifier(m.Workflow); service != "" {
 		c.AuditAs(service)
 	}
 }
 
 // describe handles a HEAD request.
 func (c *call) describe(ctx context.Context, id string, n int) error {
-	ctx, cancel := context.WithTimeout(ctx, c.on.node.Wait)
+	ctx, cancel := context.WithTimeout(ctx, c.server.node.Wait)
 	defer cancel()
 	var m mailboxes.Message
 	bytes := unknownLength
-	err := c.on.env.Store.View(ctx, mailboxes.Whose(id, c.mailbox.ID), func(r record.Reader) (err error) {
+	err := c.server.env.Store.View(ctx, mailboxes.SubjectOf(id, c.mailbox.ID), func(r record.Reader) (err error) {
 		if m, err = mailboxes.FindHead(r, c.mailbox.ID, id); err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 	if err != nil {
 		return err
 	}
-	c.discloses(m)
+	c.auditMessage(m)
 	c.head(200, m, n, bytes)
 	return nil
 }
@@ -190,7 +190,7 @@ func (c *call) head(status int, m mailboxes.Message, n int, bytes int64) (out io
 func (c *call) stream(out io.Writer, d *download, unpack bool) error {
 	if !unpack {
 		_, err := io.Copy(out, d)
-		return c.transferred(err)
+		return c.downloadError(err)
 	}
 	unpacked, err := gzip.NewReader(d)
 	if err != nil {
@@ -200,13 +200,13 @@ func (c *call) stream(out io.Writer, d *download, unpack bool) error {
 	if err == nil && n > maxUnpacked {
 		err = mailboxes.TooLarge()
 	}
-	return c.transferred(err)
+	return c.downloadError(err)
 }
 
-// transferred classifies the error of an interrupted download. An unrecognised error counts as a disconnect.
-func (c *call) transferred(err error) error {
+// downloadError classifies the error of an interrupted download. An unrecognised error counts as a disconnect.
+func (c *call) downloadError(err error) error {
 	var issue *mailboxes.Issue
-	if err == nil || errors.As(err, &issue) || c.on.env.Cluster.IsRetryable(err) {
+	if err == nil || errors.As(err, &issue) || c.server.env.Cluster.IsRetryable(err) {
 		return err
 	}
 	return context.Canceled
@@ -240,16 +240,16 @@ type download struct {
 	next  int
 	piece []byte
 	// shards reads any replica that has the message. That is safe because pieces are immutable.
-	shards people.ViewFunc
-	moving func()
+	shards     people.ViewFunc
+	onProgress func()
 }
 
 // open starts reading chunk n of a message in an inbox.
 func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download, error) {
-	d := &download{ctx: ctx, on: s, moving: func() {}}
+	d := &download{ctx: ctx, on: s, onProgress: func() {}}
 	ctx, cancel := context.WithTimeout(ctx, s.node.Wait)
 	defer cancel()
-	err := s.env.Store.View(ctx, mailboxes.Whose(id, mailbox), func(r record.Reader) (err error) {
+	err := s.env.Store.View(ctx, mailboxes.SubjectOf(id, mailbox), func(r record.Reader) (err error) {
 		d.shards = s.env.Store.Since(r)
 		if d.message, d.piece, err = mailboxes.FindMessage(r, mailbox, id); err != nil {
 			return err
@@ -277,7 +277,7 @@ func (d *download) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	d.moving()
+	d.onProgress()
 	n := copy(b, d.piece)
 	d.piece = d.piece[n:]
 	return n, nil

@@ -20,7 +20,7 @@ const (
 )
 
 // seedMailboxes handles a seed's mailboxes, which are a list or "fixtures", and the mailboxes of its organisations.
-func seedMailboxes(s service.Seed) (service.Seeding, error) {
+func seedMailboxes(s service.Seed) (service.SeedFunc, error) {
 	var text json.RawMessage
 	if err := s.Take("mailboxes", &text); err != nil {
 		return nil, err
@@ -45,8 +45,8 @@ func seedMailboxes(s service.Seed) (service.Seeding, error) {
 		if err := s.Take("mailboxes", &all); err != nil {
 			return nil, err
 		}
-		if len(all) > service.MaxSeeded {
-			return nil, &service.SeedError{Field: "seed.mailboxes", Reason: fmt.Sprintf("more than %d", service.MaxSeeded)}
+		if len(all) > service.MaxSeedItems {
+			return nil, &service.SeedError{Field: "seed.mailboxes", Reason: fmt.Sprintf("more than %d", service.MaxSeedItems)}
 		}
 	}
 	named := map[string]bool{}

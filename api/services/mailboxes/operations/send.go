@@ -21,17 +21,17 @@ func (c *call) send(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !c.on.node.Places() {
-		m = m.OfOneType()
+	if !c.server.node.StoresPositions() {
+		m = m.WithoutWholeType()
 	}
-	to, found, err := c.on.Mailbox(ctx, m.To)
+	to, found, err := c.server.Mailbox(ctx, m.To)
 	if err != nil {
 		return err
 	}
 	if !found {
 		return mailboxes.UnknownRecipient()
 	}
-	if err := mailboxes.MayTravel(m.Workflow, c.mailbox, to); err != nil {
+	if err := mailboxes.CheckWorkflow(m.Workflow, c.mailbox, to); err != nil {
 		return err
 	}
 	body, err := c.begin(m.Gzip)
@@ -39,32 +39,32 @@ func (c *call) send(ctx context.Context) error {
 		return err
 	}
 	defer body.close()
-	name, err := c.naming(m)
+	name, err := c.newIDFunc(m)
 	if err != nil {
 		return err
 	}
 	m.Notify = to.Service
-	if m, err = c.on.take(ctx, m, body, name); err != nil {
+	if m, err = c.server.storeMessage(ctx, m, body, name); err != nil {
 		return err
 	}
 	// The sender keeps a record of the message.
-	now := c.on.env.Now()
-	if err := c.on.persist(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error { return mailboxes.Note(tx, m, now) }); err != nil {
+	now := c.server.env.Now()
+	if err := c.server.updateWithRetry(ctx, mailboxes.Subject(m.From), func(tx *txn.Tx) error { return mailboxes.RecordSent(tx, m, now) }); err != nil {
 		return err
 	}
 	c.write(202, c.format.Sent(m.ID))
 	return nil
 }
 
-// naming derives a message's ID from the hash of its body.
-type naming func(mailboxes.Sum) string
+// idFunc derives a message's ID from the hash of its body.
+type idFunc func(mailboxes.Sum) string
 
-// naming returns the ID function for a request. Retries get the same ID only if they have an X-Request-ID.
-func (c *call) naming(m mailboxes.Message) (naming, error) {
+// newIDFunc returns the ID function for a request. Retries get the same ID only if they have an X-Request-ID.
+func (c *call) newIDFunc(m mailboxes.Message) (idFunc, error) {
 	request := c.Request().Header(headerRequestID)
 	if request == "" {
 		var err error
-		if request, err = service.NewUUID(c.on.env.Random); err != nil {
+		if request, err = service.NewUUID(c.server.env.Random); err != nil {
 			return nil, err
 		}
 	}
@@ -74,7 +74,7 @@ func (c *call) naming(m mailboxes.Message) (naming, error) {
 // sendChunk accepts a later chunk of a message.
 func (c *call) sendChunk(ctx context.Context) error {
 	var m mailboxes.Message
-	err := c.on.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+	err := c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		m, err = mailboxes.FindSent(r, c.mailbox.ID, c.Request().Arguments()[1])
 		return err
 	})
@@ -100,7 +100,7 @@ func (c *call) sendChunk(ctx context.Context) error {
 		return err
 	}
 	defer body.close()
-	if _, err := c.on.upload(ctx, m, n, body, func(mailboxes.Sum) string { return m.ID }); err != nil {
+	if _, err := c.server.upload(ctx, m, n, body, func(mailboxes.Sum) string { return m.ID }); err != nil {
 		return err
 	}
 	c.write(202, c.format.SentChunk(m.ID, n))
@@ -111,16 +111,16 @@ func (c *call) sendChunk(ctx context.Context) error {
 type content struct {
 	server *Server
 	from   io.Reader
-	// moving reports progress, which extends the deadline.
-	moving func()
-	buffer *[]byte
+	// onProgress reports progress, which extends the deadline.
+	onProgress func()
+	buffer     *[]byte
 	// piece is the current piece, in buffer. last is set at the end of the body.
 	piece []byte
 	last  bool
 	// read is the hash of all pieces so far.
 	read hash.Hash
-	// leave releases the upload's concurrency permit.
-	leave func()
+	// release releases the upload's concurrency permit.
+	release func()
 }
 
 // begin acquires an upload permit, and reads and validates the first piece.
@@ -129,7 +129,7 @@ func (c *call) begin(gzip bool) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
-	body := c.on.content(from, c.ExtendDeadline, done)
+	body := c.server.content(from, c.ExtendDeadline, done)
 	err = body.next()
 	switch {
 	case err != nil:
@@ -147,7 +147,7 @@ func (c *call) begin(gzip bool) (*content, error) {
 
 // content starts reading pieces into a pooled buffer. The caller must close the result.
 func (s *Server) content(from io.Reader, moving, leave func()) *content {
-	return &content{server: s, from: from, moving: moving, buffer: s.buffers.Get().(*[]byte), read: sha256.New(), leave: leave}
+	return &content{server: s, from: from, onProgress: moving, buffer: s.buffers.Get().(*[]byte), read: sha256.New(), release: leave}
 }
 
 // next reads the next piece, which is empty at the end.
@@ -156,7 +156,7 @@ func (b *content) next() error {
 		b.piece = nil
 		return nil
 	}
-	b.moving()
+	b.onProgress()
 	n := 0
 	for n < len(*b.buffer) {
 		read, err := b.from.Read((*b.buffer)[n:])
@@ -180,17 +180,17 @@ func (b *content) sum() mailboxes.Sum { return mailboxes.Sum(b.read.Sum(nil)) }
 
 func (b *content) close() {
 	b.server.buffers.Put(b.buffer)
-	b.leave()
+	b.release()
 }
 
-// take stores a message or its first chunk, whose first piece has been read. A small message is stored inline. Any
+// storeMessage stores a message or its first chunk, whose first piece has been read. A small message is stored inline. Any
 // other is uploaded under a temporary ID, because its final ID depends on the whole body.
-func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, name naming) (mailboxes.Message, error) {
+func (s *Server) storeMessage(ctx context.Context, m mailboxes.Message, body *content, name idFunc) (mailboxes.Message, error) {
 	now := s.env.Now()
 	if m.Chunks == 1 && body.last {
 		id := name(body.sum())
-		err := s.persist(ctx, mailboxes.Whose(id, m.To), func(tx *txn.Tx) (err error) {
-			if m.ID, err = mailboxes.SentAgain(tx, id); err != nil {
+		err := s.updateWithRetry(ctx, mailboxes.SubjectOf(id, m.To), func(tx *txn.Tx) (err error) {
+			if m.ID, err = mailboxes.EffectiveID(tx, id); err != nil {
 				return err
 			}
 			return mailboxes.Deliver(tx, now, mailboxes.Draft{Message: m, Body: body.piece})
@@ -202,8 +202,8 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 		return m, err
 	}
 	m.ID = mailboxes.MessageID(m.To, own)
-	m = m.Place()
-	err = s.persist(ctx, mailboxes.Whose(m.ID, m.To), func(tx *txn.Tx) error { return mailboxes.Begin(tx, m, now) })
+	m = m.WithContentSubject()
+	err = s.updateWithRetry(ctx, mailboxes.SubjectOf(m.ID, m.To), func(tx *txn.Tx) error { return mailboxes.Begin(tx, m, now) })
 	if err != nil {
 		return m, err
 	}
@@ -214,7 +214,7 @@ func (s *Server) take(ctx context.Context, m mailboxes.Message, body *content, n
 const discardTime = 5 * time.Second
 
 // upload writes one chunk, and returns the updated message.
-func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *content, name naming) (mailboxes.Message, error) {
+func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *content, name idFunc) (mailboxes.Message, error) {
 	var attempt [8]byte
 	if _, err := io.ReadFull(s.env.Random, attempt[:]); err != nil {
 		return m, err
@@ -224,15 +224,15 @@ func (s *Server) upload(ctx context.Context, m mailboxes.Message, n int, body *c
 	if err != nil {
 		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
 		defer cancel()
-		_ = s.persist(clean, u.Message.ContentSubject(), u.Discard)
+		_ = s.updateWithRetry(clean, u.Message.ContentSubject(), u.Discard)
 	}
 	return m, err
 }
 
 // uploadBody writes and commits the pieces. If another attempt completes the chunk, it still reads the rest: Commit
 // compares the hashes, and an unread body would close the connection before the response.
-func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *content, name naming) (m mailboxes.Message, err error) {
-	var all mailboxes.Uploaded
+func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *content, name idFunc) (m mailboxes.Message, err error) {
+	var all mailboxes.UploadSummary
 	done, err := s.uploadStep(ctx, u, u.Open)
 	for ; err == nil && len(body.piece) > 0; all.Pieces++ {
 		if !done {
@@ -247,7 +247,7 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 	}
 	all.Sum = body.sum()
 	now := s.env.Now()
-	err = s.persist(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
+	err = s.updateWithRetry(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
 		m, err = u.Commit(tx, name(all.Sum), all, now)
 		return err
 	})
@@ -256,7 +256,7 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 
 // uploadStep runs one transaction of an upload. done reports that the chunk is already complete.
 func (s *Server) uploadStep(ctx context.Context, u mailboxes.Upload, step func(*txn.Tx) (bool, error)) (done bool, err error) {
-	err = s.persist(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
+	err = s.updateWithRetry(ctx, u.Message.ContentSubject(), func(tx *txn.Tx) (err error) {
 		done, err = step(tx)
 		return err
 	})

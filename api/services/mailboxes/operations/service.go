@@ -18,13 +18,13 @@ import (
 // Module returns the mailbox service. It has no gRPC API, because its bodies are streamed.
 func (s *Server) Module() service.Module {
 	// Mailboxes use their own authentication instead of tokens.
-	var table access.Table
+	var table access.Policy
 	for _, r := range routes() {
 		without := "the mailbox's own password and key"
 		if r.open {
 			without = "addresses of mailboxes are public"
 		}
-		table = append(table, access.Line{Operation: r.Name, Without: without})
+		table = append(table, access.Rule{Operation: r.Name, NoTokenReason: without})
 	}
 	return service.Module{
 		Name:   "mailboxes",
@@ -39,17 +39,17 @@ func (s *Server) Module() service.Module {
 				return mailboxes.WrongMethod()
 			},
 			Mappings: []service.ErrorMapping{
-				{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: inFHIR},
+				{Name: "mailboxes.Issue", Is: service.Is[*mailboxes.Issue], Issue: toIssue},
 				service.Fault("mailboxes.ErrBadMailbox", mailboxes.ErrBadMailbox),
 				service.Fault("mailboxes.ErrBadDraft", mailboxes.ErrBadDraft),
 			},
 		},
 		Storage: service.Storage{Protections: map[record.Table]service.Protection{
-			record.Mailboxes: service.Narrowed(mailboxes.Mailbox.WithSecretsOf),
+			record.Mailboxes: service.NarrowAccess(mailboxes.Mailbox.WithSecretsOf),
 		}},
 		Hooks: service.Hooks{
 			Seed: seedMailboxes, Admin: s.adminCalls(),
-			Tasks: map[record.Table]service.Task{record.MailboxErrands: s.followUp},
+			Tasks: map[record.Table]service.Task{record.MailboxTasks: s.followUp},
 			Timers: map[record.Table]service.Timer{
 				record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue,
 				record.MailboxNonces: mailboxes.NonceDue,
@@ -58,8 +58,8 @@ func (s *Server) Module() service.Module {
 	}
 }
 
-// inFHIR converts a client error to the issue that the server logs.
-func inFHIR(err error) *fhir.Issue {
+// toIssue converts a client error to the issue that the server logs.
+func toIssue(err error) *fhir.Issue {
 	var refusal *mailboxes.Issue
 	errors.As(err, &refusal)
 	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing", Diagnostics: refusal.Text}
@@ -78,15 +78,15 @@ func renderError(f service.Failure) ([]byte, string) {
 		return ""
 	}
 	format := mailboxes.ParseAccept(first("Accept"))
-	return format.Refusal(issue, cmp.Or(f.ID, first(headerCorrelationID))), format.ContentType()
+	return format.RenderError(issue, cmp.Or(f.ID, first(headerCorrelationID))), format.ContentType()
 }
 
-// Node holds the service's dependencies.
-type Node struct {
+// Config holds the service's dependencies.
+type Config struct {
 	// Wait is how long one step of a transfer may take.
 	Wait time.Duration
-	// Places reports whether all nodes support cluster.VersionMessagePlaces.
-	Places func() bool
+	// StoresPositions reports whether all nodes support cluster.VersionMessagePlaces.
+	StoresPositions func() bool
 	// Inbox returns the inbox of the service that reads a mailbox itself.
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
 	// Notifier returns the service that sends notifications with a workflow, or "".
@@ -96,16 +96,16 @@ type Node struct {
 // Server implements the mailbox API on one node. It is safe for concurrent use.
 type Server struct {
 	env     *service.Env
-	node    Node
-	pieces  places
+	node    Config
+	pieces  semaphore
 	buffers sync.Pool
-	tallies mailboxes.Tallies
+	tallies mailboxes.CountCache
 }
 
-// Serve returns a new Server.
-func Serve(e *service.Env, node Node) *Server {
+// NewServer returns a new Server.
+func NewServer(e *service.Env, node Config) *Server {
 	return &Server{
-		env: e, node: node, pieces: make(places, piecesAtOnce),
+		env: e, node: node, pieces: make(semaphore, piecesAtOnce),
 		buffers: sync.Pool{New: func() any { b := make([]byte, mailboxes.MaxInline); return &b }},
 	}
 }
@@ -113,22 +113,22 @@ func Serve(e *service.Env, node Node) *Server {
 // piecesAtOnce limits a node's concurrent piece writes to about one log entry, which bounds the delay for small writes.
 const piecesAtOnce = 4
 
-// places is a semaphore.
-type places chan struct{}
+// semaphore is a semaphore.
+type semaphore chan struct{}
 
 // route is one operation. The first "*" of its path is the mailbox, unless it is open.
 type route struct {
 	service.Route
 	// open marks a public route, which ignores an invalid Authorization header.
 	open   bool
-	answer func(c *call, ctx context.Context) error
+	handle func(c *call, ctx context.Context) error
 }
 
 func routes() []route {
 	get, put, post, download := []string{"GET"}, []string{"PUT"}, []string{"POST"}, []string{"GET", "HEAD"}
 	return []route{
-		{service.Route{Name: "Lookup", Methods: get, Path: mailboxes.LookupWord + "/*/*"}, true, (*call).lookup},
-		{service.Route{Name: "SearchWorkflow", Methods: get, Path: mailboxes.SearchWord + "/*"}, true, (*call).searchWorkflow},
+		{service.Route{Name: "Lookup", Methods: get, Path: mailboxes.LookupPath + "/*/*"}, true, (*call).lookup},
+		{service.Route{Name: "SearchWorkflow", Methods: get, Path: mailboxes.SearchPath + "/*"}, true, (*call).searchWorkflow},
 		{service.Route{Name: "Handshake", Methods: []string{"GET", "POST"}, Path: "*"}, false, (*call).handshake},
 		{service.Route{Name: "ListInbox", Methods: get, Path: "*/inbox"}, false, (*call).list},
 		{service.Route{Name: "CountInbox", Methods: get, Path: "*/count"}, false, (*call).count},
@@ -147,13 +147,13 @@ func (s *Server) boundRoutes() []service.Route {
 	var all []service.Route
 	for _, r := range routes() {
 		r.Admit = func(ctx context.Context, h service.HTTPCall) (access.Caller, func(context.Context) error, error) {
-			c := &call{HTTPCall: h, on: s, format: mailboxes.ParseAccept(h.Request().Header("Accept"))}
+			c := &call{HTTPCall: h, server: s, format: mailboxes.ParseAccept(h.Request().Header("Accept"))}
 			err := c.admit(ctx, r.open)
 			var caller access.Caller
 			if c.mailbox.ID != "" {
 				caller = access.Caller{Mode: "mailbox", Application: c.mailbox.ID, Organisation: c.mailbox.ODS}
 			}
-			return caller, func(ctx context.Context) error { return r.answer(c, ctx) }, err
+			return caller, func(ctx context.Context) error { return r.handle(c, ctx) }, err
 		}
 		all = append(all, r.Route)
 	}
@@ -163,7 +163,7 @@ func (s *Server) boundRoutes() []service.Route {
 // call is a request in progress.
 type call struct {
 	service.HTTPCall
-	on     *Server
+	server *Server
 	format mailboxes.Format
 	// mailbox is the caller's mailbox, if it has authenticated.
 	mailbox mailboxes.Mailbox
@@ -190,7 +190,7 @@ func (c *call) admit(ctx context.Context, open bool) error {
 	if !ok || !open && a.Mailbox != c.Request().Arguments()[0] {
 		return mailboxes.Forbidden()
 	}
-	mailbox, err := c.on.signer(ctx, a)
+	mailbox, err := c.server.authenticate(ctx, a)
 	var refused *mailboxes.Issue
 	if open && errors.As(err, &refused) {
 		return nil

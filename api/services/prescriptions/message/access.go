@@ -49,7 +49,7 @@ func Permit(use Use, caller access.Caller) error {
 	functionality := strings.ToLower(useNames[use]) + " functionality."
 	// Accept the sandbox's scope, and both the current and the former national scopes, such as
 	// urn:nhsd:apim:user-nhs-id:aal3:fhir-prescribing.
-	side := sides[use]
+	side := requiredScopes[use]
 	scoped := func(s string) bool {
 		return s == "eps:"+side || strings.HasPrefix(s, "urn:nhsd:apim:") &&
 			(strings.HasSuffix(s, ":fhir-"+side) || strings.HasSuffix(s, ":"+formerAPI+side))
@@ -57,14 +57,14 @@ func Permit(use Use, caller access.Caller) error {
 	if side != "" && !slices.ContainsFunc(caller.Scopes, scoped) {
 		return forbidden("Your app does not have permission to access " + functionality)
 	}
-	if !caller.May(activities[use]...) {
+	if !caller.HasActivity(activities[use]...) {
 		return forbidden("Your role does not have permission to access " + functionality)
 	}
 	return nil
 }
 
-// sides holds the scope that each class requires.
-var sides = map[Use]string{Prescribing: "prescribing", Preparing: "prescribing", Dispensing: "dispensing", Collecting: "dispensing", Reporting: "dispensing"}
+// requiredScopes holds the scope that each class requires.
+var requiredScopes = map[Use]string{Prescribing: "prescribing", Preparing: "prescribing", Dispensing: "dispensing", Collecting: "dispensing", Reporting: "dispensing"}
 
 // activities lists the RBAC activities for each class. The user's role needs one of them, if any are listed.
 var activities = map[Use][]string{
@@ -82,25 +82,25 @@ var apis = []string{"fhir-prescribing", "fhir-dispensing", "clinical-prescriptio
 // formerAPI is the scope prefix of the national API that combined prescribing and dispensing.
 const formerAPI = "electronic-prescription-service-api:"
 
-// table is the access policy. Most rules are enforced late, by Permit, because they depend on the message. Validation
+// policy is the access policy. Most rules are enforced late, by Permit, because they depend on the message. Validation
 // and the CapabilityStatement disclose no stored data.
-var table = access.Table{
-	{Operation: "ProcessMessage", Worker: access.Asked, Late: true},
-	{Operation: "PrepareOrder", Worker: access.Asked, Late: true},
-	{Operation: "ReleasePrescriptions", Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Late: true},
-	{Operation: "SendTask", Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Late: true},
-	{Operation: "SendClaim", Worker: access.Asked, Late: true},
-	{Operation: "UpdateStatus", Worker: access.Asked, Application: access.Asked, Privileged: access.Asked, Late: true},
-	{Operation: "VerifySignature", Worker: access.Asked, Late: true},
-	{Operation: "TrackPrescriptions", Worker: access.Asked, Late: true, APIs: apis},
-	{Operation: "FindPrescriptions", Worker: access.Asked, Late: true, APIs: apis},
-	{Operation: "ViewPrescription", Worker: access.Asked, Late: true, APIs: apis},
+var policy = access.Policy{
+	{Operation: "ProcessMessage", Worker: access.Conditional, CheckedByService: true},
+	{Operation: "PrepareOrder", Worker: access.Conditional, CheckedByService: true},
+	{Operation: "ReleasePrescriptions", Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, CheckedByService: true},
+	{Operation: "SendTask", Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, CheckedByService: true},
+	{Operation: "SendClaim", Worker: access.Conditional, CheckedByService: true},
+	{Operation: "UpdateStatus", Worker: access.Conditional, Application: access.Conditional, Privileged: access.Conditional, CheckedByService: true},
+	{Operation: "VerifySignature", Worker: access.Conditional, CheckedByService: true},
+	{Operation: "TrackPrescriptions", Worker: access.Conditional, CheckedByService: true, APIs: apis},
+	{Operation: "FindPrescriptions", Worker: access.Conditional, CheckedByService: true, APIs: apis},
+	{Operation: "ViewPrescription", Worker: access.Conditional, CheckedByService: true, APIs: apis},
 	{Operation: "ValidateMessage", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.Open},
-	{Operation: "DescribePrescriptions", Without: "it says what the service can do, and nothing of anybody"},
+	{Operation: "DescribePrescriptions", NoTokenReason: "it says what the service can do, and nothing of anybody"},
 }
 
-// Rules returns the access policy.
-func Rules() access.Table { return table }
+// Policy returns the access policy.
+func Policy() access.Policy { return policy }
 
 // Headers holds the request headers that the service checks.
 type Headers struct {
@@ -123,10 +123,10 @@ func Admit(h Headers, identify func() (access.Caller, error)) (access.Caller, er
 		return access.Caller{}, badValue("Invalid value in header 'X-Correlation-ID'")
 	}
 	caller, err := identify()
-	var refusal *access.Refusal
+	var refusal *access.AuthError
 	switch {
 	case errors.As(err, &refusal):
-		return access.Caller{}, Unauthorised(refusal)
+		return access.Caller{}, unauthorised(refusal)
 	case err != nil:
 		return access.Caller{}, err
 	case strings.Trim(h.SessionRole, "0123456789") != "", caller.Roleless:
@@ -147,9 +147,9 @@ const (
 // viewerHeaders lists the headers that the clinical tracker requires.
 var viewerHeaders = [...]string{"x-request-id", headerViewerOrganisation, headerViewerJob}
 
-// Acting selects the token's role that the headers name. It ignores the headers for a user with only one role.
-func Acting(caller access.Caller, header access.Headers) (access.Caller, error) {
-	caller = caller.InJob(header.Get(headerViewerJob), header.Get(headerViewerOrganisation))
+// SelectRole selects the token's role that the headers name. It ignores the headers for a user with only one role.
+func SelectRole(caller access.Caller, header access.Headers) (access.Caller, error) {
+	caller = caller.InRoleCode(header.Get(headerViewerJob), header.Get(headerViewerOrganisation))
 	switch {
 	case !caller.Roleless:
 		return caller, nil

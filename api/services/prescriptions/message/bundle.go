@@ -153,8 +153,8 @@ func messageIDOf(uuid string) prescriptions.MessageID {
 	return prescriptions.MessageID(strings.ToUpper(uuid))
 }
 
-// agree checks that all resources have the same value at a path.
-func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Value) *fhir.Value) error {
+// checkEqual checks that all resources have the same value at a path.
+func checkEqual(what string, resources []*fhir.Value, path string, of func(*fhir.Value) *fhir.Value) error {
 	if !slices.ContainsFunc(resources[min(1, len(resources)):], func(r *fhir.Value) bool { return !fhir.Equal(of(resources[0]), of(r)) }) {
 		return nil
 	}
@@ -165,7 +165,7 @@ func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Valu
 		if i > 0 && fhir.Equal(different[0], v) {
 			continue
 		}
-		if form := ownSystems.Replace(string(element(nil, "", v))); !seen[form] {
+		if form := hl7Systems.Replace(string(element(nil, "", v))); !seen[form] {
 			seen[form] = true
 			different = append(different, v)
 		}
@@ -176,8 +176,8 @@ func agree(what string, resources []*fhir.Value, path string, of func(*fhir.Valu
 	return badValue("Expected all " + what + "s to have the same value for " + path + ". Received [" + joined(different) + "].")
 }
 
-// ownSystems normalises the URLs of HL7's code systems, which some clients write with https.
-var ownSystems = strings.NewReplacer(
+// hl7Systems normalises the URLs of HL7's code systems, which some clients write with https.
+var hl7Systems = strings.NewReplacer(
 	"https://terminology.hl7.org/", "http://terminology.hl7.org/",
 	"https://hl7.org/fhir/CodeSystem", "http://hl7.org/fhir/CodeSystem")
 
@@ -197,8 +197,8 @@ func joined(values []*fhir.Value) string {
 	return string(b)
 }
 
-// few checks that the number of resources is within a range.
-func few(found []*fhir.Value, resourceType string, least, most int) error {
+// checkCount checks that the number of resources is within a range.
+func checkCount(found []*fhir.Value, resourceType string, least, most int) error {
 	switch {
 	case len(found) < least:
 		return badValue("Bundle contains too few resources of type " + resourceType + ". Expected at least " + strconv.Itoa(least) + ".")
@@ -242,14 +242,14 @@ func checkActor(a prescriptions.Actor) error {
 		return invalidValue("Organization.identifier")
 	}
 	return checkLengths(
-		keptText{"Organization.name", a.OrganisationName}, keptText{"PractitionerRole.identifier", a.Role},
-		keptText{"Practitioner.identifier", a.User}, keptText{"Practitioner.name", a.Name})
+		storedText{"Organization.name", a.OrganisationName}, storedText{"PractitionerRole.identifier", a.Role},
+		storedText{"Practitioner.identifier", a.User}, storedText{"Practitioner.name", a.Name})
 }
 
-// keptText is a string that will be stored, with its field name for errors.
-type keptText struct{ field, text string }
+// storedText is a string that will be stored, with its field name for errors.
+type storedText struct{ field, text string }
 
-func checkLengths(kept ...keptText) error {
+func checkLengths(kept ...storedText) error {
 	for _, k := range kept {
 		if len(k.text) > prescriptions.MaxText {
 			return invalidValue(k.field + ": at most " + strconv.Itoa(prescriptions.MaxText) + " bytes")

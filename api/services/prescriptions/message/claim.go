@@ -52,26 +52,26 @@ func readClaim(claim *fhir.Value) (c prescriptions.Claim, err error) {
 		return c, err
 	}
 	_, issued := claimRepeats(claim)
-	c.Issue = spineCount(issued)
+	c.Issue = issueCount(issued)
 	c.Body = claim.JSON()
 	c.Same = func(body []byte) bool {
 		other, err := parse(body)
-		return err == nil && slices.Equal(claimed(other), claimed(claim))
+		return err == nil && slices.Equal(canonicalClaim(other), canonicalClaim(claim))
 	}
 	return c, nil
 }
 
-// claimNames matches the IDs and sequence numbers that a client may regenerate when it resends a claim.
-var claimNames = regexp.MustCompile(names.String() + `|<sequence>[^<]*</sequence>|<system>https://fhir\.nhs\.uk/Id/claim-sequence-identifier</system><value>[^<]*</value>`)
+// volatileClaimElements matches the IDs and sequence numbers that a client may regenerate when it resends a claim.
+var volatileClaimElements = regexp.MustCompile(volatileElements.String() + `|<sequence>[^<]*</sequence>|<system>https://fhir\.nhs\.uk/Id/claim-sequence-identifier</system><value>[^<]*</value>`)
 
-// claimed returns a canonical form of a claim's payer, items and details, for recognising a retry.
-func claimed(claim *fhir.Value) []string {
+// canonicalClaim returns a canonical form of a claim's payer, items and details, for recognising a retry.
+func canonicalClaim(claim *fhir.Value) []string {
 	out := element(nil, "replaces", extension(claim, extReplacementOf))
 	out = element(out, "insurance", claim.Get("insurance"))
 	parts := []string{""}
 	for _, item := range claim.Get("item").List() {
 		for _, detail := range item.Get("detail").List() {
-			parts = append(parts, claimNames.ReplaceAllString(string(element(nil, "detail", detail)), ""))
+			parts = append(parts, volatileClaimElements.ReplaceAllString(string(element(nil, "detail", detail)), ""))
 		}
 		for _, p := range sortedMembers(item) {
 			if p.Name != "detail" {
@@ -80,7 +80,7 @@ func claimed(claim *fhir.Value) []string {
 		}
 	}
 	slices.Sort(parts[1:]) // the details have no order
-	parts[0] = claimNames.ReplaceAllString(string(out), "")
+	parts[0] = volatileClaimElements.ReplaceAllString(string(out), "")
 	return parts
 }
 

@@ -10,8 +10,8 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Shown is a prescription with the stored messages that the clinical tracker needs.
-type Shown struct {
+// TrackedPrescription is a prescription with the stored messages that the clinical tracker needs.
+type TrackedPrescription struct {
 	*prescriptions.Prescription
 	Order         []byte
 	Notifications map[prescriptions.MessageID][]byte
@@ -29,7 +29,7 @@ func Recent(p *prescriptions.Prescription, now time.Time) bool {
 
 // RequestGroups returns the response to GET /RequestGroup. For each NHS number it has a Patient, followed by a
 // RequestGroup for each issue.
-func RequestGroups(found []Shown) []byte {
+func RequestGroups(found []TrackedPrescription) []byte {
 	var entries []fhir.Entry
 	total := 0
 	for i, p := range found {
@@ -49,9 +49,9 @@ func RequestGroups(found []Shown) []byte {
 }
 
 // patientOf returns the order's Patient. Unless whole is set, it has only the NHS number and name.
-func patientOf(p Shown, whole bool) *fhir.Value {
+func patientOf(p TrackedPrescription, whole bool) *fhir.Value {
 	patient := fhir.Object("resourceType", "Patient", "identifier", list(identified(nhsNumberSystem, string(p.Person))))
-	sent := (&Bundle{root: stored(p.Order)}).resource("Patient")
+	sent := (&Bundle{root: parseStored(p.Order)}).resource("Patient")
 	members := []string{"name"}
 	if whole {
 		members = []string{"name", "gender", "birthDate", "address"}
@@ -69,7 +69,7 @@ var groupIntents = map[prescriptions.Course]string{
 	prescriptions.Acute: "order", prescriptions.Repeat: "instance-order", prescriptions.RepeatDispensing: "reflex-order",
 }
 
-func requestGroup(p Shown, number int, patient string) *fhir.Value {
+func requestGroup(p TrackedPrescription, number int, patient string) *fhir.Value {
 	return fhir.Object("resourceType", "RequestGroup",
 		"identifier", list(identified(orderNumberSystem, p.ID.String())),
 		"subject", reference(patient), "status", "active", "intent", nonEmpty(groupIntents[p.Course]),
@@ -78,7 +78,7 @@ func requestGroup(p Shown, number int, patient string) *fhir.Value {
 
 // groupExtensions returns an issue's status, number and pending cancellation. A list also shows pending item
 // cancellations, and a single view shows the prescription type and the reasons.
-func groupExtensions(p Shown, number int, listed bool) []*fhir.Value {
+func groupExtensions(p TrackedPrescription, number int, listed bool) []*fhir.Value {
 	issue := p.IssueAt(number)
 	status := statusHistory(extend("status", "valueCoding", coding(businessStatusSystem, issue.Status.Code(), issue.Status.Display())))
 	extensions := status[:1:1] // clients expect it first
@@ -113,7 +113,7 @@ func groupReasons(issue *prescriptions.Issue, pending bool) []*fhir.Value {
 	for i := range issue.Items {
 		item := &issue.Items[i]
 		switch c := &item.Cancellation; {
-		case c.Asked() && (pending || issue.Status == prescriptions.Cancelled):
+		case c.IsRequested() && (pending || issue.Status == prescriptions.Cancelled):
 			return statusHistory(extend("cancellationReason", "valueCoding", coding(cancelReasonSystem, c.Reason, c.ReasonDisplay)))
 		case item.Reason != "" && issue.Status == prescriptions.NotDispensed:
 			return []*fhir.Value{extend(extNonDispensing, "valueCoding", coding(dispenseReasonSystem, item.Reason, nonDispensingReasons[item.Reason]))}
@@ -136,7 +136,7 @@ func pending(issue *prescriptions.Issue) (some, all bool) {
 
 // ClinicalView returns the response to GET /RequestGroup/{id}: one issue with its items, dispenses and history. Number
 // 0 means the current issue. It reports false if the issue does not exist.
-func ClinicalView(p Shown, number int) ([]byte, bool) {
+func ClinicalView(p TrackedPrescription, number int) ([]byte, bool) {
 	if number == 0 {
 		number = p.IssueNumber()
 	}
@@ -144,7 +144,7 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	if issue == nil {
 		return nil, false
 	}
-	v := &clinicalView{Shown: p, issue: issue, number: number, order: &Bundle{root: stored(p.Order)},
+	v := &clinicalView{TrackedPrescription: p, issue: issue, number: number, order: &Bundle{root: parseStored(p.Order)},
 		patient: NameUUID("patient", string(p.Person)), prescriber: NameUUID("prescriber", string(p.ID))}
 	patient := patientOf(p, true)
 	patient.Set("id", fhir.NewString(v.patient))
@@ -160,12 +160,12 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 	}
 	dispenses, dispensed := v.dispensed()
 	entries = append(entries, dispenses...)
-	group := requestGroup(v.Shown, v.number, v.patient)
+	group := requestGroup(v.TrackedPrescription, v.number, v.patient)
 	group.Set("id", fhir.NewString(v.groupID()))
 	if author := identifiedBy(organisationCode, v.Prescriber.Organisation, ""); author != nil {
 		group.Set("author", author)
 	}
-	group.Set("extension", fhir.NewArray(groupExtensions(v.Shown, v.number, false)...))
+	group.Set("extension", fhir.NewArray(groupExtensions(v.TrackedPrescription, v.number, false)...))
 	supply := fhir.Object("repeat", fhir.Object("frequency", 1, "period", v.SupplyDays, "periodUnit", "d"))
 	actions := []*fhir.Value{
 		v.action(items, "title", "Prescription Line Items(Medications)", "timingTiming", supply),
@@ -178,7 +178,7 @@ func ClinicalView(p Shown, number int) ([]byte, bool) {
 
 // clinicalView builds the Bundle for one issue.
 type clinicalView struct {
-	Shown
+	TrackedPrescription
 	issue               *prescriptions.Issue
 	number              int
 	order               *Bundle
@@ -224,7 +224,7 @@ func (v *clinicalView) item(place int) *fhir.Value {
 		"dosageInstruction", sent.Get("dosageInstruction"), "substitution", sent.Get("substitution"),
 		"extension", list(extend(extDispensing, "extension", list(parts...)),
 			extend(extPending, "extension", list(extend("lineItemPendingCancellation", "valueBoolean", state.Pending())))))
-	if c := state.Cancellation; c.Asked() && (state.Pending() || state.Status == prescriptions.ItemCancelled) {
+	if c := state.Cancellation; c.IsRequested() && (state.Pending() || state.Status == prescriptions.ItemCancelled) {
 		request.Set("statusReason", concept(cancelReasonSystem, c.Reason, c.ReasonDisplay))
 	}
 	return request
@@ -249,7 +249,7 @@ func (v *clinicalView) dispensed() (entries []fhir.Entry, by map[prescriptions.M
 	by = map[prescriptions.MessageID][]*fhir.Value{}
 	performer := NameUUID("performer", string(v.ID), strconv.Itoa(v.number))
 	for _, c := range v.Changes {
-		stands := slices.ContainsFunc(v.issue.Notifications, func(n prescriptions.Notified) bool { return n.Message == c.Message })
+		stands := slices.ContainsFunc(v.issue.Notifications, func(n prescriptions.AppliedNotification) bool { return n.Message == c.Message })
 		if !stands || c.Event != prescriptions.EventNotify && c.Event != prescriptions.EventAmend {
 			continue
 		}
@@ -261,7 +261,7 @@ func (v *clinicalView) dispensed() (entries []fhir.Entry, by map[prescriptions.M
 			for place, moved := range step.Items {
 				for _, pack := range packs.of(v.Items[place].ID) {
 					id := NameUUID(append([]string{"dispense", string(c.Message), v.Items[place].ID}, pack.name...)...)
-					entries = append(entries, included(id, pack.on(v.dispense(id, place, moved.To, step.To, performer))))
+					entries = append(entries, included(id, pack.applyTo(v.dispense(id, place, moved.To, step.To, performer))))
 					by[c.Message] = append(by[c.Message], fhir.Object("resource", reference(id)))
 				}
 			}
@@ -320,10 +320,10 @@ var titles = map[prescriptions.Event]string{
 
 func (v *clinicalView) history(dispensed map[prescriptions.MessageID][]*fhir.Value) (actions []*fhir.Value) {
 	for _, c := range v.Changes {
-		status, concerned := v.became(c)
+		status, concerned := v.statusAfter(c)
 		title := titles[c.Event]
 		if c.Event == prescriptions.EventCancel {
-			title = cancelWords[c.Answer].display
+			title = cancelTexts[c.CancelCode].display
 		}
 		if !concerned || title == "" {
 			continue
@@ -342,15 +342,15 @@ func (v *clinicalView) history(dispensed map[prescriptions.MessageID][]*fhir.Val
 	return actions
 }
 
-// became returns the issue's status after a change, and whether the change concerned the issue. A cancellation without
+// statusAfter returns the issue's status after a change, and whether the change concerned the issue. A cancellation without
 // steps concerns the issue that it names.
-func (v *clinicalView) became(c prescriptions.Change) (s prescriptions.Status, concerned bool) {
+func (v *clinicalView) statusAfter(c prescriptions.Change) (s prescriptions.Status, concerned bool) {
 	for _, step := range c.Steps {
 		if step.Issue+1 == v.number {
 			s, concerned = step.To, true
 		}
 	}
-	if !concerned && c.Issue == v.number && c.Answer != prescriptions.NoAnswer {
+	if !concerned && c.Issue == v.number && c.CancelCode != prescriptions.NoCancelCode {
 		return v.statusAt(c.Sequence), true
 	}
 	return s, concerned

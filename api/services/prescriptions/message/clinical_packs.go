@@ -40,8 +40,8 @@ func (p packs) of(item string) []pack {
 	return []pack{{}}
 }
 
-// on replaces the ordered product, quantity and dosage in a MedicationDispense with the dispensed ones.
-func (p pack) on(dispense *fhir.Value) *fhir.Value {
+// applyTo replaces the ordered product, quantity and dosage in a MedicationDispense with the dispensed ones.
+func (p pack) applyTo(dispense *fhir.Value) *fhir.Value {
 	if p.medication != "" {
 		dispense.Get("medicationCodeableConcept").Set("text", fhir.NewString(p.medication))
 	}

@@ -26,7 +26,7 @@ func TestPacksOfANotification(t *testing.T) {
 	was := string(ordered.JSON())
 	for _, body := range [][]byte{nil, []byte("{"), []byte("{}")} {
 		known := packsOf(body).of(item)
-		if len(known) != 1 || string(known[0].on(ordered).JSON()) != was {
+		if len(known) != 1 || string(known[0].applyTo(ordered).JSON()) != was {
 			t.Errorf("%q: %+v", body, known)
 		}
 	}

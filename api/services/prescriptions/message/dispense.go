@@ -24,9 +24,9 @@ const (
 	businessStatusSystem = codeSystems + "EPS-task-business-status"
 )
 
-// mostPacks is how many lines a notification may have. An item has several when it was made
+// maxPacks is how many lines a notification may have. An item has several when it was made
 // up from several packs.
-const mostPacks = prescriptions.MaxPacks
+const maxPacks = prescriptions.MaxPacks
 
 // commonOfDispenses lists the fields that must be equal in all lines of a notification.
 var commonOfDispenses = [...]path{
@@ -74,13 +74,13 @@ func readNotification(b *Bundle) (prescriptions.Notification, error) {
 		return n, err
 	}
 	n.ID, err = prescriptionOf(lines)
-	n.Body, n.Same = b.json(), b.sameBy(handedOver)
+	n.Body, n.Same = b.json(), b.sameBy(canonicalNotification)
 	return n, err
 }
 
-// handedOver returns a canonical form of a notification, for recognising a retry. It omits resource IDs and the release
+// canonicalNotification returns a canonical form of a notification, for recognising a retry. It omits resource IDs and the release
 // ID, which some systems regenerate when they resend a message.
-func handedOver(b *Bundle) []string {
+func canonicalNotification(b *Bundle) []string {
 	header := b.resource("MessageHeader")
 	parts := []string{strings.ToLower(text(extension(header, extReplacementOf), "valueIdentifier", "value"))}
 	for _, line := range b.resources("MedicationDispense") {
@@ -98,25 +98,25 @@ func handedOver(b *Bundle) []string {
 		if medication := line.Get("medicationReference"); medication != nil {
 			out = element(out, "Medication", b.resolve(medication, line))
 		}
-		parts = append(parts, names.ReplaceAllString(string(out), ""))
+		parts = append(parts, volatileElements.ReplaceAllString(string(out), ""))
 	}
 	for _, organisation := range b.resources("Organization") {
-		parts = append(parts, names.ReplaceAllString(string(element(nil, "Organization", organisation)), ""))
+		parts = append(parts, volatileElements.ReplaceAllString(string(element(nil, "Organization", organisation)), ""))
 	}
 	slices.Sort(parts[1:]) // neither lines nor organisations have an order
 	return parts
 }
 
 func checkDispenses(b *Bundle, lines []*fhir.Value) error {
-	if err := few(lines, "MedicationDispense", 1, mostPacks); err != nil {
+	if err := checkCount(lines, "MedicationDispense", 1, maxPacks); err != nil {
 		return err
 	}
 	for _, p := range commonOfDispenses {
-		if err := agree("MedicationDispense", lines, p.name, p.of); err != nil {
+		if err := checkEqual("MedicationDispense", lines, p.name, p.of); err != nil {
 			return err
 		}
 	}
-	if agree("MedicationDispense", lines, "", extended("", extNonDispensing, itself).of) != nil {
+	if checkEqual("MedicationDispense", lines, "", extended("", extNonDispensing, itself).of) != nil {
 		// The whole prescription has one reason for not being dispensed, which each line repeats.
 		const element = "MedicationDispense.extension:prescriptionNonDispensingReason"
 		issue := coded("invalid", spineSystem, "INVALID_VALUE", "Expected all MedicationDispenses to have the same value for "+element)
@@ -124,7 +124,7 @@ func checkDispenses(b *Bundle, lines []*fhir.Value) error {
 		return issue
 	}
 	if len(b.resources("Organization")) == 0 {
-		return few(nil, "Organization", 1, 1)
+		return checkCount(nil, "Organization", 1, 1)
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (b *Bundle) dispenser(lines []*fhir.Value) (performer, organisation *fhir.V
 		}
 		performers[i] = b.resolve(at(line, "performer", "actor"), line)
 	}
-	if err := agree("MedicationDispense", performers, "performer", itself); err != nil {
+	if err := checkEqual("MedicationDispense", performers, "performer", itself); err != nil {
 		return nil, nil, err
 	}
 	if performer = performers[0]; performer == nil {
@@ -179,14 +179,14 @@ func readDispense(b *Bundle, n *prescriptions.Notification, line *fhir.Value) (e
 		return invalidValue(`MedicationDispense.extension("` + extBusinessStatus + `")`)
 	}
 	var ok bool
-	if n.HandedOver, ok = moment(line.Get("whenHandedOver")); !ok {
+	if n.HandedOver, ok = parseTime(line.Get("whenHandedOver")); !ok {
 		return missingField("MedicationDispense", "whenHandedOver")
 	}
 	// Both the line and basedOn have repeat information. The issue number in basedOn wins, because it comes from the
 	// release, whereas some pharmacies count the current issue as already issued.
 	allowed, counted := repeats(line)
 	released, issued := repeats(at(authorising(line), "basedOn"))
-	n.Issues, n.Issue = cmp.Or(spineCount(allowed), spineCount(released)), cmp.Or(spineCount(issued), spineCount(counted))
+	n.Issues, n.Issue = cmp.Or(issueCount(allowed), issueCount(released)), cmp.Or(issueCount(issued), issueCount(counted))
 	return nil
 }
 
@@ -232,8 +232,8 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 			first.Packs = append(first.Packs, item.Packs[0])
 		}
 	}
-	if len(n.Items) > mostItems {
-		return tooMany("MedicationDispense", mostItems)
+	if len(n.Items) > maxItems {
+		return tooMany("MedicationDispense", maxItems)
 	}
 	return nil
 }
@@ -268,7 +268,7 @@ func prescriptionOf(lines []*fhir.Value) (prescriptions.ID, error) {
 		requests[i] = authorising(line)
 	}
 	group := member("groupIdentifier")
-	if err := agree("MedicationRequest", requests, "groupIdentifier", func(v *fhir.Value) *fhir.Value { return group.of(v).Get("value") }); err != nil {
+	if err := checkEqual("MedicationRequest", requests, "groupIdentifier", func(v *fhir.Value) *fhir.Value { return group.of(v).Get("value") }); err != nil {
 		return "", err
 	}
 	return shortForm("MedicationRequest", "groupIdentifier", requests[0].Get("groupIdentifier"))

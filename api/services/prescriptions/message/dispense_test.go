@@ -74,7 +74,7 @@ func TestAnItemOfSeveralPacks(t *testing.T) {
 				setItem(pack, "22222222-2222-4222-8222-00000000000"+strconv.Itoa(i))
 			}
 		}, 0, "Expected at most 4."},
-		{"too many packs", func(b *Bundle, lines []*fhir.Value) { morePacks(t, b, lines[0], mostPacks-1) }, 0, "Expected at most 100."},
+		{"too many packs", func(b *Bundle, lines []*fhir.Value) { morePacks(t, b, lines[0], maxPacks-1) }, 0, "Expected at most 100."},
 	} {
 		n, err := noticeOf(t, c.change)
 		if got := len(n.Items); c.refused == "" && (err != nil || got != c.items) {
@@ -120,7 +120,7 @@ func TestTheIssueIsThatOfTheRelease(t *testing.T) {
 }
 
 // A pharmacy may generate its own release ID, even a new one for each retry.
-func TestANotificationFollowsWhatItLikes(t *testing.T) {
+func TestNotificationAcceptsAnyReleaseID(t *testing.T) {
 	follow := func(id string) func(*Bundle, []*fhir.Value) {
 		return func(b *Bundle, _ []*fhir.Value) {
 			b.resource("MessageHeader").Get("response").Set("identifier", fhir.NewString(id))
@@ -137,7 +137,7 @@ func TestANotificationFollowsWhatItLikes(t *testing.T) {
 }
 
 // A return need not name the real release ID.
-func TestTasksNameWhatTheyLike(t *testing.T) {
+func TestReturnAcceptsAnyReleaseID(t *testing.T) {
 	long := strings.Repeat("x", prescriptions.MaxText+1)
 	for id, refused := range map[string]bool{"ee1b55f8-113c-4725-99a3-25fbad366dd6": false, "RETURN-0042": false, "": true, long: true} {
 		root := tree(t, fixture(t, "return.json"))

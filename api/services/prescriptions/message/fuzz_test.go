@@ -43,8 +43,8 @@ func FuzzMessage(f *testing.F) {
 			}
 		}
 		if c, err := ParseCancel(b); err == nil {
-			for a := range cancelWords {
-				answer, err := Cancelled(c, prescriptions.Result{Answer: a}, noon)
+			for a := range cancelTexts {
+				answer, err := CancelResponse(c, prescriptions.Result{CancelCode: a}, noon)
 				sendable(t, err)
 				if _, err := fhir.ParseJSON(answer.Body); err != nil {
 					t.Fatalf("the answer is no JSON: %v", err)
@@ -71,10 +71,10 @@ func kept(t *testing.T, o prescriptions.Order) {
 	for _, item := range o.Items {
 		p.Items = append(p.Items, prescriptions.Item{ID: item.ID})
 	}
-	view, _ := ClinicalView(Shown{Prescription: p, Order: o.Body}, 1)
+	view, _ := ClinicalView(TrackedPrescription{Prescription: p, Order: o.Body}, 1)
 	for _, answer := range [][]byte{
-		Released("r", []prescriptions.Result{{Prescription: p, Issue: 1, Body: o.Body}}), view,
-		RequestGroups([]Shown{{Prescription: p, Order: o.Body}}), Tasks([]*prescriptions.Prescription{p}, "id", noon),
+		ReleaseResponse("r", []prescriptions.Result{{Prescription: p, Issue: 1, Body: o.Body}}), view,
+		RequestGroups([]TrackedPrescription{{Prescription: p, Order: o.Body}}), Tasks([]*prescriptions.Prescription{p}, "id", noon),
 	} {
 		if _, err := fhir.ParseJSON(answer); err != nil {
 			t.Fatalf("an answer is no JSON: %v", err)

@@ -31,9 +31,9 @@ const (
 )
 
 // badValue returns a 400 error that has diagnostics but no code.
-func badValue(text string) *fhir.Issue { return inWords("error", "value", text) }
+func badValue(text string) *fhir.Issue { return uncoded("error", "value", text) }
 
-func inWords(severity, kind, text string) *fhir.Issue {
+func uncoded(severity, kind, text string) *fhir.Issue {
 	return &fhir.Issue{Status: statusBadRequest, Severity: severity, Type: kind, Diagnostics: text}
 }
 
@@ -57,7 +57,7 @@ func invalidValue(field string) *fhir.Issue {
 func NumberInvalidated() error { return invalidValue("Patient.identifier") }
 
 func wrongType(want string) *fhir.Issue {
-	return inWords("fatal", "value", "Incorrect FHIR resource type. Expected "+want+".")
+	return uncoded("fatal", "value", "Incorrect FHIR resource type. Expected "+want+".")
 }
 
 func requiredField(name string) *fhir.Issue {
@@ -73,7 +73,7 @@ func parse(body []byte) (*fhir.Value, error) {
 // unparsed converts a syntax error to the service's error for a body that is not JSON. It returns other errors unchanged.
 func unparsed(err error) error {
 	if syntax, ok := errors.AsType[*fhir.SyntaxError](err); ok {
-		return inWords("error", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
+		return uncoded("error", "invalid", "Failed to parse JSON encoded FHIR content: "+syntax.Error())
 	}
 	return err
 }
@@ -110,9 +110,9 @@ var refusals = map[prescriptions.Refusal]*fhir.Issue{
 	}),
 }
 
-// Refused converts a rejection to an issue, and reports false for any other error. NO_MORE_PRESCRIPTIONS has status
+// IssueFor converts a rejection to an issue, and reports false for any other error. NO_MORE_PRESCRIPTIONS has status
 // 200.
-func Refused(err error) (*fhir.Issue, bool) {
+func IssueFor(err error) (*fhir.Issue, bool) {
 	var r prescriptions.Refusal
 	if !errors.As(err, &r) {
 		return nil, false
@@ -126,8 +126,8 @@ func Refused(err error) (*fhir.Issue, bool) {
 	return issue, ok
 }
 
-// NotOfPerson returns the error for a cancellation that names the wrong patient.
-func NotOfPerson() *fhir.Issue {
+// WrongPatient returns the error for a cancellation that names the wrong patient.
+func WrongPatient() *fhir.Issue {
 	return coded("processing", statusCodes, "R-5000",
 		"Unable to process message. Information missing or invalid - Mismatch between prescription and cancellation NHSNumber")
 }
@@ -137,8 +137,8 @@ func NothingToCancel() *fhir.Issue {
 	return coded("not-found", statusCodes, "R-0008", "Prescription/item not found")
 }
 
-// Unauthorised returns the 401 error for an unauthenticated caller.
-func Unauthorised(r *access.Refusal) *fhir.Issue {
+// unauthorised returns the 401 error for an unauthenticated caller.
+func unauthorised(r *access.AuthError) *fhir.Issue {
 	return &fhir.Issue{
 		Status: statusUnauthorized, Severity: "error", Type: "forbidden",
 		Coding:      fhir.Coding{System: spineSystem, Version: "1", Code: "ACCESS_DENIED", Display: "Access Denied - Unauthorised"},
@@ -163,8 +163,8 @@ var trackerCodes = map[int]fhir.Coding{
 	statusInternalServerError: {System: httpCodes, Code: "SERVER_ERROR", Display: "500: The Server has encountered an error processing the request."},
 }
 
-// InTrackerWords adds the clinical tracker's code to an issue that has none.
-func InTrackerWords(i *fhir.Issue) *fhir.Issue {
+// TranslateForTracker adds the clinical tracker's code to an issue that has none.
+func TranslateForTracker(i *fhir.Issue) *fhir.Issue {
 	own := *i
 	if own.Coding.Code == "" {
 		own.Coding = trackerCodes[i.Status]
@@ -182,14 +182,14 @@ func updateIssue(err error) *fhir.Issue {
 	if errors.As(err, &r) && r == prescriptions.Duplicate {
 		return &fhir.Issue{Status: statusConflict, Severity: "error", Type: "duplicate", Diagnostics: "Request contains a task id and prescription id identical to a record already in the data store."}
 	}
-	if issue, ok := Refused(err); ok {
+	if issue, ok := IssueFor(err); ok {
 		return issue
 	}
 	return nil
 }
 
-// IsRefusal reports whether err rejects one entry of a status update, rather than failing the request.
-func IsRefusal(err error) bool { return updateIssue(err) != nil }
+// IsRejection reports whether err rejects one entry of a status update, rather than failing the request.
+func IsRejection(err error) bool { return updateIssue(err) != nil }
 
 // UnknownPath returns the 404 error for an unknown path.
 func UnknownPath() *fhir.Issue {
@@ -201,8 +201,8 @@ func MethodNotAllowed() *fhir.Issue {
 	return &fhir.Issue{Status: statusMethodNotAllowed, Severity: "error", Type: "not-supported", Diagnostics: "The method is not supported by this path"}
 }
 
-// InOwnWords translates a server error to the service's error format.
-func InOwnWords(i *fhir.Issue) *fhir.Issue {
+// Translate translates a server error to the service's error format.
+func Translate(i *fhir.Issue) *fhir.Issue {
 	own := *i
 	own.Severity, own.Coding, own.Text, own.Expression = "error", fhir.Coding{}, "", nil
 	switch {

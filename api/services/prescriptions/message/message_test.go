@@ -134,7 +134,7 @@ func TestOthersAreRead(t *testing.T) {
 
 func TestEveryRefusalHasAnAnswer(t *testing.T) {
 	for r := prescriptions.NotFound; r.Error() != "prescriptions: refused"; r++ {
-		issue, ok := Refused(r)
+		issue, ok := IssueFor(r)
 		if !ok || issue.Coding.Code == "" || issue.Coding.Display == "" {
 			t.Errorf("%v has no answer", r)
 			continue
@@ -143,12 +143,12 @@ func TestEveryRefusalHasAnAnswer(t *testing.T) {
 			t.Errorf("%v: status %d", r, issue.Status)
 		}
 	}
-	if _, ok := Refused(errors.New("another")); ok {
+	if _, ok := IssueFor(errors.New("another")); ok {
 		t.Error("an error that is no refusal has an answer")
 	}
-	for a := prescriptions.AnswerCancelled; a <= prescriptions.AnswerNotDispense; a++ {
-		words, ok := cancelWords[a]
-		if bundle := a != prescriptions.AnswerUnknown && a != 9; ok != bundle || ok && (words.display == "" || words.status == "") {
+	for a := prescriptions.CodeCancelled; a <= prescriptions.CodeNotDispensed; a++ {
+		words, ok := cancelTexts[a]
+		if bundle := a != prescriptions.CodeUnknown && a != 9; ok != bundle || ok && (words.display == "" || words.status == "") {
 			t.Errorf("%s: %+v", a.Code(), words)
 		}
 	}
@@ -253,7 +253,7 @@ func TestVerificationSaysWhichOrderFails(t *testing.T) {
 func TestAFailedReleaseSaysSo(t *testing.T) {
 	p := &prescriptions.Prescription{ID: "E725A8-A83008-E4287S", Course: prescriptions.Acute, Issues: make([]prescriptions.Issue, 1)}
 	results := []prescriptions.Result{{Prescription: p, Issue: 1, Failed: true, Body: fixture(t, "order.json")}}
-	failed := tree(t, Released("r", results)).Get("parameter").At(1).Get("resource")
+	failed := tree(t, ReleaseResponse("r", results)).Get("parameter").At(1).Get("resource")
 	entries := failed.Get("entry").List()
 	if failed.Get("total").Text != "1" || len(entries) != 2 {
 		t.Fatalf("%s", failed.JSON())
@@ -265,14 +265,14 @@ func TestAFailedReleaseSaysSo(t *testing.T) {
 }
 
 // The response has the time and item statuses of the release, not the current ones.
-func TestAReleaseIsAnsweredAsOfThen(t *testing.T) {
+func TestReleaseResponseUsesReleaseState(t *testing.T) {
 	p := &prescriptions.Prescription{
 		ID: "E725A8-A83008-E4287S", Course: prescriptions.Acute,
 		Items:  []prescriptions.Item{{ID: "11111111-1111-4111-8111-000000000003"}},
 		Issues: []prescriptions.Issue{{Items: []prescriptions.ItemState{{Status: prescriptions.ItemToBeDispensed}}}},
 	}
 	result := prescriptions.Result{At: noon, Prescription: p, Issue: 1, Body: fixture(t, "order.json"), Items: []prescriptions.ItemStatus{prescriptions.ItemWithDispenser}}
-	passed := tree(t, Released("r", []prescriptions.Result{result})).Get("parameter").At(0).Get("resource")
+	passed := tree(t, ReleaseResponse("r", []prescriptions.Result{result})).Get("parameter").At(0).Get("resource")
 	if got := text(passed, "meta", "lastUpdated"); !strings.HasPrefix(got, noon.Format("2006-01-02T15:04:05")) {
 		t.Errorf("dated %s", got)
 	}
@@ -283,11 +283,11 @@ func TestAReleaseIsAnsweredAsOfThen(t *testing.T) {
 }
 
 // After a merge, the Bundle must include a Patient for each NHS number that it references.
-func TestAListHasWhomItNames(t *testing.T) {
-	var found []Shown
+func TestListIncludesReferencedPatients(t *testing.T) {
+	var found []TrackedPrescription
 	for _, person := range []record.Subject{"9995000008", "9995000008", "9000000009"} {
 		issue := prescriptions.Issue{Status: prescriptions.ToBeDispensed}
-		found = append(found, Shown{Prescription: &prescriptions.Prescription{ID: "E725A8-A83008-E4287S", Person: person, Issues: []prescriptions.Issue{issue}}})
+		found = append(found, TrackedPrescription{Prescription: &prescriptions.Prescription{ID: "E725A8-A83008-E4287S", Person: person, Issues: []prescriptions.Issue{issue}}})
 	}
 	entries, patients := tree(t, RequestGroups(found)).Get("entry").List(), map[string]bool{}
 	for _, e := range entries {
@@ -326,8 +326,8 @@ func TestWhatLacksThePrescriptionIsNamed(t *testing.T) {
 	}
 }
 
-// TestADispenseNotificationSaysWhose checks that a notification names a release, which can stand in for the pharmacy.
-func TestADispenseNotificationSaysWhose(t *testing.T) {
+// TestNotificationIdentifiesDispenser checks that a notification names a release, which can stand in for the pharmacy.
+func TestNotificationIdentifiesDispenser(t *testing.T) {
 	for _, c := range []struct{ code, release, refused bool }{{true, true, false}, {true, false, true}, {false, true, false}, {false, false, true}} {
 		b, err := ReadBundle(fixture(t, "dispense.json"))
 		if err != nil {
@@ -346,7 +346,7 @@ func TestADispenseNotificationSaysWhose(t *testing.T) {
 }
 
 // A claim with regenerated IDs and reordered details is a retry. One with another amount, payer or item count is not.
-func TestAClaimMadeAnewIsTheSame(t *testing.T) {
+func TestRegeneratedClaimIsARetry(t *testing.T) {
 	made := func(change func(details *fhir.Value)) []byte {
 		root := tree(t, fixture(t, "claim.json"))
 		change(at(root, "item").Get("detail"))
@@ -379,7 +379,7 @@ func TestAClaimMadeAnewIsTheSame(t *testing.T) {
 }
 
 // A notification with regenerated IDs and reordered lines is a retry. One with another medicine or payer is not.
-func TestANotificationMadeAnewIsTheSame(t *testing.T) {
+func TestRegeneratedNotificationIsARetry(t *testing.T) {
 	const reference = "urn:uuid:medication"
 	made := func(change func(b *Bundle, line *fhir.Value)) []byte {
 		root := tree(t, fixture(t, "dispense.json"))

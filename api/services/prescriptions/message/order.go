@@ -15,11 +15,11 @@ import (
 
 // The limits of an order.
 const (
-	mostItems        = 4
-	mostRepeats      = 99
-	mostSupplyDays   = 366
-	usualSupplyDays  = 28
-	mostWindowMonths = 12
+	maxItems          = 4
+	maxRepeats        = 99
+	maxSupplyDays     = 366
+	defaultSupplyDays = 28
+	maxValidityMonths = 12
 )
 
 // ParseOrder parses and validates a prescription-order. now is the default for authoredOn, and signatures says how the
@@ -35,7 +35,7 @@ func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.O
 	if err := checkOrder(b, requests); err != nil {
 		return prescriptions.Order{}, err
 	}
-	o := prescriptions.Order{Written: now, SupplyDays: usualSupplyDays, Issues: 1}
+	o := prescriptions.Order{Written: now, SupplyDays: defaultSupplyDays, Issues: 1}
 	for _, read := range [...]func(*Bundle, *prescriptions.Order, []*fhir.Value) error{
 		readNames, readCourse, readDates, readItems,
 	} {
@@ -51,7 +51,7 @@ func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.O
 		return prescriptions.Order{}, err
 	}
 	o.Body = b.json()
-	o.Same = b.sameBy(said)
+	o.Same = b.sameBy(canonicalOrder)
 	return o, nil
 }
 
@@ -63,12 +63,12 @@ func (b *Bundle) sameBy(said func(*Bundle) []string) func(body []byte) bool {
 	}
 }
 
-// names matches the IDs, references and timestamps that a client may regenerate when it resends a message.
-var names = regexp.MustCompile(`<id>[^<]*</id>|<reference>(urn:|#)[^<]*</reference>|<lastUpdated>[^<]*</lastUpdated>`)
+// volatileElements matches the IDs, references and timestamps that a client may regenerate when it resends a message.
+var volatileElements = regexp.MustCompile(`<id>[^<]*</id>|<reference>(urn:|#)[^<]*</reference>|<lastUpdated>[^<]*</lastUpdated>`)
 
-// said returns a canonical form of an order's signed content, for recognising a retry.
-func said(b *Bundle) []string {
-	parts := strings.SplitAfter(names.ReplaceAllString(string(fragments(b)), ""), "</Fragment>")
+// canonicalOrder returns a canonical form of an order's signed content, for recognising a retry.
+func canonicalOrder(b *Bundle) []string {
+	parts := strings.SplitAfter(volatileElements.ReplaceAllString(string(fragments(b)), ""), "</Fragment>")
 	slices.Sort(parts) // the items have no order
 	return parts
 }
@@ -78,12 +78,12 @@ func checkOrder(b *Bundle, requests []*fhir.Value) error {
 	if err := checkIntent(requests); err != nil {
 		return err
 	}
-	if err := few(requests, "MedicationRequest", 1, mostItems); err != nil {
+	if err := checkCount(requests, "MedicationRequest", 1, maxItems); err != nil {
 		return err
 	}
 	for _, needed := range [...]string{"Patient", "PractitionerRole", "Practitioner", "Organization"} {
 		if b.resource(needed) == nil {
-			return few(nil, needed, 1, 1)
+			return checkCount(nil, needed, 1, 1)
 		}
 	}
 	for _, r := range requests {
@@ -91,7 +91,7 @@ func checkOrder(b *Bundle, requests []*fhir.Value) error {
 			return badValue("MedicationRequest.status must be active.")
 		}
 	}
-	if err := agreeAll(requests, common[:]); err != nil {
+	if err := checkAllEqual(requests, common[:]); err != nil {
 		return err
 	}
 	// Item IDs must be unique.
@@ -179,9 +179,9 @@ var (
 	reviewed = extended("", extRepeatInformation, itself)
 )
 
-func agreeAll(requests []*fhir.Value, paths []path) error {
+func checkAllEqual(requests []*fhir.Value, paths []path) error {
 	for _, p := range paths {
-		if err := agree("MedicationRequest", requests, p.name, p.of); err != nil {
+		if err := checkEqual("MedicationRequest", requests, p.name, p.of); err != nil {
 			return err
 		}
 	}
@@ -223,7 +223,7 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 		return err
 	}
 	o.Type = text(extension(r, extPrescriptionType), "valueCoding", "code")
-	if err = checkLengths(keptText{`MedicationRequest.extension("` + extPrescriptionType + `")`, o.Type}); err != nil {
+	if err = checkLengths(storedText{`MedicationRequest.extension("` + extPrescriptionType + `")`, o.Type}); err != nil {
 		return err
 	}
 	// A site type other than noNomination requires a nominated dispenser.
@@ -329,19 +329,19 @@ func readCourse(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err 
 				return badValue("Expected MedicationRequest to have a value for " + p.name + ".")
 			}
 		}
-		if err := agreeAll(requests, commonOfRepeats[:]); err != nil {
+		if err := checkAllEqual(requests, commonOfRepeats[:]); err != nil {
 			return err
 		}
 		if len(reviewed.of(r).Get("extension").List()) > 0 {
-			if err := agreeAll(requests, []path{reviewed}); err != nil {
+			if err := checkAllEqual(requests, []path{reviewed}); err != nil {
 				return err
 			}
 		}
 		allowed, ok := number(at(r, "dispenseRequest", "numberOfRepeatsAllowed"))
-		if !ok || allowed < 1 || allowed > mostRepeats {
+		if !ok || allowed < 1 || allowed > maxRepeats {
 			return locate(coded("value", epsSystem, codeRepeatCount, "The number of repeats must be between 1 and 99"), repeatsPath)
 		}
-		o.Issues = spineCount(allowed)
+		o.Issues = issueCount(allowed)
 		return nil
 	}
 	for _, r := range requests { // a continuous item may state repeats, but still has one issue
@@ -373,13 +373,13 @@ func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 		if d.v == nil {
 			continue
 		}
-		t, ok := moment(d.v)
+		t, ok := parseTime(d.v)
 		if !ok || t.Unix() <= 0 { // timers and the codec need a positive Unix time
 			return coded("value", epsSystem, "INVALID_DATE_FORMAT", "Invalid date in MedicationRequest."+d.name)
 		}
 		*d.to = t
 	}
-	if from := cmp.Or(o.Start, o.Written); !o.End.IsZero() && (o.End.Before(from.Truncate(24*time.Hour)) || o.End.After(from.AddDate(0, mostWindowMonths, 0))) {
+	if from := cmp.Or(o.Start, o.Written); !o.End.IsZero() && (o.End.Before(from.Truncate(24*time.Hour)) || o.End.After(from.AddDate(0, maxValidityMonths, 0))) {
 		return invalidValue("MedicationRequest.dispenseRequest.validityPeriod: at most 12 months")
 	}
 	duration := at(r, "dispenseRequest", "expectedSupplyDuration")
@@ -387,7 +387,7 @@ func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 		return nil
 	}
 	days, ok := number(duration.Get("value"))
-	if !ok || days < 1 || days > mostSupplyDays || duration.Get("code").Str() != "d" {
+	if !ok || days < 1 || days > maxSupplyDays || duration.Get("code").Str() != "d" {
 		return invalidValue("MedicationRequest.dispenseRequest.expectedSupplyDuration: 1 to 366 days, code d")
 	}
 	o.SupplyDays = days
@@ -405,10 +405,10 @@ func readItems(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 			Issues:     o.Issues,
 		}
 		allowed, _ := repeats(at(r, "basedOn"))
-		if own := spineCount(allowed); own >= 1 && own < o.Issues { // an item may have fewer issues than the order
+		if own := issueCount(allowed); own >= 1 && own < o.Issues { // an item may have fewer issues than the order
 			item.Issues = own
 		}
-		if err := checkLengths(keptText{"MedicationRequest.medication", item.Code}, keptText{"MedicationRequest.medication", item.Medication}); err != nil {
+		if err := checkLengths(storedText{"MedicationRequest.medication", item.Code}, storedText{"MedicationRequest.medication", item.Medication}); err != nil {
 			return err
 		}
 		o.Items = append(o.Items, item)

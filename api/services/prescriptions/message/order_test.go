@@ -68,7 +68,7 @@ func TestOnlyAcuteItemsHaveNoRepeats(t *testing.T) {
 }
 
 // Every kind of message rejects a sender whose details cannot be stored.
-func TestWhoCannotBeKeptIsRefused(t *testing.T) {
+func TestInvalidSenderIsRejected(t *testing.T) {
 	for _, name := range fixtureNames {
 		sender := "VNE51"
 		if strings.Contains(name, "order") || strings.Contains(name, "cancel") {
@@ -88,7 +88,7 @@ func TestWhoCannotBeKeptIsRefused(t *testing.T) {
 }
 
 // An order with regenerated IDs and reordered items is a retry. One with another dose is not.
-func TestAnOrderMadeAnewIsTheSame(t *testing.T) {
+func TestRegeneratedOrderIsARetry(t *testing.T) {
 	body := fixture(t, "order.json")
 	first := orderOf(t, body, Signatures{})
 	renamed := bytes.ReplaceAll(body, []byte("urn:uuid:"), []byte("urn:uuid:again-"))

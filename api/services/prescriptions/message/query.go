@@ -34,38 +34,38 @@ func ParseQuery(parameters map[string][]string) (q Query, err error) {
 	for _, p := range taskParameters {
 		values := parameters[p.name]
 		if len(values) > 1 && p.name != authoredOn {
-			return q, inWords("error", "invalid", "Invalid combination of query parameters.")
+			return q, uncoded("error", "invalid", "Invalid combination of query parameters.")
 		}
 		if len(values) == 0 {
 			continue
 		}
 		system, value, _ := params.Token(values[0])
 		if system != "" && p.system != "" && system != p.system {
-			return q, inWords("error", "invalid", "Query parameter "+p.name+" must have system "+p.system+" if specified.")
+			return q, uncoded("error", "invalid", "Query parameter "+p.name+" must have system "+p.system+" if specified.")
 		}
 		given[p.name] = value
 	}
-	if err := q.isolate(given); err != nil {
+	if err := q.parseIdentifiers(given); err != nil {
 		return q, err
 	}
 	if s, asked := given["business-status"]; asked {
 		if q.Status = prescriptions.ParseStatus(s); q.Status == prescriptions.NoStatus {
-			return q, inWords("error", "invalid", "Invalid value of query parameter business-status.")
+			return q, uncoded("error", "invalid", "Invalid value of query parameter business-status.")
 		}
 	}
 	return q, q.dates(parameters[authoredOn])
 }
 
-// isolate reads the prescription ID and the NHS number. It rejects two different IDs.
-func (q *Query) isolate(given map[string]string) error {
+// parseIdentifiers reads the prescription ID and the NHS number. It rejects two different IDs.
+func (q *Query) parseIdentifiers(given map[string]string) error {
 	task, byTask := given["identifier"]
 	focus, byFocus := given["focus:identifier"]
 	patient, byPatient := given["patient:identifier"]
 	if !byTask && !byFocus && !byPatient {
-		return inWords("error", "invalid", "At least one of the following query parameters must be provided: focus:identifier, identifier, patient:identifier.")
+		return uncoded("error", "invalid", "At least one of the following query parameters must be provided: focus:identifier, identifier, patient:identifier.")
 	}
 	if byTask && byFocus && !strings.EqualFold(task, focus) {
-		return inWords("error", "invalid", "Invalid combination of query parameters.")
+		return uncoded("error", "invalid", "Invalid combination of query parameters.")
 	}
 	if !byFocus {
 		focus, byFocus = task, byTask
@@ -82,7 +82,7 @@ func (q *Query) isolate(given map[string]string) error {
 	if byPatient {
 		person, err := personOf(patient)
 		if err != nil {
-			return inWords("error", "invalid", "Invalid value of query parameter patient:identifier.")
+			return uncoded("error", "invalid", "Invalid value of query parameter patient:identifier.")
 		}
 		q.Person = person
 	}
@@ -95,7 +95,7 @@ func (q *Query) dates(values []string) error {
 		prefix, day := params.CutPrefix(value)
 		from, end, ok := span(day)
 		if !ok {
-			return inWords("error", "invalid", "Invalid value of query parameter authored-on.")
+			return uncoded("error", "invalid", "Invalid value of query parameter authored-on.")
 		}
 		until := end.Add(-1)
 		if prefix.Lower() && (q.From.IsZero() || from.After(q.From)) {
@@ -126,8 +126,8 @@ func span(s string) (from, end time.Time, ok bool) {
 	return time.Time{}, time.Time{}, false
 }
 
-// Wants reports whether a prescription matches the query's status and dates.
-func (q Query) Wants(p *prescriptions.Prescription) bool {
+// Matches reports whether a prescription matches the query's status and dates.
+func (q Query) Matches(p *prescriptions.Prescription) bool {
 	return (q.Status == prescriptions.NoStatus || p.CurrentIssue().Status == q.Status) &&
 		(q.From.IsZero() || !p.Written.Before(q.From)) &&
 		(q.Until.IsZero() || !p.Written.After(q.Until))

@@ -163,10 +163,10 @@ func leaf(out []byte, name, value string) []byte {
 // The reasons why a signature fails.
 const (
 	signatureUnreadable  = "Signature is invalid."
-	signatureOfOther     = "Signature doesn't match prescription"
+	signatureMismatch    = "Signature doesn't match prescription"
 	certificateUnusable  = "Certificate is invalid"
-	certificateNotOfTime = "Certificate expired when signed"
-	certificateOfOthers  = "Certificate is not of a known authority"
+	certificateExpired   = "Certificate expired when signed"
+	certificateUntrusted = "Certificate is not of a known authority"
 	certificateRevoked   = "Certificate is revoked"
 )
 
@@ -200,7 +200,7 @@ func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, came time.Time) string {
 	digest := base64.StdEncoding.EncodeToString(a.sum(fragments(b)))
 	if stripped(s.DigestValue) != digest {
-		return signatureOfOther
+		return signatureMismatch
 	}
 	value, err := base64.StdEncoding.DecodeString(stripped(s.Value))
 	if err != nil {
@@ -218,12 +218,12 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	if !ok || key.N.BitLen() > maxSignerBits {
 		return certificateUnusable
 	}
-	signed, said := moment(at(b.resource("Provenance"), "signature").Get("when"))
+	signed, said := parseTime(at(b.resource("Provenance"), "signature").Get("when"))
 	if !said {
 		signed = certificate.NotBefore
 	}
 	if signed.Before(certificate.NotBefore) || signed.After(certificate.NotAfter) {
-		return certificateNotOfTime
+		return certificateExpired
 	}
 	if came.IsZero() {
 		came = signed
@@ -244,7 +244,7 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	}
 	_, err := certificate.Verify(x509.VerifyOptions{Roots: by.Roots(), CurrentTime: signed, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil {
-		return certificateOfOthers
+		return certificateUntrusted
 	}
 	if since := by.Revoked(certificate); !since.IsZero() && !since.After(came) {
 		return certificateRevoked
@@ -252,12 +252,12 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	return ""
 }
 
-// Hold reports whether a stored order has a valid signature. It is always true if signatures are not verified.
-func (s Signatures) Hold(order []byte) bool {
+// IsValid reports whether a stored order has a valid signature. It is always true if signatures are not verified.
+func (s Signatures) IsValid(order []byte) bool {
 	if !s.Verified {
 		return true
 	}
-	b, err := bundleOf(stored(order))
+	b, err := bundleOf(parseStored(order))
 	return err == nil && len(b.resources("MedicationRequest")) > 0 && s.verify(b, signatureData(b), time.Time{}) == ""
 }
 

@@ -162,7 +162,7 @@ func TestOnlyWhoIsCertifiedSigns(t *testing.T) {
 			t.Errorf("%s: the signature fails: %v", c.who, got)
 		}
 		answer, err := asked.Verification(body, nil)
-		if err != nil || strings.Contains(string(answer), certificateOfOthers) != c.fails {
+		if err != nil || strings.Contains(string(answer), certificateUntrusted) != c.fails {
 			t.Errorf("%s: %s %v", c.who, answer, err)
 		}
 	}

@@ -83,11 +83,11 @@ func readTask(task *fhir.Value) (t prescriptions.Return, err error) {
 	if t.Release = strings.ToLower(text(task, "focus", "identifier", "value")); t.Release == "" {
 		return t, missingField("Task", "focus")
 	}
-	if err = checkLengths(keptText{"Task.focus", t.Release}); err != nil {
+	if err = checkLengths(storedText{"Task.focus", t.Release}); err != nil {
 		return t, err
 	}
 	_, issued := repeats(task)
-	t.Issue = spineCount(issued)
+	t.Issue = issueCount(issued)
 	b := &Bundle{root: task}
 	requester := b.resolve(task.Get("requester"), task)
 	organisation := b.resolve(requester.Get("organization"), task)

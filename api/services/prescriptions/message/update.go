@@ -17,8 +17,8 @@ var progress = []string{
 
 const (
 	progressSystem = codeSystems + "task-businessStatus-nppt"
-	// mostUpdates bounds the entries of one message.
-	mostUpdates = 100
+	// maxUpdates bounds the entries of one message.
+	maxUpdates = 100
 )
 
 // UpdateEntry is one entry of a status update, with its error if it was rejected.
@@ -42,7 +42,7 @@ func ParseUpdates(body []byte) ([]UpdateEntry, error) {
 		return nil, wrongType("Bundle")
 	case root.Get("type").Str() != "transaction":
 		return nil, badValue("Bundle.type must be one of: 'transaction'.")
-	case len(entries) > mostUpdates:
+	case len(entries) > maxUpdates:
 		return nil, badValue("Bundle contains too many resources of type Task. Expected at most 100.")
 	}
 	updates := make([]UpdateEntry, len(entries))
@@ -85,7 +85,7 @@ func parseUpdate(task *fhir.Value) (u prescriptions.Update, err error) {
 		return u, err
 	}
 	var ok bool
-	if u.At, ok = moment(task.Get("lastModified")); !ok {
+	if u.At, ok = parseTime(task.Get("lastModified")); !ok {
 		return u, badValue("Date provided is not valid.")
 	}
 	return u, readProgress(&u, task)
@@ -115,9 +115,9 @@ func readProgress(u *prescriptions.Update, task *fhir.Value) error {
 	return nil
 }
 
-// Updated returns the response to a status update, with an outcome for each entry. Its HTTP status is that of the first
+// UpdateResponse returns the response to a status update, with an outcome for each entry. Its HTTP status is that of the first
 // failed entry, or 201.
-func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
+func UpdateResponse(entries []UpdateEntry, now time.Time) fhir.Response {
 	status := statusCreated
 	if len(entries) == 0 {
 		status = statusOK // nothing was created
@@ -144,5 +144,5 @@ func Updated(entries []UpdateEntry, now time.Time) fhir.Answer {
 			"outcome", fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)), "issue", list(outcome))))
 	}
 	body := fhir.Object("resourceType", "Bundle", "type", "transaction-response", "entry", list(answers...))
-	return fhir.Answer{Status: status, Body: body.JSON(), ContentType: ContentType}
+	return fhir.Response{Status: status, Body: body.JSON(), ContentType: ContentType}
 }

@@ -121,12 +121,12 @@ func number(v *fhir.Value) (int, bool) {
 	return n, err == nil
 }
 
-// moments lists the accepted dateTime layouts. A date without a time means midnight UTC.
-var moments = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02"}
+// timeLayouts lists the accepted dateTime layouts. A date without a time means midnight UTC.
+var timeLayouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02"}
 
-func moment(v *fhir.Value) (time.Time, bool) {
+func parseTime(v *fhir.Value) (time.Time, bool) {
 	s := v.Str()
-	for _, layout := range moments {
+	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, s); err == nil {
 			return t.UTC(), true
 		}
@@ -148,5 +148,5 @@ func repeats(v *fhir.Value) (allowed, issued int) {
 	return allowed, issued
 }
 
-// spineCount converts a number of repeats to a number of issues, and -1 to 0.
-func spineCount(repeats int) int { return max(repeats+1, 0) }
+// issueCount converts a number of repeats to a number of issues, and -1 to 0.
+func issueCount(repeats int) int { return max(repeats+1, 0) }

@@ -51,14 +51,14 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 		return nil, err
 	}
 	if len(b.resources("MedicationRequest")) == 0 {
-		return nil, few(nil, "MedicationRequest", 1, mostItems)
+		return nil, checkCount(nil, "MedicationRequest", 1, maxItems)
 	}
-	why := signatureOfOther
+	why := signatureMismatch
 	_, unsigned := (Signatures{}).check(b, time.Time{})
 	if unsigned == nil {
 		why = s.verify(b, signatureData(b), time.Time{})
 	}
-	if why == signatureOfOther {
+	if why == signatureMismatch {
 		original, err := originalOf(b, originals)
 		switch {
 		case err != nil:
@@ -91,9 +91,9 @@ func originalOf(b *Bundle, originals Originals) (*Bundle, error) {
 	}
 	copied, data := unreleased(b), signatureData(b)
 	for _, form := range [...][]byte{signed, disclosed} {
-		one, err := bundleOf(stored(form))
+		one, err := bundleOf(parseStored(form))
 		if err == nil && len(one.resources("MedicationRequest")) > 0 && signatureData(one) == data && bytes.Equal(unreleased(one), copied) {
-			return bundleOf(stored(signed))
+			return bundleOf(parseStored(signed))
 		}
 	}
 	return nil, nil

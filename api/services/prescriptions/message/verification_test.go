@@ -9,7 +9,7 @@ import (
 )
 
 // The changes that a release makes do not invalidate a signature. Any other change does, as does a guessed address.
-func TestACopyIsJudgedByItsOriginal(t *testing.T) {
+func TestCopyIsVerifiedAgainstOriginal(t *testing.T) {
 	signed := newSigner(t, nil).sign(t, algorithms[0], fixture(t, "order.json"))
 	cut := func(order []byte) []byte {
 		root := tree(t, order)

@@ -125,14 +125,14 @@ func searchset(id string, now time.Time, total int, entries []fhir.Entry) []byte
 		Total: total, Entries: entries, SearchFirst: true}.JSON()
 }
 
-// Done returns the OperationOutcome for a successful request.
-func Done(now time.Time) []byte {
+// SuccessOutcome returns the OperationOutcome for a successful request.
+func SuccessOutcome(now time.Time) []byte {
 	return fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)),
 		"issue", list(fhir.Object("severity", "information", "code", "informational"))).JSON()
 }
 
-// stored parses stored JSON, and returns nil if it is absent or invalid.
-func stored(body []byte) *fhir.Value {
+// parseStored parses stored JSON, and returns nil if it is absent or invalid.
+func parseStored(body []byte) *fhir.Value {
 	v, err := fhir.ParseJSON(body)
 	if err != nil {
 		return nil

@@ -19,58 +19,58 @@ import (
 	"vertebra/storage/record"
 )
 
-func (p *prescribing) cancel(ctx context.Context, b *message.Bundle) (fhir.Answer, error) {
+func (p *call) cancel(ctx context.Context, b *message.Bundle) (fhir.Response, error) {
 	cancel, err := message.ParseCancel(b)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	p.compare(ctx, cancel.By)
+	p.logSenderMismatch(ctx, cancel.By)
 	result, err := p.rules().Cancel(ctx, &cancel, p.request())
 	if err == nil { // the response repeats the Patient of the request
-		err = p.concealing(ctx, cancel.Person)
+		err = p.redact(ctx, cancel.Person)
 	}
 	switch {
 	case errors.Is(err, prescriptions.OtherPerson):
-		return fhir.Answer{}, message.NotOfPerson()
+		return fhir.Response{}, message.WrongPatient()
 	case errors.Is(err, prescriptions.NotFound):
-		return fhir.Answer{}, message.NothingToCancel()
+		return fhir.Response{}, message.NothingToCancel()
 	case err != nil:
-		return p.refused(err)
+		return p.reject(err)
 	}
-	return message.Cancelled(cancel, result, p.on.env.Now())
+	return message.CancelResponse(cancel, result, p.server.env.Now())
 }
 
-// compare logs, without personal data, that a message's sender differs from the token. That is not an error, because
+// logSenderMismatch logs, without personal data, that a message's sender differs from the token. That is not an error, because
 // systems send messages on behalf of their users.
-func (p *prescribing) compare(ctx context.Context, by prescriptions.Actor) {
+func (p *call) logSenderMismatch(ctx context.Context, by prescriptions.Actor) {
 	differ := func(said, known string) bool { return said != "" && known != "" && !strings.EqualFold(said, known) }
 	role := by.Role != "" && len(p.Caller().RoleIDs) > 0 && !slices.Contains(p.Caller().RoleIDs, by.Role)
 	user, organisation := differ(by.User, p.Caller().User), differ(by.Organisation, p.Caller().Organisation)
 	if user || role || organisation {
-		p.on.env.Log.LogAttrs(ctx, slog.LevelDebug, "message sender differs from the token", slog.String("operation", p.operation),
+		p.server.env.Log.LogAttrs(ctx, slog.LevelDebug, "message sender differs from the token", slog.String("operation", p.operation),
 			slog.Bool("user", user), slog.Bool("role", role), slog.Bool("organisation", organisation))
 	}
 }
 
 // ReleasePrescriptions implements vertebrav1.PrescriptionsServer.
 func (s *server) ReleasePrescriptions(ctx context.Context, r *vertebrav1.ReleasePrescriptionsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ReleasePrescriptions", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "ReleasePrescriptions", Writes: true}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		parameters, unreadable := message.ReadRelease(p.body)
 		use := message.Collecting
 		if unreadable == nil && parameters.Named() && !strings.HasPrefix(p.Request().Path(), dispensingPrefix) {
 			use = message.Dispensing
 		}
 		if err := message.Permit(use, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if unreadable != nil {
-			return fhir.Answer{}, unreadable
+			return fhir.Response{}, unreadable
 		}
 		release, err := message.ParseRelease(parameters, p.Caller().Mode == access.HealthcareWorker)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		p.compare(ctx, release.By)
+		p.logSenderMismatch(ctx, release.By)
 		return p.release(ctx, &release)
 	})
 }
@@ -78,7 +78,7 @@ func (s *server) ReleasePrescriptions(ctx context.Context, r *vertebrav1.Release
 // release releases one prescription, or the nominated ones. The response ID derives from the message ID, so that a
 // retry gets the same response. A nominated release prefers the request ID, because some systems poll with a constant
 // message ID.
-func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fhir.Answer, error) {
+func (p *call) release(ctx context.Context, r *prescriptions.Release) (fhir.Response, error) {
 	var err error
 	request := p.request()
 	switch {
@@ -87,13 +87,13 @@ func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fh
 	case !request.IsZero():
 		r.Response = message.NameUUID("release", hex.EncodeToString(request[:]))
 	default:
-		if r.Response, err = service.NewUUID(p.on.env.Random); err != nil {
-			return fhir.Answer{}, err
+		if r.Response, err = service.NewUUID(p.server.env.Random); err != nil {
+			return fhir.Response{}, err
 		}
 	}
 	// A pharmacy cannot verify the signature of a redacted order, so the node verifies it instead.
 	r.Altered = func(one *prescriptions.Prescription, order []byte) bool {
-		return p.concealedIn(one, r.By.Organisation) != nil && !p.on.signatures.Hold(order)
+		return p.redactionFor(one, r.By.Organisation) != nil && !p.server.signatures.IsValid(order)
 	}
 	var results []prescriptions.Result
 	if r.ID != "" {
@@ -110,58 +110,58 @@ func (p *prescribing) release(ctx context.Context, r *prescriptions.Release) (fh
 		results, err = p.rules().ReleaseNominated(ctx, r)
 	}
 	if err != nil {
-		return p.refused(err)
+		return p.reject(err)
 	}
-	if err := p.disclosedOrders(results); err != nil {
-		return fhir.Answer{}, err
+	if err := p.redactOrders(results); err != nil {
+		return fhir.Response{}, err
 	}
-	return spoken(message.Released(r.Response, results), nil)
+	return respond(message.ReleaseResponse(r.Response, results), nil)
 }
 
 // UpdateStatus implements vertebrav1.PrescriptionsServer.
 func (s *server) UpdateStatus(ctx context.Context, r *vertebrav1.UpdateStatusRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "UpdateStatus", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "UpdateStatus", Writes: true}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		return p.report(ctx)
 	})
 }
 
 // report handles a transaction Bundle of status updates.
-func (p *prescribing) report(ctx context.Context) (fhir.Answer, error) {
+func (p *call) report(ctx context.Context) (fhir.Response, error) {
 	if err := message.Permit(message.Reporting, p.Caller()); err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	entries, err := message.ParseUpdates(p.body)
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
 	// The entries may span shards, so try them all before storing any. Only a concurrent duplicate can still be
 	// rejected.
 	failed := slices.ContainsFunc(entries, func(e message.UpdateEntry) bool { return e.Err != nil })
 	if !failed && len(entries) > 1 {
-		if failed, err = p.update(ctx, p.rules().Trial(), entries); err != nil {
-			return fhir.Answer{}, err
+		if failed, err = p.update(ctx, p.rules().DryRun(), entries); err != nil {
+			return fhir.Response{}, err
 		}
 	}
 	if !failed {
 		if _, err := p.update(ctx, p.rules(), entries); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		for i := range entries {
 			entries[i].Done = entries[i].Err == nil
 		}
 	}
-	return message.Updated(entries, p.on.env.Now()), nil
+	return message.UpdateResponse(entries, p.server.env.Now()), nil
 }
 
 // update applies each entry, and reports whether any was rejected.
-func (p *prescribing) update(ctx context.Context, rules prescriptions.Service, entries []message.UpdateEntry) (refused bool, err error) {
+func (p *call) update(ctx context.Context, rules prescriptions.Service, entries []message.UpdateEntry) (refused bool, err error) {
 	for i := range entries {
 		request := p.request()
 		if !request.IsZero() { // each entry stores its own outcome
 			request = p.Request().PartID(i, p.body)
 		}
 		_, err := rules.Update(ctx, &entries[i].Update, request)
-		if err != nil && !message.IsRefusal(err) {
+		if err != nil && !message.IsRejection(err) {
 			return false, err
 		}
 		entries[i].Err = err

@@ -22,14 +22,14 @@ func paths() []service.Path {
 		if own {
 			return issue
 		}
-		return message.InOwnWords(issue)
+		return message.Translate(issue)
 	}
 	var all []service.Path
 	for _, at := range []string{prefix, prescribingPrefix, dispensingPrefix} {
 		all = append(all, service.Path{Prefix: at, Methods: message.AllowedMethods, ContentType: message.ContentType, Translate: reword})
 	}
 	return append(all, service.Path{Prefix: trackerPrefix, Methods: message.AllowedClinicalMethods, ContentType: message.ContentType,
-		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.InTrackerWords(reword(issue, own)) }})
+		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.TranslateForTracker(reword(issue, own)) }})
 }
 
 // unrouted returns the error for a request without a route. It checks the path, then the caller, then the method.

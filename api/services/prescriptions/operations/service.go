@@ -36,7 +36,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.PrescriptionsServer](s,
 				vertebrav1.RegisterPrescriptionsServer, vertebrav1.RegisterPrescriptionsHandlerServer),
 		},
-		Access: service.Access{Policy: message.Rules()},
+		Access: service.Access{Policy: message.Policy()},
 		// The handlers convert these errors to responses, so one that reaches the server is a bug.
 		Errors: service.ErrorFormat{Unrouted: unrouted, Mappings: []service.ErrorMapping{
 			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},
@@ -55,7 +55,7 @@ func (c Config) New(env *service.Env) service.Module {
 				record.PrescriptionReleases: prescriptions.Due,
 				record.PrescriptionUpdates:  prescriptions.Due,
 			},
-			OnMutation: prescriptions.StopAtDeath, Notify: told, Sections: s.sections(),
+			OnMutation: prescriptions.StopAtDeath, Notify: notify, Sections: s.sections(),
 		},
 	}
 }
@@ -69,21 +69,21 @@ type server struct {
 
 // ProcessMessage implements vertebrav1.PrescriptionsServer.
 func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessageRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ProcessMessage", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "ProcessMessage", Writes: true}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		b, unreadable := message.ReadBundle(p.body)
 		if err := message.Permit(b.Event.Use(), p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if unreadable != nil {
-			return fhir.Answer{}, unreadable
+			return fhir.Response{}, unreadable
 		}
 		switch b.Event {
 		case message.OrderEvent:
 			var result prescriptions.Result
 			order, err := message.ParseOrder(b, s.signatures, s.env.Now())
 			if err == nil {
-				p.compare(ctx, order.By)
-				if err = service.RejectInvalidated(ctx, p.on.env.Store, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
+				p.logSenderMismatch(ctx, order.By)
+				if err = service.RejectInvalidated(ctx, p.server.env.Store, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
 					result, err = p.rules().Order(ctx, &order, p.request())
 				}
 			}
@@ -94,43 +94,43 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 			var result prescriptions.Result
 			notification, err := message.ParseDispense(b)
 			if err == nil {
-				p.compare(ctx, notification.By)
+				p.logSenderMismatch(ctx, notification.By)
 				result, err = p.rules().Notify(ctx, &notification, p.request())
 			}
 			return p.done(result, err)
 		}
-		return fhir.Answer{}, b.UnknownEvent()
+		return fhir.Response{}, b.UnknownEvent()
 	})
 }
 
 // PrepareOrder implements vertebrav1.PrescriptionsServer.
 func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(_ context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(_ context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Preparing, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		b, err := message.ReadBundle(p.body)
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return spoken(message.Prepare(b, p.on.env.Now()))
+		return respond(message.Prepare(b, p.server.env.Now()))
 	})
 }
 
 // VerifySignature implements vertebrav1.PrescriptionsServer.
 func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignatureRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "VerifySignature"}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "VerifySignature"}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		return spoken(p.on.signatures.Verification(p.body, func(id prescriptions.ID) ([]byte, []byte, error) { return p.originals(ctx, id) }))
+		return respond(p.server.signatures.Verification(p.body, func(id prescriptions.ID) ([]byte, []byte, error) { return p.originals(ctx, id) }))
 	})
 }
 
 // ValidateMessage implements vertebrav1.PrescriptionsServer.
 func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMessageRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *prescribing) (fhir.Answer, error) {
-		return p.done(prescriptions.Result{}, message.Validate(p.body, p.on.env.Now()))
+	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *call) (fhir.Response, error) {
+		return p.done(prescriptions.Result{}, message.Validate(p.body, p.server.env.Now()))
 	})
 }
 
@@ -140,29 +140,29 @@ func (s *server) DescribePrescriptions(ctx context.Context, _ *vertebrav1.Descri
 		return access.Caller{}, nil
 	}
 	describe := service.Operation{Name: "DescribePrescriptions", Admit: admittingBy(anybody)}
-	return s.serve(ctx, describe, nil, func(_ context.Context, p *prescribing) (fhir.Answer, error) {
-		return spoken(s.metadata(), nil)
+	return s.serve(ctx, describe, nil, func(_ context.Context, p *call) (fhir.Response, error) {
+		return respond(s.metadata(), nil)
 	})
 }
 
 // SendTask implements vertebrav1.PrescriptionsServer.
 func (s *server) SendTask(ctx context.Context, r *vertebrav1.SendTaskRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "SendTask", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
-		if fhir.MemberText(p.body, "resourceType") == "Bundle" { // status updates are also sent here
+	return s.serve(ctx, service.Operation{Name: "SendTask", Writes: true}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
+		if fhir.StringField(p.body, "resourceType") == "Bundle" { // status updates are also sent here
 			return p.report(ctx)
 		}
 		if err := message.Permit(message.Dispensing, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var result prescriptions.Result
 		back, withdrawal, err := message.ParseTask(p.body)
 		switch {
 		case err != nil:
 		case back != nil:
-			p.compare(ctx, back.By)
+			p.logSenderMismatch(ctx, back.By)
 			result, err = p.rules().Return(ctx, back, p.request())
 		default:
-			p.compare(ctx, withdrawal.By)
+			p.logSenderMismatch(ctx, withdrawal.By)
 			result, err = p.rules().Withdraw(ctx, withdrawal, p.request())
 		}
 		return p.done(result, err)
@@ -171,32 +171,32 @@ func (s *server) SendTask(ctx context.Context, r *vertebrav1.SendTaskRequest) (*
 
 // SendClaim implements vertebrav1.PrescriptionsServer.
 func (s *server) SendClaim(ctx context.Context, r *vertebrav1.SendClaimRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "SendClaim", Writes: true}, r.GetBody(), func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "SendClaim", Writes: true}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Dispensing, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var result prescriptions.Result
 		claim, err := message.ParseClaim(p.body)
 		if err == nil {
-			p.compare(ctx, claim.By)
+			p.logSenderMismatch(ctx, claim.By)
 			result, err = p.rules().Claim(ctx, &claim, p.request())
 		}
 		return p.done(result, err)
 	})
 }
 
-// prescribing holds the state of one request.
-type prescribing struct {
+// call holds the state of one request.
+type call struct {
 	service.Call
-	on        *server
-	operation string
-	body      []byte
-	steps     service.Store
-	concealed concealed
+	server     *server
+	operation  string
+	body       []byte
+	store      service.Store
+	redactions redactions
 }
 
 // serve handles a request. Unless the operation has its own admission check, it uses message.Admit.
-func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
+func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	if o.Admit == nil {
 		// Over gRPC the content type is a field of the body.
 		o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
@@ -210,8 +210,8 @@ func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.
 			}, identify)
 		}
 	}
-	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Answer, error) {
-		return answer(ctx, &prescribing{Call: c, on: s, operation: o.Name, body: body.GetData(), steps: c.Store()})
+	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		return answer(ctx, &call{Call: c, server: s, operation: o.Name, body: body.GetData(), store: c.Store()})
 	})
 }
 
@@ -229,41 +229,41 @@ func admittingBy(by func(header access.Headers, identify func() (access.Caller, 
 }
 
 // rules returns the prescription rules, bound to the request's store.
-func (p *prescribing) rules() prescriptions.Service {
-	return prescriptions.Service{Shards: shards{p.steps, p.on.env.Cluster, p.on.env}, Retained: p.retained}
+func (p *call) rules() prescriptions.Service {
+	return prescriptions.Service{Shards: shards{p.store, p.server.env.Cluster, p.server.env}, SurvivingNumber: p.survivingNumber}
 }
 
 // request returns the ID by which a retry is recognised.
-func (p *prescribing) request() record.RequestID { return p.Request().ID(p.body) }
+func (p *call) request() record.RequestID { return p.Request().ID(p.body) }
 
 // done returns the response of an operation without a result: an OperationOutcome with the time of the change.
-func (p *prescribing) done(result prescriptions.Result, err error) (fhir.Answer, error) {
+func (p *call) done(result prescriptions.Result, err error) (fhir.Response, error) {
 	if err != nil {
-		return p.refused(err)
+		return p.reject(err)
 	}
 	at := result.At
 	if at.IsZero() { // nothing changed
-		at = p.on.env.Now()
+		at = p.server.env.Now()
 	}
-	return spoken(message.Done(at), nil)
+	return respond(message.SuccessOutcome(at), nil)
 }
 
-// refused converts a rejection to its response, and returns other errors unchanged.
-func (p *prescribing) refused(err error) (fhir.Answer, error) {
+// reject converts a rejection to its response, and returns other errors unchanged.
+func (p *call) reject(err error) (fhir.Response, error) {
 	var held *prescriptions.HeldError
 	if errors.As(err, &held) {
-		return message.Held(held.Holder, p.on.env.Now()), nil
+		return message.HeldResponse(held.Holder, p.server.env.Now()), nil
 	}
-	if issue, ok := message.Refused(err); ok {
-		return fhir.Answer{}, issue
+	if issue, ok := message.IssueFor(err); ok {
+		return fhir.Response{}, issue
 	}
-	return fhir.Answer{}, err
+	return fhir.Response{}, err
 }
 
-// spoken returns a 200 response with the service's content type, unless err is set.
-func spoken(body []byte, err error) (fhir.Answer, error) {
+// respond returns a 200 response with the service's content type, unless err is set.
+func respond(body []byte, err error) (fhir.Response, error) {
 	if err != nil {
-		return fhir.Answer{}, err
+		return fhir.Response{}, err
 	}
-	return fhir.Answer{Status: 200, Body: body, ContentType: message.ContentType}, nil
+	return fhir.Response{Status: 200, Body: body, ContentType: message.ContentType}, nil
 }

@@ -21,46 +21,46 @@ import (
 
 // TrackPrescriptions implements vertebrav1.PrescriptionsServer.
 func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPrescriptionsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "TrackPrescriptions"}, nil, func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.serve(ctx, service.Operation{Name: "TrackPrescriptions"}, nil, func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		query, err := message.ParseQuery(service.Parameters(r))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		var found []*prescriptions.Prescription
 		err = p.each(ctx, query.ID, query.Person, func(_ record.Reader, one *prescriptions.Prescription) error {
-			if query.Wants(one) {
+			if query.Matches(one) {
 				found = append(found, one)
 			}
 			return nil
 		})
 		if err == nil && len(found) > 0 { // A query names one prescription or one patient.
-			err = p.concealing(ctx, found[0].Person)
+			err = p.redact(ctx, found[0].Person)
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		id, err := service.NewUUID(p.on.env.Random)
-		return spoken(message.Tasks(found, id, p.on.env.Now()), err)
+		id, err := service.NewUUID(p.server.env.Random)
+		return respond(message.Tasks(found, id, p.server.env.Now()), err)
 	})
 }
 
 // FindPrescriptions implements vertebrav1.PrescriptionsServer.
 func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescriptionsRequest) (*httpbody.HttpBody, error) {
-	return s.view(ctx, "FindPrescriptions", func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.view(ctx, "FindPrescriptions", func(ctx context.Context, p *call) (fhir.Response, error) {
 		query, err := message.ParseClinicalQuery(service.Parameters(r))
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
-		var found []message.Shown
-		now := p.on.env.Now()
+		var found []message.TrackedPrescription
+		now := p.server.env.Now()
 		err = p.each(ctx, query.ID, query.Person, func(r record.Reader, one *prescriptions.Prescription) (err error) {
 			if query.ID == "" && !message.Recent(one, now) {
 				return nil
 			}
-			shown := message.Shown{Prescription: one}
+			shown := message.TrackedPrescription{Prescription: one}
 			if n := len(found); n == 0 || found[n-1].Person != one.Person { // the Patient comes from the first order
 				shown.Order, err = one.OrderBody(r)
 			}
@@ -68,27 +68,27 @@ func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescr
 			return err
 		})
 		if err == nil && len(found) > 0 { // all belong to one patient
-			err = p.concealing(ctx, found[0].Person)
+			err = p.redact(ctx, found[0].Person)
 		}
-		return spoken(message.RequestGroups(found), err)
+		return respond(message.RequestGroups(found), err)
 	})
 }
 
 // ViewPrescription implements vertebrav1.PrescriptionsServer.
 func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescriptionRequest) (*httpbody.HttpBody, error) {
-	return s.view(ctx, "ViewPrescription", func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+	return s.view(ctx, "ViewPrescription", func(ctx context.Context, p *call) (fhir.Response, error) {
 		id, err := message.ParseClinicalID(r.GetId())
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		number := 0
 		if asked := service.Parameters(r)["issueNumber"]; len(asked) > 0 { // repeated values fail to parse
 			if number, err = strconv.Atoi(strings.Join(asked, ",")); err != nil || number < 1 {
-				return fhir.Answer{}, message.BadIssueNumber()
+				return fhir.Response{}, message.BadIssueNumber()
 			}
 		}
-		var shown message.Shown
-		err = p.rules().Look(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {
+		var shown message.TrackedPrescription
+		err = p.rules().View(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {
 			shown.Prescription = one
 			if shown.Order, err = one.OrderBody(r); err == nil {
 				shown.Notifications, err = one.NotificationBodies(r, number)
@@ -96,30 +96,30 @@ func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescri
 			return err
 		})
 		if err == nil {
-			err = p.concealing(ctx, shown.Person)
+			err = p.redact(ctx, shown.Person)
 		}
 		if errors.Is(err, prescriptions.NotFound) {
-			return fhir.Answer{}, message.NotTracked()
+			return fhir.Response{}, message.NotTracked()
 		}
 		if err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		body, found := message.ClinicalView(shown, number)
 		if !found {
-			return fhir.Answer{}, message.NotTracked()
+			return fhir.Response{}, message.NotTracked()
 		}
-		return spoken(body, nil)
+		return respond(body, nil)
 	})
 }
 
 // view handles a request to the clinical tracker.
-func (s *server) view(ctx context.Context, name string, answer func(context.Context, *prescribing) (fhir.Answer, error)) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: name, Admit: admittingBy(viewer)}, nil, func(ctx context.Context, p *prescribing) (fhir.Answer, error) {
+func (s *server) view(ctx context.Context, name string, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+	return s.serve(ctx, service.Operation{Name: name, Admit: admittingBy(viewer)}, nil, func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Viewing, p.Caller()); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		if err := message.CheckViewer(func(name string) (string, bool) { return p.Request().Header(name), true }); err != nil {
-			return fhir.Answer{}, err
+			return fhir.Response{}, err
 		}
 		return answer(ctx, p)
 	})
@@ -132,23 +132,23 @@ func viewer(header access.Headers, identify func() (access.Caller, error)) (acce
 	if err != nil {
 		return caller, err
 	}
-	return message.Acting(caller, header)
+	return message.SelectRole(caller, header)
 }
 
 // each calls do for the prescription with the given ID, unless person names another patient. Without an ID, it calls do
 // for the prescriptions under all the patient's NHS numbers.
-func (p *prescribing) each(ctx context.Context, id prescriptions.ID, person record.Subject, do func(record.Reader, *prescriptions.Prescription) error) error {
+func (p *call) each(ctx context.Context, id prescriptions.ID, person record.Subject, do func(record.Reader, *prescriptions.Prescription) error) error {
 	rules := p.rules()
 	if id != "" {
-		err := rules.Look(ctx, id, person, do)
+		err := rules.View(ctx, id, person, do)
 		if errors.Is(err, prescriptions.NotFound) {
 			return nil
 		}
 		return err
 	}
-	numbers, err := p.on.env.Store.Within(0).Numbers(ctx, fhir.Number(person))
+	numbers, err := p.server.env.Store.Within(0).Numbers(ctx, fhir.Number(person))
 	for i := 0; i < len(numbers) && err == nil; i++ {
-		err = rules.Of(ctx, record.Subject(numbers[i]), do)
+		err = rules.ForPatient(ctx, record.Subject(numbers[i]), do)
 	}
 	return err
 }
@@ -159,9 +159,9 @@ func (s *server) sections() []service.Section {
 		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
 			return err
 		}
-		return people.ViewFunc(c.View).Having(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
+		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 			for one, err := range prescriptions.All(r, record.Subject(holder.Number)) {
-				shown := message.Shown{Prescription: one}
+				shown := message.TrackedPrescription{Prescription: one}
 				if err == nil {
 					shown.Order, err = one.OrderBody(r)
 				}

@@ -1,0 +1,108 @@
+package e2e
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"time"
+
+	"vertebra/api/server/apitest"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// wholeRecord is the one operator route that returns unredacted records. See docs/threat-model.md.
+const wholeRecord = "POST /admin/v1/history"
+
+// operatorRequests returns the query, for reads, or the body to send to each operator route.
+func operatorRequests(w *disclosureRig) map[string]string {
+	return map[string]string{
+		wholeRecord:                         `{"nhsNumber":"` + w.number + `"}`,
+		"POST /admin/v1/accesses":           `{}`,
+		"POST /admin/v1/accesses/log":       `{"log":"n1@ab"}`,
+		"POST /admin/v1/mailboxes":          `{"mailbox_id":"OTHER","ods_code":"RR8","password":"password","shared_key":"key"}`,
+		"GET /admin/v1/deaths/review":       "",
+		"GET /admin/v1/mailboxes":           "",
+		"POST /admin/v1/limits":             `{"of":"each","to":{"quota":"30000/1m"}}`,
+		"GET /admin/v1/limits":              "application=app",
+		"POST /admin/v1/applications":       `{"apiKey":"app","scopes":["eps:dispensing"]}`,
+		"GET /admin/v1/applications":        "apiKey=app",
+		"DELETE /admin/v1/applications":     "apiKey=app",
+		"GET /admin/v1/registrations":       "",
+		"POST /admin/v1/permissions":        `{"appId":"app","odsCode":"A83008","pointerTypes":["` + crisisPlan + `"]}`,
+		"POST /admin/v1/domains":            `{"domain":"dars-0002"}`,
+		"GET /admin/v1/vaccine-types":       "",
+		"POST /admin/v1/vaccine-types":      `{"type":"VARICELLA","diseases":["38907003"]}`,
+		"POST /admin/v1/issuers":            `{"issuer":"https://example.org","provider":"cis2","keysUrl":"https://example.org/keys","audiences":["vertebra"]}`,
+		"GET /admin/v1/issuers":             "issuer=https://example.org",
+		"DELETE /admin/v1/issuers":          "issuer=https://example.org",
+		"POST /admin/v1/organisations":      `{"ods":"RR8","asids":["200000000116"]}`,
+		"GET /admin/v1/organisations":       "ods=RR8",
+		"DELETE /admin/v1/organisations":    "ods=RR8",
+		"POST /admin/v1/sessions/end":       `{"user":"` + w.number + `"}`,
+		"POST /admin/v1/events/stage":       `{"event":"vaccinations-1","stage":"deprecated"}`,
+		"POST /admin/v1/events/area":        `{"postcode":"LS2","authority":"E08000035"}`,
+		"POST /admin/v1/events/system":      `{"council":"A83008","mailbox":"MAILBOX"}`,
+		"POST /admin/v1/events/webhook":     `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`,
+		"GET /admin/v1/events/webhooks":     "",
+		"GET /admin/v1/events/dead-letters": "",
+		"POST /admin/v1/events/person":      `{"nhsNumber":"` + w.number + `"}`,
+		"POST /admin/v1/events/resume":      `{}`,
+		"POST /admin/v1/events/resend":      `{"id":"0"}`,
+		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
+	}
+}
+
+// askOperators calls every operator route.
+func (w *disclosureRig) askOperators(check func(what, answer string), good func(string)) {
+	asking := operatorRequests(w)
+	for _, route := range w.edge.OperatorCalls() {
+		call := route.Pattern
+		said, known := asking[call]
+		if !known {
+			w.Errorf("%s: no request is known", call)
+			continue
+		}
+		method, path, _ := strings.Cut(call, " ")
+		if method != http.MethodPost {
+			path, said = path+"?"+said, ""
+		}
+		r := httptest.NewRequestWithContext(w.Context(), method, path, strings.NewReader(said))
+		r.Header.Set("Authorization", "Bearer auditor")
+		answer := httptest.NewRecorder()
+		w.edge.Operator().ServeHTTP(answer, r)
+		if good(call); answer.Code != http.StatusOK {
+			w.Errorf("%s: %d %s", call, answer.Code, answer.Body)
+		}
+		if call != wholeRecord {
+			check(call, answer.Body.String())
+		} else if w.disclosed(answer.Body.String()) == "" {
+			w.Errorf("%s does not tell operators: %s", call, answer.Body)
+		}
+	}
+}
+
+// deadLetterCluster is a cluster that reports every delivered notice as a dead letter.
+type deadLetterCluster struct {
+	*apitest.Cluster
+	w *disclosureRig
+}
+
+func (p deadLetterCluster) DeadLetters(context.Context, int) ([]cluster.DeadLetter, error) {
+	return p.w.letters, nil
+}
+
+func (deadLetterCluster) Resend(context.Context, string) error { return nil }
+
+func (deadLetterCluster) RecentEvents(context.Context, record.Subject) ([]cluster.RecentEvent, error) {
+	return nil, nil
+}
+
+func (deadLetterCluster) Replay(context.Context, record.Subject, time.Time) (int, error) {
+	return 1, nil
+}
+
+func (deadLetterCluster) ReplayPart(context.Context, record.Subject, time.Time, cluster.EventID) (int, *cluster.EventID, error) {
+	return 1, nil, nil
+}

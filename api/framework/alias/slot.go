@@ -1,0 +1,53 @@
+package alias
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"math/bits"
+	"unsafe"
+
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// NewIDInSlot generates an ID that hashes to the subject's slot. The ID is the prefix followed by a version 4 UUID,
+// whose last 48 bits are incremented until the slot matches. That takes 4,096 tries on average, sixteen at a time.
+//
+// The slot is not encoded in the UUID, because a client could choose an ID of the same form, and every lookup would
+// then have to check two places.
+func NewIDInSlot(random io.Reader, kind, prefix string, subject record.Subject) (Name, error) {
+	var seed [16]byte
+	if _, err := io.ReadFull(random, seed[:]); err != nil {
+		return Name{}, fmt.Errorf("alias: generate an ID: %w", err)
+	}
+	seed[6], seed[8] = seed[6]&0x0f|0x40, seed[8]&0x3f|0x80
+	text := fmt.Appendf(nil, "%s/%s%x-%x-%x-%x-%x", kind, prefix, seed[:4], seed[4:6], seed[6:8], seed[8:10], seed[10:])
+	home, last := subject.Slot(), text[len(text)-12:]
+	counter := binary.BigEndian.Uint64(seed[8:])
+	const tries = 1 << 18 // all fail with probability e^-64
+	for range tries / len(hexDigits) {
+		passed := counter % 16
+		for digits := lastDigits(text, home) >> passed << passed; digits != 0; digits &= digits - 1 {
+			text[len(text)-1] = hexDigits[bits.TrailingZeros16(digits)]
+			if record.Subject(unsafe.String(&text[0], len(text))).Slot() == home {
+				return Name{Kind: kind, ID: string(text[len(kind)+1:])}, nil
+			}
+		}
+		counter += 16 - passed
+		binary.BigEndian.PutUint64(seed[8:], counter)
+		hex.Encode(last, seed[10:])
+	}
+	return Name{}, fmt.Errorf("alias: no ID hashed to the subject's slot in %d tries", tries)
+}
+
+// Add creates an alias in the transaction that creates its record. n must be [InSlotOf] with the subject. The alias has
+// the zero Attempt. Add returns ErrContended if the ID already has an alias.
+func Add(tx *txn.Tx, n Name, subject record.Subject) error {
+	if tx.Version(n.key()) != 0 {
+		return ErrContended
+	}
+	tx.Put(Alias{Person: subject}.write(n))
+	return nil
+}

@@ -1,0 +1,69 @@
+package people
+
+import (
+	"bytes"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/storage/record"
+)
+
+// Redaction removes a restricted patient's details from resources that other systems wrote, such as summaries,
+// prescriptions, pointers and messages. Services store those as sent and redact them on the way out, so that they
+// disclose no more than the patient's own record. A nil value redacts nothing.
+type Redaction struct {
+	security Security
+	// own holds the Patient and RelatedPerson resources whose hidden details are removed from all texts.
+	own [][]byte
+}
+
+// NumberOnly returns the redaction for very restricted patients. Use it when the patient's current record is not
+// available.
+func NumberOnly() *Redaction { return &Redaction{security: VeryRestricted} }
+
+func redactionOf(r record.Reader, person record.Record, security Security) (*Redaction, error) {
+	c := &Redaction{security, [][]byte{bytes.Clone(person.Body)}}
+	for relative, err := range r.Scan(person.Key.Subject, record.RelatedPersons) {
+		if err != nil {
+			return nil, err
+		}
+		c.own = append(c.own, bytes.Clone(relative.Body))
+	}
+	return c, nil
+}
+
+// For returns the redaction for a caller, or nil if the caller may see the patient's whole record.
+func (c *Redaction) For(caller access.Caller) *Redaction {
+	if c == nil || c.security == Restricted && caller.Mode == access.PrivilegedApplication {
+		return nil
+	}
+	return c
+}
+
+// Security returns the confidentiality that c enforces, which is Unrestricted if c is nil.
+func (c *Redaction) Security() Security {
+	if c == nil {
+		return Unrestricted
+	}
+	return c.security
+}
+
+// Masked returns a FHIR element whose only content is the data-absent-reason "masked". It stands in for a mandatory
+// element that was redacted.
+func Masked() *fhir.Value {
+	reason := fhir.Object("url", "http://hl7.org/fhir/StructureDefinition/data-absent-reason", "valueCode", "masked")
+	return fhir.Object("extension", fhir.Array(reason))
+}
+
+// JSON returns a redacted resource. If c is nil, it returns the same bytes.
+func (c *Redaction) JSON(resource []byte) ([]byte, error) {
+	if c == nil || len(resource) == 0 {
+		return resource, nil
+	}
+	tree, err := fhir.ParseJSON(resource)
+	if err != nil {
+		return nil, err
+	}
+	c.Apply(tree)
+	return tree.JSON(), nil
+}

@@ -1,0 +1,68 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/visibility"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// RecordKind describes how the locator reads and loads one kind of record.
+type RecordKind struct {
+	Kind vertebrav1.Kind
+	// Operation names the service's operation whose permission is required to read the records.
+	Operation string
+	// Respond returns the records of the patient whose surviving number is n. r is a view of that patient.
+	Respond func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
+	// If set, Read replaces [Respond] and starts a read for one request. An *fhir.Issue denies the caller these records.
+	Read func(context.Context, Call) (KindReader, error)
+	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
+	Rule visibility.Rule
+	// Type is the resourceType that Load parses.
+	Type string
+	Load func(resource []byte) (LoadSpec, error)
+	// Person is set only by the demographics service.
+	Person *PatientHooks
+}
+
+// PatientHooks holds the functions of the demographics service that the locator needs for all kinds of record.
+type PatientHooks struct {
+	// AuthoriseNumber rejects an invalid NHS number, or a caller who may not access it, before any shard is read.
+	AuthoriseNumber func(caller access.Caller, number string) error
+	// Redaction returns the redaction for other services' records, or nil. If it fails, those records are not returned.
+	Redaction func(r record.Reader, caller access.Caller, n fhir.Number) (*people.Redaction, error)
+	// Patch updates the Patient record.
+	Patch func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Response, error)
+}
+
+// StatusNoRecords is the status of an empty result that the locator omits unless the caller requested its kind by name. New
+// kinds use it, so that existing clients' responses do not change.
+const StatusNoRecords = 204
+
+// KindReader reads one kind of record for one patient.
+type KindReader struct {
+	// Respond returns the records of the patient whose surviving number is n. r is a view of that patient. The locator
+	// redacts the result.
+	Respond func(r record.Reader, n fhir.Number) (fhir.Response, error)
+	// If set, Collect gathers the records under a merged number, for inclusion in that result.
+	Collect func(r record.Reader, n fhir.Number) error
+}
+
+// LoadSpec loads one resource: either with the transaction function Rule, which may be batched with others, or with Do.
+type LoadSpec struct {
+	Subject record.Subject
+	Rule    WriteFunc
+	// If set, Around runs additional transactions around once, which runs Rule. In a batch it is guaranteed to run only
+	// if [Unbatched] is set or Rule returns ErrNotBatchable.
+	Around    func(ctx context.Context, once func() error) error
+	Unbatched bool
+	Do        func(context.Context, Call) (fhir.Response, error)
+}
+
+// ErrNotBatchable means that a load needs more than one transaction. A service wraps it in an error of its own.
+var ErrNotBatchable = errors.New("api: the load needs several transactions")

@@ -1,0 +1,56 @@
+package edge
+
+import (
+	"context"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// loadTransaction is the transaction that loads one resource.
+type loadTransaction struct {
+	Transaction
+	// answer is the response from the last run of the transaction function.
+	answer fhir.Response
+}
+
+// result returns the response to a transaction that has finished.
+func (d *loadTransaction) result(c *call, decided Commit, err error) (fhir.Response, error) {
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	c.observe(decided.Position, 0)
+	return d.answer, nil
+}
+
+// replay builds the response to a retry, from a view of the outcome's subject that includes the original write.
+func (e *Edge) replay(ctx context.Context, decided Commit, render service.ReplayFunc) (fhir.Response, error) {
+	view, err := e.cluster.View(ctx, decided.Replay.Subject, cluster.Freshness{Position: decided.Position})
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	defer view.Close()
+	return render(view, *decided.Replay)
+}
+
+// requestID returns the ID by which retries are recognised. It is zero unless X-Request-ID is a UUID, because shorter
+// IDs could collide.
+//
+// thing names the addressed resource, which a gRPC path does not include. Without it, the second of two deletions with
+// the same X-Request-ID would be acknowledged but not applied.
+func (c *call) requestID(thing string, body []byte) record.RequestID {
+	id, path := c.header(headerRequestID), c.path
+	if !fhir.IsUUID(id) {
+		return record.RequestID{}
+	}
+	if _, native := c.carrier.(metadataCarrier); native && thing != "" {
+		path += "/" + thing
+	}
+	application := c.caller.Application
+	if c.behalf != "" {
+		application += "/" + c.behalf
+	}
+	return service.NewRequestID(application, c.method, path, id, body)
+}

@@ -1,0 +1,158 @@
+package tokens
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"net/url"
+	"sync/atomic"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// revocations is the control group record of revoked sessions. Each revocation has a sequence number, and each token and
+// session carries the newest number at sign-in, so no clocks are compared. A revocation is dropped once all earlier
+// sessions have expired.
+type revocations struct {
+	// Newest is the sequence number of the latest revocation.
+	Newest int64 `json:"newest"`
+	// Users maps a user ID to that user's latest revocation.
+	Users map[string]revocation `json:"users"`
+}
+
+type revocation struct {
+	Number int64     `json:"number"`
+	Until  time.Time `json:"until"`
+}
+
+const (
+	// revocationCacheAge is how long a node caches the revocations.
+	revocationCacheAge = time.Second
+	// maxRevocations bounds the users of one record.
+	maxRevocations = 2000
+)
+
+var revocationsKey = record.Key{Subject: record.ControlPrefix + "session-ends", Table: record.Sessions}
+
+// userOf returns the ID of a token's user or patient, or "" for an application's own token.
+func userOf(c access.Caller) string { return cmp.Or(c.User, c.Patient) }
+
+// revoked reports whether the user's sessions were revoked after c signed in.
+func (e *revocations) revoked(c access.Caller) bool {
+	return e != nil && len(e.Users) > 0 && e.Users[userOf(c)].Number > c.Ends
+}
+
+// endsTable has one record, at revocationsKey.
+var endsTable = txn.Table[revocations]{ID: revocationsKey.Table}
+
+// with returns a copy of e with a revocation for user, and without expired ones.
+func (e revocations) with(user string, now time.Time) revocations {
+	e.Newest = max(e.Newest+1, now.UnixMicro()) // keeps increasing even after the record has expired
+	users := maps.Clone(e.Users)
+	maps.DeleteFunc(users, func(_ string, e revocation) bool { return !e.Until.After(now) })
+	if users == nil {
+		users = map[string]revocation{}
+	}
+	users[user] = revocation{e.Newest, now.Add(access.SessionLife)}
+	e.Users = users
+	return e
+}
+
+// EndSessions returns the operator route that revokes the sessions of a user or patient:
+//
+//	POST /admin/v1/sessions/end {"user"}
+//
+// The user is in the body to keep NHS numbers out of URLs.
+func EndSessions(c backend.Cluster) []service.AdminCall {
+	return []service.AdminCall{{Pattern: "POST /admin/v1/sessions/end", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+		var request struct {
+			User string `json:"user"`
+		}
+		if err := service.DecodeOperation(body, &request); err != nil {
+			return nil, err
+		}
+		if request.User == "" || len(request.User) > maxUserBytes {
+			return nil, fhir.GenericError(400, "value", "user is the id of a healthcare worker or the NHS number of a patient")
+		}
+		if number, patient := fhir.ParseNumber(request.User); patient {
+			request.User = string(number)
+			service.AdminAudit(ctx).AddPatient(record.Subject(number))
+		} else {
+			service.AdminAudit(ctx).SetTarget(request.User)
+		}
+		return struct{}{}, endSessions(ctx, c, request.User)
+	}}}
+}
+
+// maxUserBytes is the maximum length of a user ID.
+const maxUserBytes = 200
+
+// endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
+// revocationCacheAge.
+func endSessions(ctx context.Context, c backend.Cluster, user string) error {
+	if backend.HasOlder(c, cluster.VersionSessionEnds) {
+		return fhir.GenericError(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
+	}
+	now := c.Now()
+	return backend.Update(ctx, c, revocationsKey.Subject, func(tx *txn.Tx) error {
+		e, _, err := endsTable.Get(tx, revocationsKey)
+		if err != nil {
+			return err
+		}
+		if e = e.with(user, now); len(e.Users) > maxRevocations {
+			return fhir.GenericError(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer")
+		}
+		endsTable.Put(tx, revocationsKey, e, record.Due(now.Add(access.SessionLife)))
+		return nil
+	})
+}
+
+// cachedRevocations is a cached copy of the revocations, with the time at which it was read.
+type cachedRevocations struct {
+	ends  revocations
+	read  time.Time
+	again atomic.Bool
+}
+
+// revoked reports whether a token's session has been revoked. About once a second, one caller refreshes the cache from
+// the local replica of the control group. If that fails, the previous copy stays in use. Without one, ended returns the
+// error, so that a revoked token is not accepted.
+func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (bool, error) {
+	if userOf(c) == "" {
+		return false, nil
+	}
+	var cached *cachedRevocations
+	if s.Cache != nil {
+		cached = s.Cache.ends.Load()
+	}
+	if cached != nil {
+		stale := now.Sub(cached.read) > revocationCacheAge || now.Before(cached.read)
+		if !stale || !cached.again.CompareAndSwap(false, true) {
+			return cached.ends.revoked(c), nil
+		}
+	}
+	fresh := &cachedRevocations{read: now}
+	local := cluster.Freshness{Level: cluster.Positioned}
+	err := backend.WithView(ctx, s.Cluster, revocationsKey.Subject, local, func(v backend.View) (err error) {
+		fresh.ends, _, err = endsTable.Get(v, revocationsKey)
+		return err
+	})
+	if err != nil {
+		if cached == nil {
+			return false, err
+		}
+		fresh.ends = cached.ends
+	}
+	if s.Cache != nil {
+		s.Cache.ends.Store(fresh)
+	}
+	return fresh.ends.revoked(c), nil
+}

@@ -1,0 +1,134 @@
+package events
+
+import (
+	"fmt"
+	"time"
+
+	"vertebra/api/framework/fact"
+	"vertebra/storage/record"
+)
+
+// Event is an event from the outbox.
+type Event struct {
+	record.Event
+	// ID is unique, and is the same on every attempt.
+	ID string
+	// Index is the log index of the change, and Time its cluster time in Unix microseconds.
+	Index uint64
+	Time  int64
+}
+
+// eventContext is a decoded event, with the patient data needed to match and render it.
+type eventContext struct {
+	event Event
+	fact  fact.Fact
+	at    time.Time
+	// family is the event's message family, if any. published is the exact name of a message from a client, which
+	// matches only that version.
+	family, published string
+	// signals lists the signals that the event generates.
+	signals []CloudEvent
+	// people holds the patient's versions around the change.
+	people history
+	// mother and notification are set for a birth.
+	mother       person
+	notification fact.Notification
+	// If set, relay is passed to another shard instead of matching the event here.
+	relay *fact.Fact
+	// message is set for a published message. rendered caches the encodings by event name and format.
+	message  *Message
+	rendered map[string]rendering
+	// links is Book.BaseURL.
+	links string
+}
+
+// sourceName is the source of the signals that Vertebra generates.
+const sourceName = "https://fhir.nhs.uk/Id/nhsSpineASID/" + ownASID
+
+// ownASID identifies Vertebra in the events that it generates.
+const ownASID = "477121000324"
+
+// newEventContext decodes an event and reads its patient. ok is false for a corrupt event, or one of another service.
+func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok bool, err error) {
+	o = eventContext{event: e, at: time.UnixMicro(e.Time).UTC(), links: links}
+	if !isFact(e.Type) {
+		return o, false, nil
+	}
+	if o.fact, err = fact.Parse(e.Event); err != nil {
+		return o, false, nil // an error would block the outbox
+	}
+	// For a relayed birth this reads the mother. The baby's record is in the fact.
+	if o.fact.Kind != fact.TestSignal {
+		o.people, err = readHistory(r, o.fact.Subject, o.fact.Version)
+	}
+	if o.people.before.restricted() {
+		o.people.before = person{} // never disclose details from a restricted version
+	}
+	if err != nil {
+		return o, false, err
+	}
+	return o, o.describe(), nil
+}
+
+func isFact(kind string) bool {
+	switch kind {
+	case fact.Birth, fact.BirthToMother, fact.AddressChange, fact.GPChange, fact.Death, fact.RecordChange, fact.NumberChange, fact.FlagsChange,
+		fact.QualityChange, fact.Message, fact.Signal, fact.TestSignal:
+		return true
+	}
+	return false
+}
+
+// describe determines the fact's messages and signals. It reports false if the fact is corrupt.
+func (o *eventContext) describe() bool {
+	switch o.fact.Kind {
+	case fact.Message:
+		m, err := DecodeMessage(o.fact.Detail)
+		if err != nil {
+			return false
+		}
+		o.message = &m
+		o.published, o.event.ID = m.Event, m.DeliveryID
+		o.family, _ = familyOf(m.Event)
+		return true
+	case fact.Signal:
+		e, err := parseStoredSignal(o.fact.Detail)
+		o.signals = []CloudEvent{e}
+		return err == nil
+	case fact.Birth, fact.BirthToMother:
+		return o.describeBirth()
+	}
+	if _, ok := messageType(o.fact.Kind + "-1"); ok {
+		o.family = o.fact.Kind
+	}
+	for _, name := range signalTypes(o.fact.Kind) {
+		e := CloudEvent{ID: uuidOf(o.event.ID, name), Source: sourceName, Type: name, Time: o.at}
+		if o.fact.Kind != fact.TestSignal {
+			e.Subject = string(o.fact.Subject)
+			if e.DataRef = o.links + patientPath + e.Subject; o.fact.Kind == fact.QualityChange {
+				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
+			}
+			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
+			if !o.anyPatient(person.restricted) { // a matching filter would reveal the practice
+				e.Filtering = map[string]string{"gpcode": o.people.after.practice}
+			}
+		}
+		o.signals = append(o.signals, e)
+	}
+	return true
+}
+
+// patientPath precedes the NHS number in a Patient's URL.
+const patientPath = "/personal-demographics/FHIR/R4/Patient/"
+
+// suppressed reports whether the event must be suppressed, because a patient was restricted or invalidated at the time, or
+// is now. A restricted patient's change of flags is still signalled, with only the NHS number, so that subscribers know
+// to hide their copies.
+func (o *eventContext) suppressed() bool {
+	return o.anyPatient(person.invalidated) || o.anyPatient(person.restricted) && o.fact.Kind != fact.FlagsChange
+}
+
+// anyPatient reports whether the predicate holds for the patient, then or now, or for the mother.
+func (o *eventContext) anyPatient(such func(person) bool) bool {
+	return such(o.people.after) || such(o.people.now) || such(o.mother)
+}

@@ -1,0 +1,62 @@
+package events
+
+import (
+	"slices"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// Restrictions are checked when a notification is created. They are checked again at delivery if it was delayed or
+// resent, or if it concerns a merged number, whose surviving record is in another shard.
+
+// markForRecheck records the patients to check at delivery. It exempts the flags-change signal of a restricted patient,
+// which is sent because of the restriction.
+func (o *eventContext) markForRecheck(notices []Notice) []Notice {
+	if o.anyPatient(person.restricted) {
+		return notices
+	}
+	var about []string
+	for _, number := range [...]string{string(o.fact.Subject), o.people.after.number} { // mother and baby differ in a birth
+		if _, ok := fhir.ParseNumber(number); ok && !slices.Contains(about, number) {
+			about = append(about, number)
+		}
+	}
+	if o.fromRetained() {
+		about = append(about, o.message.Retained)
+	}
+	for i := range notices {
+		notices[i].RecheckPatients, notices[i].NeedsRecheck = about, o.people.now.standing.Status.State == people.Superseded
+	}
+	return notices
+}
+
+// ShouldWithhold reports whether any of the notification's patients is now restricted or invalidated, following merges. get
+// returns the current record, or the zero record if there is none.
+func (n Notice) ShouldWithhold(get func(record.Key) (record.Record, error)) (bool, error) {
+	for _, number := range n.RecheckPatients {
+		for range people.MaxMerged + 1 { // bounded in case of a cycle
+			rec, err := get(record.Key{Subject: record.Subject(number), Table: record.Demographics})
+			if err != nil {
+				return false, err
+			}
+			if rec.Version == 0 {
+				break
+			}
+			standing, err := people.AccessStatusOf(rec)
+			if err != nil {
+				return false, err
+			}
+			if p := (person{version: rec.Version, standing: standing}); p.restricted() || p.invalidated() {
+				return true, nil
+			}
+			into, merged := people.SupersededBy(rec)
+			if !merged {
+				break
+			}
+			number = string(into)
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,86 @@
+package operations
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/services/mailboxes"
+	"vertebra/storage/record"
+)
+
+// track returns the delivery status of a message that the caller sent.
+func (c *call) track(ctx context.Context) error {
+	query := c.Request().Query()
+	id, localID := query.Get("messageID"), query.Get("localID")
+	if id == "" {
+		id = query.Get("message_id")
+	}
+	if localID == "" {
+		localID = query.Get("local_id")
+	}
+	if named := c.Request().Arguments(); len(named) > 1 {
+		id, localID = "", named[1]
+	}
+	if id == "" && localID == "" {
+		return mailboxes.BadParameter("messageID")
+	}
+	current := c.server.env.Store.Within(0)
+	var m mailboxes.Message
+	err := current(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
+		if id != "" {
+			m, err = mailboxes.FindSent(r, c.mailbox.ID, id)
+		} else {
+			m, err = mailboxes.FindSentLocal(r, c.mailbox.ID, localID)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = current(ctx, mailboxes.SubjectOf(m.ID, m.To), func(r record.Reader) (err error) {
+		m, err = mailboxes.Track(r, m)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	to, _, err := c.server.Mailbox(ctx, m.To)
+	if err != nil {
+		return err
+	}
+	c.write(200, c.format.Tracking(m, c.mailbox, to))
+	return nil
+}
+
+// lookup lists an organisation's mailboxes that receive a workflow.
+func (c *call) lookup(ctx context.Context) error {
+	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, error) {
+		return mailboxes.Lookup(r, c.Request().Arguments()[0], c.Request().Arguments()[1])
+	})
+}
+
+// searchWorkflow lists all mailboxes that receive a workflow. It exists only in FormatV2.
+func (c *call) searchWorkflow(ctx context.Context) error {
+	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, error) {
+		return mailboxes.Search(r, c.Request().Arguments()[0])
+	})
+}
+
+// find responds with the results of a directory lookup.
+func (c *call) find(ctx context.Context, format mailboxes.Format, look func(record.Reader) ([]mailboxes.Address, error)) error {
+	id, err := service.NewUUID(c.server.env.Random)
+	if err != nil {
+		return err
+	}
+	var found []mailboxes.Address
+	err = c.server.env.Store.Within(time.Second)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
+		found, err = look(r)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.write(200, format.Addresses(found, id))
+	return nil
+}

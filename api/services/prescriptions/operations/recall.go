@@ -1,0 +1,46 @@
+package operations
+
+import (
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/services/prescriptions"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/storage/record"
+)
+
+// Administrations returns the dispensed items of a prescription, each with the dispensed and the ordered product.
+func Administrations(rec record.Record) (all []service.Administration) {
+	for _, s := range prescriptions.Supplies(rec) {
+		all = append(all, service.Administration{
+			Codes: []string{s.Code, s.Ordered}, Lot: s.Lot, When: britishDateTime(s.At), Organisation: s.Pharmacy,
+		})
+	}
+	return all
+}
+
+// britishDateTime formats t with the offset that Britain had at that time. It returns "" for the zero time.
+func britishDateTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.In(time.FixedZone("", int(fhir.BritishTime(t).Sub(t).Seconds()))).Format(time.RFC3339)
+}
+
+// PacksBackfill returns a backfill that stores the products and lots that releases before the cluster version since
+// omitted from dispensed prescriptions. The name is stored on disk, and a backfill of one name runs only once.
+func PacksBackfill(name string, since int) service.Backfill {
+	read := func(body []byte) []prescriptions.NotifiedItem {
+		b, err := message.ReadBundle(body)
+		if err != nil {
+			return nil
+		}
+		return message.DispensedItems(b)
+	}
+	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
+		Update: func(rec record.Record) (record.Subject, txn.Func) {
+			return rec.Key.Subject, prescriptions.BackfillPacks(rec, read)
+		}}
+}

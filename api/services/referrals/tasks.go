@@ -1,0 +1,116 @@
+package referrals
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// followUpTask is work that a transaction on a patient's shard leaves for other shards. The zero value ends the
+// records that a patient who has died has under merged numbers.
+type followUpTask struct {
+	// Free is the slot of the cancelled booking whose id is the task's key, and Of its service.
+	Free string `json:"free,omitempty"`
+	Of   party  `json:"of,omitzero"`
+	// Move completes the move of the record whose placeholder is the task's subject.
+	Move bool `json:"move,omitempty"`
+	// Purge removes what an expired record left under its placeholder. The task's key ends in the record's id.
+	Purge bool `json:"purge,omitempty"`
+}
+
+// schedule schedules the task. Tasks are idempotent, so it overwrites one of the same name without a precondition.
+func (e followUpTask) schedule(tx *txn.Tx, person record.Subject, name string, at time.Time) {
+	taskTable.BlindPut(tx, taskTable.Key(person, name), uint64(at.UnixMicro()), e, record.Due(at))
+}
+
+func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+	e, version, err := taskTable.Get(r, key)
+	if err == nil && version == 0 {
+		err = txn.ErrCorrupt
+	}
+	return func(ctx context.Context) service.Timer {
+		var err error
+		if slot := slotKey(e.Of, e.Free); e.Free != "" {
+			err = s.env.Store.Update(ctx, slot.Subject, endHold(slot, key.Rest, false))
+		} else if e.Move {
+			err = s.finishMove(ctx, s.env.Store, lastPart(string(key.Subject)))
+		} else if e.Purge {
+			left := stateKey(record.Subject(placeholderOf(lastPart(key.Rest))), lastPart(key.Rest))
+			err = s.env.Store.Update(ctx, left.Subject, func(tx *txn.Tx) error {
+				if _, found, err := tx.Get(left); err != nil || !found {
+					return err
+				}
+				return s.expire(tx, left, now)
+			})
+		} else {
+			var numbers []fhir.Number
+			dead := false // the death may have been withdrawn
+			err = s.env.Store.Within(0).Each(ctx, fhir.Number(key.Subject), func(r record.Reader, holder people.Holder) error {
+				patient, _, err := r.Get(people.Key(holder.Number))
+				numbers, dead = append(numbers, holder.Number), dead || holder.Into == "" && people.DeathOf(patient.Body).Dead
+				return err
+			})
+			for i := 0; err == nil && dead && i < len(numbers); i++ {
+				err = s.env.Store.Update(ctx, record.Subject(numbers[i]), func(tx *txn.Tx) error {
+					return s.endAll(tx, tx.Subject(), now)
+				})
+			}
+		}
+		if err == nil {
+			return deleteExpired
+		}
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			e.schedule(tx, key.Subject, key.Rest, now.Add(retryAfter))
+			return nil
+		}
+	}, err
+}
+
+// endAtDeath is the OnMutation hook. It ends a patient's referrals and bookings in the transaction that records their
+// death. A follow-up task ends those under merged numbers.
+func (n Config) endAtDeath(tx *txn.Tx, now time.Time) error {
+	writes := tx.Pending().Writes
+	i := slices.IndexFunc(writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
+	if i < 0 {
+		return nil
+	}
+	person := writes[i].Key.Subject
+	merged, err := people.MergeListOf(tx.Untracked(), fhir.Number(person))
+	if err != nil {
+		return err
+	}
+	if len(merged.Numbers) > 0 {
+		followUpTask{}.schedule(tx, person, "death", now)
+	}
+	return n.endAll(tx, person, now)
+}
+
+// endAll revokes the open referrals and cancels the future bookings under one NHS number.
+func (n Config) endAll(tx *txn.Tx, person record.Subject, now time.Time) error {
+	all, err := guardedStates(tx, person)
+	if err != nil {
+		return err
+	}
+	for _, old := range all {
+		if !old.current() || old.Kind == appointment && !old.Start.After(now) {
+			continue
+		}
+		next := old
+		if next.Status = "revoked"; old.Kind == appointment {
+			next.Status = "cancelled"
+		}
+		next.touch(now)
+		tx.Require(stateKey(person, old.ID), old.Version)
+		if err := n.save(tx, old, &next, now); err != nil {
+			return err
+		}
+		tx.Emit(record.Event{Type: eventEnded, Subject: person, Body: []byte(old.ID)})
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/consensus"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// gatedDisk blocks the installation of the first snapshot file of shard 1.
+type gatedDisk struct {
+	storage.FS
+	once          sync.Once
+	arrived, open chan struct{}
+}
+
+func (d *gatedDisk) Rename(from, to string) error {
+	if strings.Contains(to, "shard-1") && strings.Contains(to, "part-") {
+		d.once.Do(func() {
+			close(d.arrived)
+			<-d.open
+		})
+	}
+	return d.FS.Rename(from, to)
+}
+
+// restores counts the snapshots of shard 1 that a node logs as received.
+type restores struct {
+	mu    sync.Mutex
+	count int
+}
+
+func (r *restores) Enabled(context.Context, slog.Level) bool { return true }
+func (r *restores) WithAttrs([]slog.Attr) slog.Handler       { return r }
+func (r *restores) WithGroup(string) slog.Handler            { return r }
+
+func (r *restores) Handle(_ context.Context, line slog.Record) error {
+	if strings.HasPrefix(line.Message, "installed a snapshot") {
+		line.Attrs(func(a slog.Attr) bool {
+			if a.Key == "shard" && fmt.Sprint(a.Value.Any()) == "1" {
+				r.mu.Lock()
+				r.count++
+				r.mu.Unlock()
+			}
+			return true
+		})
+	}
+	return nil
+}
+
+// A shard is transferred only once, even if the writes during the transfer far exceed the normal log retention.
+func TestACopyIsNotOutrunByWriters(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		small := func(c *Config) {
+			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+			c.Shards, c.Voters = 1, 3
+		}
+		nodes := startCluster(t, 2, small)
+		populate(t, nodes[0], 60)
+		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
+		config := networkConfig(t, t.TempDir(), "n3", small, func(c *Config) { c.FS = disk })
+		counted := &restores{}
+		config.Logger = slog.New(counted)
+		joined := join(t, nodes[0], config)
+		select {
+		case <-disk.arrived:
+		case <-time.After(30 * time.Second):
+			t.Fatal("no state is sent")
+		}
+		term := replicaOf(nodes[0], 1).Group().Term()
+		leader, _ := leading(t, nodes)
+		before := leader.Shards()[1].Local.Load().Group().LastIndex()
+		for i := range 300 {
+			subject := record.Subject(fmt.Sprint("s", i%60))
+			decide(t, leader, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i%60), "leeds"))
+		}
+		written := leader.Shards()[1].Local.Load().Group().LastIndex() - before
+		close(disk.open)
+		leaders := 0 // each new leader may send another snapshot
+		until(t, "it votes", func() bool {
+			leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
+			r := replicaOf(joined, 1)
+			return r != nil && r.Votes()
+		})
+		settle(t, nodes[0])
+		checkAllPatients(t, []*Node{joined}, 60)
+		counted.mu.Lock()
+		defer counted.mu.Unlock()
+		if counted.count < 1 || counted.count > leaders || written < 300 {
+			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
+		}
+		first, last, err := leader.Store.Log(1).Bounds()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := 0; last-first > 100; i++ { // further entries trigger compaction
+			if i == 100 {
+				t.Fatalf("the log still has %d to %d", first, last)
+			}
+			decide(t, leader, "s1", record.RequestID{}, put("s1", "name1", "leeds"))
+			if first, last, err = leader.Store.Log(1).Bounds(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+// A re-added replica is not promoted on the basis of its predecessor's progress.
+func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
+		nodes := startCluster(t, 3, func(c *Config) {
+			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+			c.Shards = 1
+			if c.NodeID == "n3" {
+				c.FS = disk
+			}
+		})
+		t.Cleanup(sync.OnceFunc(func() { close(disk.open) })) // before the nodes are closed
+		populate(t, nodes[0], 2*shard.CaughtUpBy)             // too many for an empty replica to count as caught up
+		settle(t, nodes[0])
+		until(t, "n1 leads", func() bool { // the planner may be handing over just now
+			return nodes[0].TransferLeader(t.Context(), 1, "n1") == nil
+		})
+		if _, err := nodes[0].MoveReplica(t.Context(), 1, "n3", ""); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-disk.arrived:
+		case <-time.After(30 * time.Second):
+			t.Fatal("no state is sent")
+		}
+		leader, _ := leading(t, nodes)
+		raw, err := leader.Control.HandleRPC(t.Context(), shard.CallGroups, nil)
+		var says struct{ Leads []placement.Group }
+		if err = errors.Join(err, json.Unmarshal(raw, &says)); err != nil || len(says.Leads) == 0 {
+			t.Fatalf("%s, %v", raw, err)
+		}
+		for _, g := range says.Leads {
+			if g.Shard == 1 && slices.ContainsFunc(g.CaughtUp, func(s placement.Server) bool { return s.Node == "n3" }) {
+				t.Error("it is to vote, and has nothing")
+			}
+		}
+	})
+}

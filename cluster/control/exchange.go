@@ -1,0 +1,46 @@
+package control
+
+import (
+	"context"
+	"sync"
+
+	"vertebra/cluster/shard"
+)
+
+// exchangeLoop runs the periodic exchange until ctx is done.
+func (g *Control) exchangeLoop(ctx context.Context, t *PeriodicExchange) {
+	for {
+		select {
+		case <-shard.OnTick(g.Clock.Base, t.Every):
+		case <-ctx.Done():
+			return
+		}
+		if t.Idle() {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, 4*t.Every)
+		g.fetchPayloads(asking, t)
+		cancel()
+		t.AfterRound()
+	}
+}
+
+// fetchPayloads fetches the payloads of all live peers concurrently.
+func (g *Control) fetchPayloads(ctx context.Context, t *PeriodicExchange) {
+	live := g.Connections.live.Load()
+	if live == nil {
+		return
+	}
+	var asking sync.WaitGroup
+	for server := range *live {
+		if server == g.Server {
+			continue
+		}
+		asking.Go(func() {
+			if told, err := g.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
+				t.OnReceive(server, told)
+			}
+		})
+	}
+	asking.Wait()
+}

@@ -1,0 +1,80 @@
+package control
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/storage/record"
+)
+
+// ErrTooOld means that the node's release does not support the cluster version.
+var ErrTooOld = errors.New("cluster: this build is older than the cluster")
+
+// Writes reports whether all nodes support a cluster version, so that its features may be used.
+func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >= version }
+
+// versionOf returns the highest cluster version that all nodes support, ignoring removed ones.
+func versionOf(nodes []placement.Node, knows map[string]int) int {
+	version := 0
+	for _, n := range nodes {
+		if known := max(knows[n.ID], shard.VersionFirst); n.State != placement.Removed && (version == 0 || known < version) {
+			version = known
+		}
+	}
+	return version
+}
+
+// A node's supported version is a separate record, because the oldest releases reject unknown fields in the node
+// record.
+const versionSubjects = record.ControlPrefix + "cluster-version/"
+
+func versionKey(node string) record.Key { return controlKey("cluster-version/" + node) }
+
+func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), versionSubjects) }
+
+// changeVersion adds a node's supported version to m. It returns ErrTooOld if that would lower the cluster version,
+// that is, unless some node is at that version or below. That node joins the read set, since it may be upgraded or
+// removed concurrently.
+func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, knows int) error {
+	knows = max(knows, shard.VersionFirst)
+	for _, of := range g.Directory.Load().Nodes {
+		node, _, failed := v.Get(nodeKey(of.ID))
+		version, _, err := v.Get(versionKey(of.ID))
+		if err := errors.Join(failed, err); err != nil {
+			return err
+		}
+		if now, err := placement.DecodeNode(node.Body); err == nil { // otherwise a newer release wrote it
+			of = now
+		}
+		if of.State != placement.Removed && decodeVersion(version.Body) <= knows {
+			m.Reads = append(m.Reads,
+				record.Read{Key: nodeKey(of.ID), Version: node.Version},
+				record.Read{Key: versionKey(of.ID), Version: version.Version})
+			return changeRecord(m, v, versionKey(id), setVersion(knows))
+		}
+	}
+	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, knows)
+}
+
+// setVersion returns an update that sets a version record.
+func setVersion(version int) func(old []byte) ([]byte, error) {
+	return func(old []byte) ([]byte, error) {
+		if knows := strconv.Itoa(version); knows != string(old) {
+			return []byte(knows), nil
+		}
+		return nil, nil
+	}
+}
+
+// decodeVersion decodes a version record.
+func decodeVersion(body []byte) int {
+	knows, err := strconv.Atoi(string(body))
+	if err != nil {
+		return shard.VersionFirst // when in doubt, enable nothing
+	}
+	return knows
+}

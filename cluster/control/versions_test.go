@@ -1,0 +1,153 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"vertebra/cluster/jobs"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// idleDisk is a fake healthy disk.
+type idleDisk struct{}
+
+func (idleDisk) Starts(*atomic.Int64) time.Duration                                            { return 0 }
+func (idleDisk) Ends(*atomic.Int64, time.Duration, func(*shard.SlowDetector) *shard.Latencies) {}
+func (idleDisk) WaitForLogSpace(context.Context) error                                         { return nil }
+func (idleDisk) IsReadOnly() bool                                                              { return false }
+func (idleDisk) Hangs() bool                                                                   { return false }
+
+// alone returns the control group of a one-server cluster, running without a Node.
+func alone(t *testing.T) *Control {
+	t.Helper()
+	store, err := storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &shard.Host{Log: slog.New(slog.DiscardHandler), Store: store, Disk: idleDisk{}, Counts: shard.NewMetrics()}
+	h.Rounds.Host, h.Clock.Base = h, shard.SystemClock{}
+	h.Ctx, h.Stop = context.WithCancel(t.Context())
+	table := &shard.Table{}
+	table.InitRoutes(h, 1)
+	all := jobs.New(table, h, jobs.Config{})
+	g := New(h, table, &all, Config{Knows: shard.VersionNewest, Shards: 1, Notices: func() []placement.Problem { return nil }})
+	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true); err != nil {
+		t.Fatal(err)
+	}
+	r, err := table.Shards()[0].OpenReplica(all.Begin, g)
+	if err == nil {
+		table.Shards()[0].Local.Store(r)
+		err = r.Join(g.FirstServers(0))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		h.End()
+		if err := errors.Join(r.Close(), store.Close()); err != nil {
+			t.Error(err)
+		}
+		h.Work.Wait()
+	})
+	for !r.Established() || !g.Directory.Load().Stored {
+		_ = g.AwaitControl(t.Context())
+		_ = g.storeFirst(t.Context()) // succeeds once it leads
+	}
+	if err := (registration{g}).register(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return g
+}
+
+// Admitting a node never lowers the cluster version, even if the node does not go on to register.
+func TestAdmissionKeepsTheVersion(t *testing.T) {
+	t.Parallel()
+	g := alone(t)
+	for _, c := range []struct {
+		id      string
+		knows   int
+		refused bool
+	}{
+		{"n2", shard.VersionNewest, false},
+		{"n3", shard.VersionNewest - 1, true},
+		{"n1", shard.VersionNewest + 1, true}, // the ID is taken, so its version record must not change
+	} {
+		asks := placement.Node{ID: c.id, Incarnation: "x", DataCentre: "d", State: placement.Joining}
+		answer, err := g.admitNode(t.Context(), joinRequest{asks, c.knows})
+		if err != nil || (answer.Refused != "") != c.refused {
+			t.Errorf("%s: refused %q, %v", c.id, answer.Refused, err)
+		}
+		if e := g.Directory.Load(); e.Version != shard.VersionNewest || e.NodeVersions["n1"] != shard.VersionNewest {
+			t.Errorf("%s: the cluster writes version %d, n1 knows %d", c.id, e.Version, e.NodeVersions["n1"])
+		}
+	}
+}
+
+// lastOlder registers a node with the oldest version, and returns a function that upgrades it.
+func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
+	t.Helper()
+	raw, err := placement.EncodeNode(placement.Node{ID: "n2", Incarnation: "x", DataCentre: "d", State: placement.Joining})
+	if err != nil {
+		t.Fatal(err)
+	}
+	knows := func(version int) error { return g.setRecord(t.Context(), versionKey("n2"), setVersion(version)) }
+	node := func([]byte) ([]byte, error) { return raw, nil }
+	if err := errors.Join(knows(shard.VersionFirst), g.setRecord(t.Context(), nodeKey("n2"), node)); err != nil {
+		t.Fatal(err)
+	}
+	return func() error { return knows(shard.VersionNewest) }
+}
+
+// An old node is rejected if the last equally old node is upgraded while its join request is pending.
+func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
+	t.Parallel()
+	g := alone(t)
+	upgrade := lastOlder(t, g)
+	asks := placement.Node{ID: "n3", Incarnation: "x", DataCentre: "d", State: placement.Joining}
+	queue, line := g.Shards()[0].Queue, nodeKey(asks.ID).Subject
+	if err := queue.Enter(t.Context(), line); err != nil {
+		t.Fatal(err)
+	}
+	refused := make(chan string, 1)
+	go func() {
+		answer, err := g.admitNode(t.Context(), joinRequest{asks, shard.VersionFirst})
+		if err != nil {
+			answer.Refused = err.Error()
+		}
+		refused <- answer.Refused
+	}()
+	for waiting := 0; waiting == 0; runtime.Gosched() {
+		waiting = queue.Waiting(line)
+	}
+	err := upgrade()
+	queue.Leave(line)
+	if why := <-refused; err != nil || !strings.Contains(why, ErrTooOld.Error()) {
+		t.Errorf("refused %q; %v", why, err)
+	}
+	if e := g.Directory.Load(); e.Version != shard.VersionNewest {
+		t.Errorf("the cluster writes version %d", e.Version)
+	}
+}
+
+// A downgraded node is rejected if the last equally old node is upgraded before its transaction commits.
+func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
+	t.Parallel()
+	g := alone(t)
+	upgrade := lastOlder(t, g)
+	_, err := g.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+		err = g.changeVersion(&m, v, "n3", shard.VersionFirst)
+		return m, errors.Join(err, upgrade())
+	})
+	if !errors.Is(err, ErrTooOld) {
+		t.Errorf("it came back: %v", err)
+	}
+}

@@ -1,0 +1,300 @@
+package jobs
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/cluster/shard"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// DeadLetter is a delivery that has permanently failed.
+type DeadLetter struct {
+	// ID names it for Resend.
+	ID string `json:"id"`
+	// To, Kind and Event are copied from the delivery.
+	To    string  `json:"to"`
+	Kind  string  `json:"kind"`
+	Event EventID `json:"event"`
+	// Since is when the delivery was queued, in Unix microseconds, and Reason is the final error.
+	Since  int64  `json:"since"`
+	Reason string `json:"reason"`
+}
+
+// ErrNoDeadLetter means that no dead letter has the given ID.
+var ErrNoDeadLetter = errors.New("cluster: no such dead letter")
+
+// OutboxRequest is an administrative request to a shard's leader. By default it lists dead letters.
+type OutboxRequest struct {
+	Shard shard.ShardID `json:"shard"`
+	Limit int           `json:"limit,omitempty"`
+	// Replay, if set, is a target to which events are resent, starting at the time Since.
+	Replay string `json:"replay,omitempty"`
+	Since  int64  `json:"since,omitempty"`
+	// Behind is the event after which this page of the replay starts. Older releases send nil, which replays everything
+	// at once.
+	Behind *EventID `json:"behind,omitempty"`
+	// About asks for the recent events of a subject.
+	About string `json:"about,omitempty"`
+}
+
+// OutboxResponse is the response to an OutboxRequest.
+type OutboxResponse struct {
+	Letters  []DeadLetter  `json:"letters,omitempty"`
+	Events   []RecentEvent `json:"events,omitempty"`
+	Replayed int           `json:"replayed,omitempty"`
+	// Behind is the cursor for the next page, or nil after the last.
+	Behind *EventID `json:"behind,omitempty"`
+	// NotLeading means that the node is not the shard's leader.
+	NotLeading bool `json:"notLeading,omitempty"`
+}
+
+// DeadLetters returns up to limit dead letters from all shards.
+func (a *Manager) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
+	for _, s := range a.Shards() {
+		if len(all) >= limit {
+			break
+		}
+		answer, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, Limit: limit - len(all)})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, answer.Letters...)
+	}
+	return all, nil
+}
+
+// Replay matches the retained events since a time again, and queues the resulting deliveries for one target. It returns
+// their number.
+func (a *Manager) Replay(ctx context.Context, to record.Subject, since time.Time) (deliveries int, err error) {
+	for behind := (&EventID{}); behind != nil && err == nil; {
+		var some int
+		some, behind, err = a.ReplayPart(ctx, to, since, *behind)
+		deliveries += some
+	}
+	return deliveries, err
+}
+
+// ReplayTime is the approximate duration of one page of a replay. A full replay can take too long for one request.
+const ReplayTime = 2 * time.Second
+
+// ReplayPart replays one page of events after the given cursor, which starts as the zero EventID. It returns the next
+// cursor, or nil after the last page.
+func (a *Manager) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
+	shards := a.Shards()
+	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
+	if at < 0 && a.Claims() != nil {
+		return 0, nil, fmt.Errorf("shard %d was merged meanwhile, so the replay has to begin again: %w", behind.Shard, shard.ErrMoved)
+	} else if at < 0 {
+		return 0, nil, nil
+	}
+	answer, err := callOutbox(ctx, shards[at],
+		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: &behind})
+	if next = answer.Behind; next == nil && at+1 < len(shards) {
+		next = &EventID{Shard: shards[at+1].ID}
+	}
+	return answer.Replayed, next, err
+}
+
+// Resend moves a dead letter back into its target's queue.
+func (a *Manager) Resend(ctx context.Context, id string) error {
+	s, key, err := a.parseDeadLetterID(id)
+	if err != nil {
+		return err
+	}
+	_, err = s.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		letter, found, err := v.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		if !found {
+			return record.Mutation{}, ErrNoDeadLetter
+		}
+		var to struct {
+			To string `json:"to"`
+		}
+		var d QueuedDelivery
+		if err := errors.Join(json.Unmarshal(letter.Body, &to), json.Unmarshal(letter.Body, &d)); err != nil {
+			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
+		}
+		d.Resent, d.Reason = true, ""
+		m, err := EnqueueMutation(v, record.Key{Subject: key.Subject, Table: record.OutboxTargets}, to.To, a.host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
+		m.Reads = append(m.Reads, record.Read{Key: key, Version: letter.Version})
+		m.Writes = append(m.Writes, record.Write{Key: key})
+		return m, err
+	})
+	return err
+}
+
+// DeadLetterID returns the ID by which operators refer to a dead letter.
+func DeadLetterID(id shard.ShardID, key record.Key) string {
+	return fmt.Sprintf("%d-%s-%s", id, base64.RawURLEncoding.EncodeToString([]byte(key.Subject)), base64.RawURLEncoding.EncodeToString([]byte(key.Rest)))
+}
+
+func (a *Manager) parseDeadLetterID(id string) (*shard.Shard, record.Key, error) {
+	parts := strings.SplitN(id, "-", 2)
+	number, err := strconv.ParseUint(parts[0], 10, 16)
+	if err != nil || len(parts) != 2 {
+		return nil, record.Key{}, ErrNoDeadLetter
+	}
+	for i := range parts[1] { // both parts may have hyphens
+		if parts[1][i] != '-' {
+			continue
+		}
+		subject, err1 := base64.RawURLEncoding.Strict().DecodeString(parts[1][:i])
+		rest, err2 := base64.RawURLEncoding.Strict().DecodeString(parts[1][i+1:])
+		key := record.Key{Subject: record.Subject(subject), Table: record.DeadLetters, Rest: string(rest)}
+		s := a.ShardOf(key.Subject) // may have changed through a split or merge since the listing
+		if err1 == nil && err2 == nil && (s.ID == shard.ShardID(number) || s.Claim().Generation > 0) {
+			return s, key, nil
+		}
+	}
+	return nil, record.Key{}, ErrNoDeadLetter
+}
+
+// callOutbox runs q on the shard's leader.
+func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer OutboxResponse, err error) {
+	err = s.AtLeader(ctx,
+		func(r *shard.Replica) error {
+			answer, err = Of(r).runOutboxRequest(ctx, q)
+			return err
+		},
+		func(leader string) error {
+			answer = OutboxResponse{}
+			if err := s.Host.CallJSON(ctx, leader, shard.CallOutbox, q, &answer); err != nil {
+				s.SetLeaderHint("")
+				return shard.ErrNotLeader
+			}
+			if answer.NotLeading {
+				return shard.ErrNotLeader
+			}
+			return nil
+		})
+	return answer, err
+}
+
+// HandleOutbox handles shard.CallOutbox.
+func (a *Manager) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxResponse, error) {
+	s := a.ShardByID(q.Shard)
+	if s == nil {
+		return OutboxResponse{}, shard.ErrPeerCodec
+	}
+	r := s.LocalLeader()
+	if r == nil {
+		return OutboxResponse{NotLeading: true}, nil
+	}
+	return Of(r).runOutboxRequest(ctx, q)
+}
+
+func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (answer OutboxResponse, err error) {
+	if _, err := j.ConfirmLeadership(ctx); err != nil {
+		return answer, err
+	}
+	switch {
+	case q.Replay != "":
+		answer.Replayed, answer.Behind, err = j.replay(ctx, record.Subject(q.Replay), q.Since, q.Behind)
+	case q.About != "":
+		answer.Events, err = j.recentEvents(ctx, record.Subject(q.About))
+	default:
+		answer.Letters, err = j.deadLetters(ctx, q.Limit)
+	}
+	return answer, err
+}
+
+func (j *jobs) deadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
+	view, _, err := j.StateView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	low, high := j.State.Slots()
+	for found, err := range view.Records(record.DeadLetters, low, high) {
+		if err != nil || len(all) >= limit {
+			return all, err
+		}
+		var letter DeadLetter
+		if err := json.Unmarshal(found.Body, &letter); err != nil {
+			return nil, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
+		}
+		letter.ID = DeadLetterID(j.ID, found.Key)
+		all = append(all, letter)
+	}
+	return all, nil
+}
+
+// replay queues a target's deliveries for the events since a time. With a cursor it replays one page and returns the
+// next cursor, or nil after the last. With a nil cursor it replays everything.
+func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behind *EventID) (replayed int, next *EventID, err error) {
+	if j.all.config.Outbox == nil {
+		return 0, nil, nil
+	}
+	run, began, at := &OutboxRun{Jobs: j, replays: true}, j.Clock.Base.Now(), EventID{}
+	if behind != nil {
+		at = *behind
+	}
+	for {
+		view, err := j.View(ctx)
+		if err != nil {
+			return replayed, nil, err
+		}
+		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
+			view.Close()
+			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime {
+				return replayed, &at, ctx.Err()
+			}
+			continue
+		}
+		run.cursor = at
+		events, more, err := run.read(view)
+		var lines []*targetBatch
+		if err == nil && len(events) > 0 {
+			at = events[len(events)-1].EventID
+			events = slices.DeleteFunc(events, func(e Event) bool { return e.Time < since })
+			var matched int
+			if lines, matched, err = run.match(ctx, view, events); err == nil && matched < len(events) {
+				at, more = events[matched-1].EventID, true
+			}
+		}
+		view.Close()
+		if err != nil {
+			return replayed, nil, err
+		}
+		for _, line := range lines {
+			if line.to != to {
+				continue
+			}
+			if err := j.enqueueAgain(ctx, line); err != nil {
+				return replayed, nil, err
+			}
+			replayed += len(line.deliveries)
+		}
+		switch {
+		case !more:
+			return replayed, nil, nil
+		case behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime:
+			return replayed, &at, nil
+		}
+	}
+}
+
+func (j *jobs) enqueueAgain(ctx context.Context, line *targetBatch) error {
+	for i := range line.deliveries {
+		line.deliveries[i].Resent = true
+	}
+	for left := line.deliveries; len(left) > 0; {
+		some := nextBatch(left, DeliveryCount)
+		if _, err := j.enqueue(ctx, line, some); err != nil {
+			return err
+		}
+		left = left[len(some):]
+	}
+	return nil
+}

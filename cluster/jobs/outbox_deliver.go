@@ -1,0 +1,118 @@
+package jobs
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"vertebra/cluster/shard"
+	"vertebra/storage/record"
+)
+
+// markKey returns the key of a target's high-water mark for one shard's events. Deliveries arrive in log order, so one
+// position is enough for deduplication.
+func markKey(to record.Subject, of shard.ShardID) record.Key {
+	return record.Key{Subject: to, Table: record.OutboxMarks, Rest: string(binary.BigEndian.AppendUint16(nil, uint16(of)))}
+}
+
+// withheldAge is the staleness allowed for reads by Outbox.Withheld. It avoids contacting a remote leader for each
+// delivery.
+const withheldAge = time.Second
+
+// withhold returns the deliveries that are still permitted.
+func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Delivery, err error) {
+	withheld := j.all.config.Outbox.Withheld
+	if withheld == nil {
+		return deliveries, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
+	defer cancel()
+	var fresh shard.Freshness
+	get := func(key record.Key) (record.Record, error) {
+		view, err := j.all.View(ctx, key.Subject, fresh)
+		if err != nil {
+			return record.Record{}, err
+		}
+		defer view.Close()
+		found, _, err := view.Get(key)
+		found.Attributes, found.Body = slices.Clone(found.Attributes), slices.Clone(found.Body) // they outlive the view
+		return found, err
+	}
+	for _, d := range deliveries {
+		if fresh = (shard.Freshness{Level: shard.Bounded, MaxAge: withheldAge}); d.NeedsCheck {
+			fresh = shard.Freshness{}
+		}
+		gone, err := withheld(d, get)
+		if err != nil {
+			return nil, fmt.Errorf("rechecking a delivery: %w", err)
+		}
+		if !gone {
+			left = append(left, d)
+		}
+	}
+	return left, nil
+}
+
+// deliverBatch commits deliveries in the target's shard, skipping those that it has already received.
+func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries []Delivery) error {
+	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
+	defer cancel()
+	// Bypass the subject's queue, since appends to a mailbox from different shards do not conflict.
+	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
+		key := markKey(to, j.ID)
+		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Resent }); first >= 0 && j.claim().Generation > 0 {
+			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split holds the parent's events
+		}
+		mark, _, err := v.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		at, err := decodeEventID(mark.Body)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		fresh := slices.DeleteFunc(slices.Clone(deliveries), func(d Delivery) bool { return !d.Resent && !d.Event.after(at) })
+		if len(fresh) == 0 {
+			return record.Mutation{}, nil
+		}
+		m, err := j.all.config.Outbox.Deliver(v, to, fresh, j.Clock.Now())
+		if err != nil || m.IsZero() {
+			return record.Mutation{}, err
+		}
+		for _, d := range fresh { // a resent delivery may be ahead of pending ones, so it must not advance the mark
+			if !d.More && !d.Resent && d.Event.after(at) {
+				at = d.Event
+			}
+		}
+		return withHighWaterMark(m, key, mark.Version, at), nil
+	})
+	if err != nil {
+		return fmt.Errorf("delivering: %w", err)
+	}
+	return nil
+}
+
+// touch rewrites a target's mark unchanged, to test whether its shard accepts writes.
+func (j *jobs) touch(ctx context.Context, to record.Subject) error {
+	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
+	defer cancel()
+	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
+		key := markKey(to, j.ID)
+		mark, _, err := v.Get(key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		at, err := decodeEventID(mark.Body)
+		return withHighWaterMark(record.Mutation{Subject: to}, key, mark.Version, at), err
+	})
+	return err
+}
+
+// withHighWaterMark adds an update of the high-water mark to m.
+func withHighWaterMark(m record.Mutation, key record.Key, version uint64, at EventID) record.Mutation {
+	m.Reads = append(slices.Clip(m.Reads), record.Read{Key: key, Version: version})
+	m.Writes = append(slices.Clip(m.Writes), record.Write{Key: key, Version: version + 1, Body: appendEventID(nil, at)})
+	return m
+}

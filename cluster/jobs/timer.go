@@ -1,0 +1,176 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"vertebra/cluster/shard"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// TimerFunc is the transaction function that runs when a record's timer, a posting created by record.Due, fires. It
+// receives the cluster time and a view in which the record exists and is due. It must be pure.
+//
+// The mutation must clear the timer by deleting the record or by writing a version that is due later or not at all. It
+// is conditional on the due version, so it takes effect exactly once despite leader changes. If the function fails or
+// leaves the record due, nothing changes, and it is retried with backoff without blocking other timers.
+type TimerFunc func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error)
+
+// TimerTask handles a timer that has external side effects. It reads the view and returns a [Job] that performs them.
+// The task itself must be pure.
+type TimerTask func(v record.Reader, key record.Key, now time.Time) (Job, error)
+
+// Job performs a timer's side effects and returns the function that records their result. It runs on the shard's leader
+// with no view open, one at a time per record, and a later leader may repeat it. It must return when its context
+// expires after jobTime.
+type Job func(ctx context.Context) TimerFunc
+
+// Timer failures other than errors from the TimerFunc.
+var (
+	errNoTimerRule = errors.New("cluster: no timer rule for the table")
+	errStillDue    = errors.New("cluster: a timer rule left its record due")
+	errNoRule      = errors.New("cluster: a job gave no rule")
+)
+
+const (
+	// timerBatch is the number of timers per pass, and timerWorkers is how many run concurrently. timerScanLimit limits the
+	// postings scanned per pass, which include stale ones that await collection.
+	timerBatch     = 1024
+	timerWorkers   = 256
+	timerScanLimit = 8192
+	// timerTimeout is the timeout for a timer's transaction, so that a blocked one does not delay later timers.
+	timerTimeout = 2 * time.Second
+	// TimerSleep is the loop's maximum sleep, in case the system clock is changed.
+	TimerSleep = time.Minute
+	// timerAgain is the pause after a storage error, which is about to stop the node.
+	timerAgain = 100 * time.Millisecond
+	// jobTime is the timeout for a Job.
+	jobTime = 30 * time.Second
+	// DefaultMaxJobs is the default limit on concurrent jobs per kind and shard.
+	DefaultMaxJobs = 64
+)
+
+// timers is a replica's in-memory timer state, mainly the earliest due time that the loop has not seen. The timers
+// themselves are FieldDue postings, stored in time order, so a pending timer uses no memory.
+type timers struct {
+	nudged chan struct{} // capacity 1
+	// overdue is how late the earliest unfinished timer is, in microseconds.
+	overdue atomic.Int64
+	// fired counts the timers completed on this replica.
+	fired atomic.Uint64
+
+	mu sync.Mutex
+	// low is the earliest due time written since the loop last checked.
+	low int64
+	// until is the loop's wake-up time. Later timers need not wake it.
+	until int64
+	// drains holds the callers waiting for all timers up to some time.
+	drains shard.Waiters
+}
+
+const never = math.MaxInt64
+
+// wake makes the loop run a pass, for example after a change of leadership or of the clock.
+func (t *timers) wake() {
+	select {
+	case t.nudged <- struct{}{}:
+	default:
+	}
+}
+
+// notice records the earliest due time of newly visible writes, and wakes the loop if necessary.
+func (t *timers) notice(due int64) {
+	if due == never {
+		return
+	}
+	t.mu.Lock()
+	t.low = min(t.low, due)
+	wake := due < t.until
+	t.mu.Unlock()
+	if wake {
+		t.wake()
+	}
+}
+
+// noticed returns the earliest due time written since the last call.
+func (t *timers) noticed() (low int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	low, t.low = t.low, never
+	return low
+}
+
+// sleep blocks until the given cluster time, an earlier timer or a wake-up.
+func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int64) {
+	t.mu.Lock()
+	early := t.low < until
+	t.until = until
+	t.mu.Unlock()
+	if early {
+		return
+	}
+	wait := TimerSleep
+	if until != never {
+		wait = min(wait, time.UnixMicro(until).Sub(clock.Now()))
+	}
+	select {
+	case <-clock.Base.After(wait):
+	case <-t.nudged:
+	case <-ctx.Done():
+	}
+	t.mu.Lock()
+	t.until = 0 // while awake, the loop finds new timers itself
+	t.mu.Unlock()
+}
+
+// timerLoop runs the shard's timers whenever this node is the leader.
+func (j *jobs) timerLoop() {
+	for j.Ctx.Err() == nil {
+		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
+			newTimerRun(j, term).loop(j.Ctx)
+			continue // the old run may have consumed the wake-up for the next term
+		}
+		j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
+		select {
+		case <-j.timers.nudged:
+		case <-j.Ctx.Done():
+		}
+	}
+	j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
+}
+
+// dueOf returns the earliest due time that the entries wrote, or never.
+func dueOf(entries []storage.Entry, results [][]record.Result) int64 {
+	earliest := int64(never)
+	for i := range entries {
+		for j := range entries[i].Commands {
+			if results[i][j].Conflict == nil && results[i][j].Replay == nil {
+				earliest = min(earliest, dueOfMutation(&entries[i].Commands[j].Mutation))
+			}
+		}
+	}
+	return earliest
+}
+
+func dueOfMutation(m *record.Mutation) int64 {
+	earliest := int64(never)
+	for i := range m.Writes {
+		earliest = min(earliest, dueOfWrite(&m.Writes[i]))
+	}
+	return earliest
+}
+
+func dueOfWrite(w *record.Write) int64 {
+	earliest := int64(never)
+	for _, p := range w.Postings {
+		if due, ok := p.Due(); ok && w.Version != 0 {
+			earliest = min(earliest, due)
+		}
+	}
+	return earliest
+}

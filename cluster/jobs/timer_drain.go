@@ -1,0 +1,124 @@
+package jobs
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"vertebra/cluster/shard"
+)
+
+// drainTime limits how long a clock change waits for timers, in case a timer keeps rescheduling itself as already due.
+const drainTime = time.Minute
+
+// ErrTimersLeft means that due timers remained when the wait timed out.
+var ErrTimersLeft = errors.New("cluster: timers that are due have not all run")
+
+// RunTimers blocks until all timers due at the time of the call have run on every shard, including any that they set
+// for that time or earlier. It does not wait for timers that have failed repeatedly or for jobs that take more than a
+// few seconds. After a minute it returns ErrTimersLeft.
+func (a *Manager) RunTimers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	_, err := a.runTimers(ctx)
+	return err
+}
+
+// advancePasses limits the passes of RunDue. Timers emit events whose delivery can set more timers that are already
+// due.
+const advancePasses = 64
+
+// RunDue runs due timers and delivers pending events until neither produces more work.
+func (a *Manager) RunDue(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	for range advancePasses {
+		ran, err := a.runTimers(ctx)
+		if err != nil {
+			return err
+		}
+		delivered, err := a.drainOutboxes(ctx)
+		if err != nil || !ran && !delivered {
+			return err
+		}
+	}
+	return nil
+}
+
+// runTimers waits for the due timers on all shards and reports whether any fired.
+func (a *Manager) runTimers(ctx context.Context) (ran bool, err error) {
+	to := a.host.Clock.Now().UnixMicro()
+	ran, err = a.ForEachShard(func(s *shard.Shard) (bool, error) {
+		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
+	})
+	if err != nil && ctx.Err() != nil {
+		return ran, fmt.Errorf("%w: %w", ErrTimersLeft, err)
+	}
+	return ran, err
+}
+
+// drainTimers waits for all local timers due by to, including newly set ones but excluding those that keep failing.
+func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) {
+	before := j.timers.fired.Load()
+	err = j.timers.drains.Wait(ctx, j.Ctx, to, j.timers.wake)
+	return j.timers.fired.Load() != before, err
+}
+
+// drainAt runs a drain on the shard's leader, locally or by RPC, and reports whether it did any work.
+func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, here func(*jobs) (bool, error)) (yes bool, err error) {
+	err = s.AtLeader(ctx,
+		func(r *shard.Replica) error {
+			yes, err = here(Of(r))
+			return err
+		},
+		func(leader string) error {
+			answer, err := s.Host.Peers.Call(ctx, leader, kind, append(binary.AppendUvarint(nil, uint64(s.ID)), question...))
+			if err != nil || len(answer) == 0 {
+				s.SetLeaderHint("")
+				return shard.ErrNotLeader // retried, possibly at a new leader
+			}
+			if err := s.ResponseError(answer); err != nil {
+				return err
+			}
+			yes = len(answer) > 1 && answer[1] == 1
+			return nil
+		})
+	return yes, err
+}
+
+// HandleDrainTimers handles shard.CallDrain.
+func (a *Manager) HandleDrainTimers(ctx context.Context, s *shard.Shard, to int64) ([]byte, error) {
+	return handleDrain(s, func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
+}
+
+// HandleDrainOutbox handles shard.CallDeliver.
+func (a *Manager) HandleDrainOutbox(ctx context.Context, s *shard.Shard) ([]byte, error) {
+	return handleDrain(s, func(j *jobs) (bool, error) { return j.drainOutbox(ctx) })
+}
+
+// handleDrain runs a drain for a peer and encodes the result.
+func handleDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error) {
+	r := s.LocalLeader()
+	if r == nil {
+		return s.NotLeaderResponse(), nil
+	}
+	yes, err := here(Of(r))
+	if errors.Is(err, shard.ErrNotLeader) {
+		return s.NotLeaderResponse(), nil
+	}
+	if yes {
+		return shard.EncodeResponse([]byte{1}, err)
+	}
+	return shard.EncodeResponse([]byte{0}, err)
+}
+
+// WakeTimers wakes every timer loop. Call it after the cluster clock changes.
+func (a *Manager) WakeTimers() {
+	for _, s := range a.Shards() {
+		if r := s.Local.Load(); r != nil {
+			Of(r).timers.wake()
+		}
+	}
+}

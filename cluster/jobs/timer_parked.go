@@ -1,0 +1,156 @@
+package jobs
+
+import (
+	"cmp"
+	"slices"
+
+	"vertebra/storage/record"
+)
+
+const (
+	// minTimerBackoff and maxTimerBackoff bound the exponential backoff of a failed timer, in microseconds of cluster time.
+	minTimerBackoff = 100_000
+	maxTimerBackoff = 60_000_000
+	// parkedLater is the delay after ErrLater.
+	parkedLater = 1_000_000
+	// parkedTries is the number of failures after which drains stop waiting for a timer.
+	parkedTries = 5
+	// jobFresh is how long drains wait for a running job, in microseconds.
+	jobFresh = 5_000_000
+	// parkedLimit is the maximum number of parked timers. Any others are found by a rescan a minute later.
+	parkedLimit = 10_000
+)
+
+// parkedTimers holds the timers that await a retry or have a running job. It is keyed by record rather than version.
+// Otherwise a frequently rewritten record could run several jobs at once and never accumulate failures.
+type parkedTimers struct {
+	by map[record.Key]parking
+	// next is the time of the earliest retry or rescan.
+	next int64
+	// passed is the earliest due time that exceeded parkedLimit, and passedAt is when to rescan from it.
+	passed, passedAt int64
+}
+
+// parking holds a timer's due time, failure count and retry time. While a job runs, until is never and since is the
+// job's start. The last field is then the earliest due time seen for the record during the job, which may equal due if
+// the timer was set again after the job's transaction.
+type parking struct {
+	due                     int64
+	tries                   int
+	until, since, meanwhile int64
+}
+
+func newParkedTimers() parkedTimers {
+	return parkedTimers{by: map[record.Key]parking{}, next: never, passed: never, passedAt: never}
+}
+
+// take reports whether a timer found by the scan should run now, which is so unless its record is parked. A timer with
+// a new due time replaces the parked one and becomes ready, or waits if a job is running.
+func (p *parkedTimers) take(t timer, now int64) bool {
+	parked, known := p.by[t.key]
+	switch {
+	case !known:
+		return true
+	case parked.until == never:
+		parked.meanwhile = min(parked.meanwhile, t.due)
+	case parked.due != t.due:
+		parked = parking{due: t.due, until: now}
+		p.next = min(p.next, now)
+	}
+	p.by[t.key] = parked
+	return false
+}
+
+// behind returns the earliest due time that was skipped while the record's job ran, or never.
+func (p *parkedTimers) behind(key record.Key) int64 {
+	if parked, known := p.by[key]; known && parked.until == never {
+		return parked.meanwhile
+	}
+	return never
+}
+
+func (p *parkedTimers) free(t timer) { delete(p.by, t.key) }
+
+// keep parks a timer until its job finishes.
+func (p *parkedTimers) keep(t timer, now int64) {
+	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: never, since: now, meanwhile: never}
+	p.next = min(p.next, now+jobFresh)
+}
+
+// rest parks a timer briefly without counting a failure.
+func (p *parkedTimers) rest(t timer, now, long int64) {
+	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: now + long}
+	p.next = min(p.next, now+long)
+}
+
+// park schedules the retry of a failed timer.
+func (p *parkedTimers) park(t timer, now int64) {
+	tries := p.by[t.key].tries + 1
+	if _, known := p.by[t.key]; !known && len(p.by) >= parkedLimit {
+		p.passed, p.passedAt = min(p.passed, t.due), min(p.passedAt, now+maxTimerBackoff)
+		p.next = min(p.next, p.passedAt)
+		return
+	}
+	rest := min(minTimerBackoff<<min(tries-1, 16), maxTimerBackoff)
+	p.by[t.key] = parking{due: t.due, tries: tries, until: now + int64(rest)}
+	p.next = min(p.next, now+int64(rest))
+}
+
+// ready returns up to most timers whose retry time has come, in order of due time. They stay parked so that the scan
+// does not return them too. A retry time beyond the maximum backoff means that the clock was set back, and counts as
+// ready.
+func (p *parkedTimers) ready(now int64, most int) (rested []timer) {
+	if p.next > now && p.next <= now+maxTimerBackoff {
+		return nil
+	}
+	p.next = p.passedAt
+	for key, parked := range p.by {
+		switch {
+		case parked.until == never:
+			if over := parked.since + jobFresh; over > now {
+				p.next = min(p.next, over)
+			}
+		case parked.until <= now || parked.until > now+maxTimerBackoff:
+			rested = append(rested, timer{due: parked.due, key: key})
+		default:
+			p.next = min(p.next, parked.until)
+		}
+	}
+	slices.SortFunc(rested, func(a, b timer) int { return cmp.Compare(a.due, b.due) })
+	if len(rested) > most {
+		rested, p.next = rested[:most], now
+	}
+	return rested
+}
+
+// forgotten returns the due time from which to rescan for timers that exceeded parkedLimit, or never if no rescan is
+// due.
+func (p *parkedTimers) forgotten(now int64) int64 {
+	if p.passedAt > now && p.passedAt <= now+maxTimerBackoff || p.passed == never {
+		return never
+	}
+	passed := p.passed
+	p.passed, p.passedAt = never, never
+	return passed
+}
+
+// earliest returns the earliest due time of any parked timer.
+func (p *parkedTimers) earliest() int64 {
+	earliest := p.passed
+	for _, parked := range p.by {
+		earliest = min(earliest, parked.due)
+	}
+	return earliest
+}
+
+// fresh reports whether a drain should keep waiting for a parked timer, because it has failed only a few times or its
+// job started recently.
+func (p *parkedTimers) fresh(now int64) bool {
+	for _, parked := range p.by {
+		begun := parked.until != never || parked.since <= now && now < parked.since+jobFresh
+		if begun && parked.tries < parkedTries {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,47 @@
+package placement
+
+import "time"
+
+// Intent is a change that an operator wants to preview.
+type Intent struct {
+	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer, split or merge for Shard.
+	Verb  string
+	Node  string
+	Shard ShardID
+	// With is the other shard of a merge.
+	With ShardID
+	// From and To are nodes. A move has one of them or both, a transfer has To.
+	From, To string
+}
+
+// Forecast is the predicted result of planning, assuming that no node changes state.
+type Forecast struct {
+	// Moves lists the moves that have not started yet, in planning order.
+	Moves []Move
+	// Blocked lists the required changes that would remain impossible.
+	Blocked []Blocked
+	// Split is the split that would start, if any.
+	Split Split
+	// Merge is the merge that would start, if any.
+	Merge Merge
+}
+
+// Simulate plans to completion, as if the pending moves, the requested moves and all later ones succeeded instantly.
+// [Plan] uses the same rules but issues a few moves at a time, so it may pair shards and nodes differently.
+func Simulate(p Placement, nodes []Node, settings Settings, now time.Time, asked ...Move) Forecast {
+	d := newDraft(p.Shards, p.Replicas, nodes, settings, now)
+	d.merges = p.Merges
+	for _, m := range append(p.clone().Moves, asked...) {
+		if !m.Abandoned {
+			d.apply(change{shard: m.Shard, add: m.Add, remove: m.Remove, as: m.As})
+		}
+	}
+	o := Forecast{Moves: asked}
+	// Planning converges. The bound only stops a bug in the rules from looping forever.
+	for c, ok := d.next(); ok && len(o.Moves) <= len(p.Shards)*len(nodes); c, ok = d.next() {
+		o.Moves = append(o.Moves, Move{Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason})
+		d.apply(c)
+	}
+	o.Blocked = d.unmet()
+	return o
+}

@@ -1,0 +1,88 @@
+package shard
+
+import (
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/consensus"
+)
+
+// Metrics holds a node's metrics for reads, searches, snapshot transfers and raft.
+type Metrics struct {
+	by                      *prometheus.CounterVec
+	here, near, far, hedged prometheus.Counter
+	hedgedTotal             prometheus.Counter
+	leased, shunned         prometheus.Counter
+	slowApplies             *prometheus.CounterVec
+	pulledBytes             *prometheus.GaugeVec
+	fsync, apply, proof     *prometheus.HistogramVec
+	pack                    *prometheus.HistogramVec
+	Views                   atomic.Uint64 // views opened locally
+}
+
+// NewMetrics creates the metrics without registering them.
+func NewMetrics() Metrics {
+	// The buckets range from 0.1 ms, an fsync on a fast disk, to half a minute on a failing one.
+	seconds := prometheus.ExponentialBuckets(0.0001, 2.5, 15)
+	histogram := func(name, help string, buckets []float64) *prometheus.HistogramVec {
+		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{"shard"})
+	}
+	by := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "vertebra_cluster_readings_total", Help: "Reads by where they were served: on this node (here), in its data centre (near) or in another (far).",
+	}, []string{"answered"})
+	return Metrics{
+		by: by, here: by.WithLabelValues("here"), near: by.WithLabelValues("near"), far: by.WithLabelValues("far"),
+		hedged: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_hedged_readings", Help: "Deprecated: use vertebra_cluster_hedged_reads_total.",
+		}),
+		hedgedTotal: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_hedged_reads_total", Help: "Reads that were also sent to a second replica.",
+		}),
+		leased: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable reads and shard searches served under a read lease, without contacting another node.",
+		}),
+		shunned: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica lost its read lease because it delayed writes.",
+		}),
+		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "Uncompressed bytes received in the shard's latest snapshot transfer.",
+		}, []string{"shard"}),
+		slowApplies: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "vertebra_cluster_slow_applies_total", Help: "Batches of log entries that took a second or more to apply.",
+		}, []string{"cause"}),
+		fsync: histogram("vertebra_consensus_fsync_seconds", "Time of a synced append to the raft log.", seconds),
+		apply: histogram("vertebra_consensus_apply_seconds", "Time to apply a batch of entries to the state.", seconds),
+		proof: histogram("vertebra_consensus_proof_seconds", "Time to confirm leadership for linearizable reads.", seconds),
+		pack:  histogram("vertebra_consensus_entry_payloads", "Mutations per raft entry.", prometheus.ExponentialBuckets(1, 2, 9)),
+	}
+}
+
+// Collectors returns the metrics for registration.
+func (c *Metrics) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.shunned, c.pulledBytes, c.slowApplies}
+}
+
+// countRemote counts a read served by another node.
+func (h *Host) countRemote(server string) {
+	if h.CentreOfServer(server) == h.DataCentre {
+		h.Counts.near.Inc()
+		return
+	}
+	h.Counts.far.Inc()
+}
+
+// observers returns the callbacks that record a raft group's metrics.
+func (c *Metrics) observers(id ShardID) consensus.Observers {
+	shard := strconv.Itoa(int(id))
+	fsync, apply := c.fsync.WithLabelValues(shard), c.apply.WithLabelValues(shard)
+	proof, pack := c.proof.WithLabelValues(shard), c.pack.WithLabelValues(shard)
+	return consensus.Observers{
+		Fsync:   func(d time.Duration, _, _ int) { fsync.Observe(d.Seconds()) },
+		Apply:   func(d time.Duration, _, _ int) { apply.Observe(d.Seconds()) },
+		Batch:   func(_ time.Duration, payloads, _ int) { pack.Observe(float64(payloads)) },
+		Confirm: func(d time.Duration, _ bool) { proof.Observe(d.Seconds()) },
+	}
+}

@@ -1,0 +1,153 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+
+	"vertebra/consensus/transport"
+	"vertebra/storage/record"
+)
+
+// proposeRemote sends a command to a remote leader. The command carries its preconditions, so the leader needs neither
+// the original request nor the caller's identity.
+func (s *Shard) proposeRemote(ctx context.Context, leader string, command record.Command, turn uint64) (record.Result, error) {
+	question := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), turn)
+	question, err := command.AppendBinary(question)
+	if err != nil {
+		return record.Result{}, err
+	}
+	answer, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, question, func() bool { return s.leaderChanged(leader) })
+	if errors.Is(err, transport.ErrPeerDown) || errors.Is(err, transport.ErrPeerBusy) {
+		s.SetLeaderHint("")
+		return record.Result{}, ErrNotLeader // nothing was sent, so a retry is safe
+	}
+	if err != nil || len(answer) == 0 {
+		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
+	}
+	if err := s.ResponseError(answer); err != nil {
+		return record.Result{}, err
+	}
+	made := decodeProposalResult(answer)
+	return made.result, made.err
+}
+
+// HandlePropose handles CallPropose.
+func (s *Shard) HandlePropose(ctx context.Context, from string, body []byte) ([]byte, error) {
+	turn, size := binary.Uvarint(body)
+	if size <= 0 {
+		return nil, ErrPeerCodec
+	}
+	defer s.FinishTurn(turn)
+	command, err := record.DecodeCommand(body[size:])
+	if err != nil {
+		return EncodeResponse(nil, err)
+	}
+	r := s.LocalLeader()
+	if r == nil {
+		return s.NotLeaderResponse(), nil
+	}
+	made := r.proposeLocal(ctx, []record.Command{command}, from)[0]
+	if errors.Is(made.err, ErrNotLeader) {
+		return s.NotLeaderResponse(), nil
+	}
+	return EncodeResponse(appendResult(nil, made.result), made.err)
+}
+
+// proposeAllRemote sends a batch of commands to a remote leader, in one message if they fit.
+func (s *Shard) proposeAllRemote(ctx context.Context, leader string, commands []record.Command) []proposalResult {
+	all := make([]proposalResult, len(commands))
+	sent := make([]*proposalResult, 0, len(commands))
+	question := binary.AppendUvarint(nil, uint64(s.ID))
+	var encoded []byte
+	for i := range commands {
+		var err error
+		if encoded, err = commands[i].AppendBinary(encoded[:0]); err != nil {
+			all[i].err = err
+			continue
+		}
+		if len(question)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // send the rest separately
+			var rest []proposalResult
+			var sending sync.WaitGroup
+			sending.Go(func() { rest = s.proposeAllRemote(ctx, leader, commands[i:]) })
+			s.sendProposals(ctx, leader, question, sent)
+			sending.Wait()
+			copy(all[i:], rest)
+			return all
+		}
+		question = record.AppendBytes(question, encoded)
+		sent = append(sent, &all[i])
+	}
+	s.sendProposals(ctx, leader, question, sent)
+	return all
+}
+
+// sendProposals sends one CallProposeAll message and stores each command's result in sent.
+func (s *Shard) sendProposals(ctx context.Context, leader string, question []byte, sent []*proposalResult) {
+	if len(sent) == 0 {
+		return // none of the commands could be encoded
+	}
+	answer, err := s.Host.Peers.CallUnless(ctx, leader, CallProposeAll, question, func() bool { return s.leaderChanged(leader) })
+	switch {
+	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerBusy):
+		s.SetLeaderHint("")
+		err = ErrNotLeader // nothing was sent
+	case errors.Is(err, transport.ErrRemote):
+		err = ErrNotLeader // an older release without this RPC
+	case err != nil || len(answer) == 0:
+		err = errors.Join(ErrOutcomeUnknown, err)
+	default:
+		err = s.ResponseError(answer)
+	}
+	if err != nil {
+		for _, p := range sent {
+			p.err = err
+		}
+		return
+	}
+	c := record.Decoder{Rest: answer[1:]}
+	for _, p := range sent {
+		*p = decodeProposalResult(c.Bytes())
+	}
+}
+
+// decodeProposalResult decodes the leader's result for one command.
+func decodeProposalResult(b []byte) proposalResult {
+	if len(b) == 0 {
+		return proposalResult{err: ErrOutcomeUnknown}
+	}
+	if err := RPCStatus(b[0]).err(); err != nil {
+		return proposalResult{err: err}
+	}
+	result, err := decodeResult(b[1:])
+	if err != nil {
+		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
+	}
+	return proposalResult{result: result}
+}
+
+// HandleProposeAll handles CallProposeAll.
+func (s *Shard) HandleProposeAll(ctx context.Context, from string, body []byte) ([]byte, error) {
+	var commands []record.Command
+	for c := (record.Decoder{Rest: body}); len(c.Rest) > 0; {
+		command, err := record.DecodeCommand(c.Bytes())
+		if err != nil || c.Bad {
+			return nil, ErrPeerCodec
+		}
+		commands = append(commands, command)
+	}
+	if len(commands) == 0 {
+		return nil, ErrPeerCodec
+	}
+	r := s.LocalLeader()
+	if r == nil {
+		return s.NotLeaderResponse(), nil
+	}
+	answer := []byte{byte(StatusOK)}
+	for _, made := range r.proposeLocal(ctx, commands, from) {
+		said, _ := EncodeResponse(appendResult(nil, made.result), made.err)
+		answer = record.AppendBytes(answer, said)
+	}
+	return answer, nil
+}

@@ -1,0 +1,153 @@
+package shard
+
+import (
+	"encoding/binary"
+	"time"
+
+	"vertebra/storage/record"
+)
+
+// decoder decodes the messages that this file encodes.
+type decoder struct{ record.Decoder }
+
+func (c *decoder) key(subject record.Subject) record.Key {
+	return record.Key{Subject: subject, Table: record.Table(c.Byte()), Rest: string(c.Bytes())}
+}
+
+func (c *decoder) end() error {
+	if c.Bad || len(c.Rest) > 0 {
+		return ErrPeerCodec
+	}
+	return nil
+}
+
+func appendKey(b []byte, k record.Key) []byte {
+	return record.AppendBytes(append(b, byte(k.Table)), k.Rest)
+}
+
+// A request starts with the shard ID, which the dispatcher strips before it calls a decoder.
+
+func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
+	b = append(b, byte(f.Level))
+	b = binary.AppendVarint(b, int64(f.MaxAge))
+	at := f.Position.Of(id)
+	b = binary.AppendUvarint(b, uint64(at.Generation))
+	return binary.AppendUvarint(b, at.Index)
+}
+
+func (c *decoder) freshness(id ShardID) Freshness {
+	f := Freshness{Level: Level(c.Byte()), MaxAge: time.Duration(c.Varint())}
+	if at := (LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}); at.Index > 0 {
+		f.Position = Position{}.With(at)
+	}
+	if f.Level > Positioned {
+		c.Bad = true
+	}
+	return f
+}
+
+func appendViewRequest(b []byte, id ShardID, f Freshness, subject record.Subject, request record.RequestID) []byte {
+	b = binary.AppendUvarint(b, uint64(id))
+	b = appendFreshness(b, id, f)
+	b = record.AppendBytes(b, subject)
+	return append(b, request[:]...)
+}
+
+func decodeViewRequest(b []byte, id ShardID) (f Freshness, subject record.Subject, request record.RequestID, err error) {
+	c := decoder{record.Decoder{Rest: b}}
+	f, subject = c.freshness(id), record.Subject(c.Bytes())
+	if len(c.Rest) != len(request) {
+		return f, subject, request, ErrPeerCodec
+	}
+	copy(request[:], c.Rest)
+	c.Rest = nil
+	return f, subject, request, c.end()
+}
+
+func decodeViewResponse(b []byte, id ShardID, subject record.Subject) (LogPosition, time.Duration, bundle, error) {
+	c := decoder{record.Decoder{Rest: b}}
+	place := LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}
+	age := time.Duration(c.Varint())
+	found, err := decodeBundle(c.Rest, subject)
+	if c.Bad {
+		err = ErrPeerCodec
+	}
+	return place, age, found, err
+}
+
+func appendReadRequest(b []byte, id ShardID, at uint64, what byte, key record.Key, skip int) []byte {
+	b = binary.AppendUvarint(b, uint64(id))
+	b = append(binary.AppendUvarint(b, at), what)
+	b = appendKey(record.AppendBytes(b, key.Subject), key)
+	return binary.AppendUvarint(b, uint64(skip))
+}
+
+func decodeReadRequest(b []byte) (at uint64, what byte, key record.Key, skip int, err error) {
+	c := decoder{record.Decoder{Rest: b}}
+	at, what = c.Uvarint(), c.Byte()
+	key = c.key(record.Subject(c.Bytes()))
+	skip = int(min(c.Uvarint(), 1<<31))
+	return at, what, key, skip, c.end()
+}
+
+// The flags of a bundle.
+const (
+	bundleComplete byte = 1 << iota
+	bundleOutcome
+	bundlePartial
+)
+
+func appendBundle(b []byte, found bundle) []byte {
+	var flags byte
+	if found.Complete {
+		flags |= bundleComplete
+	}
+	if found.outcome != nil {
+		flags |= bundleOutcome
+	}
+	if len(found.Partial) > 0 {
+		flags |= bundlePartial
+	}
+	b = append(b, flags)
+	if len(found.Partial) > 0 {
+		b = record.AppendBytes(b, found.Partial)
+	}
+	if found.outcome != nil {
+		b = binary.AppendUvarint(b, found.index)
+		b = record.AppendBytes(b, found.outcome.AppendBinary(nil))
+	}
+	b = binary.AppendUvarint(b, uint64(len(found.Records)))
+	for i := range found.Records {
+		r := &found.Records[i]
+		b = appendKey(b, r.Key)
+		b = binary.AppendUvarint(b, r.Version)
+		b = binary.AppendUvarint(b, r.Index)
+		b = binary.AppendVarint(b, r.Time)
+		b = record.AppendBytes(record.AppendBytes(b, r.Attributes), r.Body)
+	}
+	return b
+}
+
+// decodeBundle decodes the records of one subject. They alias b.
+func decodeBundle(b []byte, subject record.Subject) (found bundle, err error) {
+	c := decoder{record.Decoder{Rest: b}}
+	flags := c.Byte()
+	found.Complete = flags&bundleComplete != 0
+	if flags&bundlePartial != 0 {
+		found.Partial = c.Bytes()
+	}
+	if flags&bundleOutcome != 0 {
+		found.index = c.Uvarint()
+		outcome, err := record.DecodeOutcome(c.Bytes())
+		if err != nil {
+			return found, ErrPeerCodec
+		}
+		found.outcome = &outcome
+	}
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		r := record.Record{Key: c.key(subject), Version: c.Uvarint(), Index: c.Uvarint(), Time: c.Varint()}
+		r.Attributes, r.Body = c.Bytes(), c.Bytes()
+		found.Records = append(found.Records, r)
+	}
+	return found, c.end()
+}

@@ -1,0 +1,416 @@
+package shard
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"iter"
+	"slices"
+	"time"
+
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// RemoteRead reads a remote replica at a fixed log index. Versions are looked up by index, so the remote node keeps no
+// state for the reader. The subject's records are prefetched with the first response, which covers most transactions.
+type RemoteRead struct {
+	ctx     context.Context
+	shard   *Shard
+	server  string
+	at      uint64
+	subject record.Subject
+	Bundle  bundle
+	moved   time.Time // see Shard.follow
+}
+
+// bundle is a set of one subject's records, in key order, and optionally the stored outcome of a request. Complete
+// means that no record was left out. Otherwise Partial lists the tables that were truncated.
+type bundle struct {
+	Records  []record.Record
+	Complete bool
+	Partial  []byte
+	request  record.RequestID
+	outcome  *record.Outcome
+	index    uint64 // log index of the outcome
+}
+
+// Holds reports whether b has all of the subject's records in the table. Internal tables are never prefetched.
+func (b *bundle) Holds(table record.Table) bool {
+	return table <= record.LastTable && (b.Complete || len(b.Partial) > 0 && bytes.IndexByte(b.Partial, byte(table)) < 0)
+}
+
+// bundleBytes limits the total size of prefetched records, and bundleRecordBytes the size of each. Nearly all patients
+// fit. An occasional large record, such as a summary, is fetched on demand.
+const (
+	bundleBytes       = 64 << 10
+	bundleRecordBytes = 16 << 10
+)
+
+// viewRemote opens a view on the nearest available remote replica, hedging to a second if the first is slow.
+func (s *Shard) viewRemote(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
+	var asked record.RequestID
+	if request != nil {
+		asked = *request
+	}
+	question := appendViewRequest(nil, s.ID, f, subject, asked)
+	began := s.Host.Clock.Base.Now()
+	answer, server, err := s.callNearest(ctx, CallView, question)
+	if err != nil {
+		return nil, err
+	}
+	place, age, b, err := decodeViewResponse(answer, s.ID, subject)
+	if err != nil {
+		return nil, err
+	}
+	b.request = asked
+	if age > 0 {
+		// The remote node's figure excludes the network round trip.
+		age += s.Host.Clock.Base.Now().Sub(began)
+	}
+	if f.Level == Bounded && age > f.MaxAge {
+		return s.viewRemote(ctx, subject, Freshness{Position: f.Position}, request)
+	}
+	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: place.Index, subject: subject, Bundle: b}
+	return &View{Reading: reading, Place: place, age: age}, nil
+}
+
+// remoteReadTimeout is the timeout for a remote read. It allows for a leadership confirmation and the network round trip.
+const remoteReadTimeout = ConfirmTimeout + 500*time.Millisecond
+
+// errServedHere means that the local replica became available during a remote read.
+var errServedHere = errors.New("cluster: the shard is served here now")
+
+// callNearest sends a request to the remote replicas, nearest first, and retries until one succeeds or the timeout expires.
+// It returns errServedHere if the local replica starts serving, which is the only way forward for a single node that is
+// starting up.
+func (s *Shard) callNearest(ctx context.Context, kind byte, question []byte) (answer []byte, server string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
+	defer cancel()
+	mayTurnUp := s.Serving() == nil
+	for attempt := 0; ; attempt++ {
+		if s.IsRetired() {
+			return nil, "", ErrMoved
+		}
+		away := s.RemoteReplicas()
+		for i, at := range away {
+			var also *remoteReplica
+			if i+1 < len(away) {
+				also = &away[i+1]
+			}
+			answer, server, err = s.Host.Hedge.call(ctx, at, also, kind, question)
+			if err == nil {
+				s.Host.countRemote(server)
+				return answer, server, nil
+			}
+			if final(err) {
+				return nil, "", err
+			}
+		}
+		if err == nil || errors.Is(err, ErrNoReplica) || ctx.Err() != nil {
+			err = Retry(ErrUnavailable, time.Second)
+		}
+		select {
+		case <-s.Host.Clock.Base.After(LeaderPoll):
+		case <-ctx.Done():
+			return nil, "", err
+		}
+		if mayTurnUp && s.Serving() != nil {
+			return nil, "", errServedHere
+		}
+	}
+}
+
+// ErrNoReplica means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
+var ErrNoReplica = errors.New("cluster: the node cannot serve the shard")
+
+// final reports whether every replica would return the same error.
+func final(err error) bool {
+	return errors.Is(err, ErrMoved) || errors.Is(err, ErrBadPosition) || errors.Is(err, ErrTooBroad) || errors.Is(err, ErrPeerCodec) || errors.Is(err, storage.ErrCollected)
+}
+
+// Close implements [StateReader]. There is nothing to release.
+func (r *RemoteRead) Close() {}
+
+// Get implements [StateReader].
+func (r *RemoteRead) Get(key record.Key) (record.Record, bool, error) {
+	if key.Subject == r.subject {
+		for _, found := range r.Bundle.Records {
+			if found.Key.Table == key.Table && found.Key.Rest == key.Rest {
+				return found, true, nil
+			}
+		}
+		if r.Bundle.Holds(key.Table) {
+			return record.Record{}, false, nil
+		}
+	}
+	found, err := r.ask(readGet, key, 0)
+	if err != nil || len(found.Records) == 0 {
+		return record.Record{}, false, err
+	}
+	return found.Records[0], true, nil
+}
+
+// ScanFrom implements [StateReader].
+func (r *RemoteRead) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
+	if subject == r.subject && r.Bundle.Holds(table) {
+		return func(yield func(record.Record, error) bool) {
+			for _, found := range r.Bundle.Records {
+				if found.Key.Table == table && found.Key.Rest >= from && !yield(found, nil) {
+					return
+				}
+			}
+		}
+	}
+	return r.pages(readScan, record.Key{Subject: subject, Table: table, Rest: from})
+}
+
+// History implements [StateReader].
+func (r *RemoteRead) History(key record.Key) iter.Seq2[record.Record, error] {
+	return r.pages(readHistory, key)
+}
+
+// pages iterates over the result of a remote read, fetching one size-limited page at a time.
+func (r *RemoteRead) pages(what byte, key record.Key) iter.Seq2[record.Record, error] {
+	return func(yield func(record.Record, error) bool) {
+		for skip := 0; ; {
+			page, err := r.ask(what, key, skip)
+			if err != nil {
+				yield(record.Record{}, err)
+				return
+			}
+			for _, found := range page.Records {
+				if !yield(found, nil) {
+					return
+				}
+			}
+			if page.Complete || len(page.Records) == 0 {
+				return
+			}
+			if what == readScan { // seeking is cheaper than skipping
+				key.Rest = page.Records[len(page.Records)-1].Key.Rest + "\x00"
+				continue
+			}
+			skip += len(page.Records)
+		}
+	}
+}
+
+// Outcome implements [StateReader].
+func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (record.Outcome, uint64, bool, error) {
+	if subject == r.subject && request == r.Bundle.request {
+		if r.Bundle.outcome == nil {
+			return record.Outcome{}, 0, false, nil
+		}
+		return *r.Bundle.outcome, r.Bundle.index, true, nil
+	}
+	return record.Outcome{}, 0, false, ErrPeerCodec // only the request named when opening the view is supported
+}
+
+// ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
+// index.
+func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
+	question := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
+	answer, err := []byte(nil), ErrNoReplica
+	if r.server != "" {
+		answer, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, question)
+	}
+	if err != nil && !final(err) && !r.shard.IsRetired() && r.shard.Serving() != nil {
+		_, size := binary.Uvarint(question)
+		answer, err = r.shard.HandleRead(r.ctx, question[size:])
+	}
+	if err != nil && !final(err) {
+		answer, _, err = r.shard.callNearest(r.ctx, CallRead, question)
+	}
+	if errors.Is(err, ErrMoved) { // the slot's new owner has the old versions too
+		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {
+			return bundle{}, err
+		}
+		r.server, err = "", errServedHere
+	}
+	if errors.Is(err, errServedHere) {
+		return r.ask(what, key, skip)
+	}
+	if errors.Is(err, storage.ErrCollected) {
+		err = Retry(ErrUnavailable, time.Second) // a retry opens a fresh view
+	}
+	if err != nil {
+		return bundle{}, err
+	}
+	return decodeBundle(answer, key.Subject)
+}
+
+// The operations of CallRead.
+const (
+	readGet byte = iota + 1
+	readScan
+	readHistory
+)
+
+// HandleView handles CallView. It returns the view's position and prefetches the subject's records.
+func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
+	f, subject, request, err := decodeViewRequest(body, s.ID)
+	if err != nil {
+		return nil, err
+	}
+	r := s.Local.Load()
+	if r == nil || r.Group() == nil {
+		return nil, ErrNoReplica
+	}
+	if r.Pace.IsStuck.Load() || r.behind() {
+		return nil, ErrNoReplica // another replica can respond without catching up
+	}
+	view, err := r.viewAs(ctx, f, subject.Slot())
+	if err != nil {
+		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
+	}
+	defer view.Close()
+	b, err := bundleOf(view.Reading, subject, request)
+	if err = view.readError(err); view.late {
+		err = ErrNoReplica
+	}
+	if err != nil {
+		return nil, err
+	}
+	answer := binary.AppendUvarint(nil, uint64(view.Place.Generation))
+	answer = binary.AppendUvarint(answer, view.Place.Index)
+	answer = binary.AppendVarint(answer, int64(view.age))
+	return appendBundle(answer, b), nil
+}
+
+// AsNoReplica converts the errors of a dropped or stuck replica to ErrNoReplica, so that the caller tries another replica.
+func AsNoReplica(err error) error {
+	if errors.Is(err, storage.ErrDropped) || errors.Is(err, errStuck) {
+		return ErrNoReplica
+	}
+	return err
+}
+
+// bundleOf collects a subject's records within the limits of bundleBytes and bundleRecordBytes.
+func bundleOf(from StateReader, subject record.Subject, request record.RequestID) (b bundle, err error) {
+	tables := make([]record.Table, record.LastTable)
+	for i := range tables {
+		tables[i] = record.Table(i + 1)
+	}
+	if b, err = bundleOfTables(from, subject, tables); err != nil || request.IsZero() {
+		return b, err
+	}
+	outcome, at, found, err := from.Outcome(subject, request)
+	if found {
+		b.outcome, b.index = &outcome, at
+	}
+	return b, err
+}
+
+func bundleOfTables(from StateReader, subject record.Subject, tables []record.Table) (b bundle, err error) {
+	size := 0
+	for _, table := range tables {
+		for found, err := range from.ScanFrom(subject, table, "") {
+			if err != nil {
+				return b, err
+			}
+			n := len(found.Body) + len(found.Attributes)
+			if n > bundleRecordBytes || size+n > bundleBytes {
+				// Skip the rest of the table, which may be long.
+				b.Partial = append(b.Partial, byte(table))
+				break
+			}
+			size += n
+			b.Records = append(b.Records, clone(found))
+		}
+	}
+	b.Complete = len(b.Partial) == 0
+	return b, nil
+}
+
+// clone copies a record out of the view's memory.
+func clone(r record.Record) record.Record {
+	r.Body, r.Attributes = slices.Clone(r.Body), slices.Clone(r.Attributes)
+	return r
+}
+
+// HandleRead handles CallRead, a read at the index of another node's view.
+func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
+	at, what, key, skip, err := decodeReadRequest(body)
+	if err != nil {
+		return nil, err
+	}
+	r := s.Local.Load()
+	if r == nil || r.Group() == nil {
+		return nil, ErrNoReplica
+	}
+	if err := r.Visible.Wait(ctx, at); err != nil {
+		return nil, Retry(ErrUnavailable, time.Second)
+	}
+	state := r.State
+	if taken := state.AbsorbedShard(); taken != nil && at <= taken.Bounds().FrozenAt && taken.Bounds().Owns(key.Slot()) {
+		state = taken // the index belongs to the absorbed shard, and may be below this shard's floor
+	}
+	view, err := state.View(at)
+	if b := state.Bounds(); err != nil && (b.MergeTarget != 0 || !b.Owns(key.Slot())) {
+		return nil, ErrMoved
+	} else if err != nil {
+		return nil, AsNoReplica(err)
+	}
+	defer view.Close()
+	if !view.Bounds().Owns(key.Slot()) {
+		return nil, ErrMoved
+	}
+	b, err := readOf(view, what, key, skip)
+	if err != nil {
+		return nil, AsNoReplica(err)
+	}
+	return appendBundle(nil, b), nil
+}
+
+// readBytes is the soft limit on a page. It leaves room in the RPC for one more record of the maximum size.
+const readBytes = 512 << 10
+
+func readOf(view *storage.View, what byte, key record.Key, skip int) (b bundle, err error) {
+	var all iter.Seq2[record.Record, error]
+	switch what {
+	case readGet:
+		found, ok, err := view.Get(key)
+		if ok {
+			b.Records = []record.Record{clone(found)}
+		}
+		b.Complete = true
+		return b, err
+	case readScan:
+		all = view.ScanFrom(key.Subject, key.Table, key.Rest)
+	case readHistory:
+		all = view.History(key)
+	default:
+		return b, ErrPeerCodec
+	}
+	size := 0
+	for found, err := range all {
+		if err != nil {
+			return b, err
+		}
+		if skip > 0 {
+			skip--
+			continue
+		}
+		if size > readBytes {
+			return b, nil
+		}
+		size += len(found.Body) + len(found.Attributes)
+		b.Records = append(b.Records, clone(found))
+	}
+	b.Complete = true
+	return b, nil
+}
+
+// VisibleNow returns the leader's visible index after confirming its leadership.
+func (s *Shard) VisibleNow(ctx context.Context) (visible uint64, err error) {
+	err = s.AtLeader(ctx,
+		func(r *Replica) error {
+			_, err := r.ConfirmLeadership(ctx)
+			visible = r.Visible.Load()
+			return err
+		},
+		func(leader string) (err error) { visible, err = s.fetchReadIndex(ctx, leader); return err })
+	return visible, err
+}

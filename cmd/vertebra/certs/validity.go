@@ -1,0 +1,88 @@
+package certs
+
+import "time"
+
+// Validity is the validity period of a certificate or CRL that the node uses.
+type Validity struct {
+	// File is the file that holds the item, and Number is its position there, starting at 1.
+	File   string
+	Number int
+	// IsCRL is true for a CRL. A CRL remains in force after NotAfter, until it is replaced.
+	IsCRL               bool
+	NotBefore, NotAfter time.Time
+}
+
+const (
+	// warnAhead is how long before expiry the warnings start.
+	warnAhead = 30 * 24 * time.Hour
+	// A certificate with a lifetime below shortLived is assumed to be renewed automatically, typically after two thirds
+	// of its life. Warnings start only when that renewal is late.
+	shortLived = 14 * 24 * time.Hour
+)
+
+// ExpiresSoon reports whether expiry is close enough to warn the operator.
+func (t Validity) ExpiresSoon(now time.Time) bool {
+	ahead := warnAhead
+	if life := t.NotAfter.Sub(t.NotBefore); life < shortLived {
+		ahead = life / 4
+	}
+	return t.NotAfter.Sub(now) < ahead
+}
+
+// Validities returns the validity periods of all certificates and CRLs in use, and an error for each failed reload.
+func (f *Directory) Validities() (terms []Validity, refused []error) {
+	if f == nil {
+		return nil, nil
+	}
+	for _, p := range []*pair{f.peer, f.server} {
+		if p == nil {
+			continue
+		}
+		shown, err := p.refresh()
+		for i, c := range chainOf(shown) {
+			terms = append(terms, Validity{File: p.files[0], Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
+		}
+		refused = appendError(refused, err)
+	}
+	authorities := []*authority{f.nodes}
+	for _, d := range []*clientVerifier{f.clients, f.operators} {
+		if d != nil {
+			authorities = append(authorities, d.by)
+		}
+	}
+	for _, a := range authorities {
+		believed, err := a.terms()
+		terms, refused = append(terms, believed...), appendError(refused, err)
+	}
+	_, err := f.GossipKeys()
+	return terms, appendError(refused, err)
+}
+
+// Validities returns the validity periods of the CAs and CRLs, and an error if the files failed to reload.
+func (s *Signers) Validities() (terms []Validity, refused []error) {
+	if s == nil {
+		return nil, nil
+	}
+	terms, err := s.by.terms()
+	return terms, appendError(nil, err)
+}
+
+func (a *authority) terms() (terms []Validity, err error) {
+	trust, err := a.refresh()
+	for i, c := range trust.authorities {
+		terms = append(terms, Validity{File: a.files[0], Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
+	}
+	for i, list := range trust.lists {
+		if !list.NextUpdate.IsZero() {
+			terms = append(terms, Validity{File: a.files[1], Number: i + 1, IsCRL: true, NotBefore: list.ThisUpdate, NotAfter: list.NextUpdate})
+		}
+	}
+	return terms, err
+}
+
+func appendError(errs []error, err error) []error {
+	if err == nil {
+		return errs
+	}
+	return append(errs, err)
+}

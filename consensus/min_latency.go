@@ -1,0 +1,21 @@
+package consensus
+
+import "time"
+
+// minLatency estimates an operation's uncontended duration, as a running minimum that drifts upwards on slower samples.
+// It is used to detect distant nodes. A mean would also rise under CPU load, and the extra pipelining would make that
+// load worse.
+type minLatency time.Duration
+
+// minLatencyDrift sets the drift to 1/32 per sample, so 16 slow samples add about two thirds.
+const minLatencyDrift = 32
+
+func (q minLatency) after(took time.Duration) minLatency {
+	if q == 0 {
+		return minLatency(took)
+	}
+	return min(minLatency(took), q+q/minLatencyDrift+1)
+}
+
+// isFar reports whether it is so long that nodes must be far from each other. It must not include time on disks.
+func (q minLatency) isFar() bool { return time.Duration(q) >= farFlight }
