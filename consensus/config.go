@@ -116,7 +116,7 @@ type Observers struct {
 
 // Limits bounds a group's resource use. A zero field selects the default shown in its comment.
 type Limits struct {
-	BatchPayloads   int           `json:"PackPayloads"` // payloads in one entry; 256
+	BatchPayloads   int           // payloads in one entry; 256
 	EntryBytes      int           // bytes of one entry; 1 MiB
 	QueuePayloads   int           // proposals waiting; 8192
 	QueueBytes      int           // bytes of proposals waiting; 64 MiB
@@ -128,10 +128,10 @@ type Limits struct {
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
 	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
 	TrailingBytes   uint64        // their approximate size; 64 MiB
-	RetainedEntries uint64        `json:"HeldEntries"` // most entries retained for KeepFrom or KeepForArchive; 262144
-	RetainedBytes   uint64        `json:"HeldBytes"`   // their approximate size; 512 MiB
+	RetainedEntries uint64        // most entries retained for KeepFrom or KeepForArchive; 262144
+	RetainedBytes   uint64        // their approximate size; 512 MiB
 	UnappliedBytes  int           // a follower's unapplied entries in memory, plus one batch; 16 MiB
-	ConfirmRounds   int           `json:"ProofRounds"` // leadership confirmation rounds in flight; 2
+	ConfirmRounds   int           // leadership confirmation rounds in flight; 2
 	TransferWait    time.Duration // how long a proposal waits for a transfer of leadership to end; 2 s
 	RetryAfter      time.Duration // delay suggested by OverloadedError; 1 s
 }

@@ -15,7 +15,7 @@ type Profile struct {
 	// DocumentVersion is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
 	// regenerated in the background. Until then, old documents and older releases must keep working, so a change may
 	// add values but must not remove any.
-	DocumentVersion int `json:"Made"`
+	DocumentVersion int
 	// Format is the version of documents that each node derives from records by itself. Raise it when the derivation
 	// changes: Open then returns ErrOutdated for an existing index, and the node rebuilds the index.
 	Format uint8
@@ -33,7 +33,7 @@ type Composite struct {
 	Covers bool
 	// Selective marks the first part as highly selective. The planner then prefers this composite to one that is also
 	// constrained by a range, such as several years of birth dates.
-	Selective bool `json:"Few"`
+	Selective bool
 	// Since is the cluster version from which every node writes this composite, or 0 for an original one. Older
 	// documents are backfilled, and Query.Plan ignores the composite until that is complete. All releases must
 	// therefore agree on the composites of each version.

@@ -60,12 +60,12 @@ type Query struct {
 	// Owner, if set, determines each hit's Match, overriding the one from Check.
 	Owner *Owner
 	// ShardOf, if set, restricts the search to this subject's shard.
-	ShardOf string `json:"In"`
+	ShardOf string
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
 	Limit int
 	// MaxPostings, if nonzero, lowers the node's limit on the postings that a search may scan before it is rejected as too
 	// broad.
-	MaxPostings int `json:"Passed"`
+	MaxPostings int
 	// Name and Args let another node rebuild the query, since Check cannot be serialised: it calls the QueryMaker
 	// registered under Name with Args. If Name is empty, the query can run only on local shards.
 	Name string
@@ -79,7 +79,7 @@ type Owner struct {
 	Table uint8
 	// ExceptionField is a posting field that lists the subjects needing special treatment. Once the named Backfill is
 	// complete, only their records are read, so Match must treat any other record the same as a missing one.
-	ExceptionField uint16 `json:"Unusual"`
+	ExceptionField uint16
 	Backfill       string
 	// Match receives the attributes of the subject's record, or nil if there is none.
 	Match func(subject string, attributes []byte) Match

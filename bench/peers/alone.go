@@ -64,7 +64,7 @@ func (a *alone) write(ctx context.Context, value []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.node.Decide(ctx, seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
+	_, err = a.node.Update(ctx, seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put))
 	return err
 }
 
@@ -84,7 +84,7 @@ func (a *alone) trace(ctx context.Context, query url.Values) ([]string, error) {
 	}
 	numbers := make([]string, len(found.Matches))
 	for i, m := range found.Matches {
-		numbers[i] = m.Of
+		numbers[i] = m.Subject
 	}
 	return numbers, nil
 }

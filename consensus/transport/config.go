@@ -85,22 +85,22 @@ type Limits struct {
 type Timing struct {
 	Dial          time.Duration // timeout for connecting, including the handshake; 3 s
 	Backoff       time.Duration // initial redial delay, doubled on each failure; 50 ms
-	MaxBackoff    time.Duration `json:"BackoffTo"` // maximum redial delay; 500 ms
-	ReconnectWait time.Duration `json:"Reach"`     // how long an append waits for an unreachable peer; 30 s
+	MaxBackoff    time.Duration // maximum redial delay; 500 ms
+	ReconnectWait time.Duration // how long an append waits for an unreachable peer; 30 s
 	Ping          time.Duration // interval between pings and timeout checks; 250 ms
 	Silence       time.Duration // silence after which the connection is closed; 2 s
-	Failover      time.Duration `json:"Hush"`   // silence after which CallWithFailover may abandon a call; 750 ms
+	Failover      time.Duration // silence after which CallWithFailover may abandon a call; 750 ms
 	Response      time.Duration `json:"Answer"` // timeout for votes, heartbeats and term queries; 2 s
 	Append        time.Duration // timeout for appends, including the peer's sync; 10 s
 	Progress      time.Duration // timeout for each read or write on a stream; 10 s
 	// HeartbeatLinger is how long heartbeats and other idle traffic wait to be batched. The default is 5 ms, and a negative
 	// value disables waiting. Raft sends ten heartbeats per heartbeat timeout, so up to a thirtieth of that timeout is
 	// harmless.
-	HeartbeatLinger time.Duration `json:"BeatLinger"`
+	HeartbeatLinger time.Duration
 	// HeartbeatTick, if nonzero, aligns heartbeats to its multiples on the wall clock, so that all groups share one frame
 	// and one wake-up. A heartbeat waits only for the first tick after its group's previous one, so alignment never
 	// stretches a gap beyond one tick. It should slightly exceed raft's longest heartbeat interval.
-	HeartbeatTick time.Duration `json:"BeatTick"`
+	HeartbeatTick time.Duration
 }
 
 func setDefault[T comparable](field *T, value T) {

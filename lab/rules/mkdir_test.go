@@ -16,12 +16,12 @@ func mkdirRule(t *tree) (violations []string) {
 		}
 		for _, decl := range s.file.Decls {
 			f, ok := decl.(*ast.FuncDecl)
-			if !ok || strings.EqualFold(f.Name.Name, "MakeFolder") || f.Name.Name == "MkdirAll" {
+			if !ok || strings.EqualFold(f.Name.Name, "MakeDir") || f.Name.Name == "MkdirAll" {
 				continue
 			}
 			for n := range ast.Preorder(f) {
 				if selector, ok := n.(*ast.SelectorExpr); ok && selector.Sel.Name == "MkdirAll" {
-					violations = append(violations, t.at(n)+": MkdirAll is not durable: use storage.MakeFolder")
+					violations = append(violations, t.at(n)+": MkdirAll is not durable: use storage.MakeDir")
 				}
 			}
 		}
@@ -35,7 +35,7 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	}
 	hold(t, mkdirRule, []plant{
 		{"storage", in("storage/a.go", "copyStore"), "not durable"},
-		{"MakeFolder", in("storage/a.go", "MakeFolder"), ""},
+		{"MakeDir", in("storage/a.go", "MakeDir"), ""},
 		{"test", in("storage/a_test.go", "copyStore"), ""},
 		{"command", in("cmd/a/a.go", "writeManual"), ""},
 	})

@@ -13,8 +13,8 @@ func RestartTuned() {}
 // AdviseHugePages does nothing on this platform.
 func AdviseHugePages() {}
 
-// Unblocked returns file unchanged on this platform.
-func Unblocked(file *os.File) *os.File { return file }
+// NonBlocking returns file unchanged on this platform.
+func NonBlocking(file *os.File) *os.File { return file }
 
 // DisableCoreDumps always returns an error on this platform.
 func DisableCoreDumps() error { return errors.New("core dumps cannot be disabled on this platform") }
