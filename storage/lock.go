@@ -19,7 +19,7 @@ import (
 func lockStore(fs FS, dir string, readOnly bool) (*pebble.Lock, error) {
 	folder := filepath.Join(dir, StateDir)
 	if !readOnly {
-		if err := errors.Join(makeFolder(fs, folder), makeFolder(fs, filepath.Join(dir, LogDir))); err != nil {
+		if err := errors.Join(MakeDir(fs, folder), MakeDir(fs, filepath.Join(dir, LogDir))); err != nil {
 			return nil, fmt.Errorf("storage: make folder: %w", noSpace(err))
 		}
 	} else if _, err := fs.Stat(folder); errors.Is(err, os.ErrNotExist) {
@@ -91,17 +91,4 @@ func hasTables(folder string) bool {
 	files, err := os.ReadDir(folder)
 	return !errors.Is(err, os.ErrNotExist) &&
 		(err != nil || slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasPrefix(f.Name(), "MANIFEST-") }))
-}
-
-// makeFolder durably creates a directory and any missing parents, accessible only to the owner. Pebble leaves file
-// permissions to the umask, which usually makes them world-readable.
-func makeFolder(fs FS, path string) error {
-	above := fs.PathDir(path)
-	if _, err := fs.Stat(path); err == nil || above == path {
-		return nil
-	}
-	if err := makeFolder(fs, above); err != nil {
-		return err
-	}
-	return errors.Join(fs.MkdirAll(path, 0o700), syncDir(fs, above))
 }

@@ -351,8 +351,12 @@ func WriteFile(fs FS, path string, content []byte) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
-// MakeDir durably creates a directory and any missing parents, accessible only to the owner.
+// MakeDir durably creates a directory and any missing parents, accessible only to the owner. Pebble leaves file
+// permissions to the umask, which usually makes them world-readable.
 func MakeDir(fs FS, path string) error {
+	if info, err := fs.Stat(path); err == nil && info.IsDir() {
+		return nil
+	}
 	var changed []string
 	for at := path; at != fs.PathDir(at); at = fs.PathDir(at) {
 		if _, err := fs.Stat(at); !errors.Is(err, os.ErrNotExist) {

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"go/ast"
-	"strings"
 	"testing"
 )
 
@@ -16,7 +15,7 @@ func mkdirRule(t *tree) (violations []string) {
 		}
 		for _, decl := range s.file.Decls {
 			f, ok := decl.(*ast.FuncDecl)
-			if !ok || strings.EqualFold(f.Name.Name, "MakeDir") || f.Name.Name == "MkdirAll" {
+			if !ok || f.Name.Name == "MakeDir" || f.Name.Name == "MkdirAll" {
 				continue
 			}
 			for n := range ast.Preorder(f) {
