@@ -66,6 +66,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"backup cancel":         "!",
 		"backup create":         data + "-archive",
 		"backup delete":         "!" + data + "-archive none",
+		"backup prune":          "!" + data + "-no-archive --keep 1h",
 		"backup list":           data + "-archive",
 		"backup person":         data + "-archive",
 		"backup restore":        data + "-archive --data " + data + "-restored --node-id n1 --dc dc1",
