@@ -165,6 +165,9 @@ func rawSettingFromYAML(node *yaml.Node, path string) (rawSetting, bool) {
 	case node.Kind == yaml.SequenceNode:
 		value.list = true
 		for _, item := range node.Content {
+			if item.Kind == yaml.AliasNode && item.Alias.Kind != yaml.ScalarNode {
+				return value, false // the alias may refer to a list that contains it
+			}
 			one, ok := rawSettingFromYAML(item, path)
 			if !ok || one.list {
 				return value, false

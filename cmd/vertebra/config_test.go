@@ -84,6 +84,7 @@ func TestBadFilesAreRefused(t *testing.T) {
 		"key of dev":     {"patients: 3\n", `unknown setting "patients"`},
 		"twice":          {"http: 127.0.0.1:1\nhttp: 127.0.0.1:2\n", "already defined"},
 		"not YAML":       {"\t:", "--config"},
+		"list in itself": {"join: &a [*a]\n", "neither a value nor a list"},
 		"wrong type":     {"shards: many\n", "shards"},
 		"bad duration":   {"election-timeout: soon\n", "election-timeout"},
 	} {
