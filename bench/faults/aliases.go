@@ -19,44 +19,42 @@ import (
 )
 
 const (
-	// pairWorkers make pairs at the same time; each rests so long at most before the next
-	// pair, so that a thousand of them last through many faults.
+	// pairWorkers create pairs concurrently. Each pauses for up to pairRest between pairs, so that a thousand pairs
+	// span many faults.
 	pairWorkers = 4
 	pairRest    = 1500 * time.Millisecond
-	// pairPatience is how long a client sends its request again until it has an answer.
+	// pairPatience is how long a client retries a request.
 	pairPatience = 45 * time.Second
-	// pairPeople is how many people the pairs are about.
+	// pairPeople is the number of patients that the pointers refer to.
 	pairPeople = 64
-	// pairFaults bounds the schedule: the run ends with its pairs.
+	// pairFaults is the length of the fault schedule for a run that ends when its work is done.
 	pairFaults = time.Hour
-	// comeBackPatience is how long the nodes may take after the last fault until all of them
-	// answer.
+	// comeBackPatience is how long the nodes may take to become ready after the last fault.
 	comeBackPatience = time.Minute
 )
 
-// AliasResult is what a run of Aliases came to.
+// AliasResult is the result of [Aliases].
 type AliasResult struct {
 	Nodes int    `json:"nodes"`
 	Seed  uint64 `json:"seed"`
-	// Pairs of creates with one id, and of them those of which a client had to ask again,
-	// because its node could not say or was not there.
+	// Pairs counts the pairs of creates with the same ID, and Disturbed those that needed a retry.
 	Pairs, Disturbed int
-	// Reads of the ids meanwhile, and those that were answered.
+	// Reads counts the concurrent reads, and Answered those that got a definite response.
 	Reads, Answered int
-	// Audited are the reads and searches through every node afterwards.
+	// Audited counts the final reads and searches through every node.
 	Audited  int
 	Faults   []Fault
 	Took     time.Duration
 	Findings []string
 }
 
-// Aliases has two clients create a pointer of the same id at the same moment through two
-// nodes, about different people, again and again while nodes are killed, stopped and
-// cut off, and others read the id. Each client asks again, with the same request id,
-// until it is told. It is judged: of each pair exactly one was told that it made the
-// pointer and the other that the id is taken; no read saw another pointer than the
-// winner's, or none after one was seen or acknowledged; and in the end every node has
-// exactly that pointer, by its id and by searches for both people.
+// Aliases checks that pointer IDs stay unique while nodes are killed, paused and partitioned. Two clients repeatedly
+// race to create a pointer with the same ID, for different patients and through different nodes, while a third reads
+// it.
+//
+// Exactly one create must succeed, and the other must get a conflict. Reads must return only the winner's pointer, and
+// must not miss it once it was read or acknowledged. At the end, every node must return it by ID and in a search for
+// the winner's patient only.
 func Aliases(ctx context.Context, c Config, pairs int) (AliasResult, error) {
 	r := &aliasRun{config: c, result: AliasResult{Nodes: c.Nodes, Seed: c.Seed, Pairs: pairs}}
 	err := inLab(ctx, c, "aliases", func(l *lab) (err error) {
@@ -83,7 +81,7 @@ func Aliases(ctx context.Context, c Config, pairs int) (AliasResult, error) {
 	return r.result, err
 }
 
-// aliasRun is a run under way.
+// aliasRun is the state of one run of [Aliases].
 type aliasRun struct {
 	findings
 	lab    *lab
@@ -96,19 +94,18 @@ type aliasRun struct {
 	pairs  []*pair
 }
 
-// pair is two creates with one id.
+// pair is two concurrent creates with the same ID.
 type pair struct {
 	id     string
 	people [2]string
-	// told is what each client was told in the end: a status, 0 for nothing in time.
+	// told holds each client's final HTTP status, or 0 after a timeout.
 	told [2]int
-	// seen says that the pointer was read or acknowledged; about is the person that it was
-	// about when it was read.
+	// seen is set once the pointer was read or acknowledged. about is the patient that a read returned.
 	seen  atomic.Bool
 	about atomic.Value
 }
 
-// work makes pairs until there are enough.
+// work runs pairs until the requested number is reached.
 func (r *aliasRun) work(ctx context.Context, worker, pairs int) {
 	dice := rand.New(rand.NewPCG(r.config.Seed, uint64(worker)+7))
 	generator := people.New(r.config.Seed)
@@ -129,7 +126,7 @@ func (r *aliasRun) work(ctx context.Context, worker, pairs int) {
 	}
 }
 
-// make has both clients create, and a third read.
+// make runs both creates and a concurrent reader.
 func (r *aliasRun) make(ctx context.Context, p *pair, dice *rand.Rand) {
 	nodes := r.lab.nodes
 	first := dice.IntN(len(nodes))
@@ -157,8 +154,7 @@ func (r *aliasRun) make(ctx context.Context, p *pair, dice *rand.Rand) {
 	}
 }
 
-// create sends one client's request until it is told what became of it: at first to its
-// node, then to any.
+// create retries one client's request until its outcome is known. Retries go to random nodes.
 func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Rand) (told int, disturbed bool) {
 	c := newPointerClient()
 	defer c.Close()
@@ -171,14 +167,14 @@ func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Ra
 	case !a.Settled():
 		return 0, true
 	case a.Status == http.StatusCreated || a.Status == http.StatusConflict:
-		p.seen.Store(true) // a conflict too: the pointer is there
+		p.seen.Store(true) // a conflict also proves that the pointer exists
 	default:
 		r.find("%s: create was answered %d %s", p.id, a.Status, a.Code())
 	}
 	return a.Status, again > 0
 }
 
-// read reads the id through one node, and then the next, until both creates have ended.
+// read reads the ID until both creates have finished, moving to the next node after a failure.
 func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct{}) {
 	c := newPointerClient()
 	defer c.Close()
@@ -186,7 +182,7 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 	for over := false; !over && ctx.Err() == nil; {
 		select {
 		case <-done:
-			over = true // once more, behind the acknowledgements
+			over = true // read once more, after the acknowledgements
 		case <-time.After(time.Millisecond):
 		}
 		before := p.seen.Load()
@@ -213,7 +209,7 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 	r.result.Reads, r.result.Answered = r.result.Reads+reads, r.result.Answered+answered
 }
 
-// see holds an answer to a read to what is known.
+// see checks a read response against earlier ones.
 func (r *aliasRun) see(p *pair, body []byte) {
 	about := gjson.GetBytes(body, "subject.identifier.value").Str
 	if gjson.GetBytes(body, "id").Str != p.id || about != p.people[0] && about != p.people[1] {
@@ -226,7 +222,7 @@ func (r *aliasRun) see(p *pair, body []byte) {
 	p.seen.Store(true)
 }
 
-// judge holds the two answers to each other.
+// judge checks that exactly one create won, and that reads agree with it.
 func (r *aliasRun) judge(p *pair) {
 	won := 0
 	for i, told := range p.told {
@@ -245,7 +241,7 @@ func (r *aliasRun) judge(p *pair) {
 	}
 }
 
-// audit looks for every pair's pointer through every node, now that nothing is broken.
+// audit heals the cluster and looks up every pair's pointer through every node.
 func (r *aliasRun) audit(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
 	defer cancel()
@@ -318,7 +314,7 @@ func (r AliasResult) Wrong() string {
 	return fmt.Sprintf("%d things were wrong", len(r.Findings))
 }
 
-// WriteText writes a run in words.
+// WriteText implements Seen.
 func (r AliasResult) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d nodes, seed %d: %d pairs in %v, %d of them asked again; %d faults; %d of %d reads meanwhile answered; %d reads and searches afterwards\n",

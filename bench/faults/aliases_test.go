@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// TestAliasJudge: what must not be is found, what may be is not.
 func TestAliasJudge(t *testing.T) {
 	const ann, bob = "9990000018", "9990000026"
 	body := pointerBody
@@ -40,7 +39,6 @@ func TestAliasJudge(t *testing.T) {
 	}
 }
 
-// TestPointersIn: a searchset's ids are found.
 func TestPointersIn(t *testing.T) {
 	ids := pointersIn(fmt.Appendf(nil, `{"entry":[{"resource":%s},{"resource":%s}]}`, pointerBody("F-1", "9990000018"), pointerBody("F-2", "9990000018")))
 	if len(ids) != 2 || !ids["F-1"] || !ids["F-2"] {

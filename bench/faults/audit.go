@@ -9,12 +9,11 @@ import (
 	"vertebra/bench/call"
 )
 
-// auditPatience is how long a healed cluster may take to answer about one person.
+// auditPatience is how long a healed cluster may take to respond for one patient.
 const auditPatience = 20 * time.Second
 
-// audit heals what is broken, waits until all nodes are ready and reads all people
-// through every node. What is read goes into the histories: what was acknowledged and
-// is not there, no register can answer.
+// audit heals the cluster, compares the replicas and reads every patient through every node. The reads join the
+// histories, so a lost acknowledged write makes its history non-linearizable.
 func (l *load) audit(ctx context.Context) {
 	err := l.lab.comeBack(ctx)
 	for _, crash := range l.lab.crashes() {
@@ -36,7 +35,7 @@ func (l *load) audit(ctx context.Context) {
 	l.readAll(ctx)
 }
 
-// readAll reads all people through every node.
+// readAll reads every patient through every node, and compares the results.
 func (l *load) readAll(ctx context.Context) {
 	everybody := l.subjects.everybody()
 	bodies := make([][][]byte, len(l.lab.nodes))
@@ -47,7 +46,7 @@ func (l *load) readAll(ctx context.Context) {
 	auditing.Wait()
 	for i, s := range everybody {
 		if s.unsettled() {
-			continue // whose writes are still open may be written late
+			continue // an open write may still take effect
 		}
 		for n := 1; n < len(bodies); n++ {
 			if !bytes.Equal(bodies[n][i], bodies[0][i]) {
@@ -57,8 +56,7 @@ func (l *load) readAll(ctx context.Context) {
 	}
 }
 
-// auditThrough reads all people through one node, and returns what it has itself of
-// each person.
+// auditThrough reads every patient through one node, and returns that node's copy of each record.
 func (l *load) auditThrough(ctx context.Context, number int, n *node, everybody []*subject) (bodies [][]byte) {
 	w := l.newWorker(l.config.Clients*len(l.lab.nodes) + 1 + number)
 	defer w.Close()
@@ -72,14 +70,14 @@ func (l *load) auditThrough(ctx context.Context, number int, n *node, everybody 
 			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, family) })
 			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, withWildcard(family)) })
 		}
-		// A read at a position is answered from the node's own replica where it has one.
+		// A read at a position is served by the node's own replica, if it has one.
 		own := l.insist(ctx, s, func() (call.Answer, bool) { return w.readPositioned(ctx, s) })
 		bodies = append(bodies, own.Body)
 	}
 	return bodies
 }
 
-// insist asks until there is an answer.
+// insist retries ask until it succeeds. A timeout is a finding.
 func (l *load) insist(ctx context.Context, s *subject, ask func() (call.Answer, bool)) call.Answer {
 	limit := l.now() + auditPatience
 	for {

@@ -19,28 +19,28 @@ import (
 	"vertebra/bench/people"
 )
 
-// BookingRun is what happens in a run of Bookings.
+// BookingRun configures [Bookings].
 type BookingRun struct {
-	// Slots are offered, a few at a time, and so many Clients want each.
+	// Slots are offered a few at a time, and Clients clients compete for each.
 	Slots, Clients int
-	// For is how long referrals and faults go on at least.
+	// For is the minimum duration of the referrals and faults.
 	For time.Duration
 }
 
-// BookingResult is what a run of Bookings came to.
+// BookingResult is the result of [Bookings].
 type BookingResult struct {
 	Nodes   int    `json:"nodes"`
 	Seed    uint64 `json:"seed"`
 	Clients int    `json:"clients"`
-	// Slots were booked; Rebooked of them were cancelled and booked again.
+	// Slots counts the booked slots, and Rebooked those that were cancelled and booked again.
 	Slots    int `json:"slots"`
 	Rebooked int `json:"rebooked"`
-	// Referrals were sent and revoked.
+	// Referrals counts the referrals that were sent and revoked.
 	Referrals int `json:"referrals"`
-	// Requests were answered, Disturbed of them not at the first try.
+	// Requests counts all requests, and Disturbed those that needed a retry.
 	Requests  int `json:"requests"`
 	Disturbed int `json:"disturbed"`
-	// Mailed is how many messages the receiver's mailbox had.
+	// Mailed counts the messages in the receiver's mailbox.
 	Mailed   int           `json:"mailed"`
 	Faults   []Fault       `json:"faults"`
 	Took     time.Duration `json:"took"`
@@ -48,23 +48,24 @@ type BookingResult struct {
 }
 
 const (
-	// referrers send and revoke referrals, each for a person of its own.
+	// referrers is the number of clients that send and revoke referrals, each for its own patient.
 	referrers    = 4
 	referralRest = 500 * time.Millisecond
-	// desks is how many slots are wanted at a time, each by people of its own. One alone would wait for every fault to end.
+	// desks is the number of slots contested at a time, each by its own patients. A single slot would stall during
+	// every fault.
 	desks = 5
-	// rebookedOneIn is the share of the slots that are cancelled and booked again.
+	// One slot in rebookedOneIn is cancelled and booked again.
 	rebookedOneIn = 4
-	// bookingPatience is longer than a slot can be held by a request that has ended half way.
+	// bookingPatience is longer than an interrupted request can hold a slot.
 	bookingPatience = 2 * time.Minute
-	// bookingsEach is about how many bookings a person gets at most, well below the service's limit.
+	// bookingsEach is the approximate maximum of bookings per patient, well below the service's limit.
 	bookingsEach = 10
 )
 
-// Bookings has many clients book one slot at once through all nodes, again and again, while others refer people and nodes are
-// killed, paused and cut off. Each asks again under its request id until it is told. One of them is told that it has the slot.
-// In the end slots are busy, people have the bookings that stand and no others, and the receiver's mailbox has each change once,
-// those of one person in their order.
+// Bookings makes clients compete for slots through all nodes, while others send referrals and nodes are killed, paused
+// and partitioned. Exactly one client must win each slot. At the end, the slots must be busy, patients must have
+// exactly their acknowledged bookings, and the receiver's mailbox must hold each change once, in order for each
+// patient.
 func Bookings(ctx context.Context, c Config, run BookingRun) (BookingResult, error) {
 	b := &bookingBench{
 		config: c, run: run, people: people.New(c.Seed), result: BookingResult{Nodes: c.Nodes, Seed: c.Seed, Clients: run.Clients},
@@ -104,13 +105,13 @@ func Bookings(ctx context.Context, c Config, run BookingRun) (BookingResult, err
 	return b.result, err
 }
 
-// bookingFaults follow each other, and most are kills. With two at a time there would seldom be a majority for as long as it takes to
-// answer all who want a slot.
+// bookingFaults returns a schedule of one fault at a time, mostly kills. With overlapping faults, a majority would
+// rarely last long enough to respond to all clients that compete for a slot.
 func bookingFaults(seed uint64) [2][]planned {
 	return [2][]planned{plan([]string{"kill", "kill", "kill", "pause", "cut"}, 10*pairFaults, seed)[0]}
 }
 
-// bookingBench is a run under way. The first people are the referrers', and the others book.
+// bookingBench is the state of one run of [Bookings]. The first patients are referred, and the others book slots.
 type bookingBench struct {
 	findings
 	lab      *lab
@@ -118,23 +119,23 @@ type bookingBench struct {
 	run      BookingRun
 	people   *people.Generator
 	from, to care.Service
-	// first is the time of the first slot. Each has one of its own.
+	// first is the start of the first slot. Every slot starts at a different time.
 	first time.Time
 
 	mu           sync.Mutex
-	slots        []care.Slot // that are booked
+	slots        []care.Slot // booked slots
 	result       BookingResult
 	acknowledged []care.Change
 }
 
-// patients is how many people book: as many at each desk.
+// patients returns the number of patients that book slots, a multiple of desks.
 func (b *bookingBench) patients() int {
 	return desks * (b.run.Clients + b.run.Slots/desks/bookingsEach)
 }
 
 func (b *bookingBench) number(place int) string { return string(b.people.Number(place)) }
 
-// prepare loads the people and registers the services.
+// prepare loads the patients and registers the services.
 func (b *bookingBench) prepare(ctx context.Context) error {
 	var lines bytes.Buffer
 	for place := range referrers + b.patients() {
@@ -158,7 +159,7 @@ func (b *bookingBench) prepare(ctx context.Context) error {
 	return nil
 }
 
-// ask sends a request through any nodes until one has dealt with it.
+// ask retries a request through random nodes until its outcome is known.
 func (b *bookingBench) ask(ctx context.Context, c client, r call.Request) call.Answer {
 	a, again := c.insist(ctx, r, bookingPatience, 100*time.Millisecond, func() *node { return b.lab.nodes[rand.IntN(len(b.lab.nodes))] })
 	b.mu.Lock()
@@ -167,7 +168,7 @@ func (b *bookingBench) ask(ctx context.Context, c client, r call.Request) call.A
 	return a
 }
 
-// expect asks for what cannot be refused.
+// expect sends a request that must succeed, and records a finding if it fails.
 func (b *bookingBench) expect(ctx context.Context, c client, what string, r call.Request) (answer gjson.Result, ok bool) {
 	a := b.ask(ctx, c, r)
 	if a.Status != http.StatusOK && ctx.Err() == nil {
@@ -184,10 +185,11 @@ func (b *bookingBench) acknowledge(c care.Change) {
 	}
 }
 
-// bookingClient waits for longer than a node is paused: a request that it had given up could take a slot that is free again.
+// bookingClient returns a client whose timeout outlasts a node's pause. Otherwise an abandoned request could later take
+// a slot that has become free again.
 func bookingClient() client { return newClient(15 * time.Second) }
 
-// refer sends and revokes referrals of one person until the second context ends.
+// refer sends and revokes referrals for one patient until going is done.
 func (b *bookingBench) refer(ctx, going context.Context, place int) {
 	c := bookingClient()
 	defer c.Close()
@@ -206,7 +208,7 @@ func (b *bookingBench) refer(ctx, going context.Context, place int) {
 	}
 }
 
-// bookAt has the slots of a desk booked, and ends at the first that is not.
+// bookAt offers and books the slots of one desk, stopping at the first failure.
 func (b *bookingBench) bookAt(ctx context.Context, desk int) {
 	clients := make([]client, b.run.Clients)
 	for i := range clients {
@@ -248,7 +250,7 @@ func (b *bookingBench) noteBooked(slot care.Slot, rebooked bool) {
 	}
 }
 
-// contend has all clients book the nth slot, each for another person, and returns the one booking.
+// contend makes all clients book the nth slot, each for a different patient, and returns the winning booking.
 func (b *bookingBench) contend(ctx context.Context, clients []client, slot care.Slot, n int) (booking care.Change, ok bool) {
 	won := make(chan care.Change, len(clients))
 	var all sync.WaitGroup
@@ -286,7 +288,7 @@ func (b *bookingBench) awaitFree(ctx context.Context, c client, slot care.Slot) 
 	return false
 }
 
-// audit holds what the healed cluster has to what was acknowledged.
+// audit heals the cluster and compares its state with the acknowledged changes.
 func (b *bookingBench) audit(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
 	defer cancel()

@@ -7,7 +7,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestBookings has a few slots booked at three real nodes, through the first faults of a schedule.
+// TestBookings books a few slots on three real nodes, during the first faults of a schedule.
 func TestBookings(t *testing.T) {
 	t.Parallel()
 	c := Default(binary.Path(t))

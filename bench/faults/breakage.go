@@ -16,22 +16,21 @@ import (
 	"vertebra/lab/wan"
 )
 
-// Breakage is a fault on a schedule beside a load: what happens to which node, when, and for how
-// long. Times are since the schedule's beginning.
+// Breakage is a fault that the user schedules during a benchmark. Times are relative to the start of the schedule.
 type Breakage struct {
 	// What is kill, pause, cut or slow-disk.
 	What string
-	// Whom is leader (the node that leads most shards), follower (fewest), a node's id, or,
-	// of a cut, a data centre.
+	// Whom is the target: "leader" (the node that leads most shards), "follower" (fewest), a node ID or, for a cut, a
+	// data centre.
 	Whom string
-	// At is when it begins. After For it is taken back: a node that was killed starts again.
+	// The fault starts at At and is healed after For. Healing restarts a killed node.
 	At, For time.Duration
 }
 
-// ErrBreakage: no such fault is known.
+// ErrBreakage is returned for an invalid fault specification.
 var ErrBreakage = errors.New("faults: a fault is kill, pause, cut or slow-disk, of leader, follower, a node or a data centre, as in kill:leader:30s:5s")
 
-// ParseBreakage reads "what:whom:at:for", such as "cut:dc3:40s:15s".
+// ParseBreakage parses "kind:target:start:duration", such as "cut:dc3:40s:15s".
 func ParseBreakage(text string) (b Breakage, err error) {
 	parts := strings.Split(text, ":")
 	if len(parts) != 4 || parts[1] == "" || !slices.Contains([]string{"kill", "pause", "cut", "slow-disk"}, parts[0]) {
@@ -45,13 +44,13 @@ func ParseBreakage(text string) (b Breakage, err error) {
 	return Breakage{What: parts[0], Whom: parts[1], At: at, For: lasts}, nil
 }
 
-// String is what ParseBreakage reads.
+// String formats b as ParseBreakage expects it.
 func (b Breakage) String() string { return fmt.Sprintf("%s:%s:%v:%v", b.What, b.Whom, b.At, b.For) }
 
 // slowFsync is how long each fsync of a slow disk takes.
 const slowFsync = 200 * time.Millisecond
 
-// fault is what carries it out.
+// fault returns the fault that implements b.
 func (b Breakage) fault(l *lab) fault {
 	who := befall{role: anybody}
 	switch b.Whom {
@@ -75,7 +74,7 @@ func (b Breakage) fault(l *lab) fault {
 	return cut(who, wan.Stall, bothWays)
 }
 
-// cutCentre holds back all that a data centre and the others say to each other.
+// cutCentre stalls all traffic between one data centre and the others.
 type cutCentre struct {
 	centre string
 	whole  func() error
@@ -90,9 +89,8 @@ func (f *cutCentre) do(_ context.Context, l *lab) (err error) {
 
 func (f *cutCentre) heal(context.Context, *lab) error { return f.whole() }
 
-// Break carries out a schedule, all of it taken back when it returns; one that a context
-// ends is taken back at once. began is the schedule's beginning. A fault
-// without a free node to befall is left out, and makes no mark.
+// Break injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
+// are healed at once. A fault without an available target is skipped and has no mark.
 func (c *Cluster) Break(ctx context.Context, schedule []Breakage, began time.Time) (marks []measured.Mark, err error) {
 	var mu sync.Mutex
 	var going errgroup.Group

@@ -21,7 +21,7 @@ func TestParseBreakage(t *testing.T) {
 	}
 }
 
-// Who is meant by a fault: a data centre for a cut of one, else a node.
+// The target of a fault is a node, except that a cut may name a data centre.
 func TestBreakageOfWhom(t *testing.T) {
 	l := &lab{nodes: []*node{{id: "n1", dataCentre: "dc1"}, {id: "n2", dataCentre: "dc2"}}}
 	for text, want := range map[string]string{

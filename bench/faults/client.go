@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// callPatience bounds one call. It is shorter than a node's own patience with a shard
-	// that has no leader, so that clients of an isolated node still ask again.
+	// callPatience bounds one request. It is shorter than a node's wait for a leader, so that the clients of an
+	// isolated node keep sending requests.
 	callPatience = 2500 * time.Millisecond
-	// retryPause is between two tries, and how long a client waits whose node is not there.
+	// retryPause is the delay before a retry, and after a failed connection.
 	retryPause = 50 * time.Millisecond
-	// codeMismatch is the answer to a PATCH made for another version.
+	// codeMismatch is the error code of a PATCH for the wrong version.
 	codeMismatch = "RESOURCE_VERSION_MISMATCH"
 )
 
-// client is a caller of nodes, used by one goroutine.
+// client sends requests to nodes. It is used by one goroutine.
 type client struct{ *call.Client }
 
-// newClient returns a healthcare worker.
+// newClient returns a client that acts as a healthcare worker.
 func newClient(patience time.Duration) client {
 	return client{call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"faults"}}, patience)}
 }
@@ -36,8 +36,8 @@ func (c client) send(ctx context.Context, n *node, r call.Request) (call.Answer,
 	return c.Send(ctx, n.http, r)
 }
 
-// insist sends a request again and again under its id, each time to the node that next names, until the service has
-// dealt with it. The answer is not settled if no node did in time. Tries beyond the first are counted.
+// insist retries a request with the same request ID until its outcome is known, sending each attempt to the node that
+// next returns. It returns the last response, which is not settled after a timeout, and the number of retries.
 func (c client) insist(ctx context.Context, r call.Request, patience, pause time.Duration, next func() *node) (a call.Answer, again int) {
 	limit := time.Now().Add(patience)
 	for {
@@ -48,12 +48,12 @@ func (c client) insist(ctx context.Context, r call.Request, patience, pause time
 	}
 }
 
-// readRequest reads a person: linearizably, unless the headers say otherwise.
+// readRequest returns a linearizable read of a patient.
 func readRequest(s *subject) call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient/"+s.number)
 }
 
-// boundedRequest reads what is at most so many seconds old.
+// boundedRequest returns a read that may be stale by the given number of seconds.
 func boundedRequest(s *subject, seconds int) call.Request {
 	r := readRequest(s)
 	r.Header.Set("Cache-Control", "max-age="+strconv.Itoa(seconds))
@@ -64,8 +64,8 @@ func traceRequest(query url.Values) call.Request {
 	return call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode())
 }
 
-// searchRequest looks for a person by a name, and what else is known. A wildcard goes
-// with the year of birth, so that many candidates have to be ruled out.
+// searchRequest returns a search by family name and the patient's other details. A wildcard search uses only the year
+// of birth, so that the server has to rule out many candidates.
 func searchRequest(s *subject, family string) call.Request {
 	query := url.Values{"family": {family}, "given": {givenName}, "gender": {"female"}, "birthdate": {s.birthDate}}
 	if strings.Contains(family, "*") {
@@ -74,29 +74,29 @@ func searchRequest(s *subject, family string) call.Request {
 	return traceRequest(query)
 }
 
-// birthYear is the range of dates of the year in which the person was born.
+// birthYear returns the search range that covers the patient's year of birth.
 func (s *subject) birthYear() []string {
 	year := s.birthDate[:len("2006")]
 	return []string{"ge" + year + "-01-01", "le" + year + "-12-31"}
 }
 
-// writeRequest gives a person a new name if the version is still the given one.
+// writeRequest returns a PATCH that renames a patient whose version is expect.
 func writeRequest(s *subject, expect uint64, family string) call.Request {
 	return call.Patch(s.number, strconv.FormatUint(expect, 10), fmt.Appendf(nil,
 		`{"patches":[{"op":"replace","path":"/name/0/id","value":%q},{"op":"replace","path":"/name/0/family","value":%q}]}`, s.nameID, family))
 }
 
-// mistypedRequest looks for a person whose name is mistyped, and who is found by the
-// sound of the given name among all of a year: no posting leads there, so that bleve is asked. The
-// mistake is in the first letter, which is none of those that names begin with.
+// mistypedRequest returns a fuzzy search with a misspelt family name, which matches by the sound of the given name and
+// the year of birth. Postings cannot serve it, so it exercises bleve. No generated name starts with the substituted
+// letter.
 func mistypedRequest(s *subject, family string) call.Request {
 	return traceRequest(url.Values{"family": {"W" + family[1:]}, "given": {givenName}, "birthdate": s.birthYear(), "_fuzzy-match": {"true"}})
 }
 
-// givenName is that of all people created here.
+// givenName is the given name of every patient that the harness creates.
 const givenName = "Elizabeth"
 
-// createRequest makes a person up.
+// createRequest returns a request that creates a synthetic patient.
 func createRequest(family, birthDate string) call.Request {
 	r := call.New(http.MethodPost, call.Demographics+"/Patient")
 	r.Header.Set("Content-Type", "application/json")
@@ -108,10 +108,10 @@ func createRequest(family, birthDate string) call.Request {
 	return r
 }
 
-// familyOf is the value that a person's record shows.
+// familyOf returns the family name in a Patient resource.
 func familyOf(body []byte) string { return gjson.GetBytes(body, "name.0.family").String() }
 
-// foundIn returns the version and the family with which a searchset holds a person.
+// foundIn returns the version and family name of a patient in a searchset.
 func foundIn(body []byte, number string) (version uint64, family string, ok bool) {
 	found, ok := call.Found(body, number)
 	if !ok {

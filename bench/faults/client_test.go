@@ -8,8 +8,7 @@ import (
 	"vertebra/api/services/demographics"
 )
 
-// Whoever was just made is looked for in bleve's way: a search that postings serve says nothing of
-// what bleve was fed.
+// The search for a new patient must use bleve. One served by postings would not test bleve's index.
 func TestMistypedIsLeftToBleve(t *testing.T) {
 	target, err := url.Parse(mistypedRequest(&subject{birthDate: "1971-03-14"}, "Bagofu").Path)
 	if err != nil {

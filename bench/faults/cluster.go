@@ -11,22 +11,20 @@ import (
 	bulk "vertebra/bench/load"
 )
 
-// Cluster is one of real processes that others than this package's own clients drive.
-// Its methods may be called from several goroutines.
+// Cluster is a cluster of real processes for benchmarks that bring their own clients. It is safe for concurrent use.
 type Cluster struct{ lab *lab }
 
-// Place is where a node of a Cluster stands now.
+// Place describes a node of a Cluster.
 type Place struct {
-	// ID is the node's, DataCentre where it stands.
 	ID, DataCentre string
-	// HTTP, GRPC and Admin are where it answers, as host:port.
+	// HTTP, GRPC and Admin are the listening addresses, as host:port.
 	HTTP, GRPC, Admin string
-	// Process is its process id; 0 when it has none.
+	// Process is the process ID, or 0 if the node is not running.
 	Process int
 }
 
-// StartCluster forms a cluster and returns when all its nodes are ready. Of the Config it
-// takes what is about nodes. The caller stops it.
+// StartCluster starts a cluster and waits until all nodes are ready. It uses only the node settings of c. The caller
+// must stop the cluster.
 func StartCluster(ctx context.Context, c Config) (*Cluster, error) {
 	dir, err := os.MkdirTemp(c.Dir, "vertebra-bench-")
 	if err != nil {
@@ -34,7 +32,7 @@ func StartCluster(ctx context.Context, c Config) (*Cluster, error) {
 	}
 	l, err := newLab(ctx, c, dir)
 	if err != nil {
-		return nil, err // its logs stay in the folder
+		return nil, err // keep the directory for its logs
 	}
 	return &Cluster{l}, nil
 }
@@ -47,17 +45,17 @@ func (c *Cluster) Places() (places []Place) {
 	return places
 }
 
-// Load loads the lines of people and their records through the first node.
+// Load bulk-loads patients and their records through the first node.
 func (c *Cluster) Load(ctx context.Context, lines io.Reader) (bulk.Summary, error) {
 	return c.lab.nodes[0].load(ctx, lines, nil)
 }
 
-// Permit gives an application a permission for pointers: body is that of the operator's call.
+// Permit grants an application a pointer permission. body is the body of the admin request.
 func (c *Cluster) Permit(ctx context.Context, body string) error {
 	return prepare(ctx, "http://"+c.lab.nodes[0].admin+"/admin/v1/permissions", http.Header{}, body, http.StatusOK)
 }
 
-// Subscribe makes a mailbox that is told of every change.
+// Subscribe creates a mailbox that is notified of every change.
 func (c *Cluster) Subscribe(ctx context.Context, m call.Mailbox) error {
 	if err := c.lab.register(ctx, m); err != nil {
 		return err
@@ -65,11 +63,10 @@ func (c *Cluster) Subscribe(ctx context.Context, m call.Mailbox) error {
 	return c.lab.subscribe(ctx, m, "eventType='pds-record-change-2'")
 }
 
-// Ended lists the processes that ended by themselves.
+// Ended returns an error for each process that exited unexpectedly.
 func (c *Cluster) Ended() []error { return c.lab.crashes() }
 
-// Stop ends all processes and removes their folders, unless one ended by itself: its log
-// is there then.
+// Stop stops all processes and removes their directories. After an unexpected exit, it keeps them for the logs.
 func (c *Cluster) Stop() error {
 	if err := errors.Join(c.lab.close(), errors.Join(c.Ended()...)); err != nil {
 		return err

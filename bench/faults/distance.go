@@ -18,19 +18,19 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Distance says how clients are measured in three data centres. The Config's nodes above
-// three stand beside the first ones; its voters are one in each data centre.
+// Distance configures [MeasureDistance]. Nodes beyond the third share the three data centres, each of which has one
+// voter per shard.
 type Distance struct {
-	// Each is how long each kind of call is measured, Cut how long a data centre is cut off.
+	// Each is how long each kind of request is measured, and Cut how long a data centre is partitioned.
 	Each, Cut time.Duration
-	// Patience is how long moves, and the way back of what was cut off, may take.
+	// Patience bounds replica moves and the recovery from the partition.
 	Patience time.Duration
 }
 
-// dataCentres are three; oneWay says how far apart.
+// dataCentres names the three simulated data centres.
 var dataCentres = [...]string{"dc1", "dc2", "dc3"}
 
-// oneWay is how long a byte is under way between two data centres.
+// oneWay returns the one-way delay between two data centres.
 func oneWay(a, b string) time.Duration {
 	if a > b {
 		a, b = b, a
@@ -48,8 +48,7 @@ func oneWay(a, b string) time.Duration {
 
 func roundTrip(a, b string) time.Duration { return 2 * oneWay(a, b) }
 
-// nearest is the round trip to the nearest other data centre: with one voter in each of
-// three, a majority.
+// nearest returns the round-trip time to the nearest other data centre, which completes a majority of three voters.
 func nearest(to string) time.Duration {
 	least := time.Hour
 	for _, other := range dataCentres {
@@ -60,26 +59,24 @@ func nearest(to string) time.Duration {
 	return least
 }
 
-// boundSeconds is the bound of bounded calls.
+// boundSeconds is the max-age of bounded requests.
 const boundSeconds = 5
 
-// callKind is a kind of call from a distance.
+// callKind is a kind of request whose latency is measured.
 type callKind struct {
 	name string
-	// led: what it costs depends on where the shard is led.
+	// led is set if the latency depends on the leader's location.
 	led bool
-	// alone: one client after another. Otherwise there is one at each node, and they meet
-	// at the leaders.
+	// If alone is set, one client runs at a time. Otherwise every node has a client, and they contend at the leaders.
 	alone bool
-	// writes change what a search looks for.
+	// writes is set if the request changes the names that searches look for.
 	writes  bool
 	request func(s *subject, coiner *coiner) call.Request
-	// expected is what the distances alone make of it.
+	// expected returns the latency due to the network alone, and an explanation.
 	expected func(from, leader string) (time.Duration, string)
 }
 
-// callKinds are in the order in which they are measured: writes, which change what a
-// search looks for, last.
+// callKinds returns the kinds in the order of measurement. Writes come last, because they rename patients.
 func callKinds() []callKind {
 	near := func(string, string) (time.Duration, string) { return 0, "nothing crosses" }
 	search := func(s *subject, _ *coiner) call.Request { return searchRequest(s, s.first) }
@@ -98,7 +95,7 @@ func callKinds() []callKind {
 	}
 }
 
-// searchExpected: a search is of all shards, and they are led everywhere.
+// searchExpected returns the network latency of a search, which reads all shards and so has leaders everywhere.
 func searchExpected(from, _ string) (longest time.Duration, how string) {
 	for _, leader := range dataCentres {
 		crossing, _ := readExpected(from, leader)
@@ -121,36 +118,35 @@ func writeExpected(from, leader string) (time.Duration, string) {
 	return roundTrip(from, leader) + nearest(leader), "a round trip to the leader's, and its to the nearest majority"
 }
 
-// Distant is what calls of one kind cost in one data centre.
+// Distant is the measured cost of one kind of request from one data centre.
 type Distant struct {
 	From string `json:"from"`
 	Kind string `json:"kind"`
-	// Leader is the data centre that leads the shards asked for; empty for those of all.
+	// Leader is the data centre that leads the requested shards, or empty if all shards were used.
 	Leader  string           `json:"leader,omitempty"`
 	Latency Latency          `json:"latency"`
 	Failed  map[string]int64 `json:"failed"`
-	// Near and Far count what other nodes answered, of the data centre and of others; Proofs
-	// the rounds in which the nodes of the data centre asked others whether what they have
-	// is current.
+	// Near and Far count the reads served by other nodes in the same and in other data centres. Proofs counts the
+	// leadership confirmation rounds of the data centre's nodes.
 	Near   float64 `json:"near"`
 	Far    float64 `json:"far"`
 	Proofs float64 `json:"proofs"`
-	// Beside is the same without the distances, of all leaders together.
+	// Beside is the baseline latency without network delays, over all leaders.
 	Beside Latency `json:"beside"`
-	// ExpectedMs is what the distances alone make of it, Expected how.
+	// ExpectedMs is the latency due to the network alone, and Expected explains it.
 	ExpectedMs float64 `json:"expectedMs"`
 	Expected   string  `json:"expected"`
-	// Moved: shards changed their leaders meanwhile, so that some calls belong elsewhere.
+	// Moved is set if leaders changed during the measurement, so that some requests are misattributed.
 	Moved bool `json:"moved,omitempty"`
 }
 
-// Wide is all that was seen in three data centres.
+// Wide is the result of [MeasureDistance].
 type Wide struct {
 	Calls []Distant `json:"calls"`
 	Cut   CutOff    `json:"cutOff"`
 }
 
-// MeasureDistance measures calls in three data centres, and then cuts one off.
+// MeasureDistance measures requests in three data centres, and then partitions one from the others.
 func MeasureDistance(ctx context.Context, c Config, d Distance) (seen Wide, err error) {
 	beside := c.Nodes - len(dataCentres)
 	c.Nodes = len(dataCentres)
@@ -186,14 +182,13 @@ func MeasureDistance(ctx context.Context, c Config, d Distance) (seen Wide, err 
 	return seen, err
 }
 
-// distant is a measurement under way.
+// distant is the state of one run of [MeasureDistance].
 type distant struct {
 	lab      *lab
 	config   Config
 	distance Distance
 	coiner   *coiner
-	// subjects are those that one node's client asks for, of one shard; those of the node ""
-	// are written while a data centre is cut off.
+	// subjects holds the patients of each node's client, by shard. Those of node "" are written during the partition.
 	subjects map[place][]*subject
 }
 
@@ -202,7 +197,7 @@ type place struct {
 	shard uint32
 }
 
-// stretch puts the distances in place, or takes them away.
+// stretch enables or disables the delays between data centres.
 func (m *distant) stretch(ctx context.Context, apart bool) error {
 	links := ThreeCentres()
 	if !apart {
@@ -212,15 +207,14 @@ func (m *distant) stretch(ctx context.Context, apart bool) error {
 		return err
 	}
 	m.config.say("apart: %v", apart)
-	// Round trips between nodes, and the ages of their copies, were measured before the change.
+	// Wait for the nodes to update their estimates of round-trip times and replica staleness.
 	if err := wait(ctx, 2*boundSeconds*time.Second); err != nil {
 		return err
 	}
 	return m.lab.waitWell(ctx, m.distance.Patience)
 }
 
-// measureBeside measures the kinds that write, or those that do not, without the distances
-// and with them.
+// measureBeside measures either the writes or the reads, first without and then with network delays.
 func (m *distant) measureBeside(ctx context.Context, writes bool) (seen []Distant, err error) {
 	kinds := slices.DeleteFunc(callKinds(), func(k callKind) bool { return k.writes != writes })
 	if err := m.stretch(ctx, false); err != nil {
@@ -253,7 +247,7 @@ func (m *distant) measureBeside(ctx context.Context, writes bool) (seen []Distan
 	return seen, nil
 }
 
-// populate makes people until each node has a person of its own in each shard.
+// populate creates patients until each node has its own in every shard.
 func (m *distant) populate(ctx context.Context) error {
 	owners := []string{""}
 	for _, n := range m.lab.nodes {
@@ -268,7 +262,7 @@ func (m *distant) populate(ctx context.Context) error {
 		if len(m.subjects) == len(owners)*m.config.Shards {
 			return nil
 		}
-		w.home = m.lab.nodes[i%len(m.lab.nodes)] // leaders go where writers are
+		w.home = m.lab.nodes[i%len(m.lab.nodes)] // leadership follows the writers
 		s, ok := w.create(ctx)
 		if !ok {
 			return fmt.Errorf("faults: somebody cannot be created: %w", ctx.Err())
@@ -284,7 +278,7 @@ func (m *distant) populate(ctx context.Context) error {
 	return fmt.Errorf("faults: too few people for %d shards", m.config.Shards)
 }
 
-// leaders say by shard which data centre leads it.
+// leaders returns the data centre of each shard's leader.
 func (m *distant) leaders(ctx context.Context) (map[uint32]string, error) {
 	s, err := m.lab.status(ctx)
 	if err != nil {
@@ -297,7 +291,7 @@ func (m *distant) leaders(ctx context.Context) (map[uint32]string, error) {
 	return at, nil
 }
 
-// centreOf is the data centre of a node, "" for an unknown one.
+// centreOf returns a node's data centre, or "" if the node is unknown.
 func (m *distant) centreOf(node string) string {
 	for _, n := range m.lab.nodes {
 		if n.id == node {
@@ -307,9 +301,8 @@ func (m *distant) centreOf(node string) string {
 	return ""
 }
 
-// ledIn returns the leaders, and the shards that are led in a data centre, all for "". Where
-// none is, a shard is handed there first: leaders go where writers are, and may all have
-// gone elsewhere.
+// ledIn returns the leaders' locations and the shards led in a data centre, or all shards for "". Leadership follows
+// the writers, so the data centre may lead none. In that case ledIn first transfers a shard to it.
 func (m *distant) ledIn(ctx context.Context, dataCentre string) (led map[uint32]string, shards []uint32, err error) {
 	ctx, cancel := context.WithTimeout(ctx, m.distance.Patience)
 	defer cancel()
@@ -328,9 +321,9 @@ func (m *distant) ledIn(ctx context.Context, dataCentre string) (led map[uint32]
 	}
 }
 
-// handTo has a voter in a data centre lead a shard. After a refusal the leader is still the old one.
+// handTo tries to transfer the leadership of one shard to a voter in the data centre.
 func (m *distant) handTo(ctx context.Context, dataCentre string) {
-	s, _ := m.lab.status(ctx) // without an answer there is nothing to hand over
+	s, _ := m.lab.status(ctx) // the caller retries
 	for _, shard := range s.Shards {
 		for _, r := range shard.Replicas {
 			if shard.ID != 0 && r.Role == placement.Voter && !r.Former && m.centreOf(r.Node) == dataCentre {
@@ -341,8 +334,7 @@ func (m *distant) handTo(ctx context.Context, dataCentre string) {
 	}
 }
 
-// measure makes calls of a kind in all data centres, and, where it matters, for the
-// shards of one leading data centre after those of another.
+// measure measures one kind of request from every data centre and, if it matters, for every leader location.
 func (m *distant) measure(ctx context.Context, k callKind) (seen []Distant, err error) {
 	leading := []string{""}
 	if k.led {
@@ -388,7 +380,7 @@ func (m *distant) measureAll(ctx context.Context, k callKind, leader string) (se
 	return calls, err
 }
 
-// measureFrom has clients in a data centre.
+// measureFrom runs the clients of one data centre.
 func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader string, shards []uint32) (d Distant, err error) {
 	expected, how := k.expected(from, leader)
 	d = Distant{From: from, Kind: k.name, Leader: leader, ExpectedMs: milliseconds(expected), Expected: how}
@@ -400,7 +392,7 @@ func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader stri
 	var calling sync.WaitGroup
 	limited, cancel := context.WithTimeout(ctx, m.distance.Each)
 	defer cancel()
-	// The nodes that each client goes through in turn: one client through all of the data centre, or one through each.
+	// Each client cycles through one route: either one client uses all nodes, or each node has its own client.
 	var routes [][]*node
 	for _, n := range m.lab.nodes {
 		switch {
@@ -422,7 +414,7 @@ func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader stri
 	return d, err
 }
 
-// farFigures are a data centre's counters of what it asked others.
+// farFigures counts the requests that a data centre's nodes sent to other nodes.
 type farFigures struct{ near, far, proofs float64 }
 
 func (m *distant) figuresOf(ctx context.Context, dataCentre string) (sum farFigures, err error) {
@@ -441,13 +433,13 @@ func (m *distant) figuresOf(ctx context.Context, dataCentre string) (sum farFigu
 	return sum, nil
 }
 
-// crossings is how often a node had others answer what it was asked, near and far.
+// crossings returns how many reads a node forwarded within its data centre, and to other data centres.
 func crossings(f meter.Figures) (near, far float64) {
 	const readings = "vertebra_cluster_readings_total"
 	return f[readings+`{answered="near"}`], f[readings+`{answered="far"}`]
 }
 
-// call makes calls through nodes in turn until the context ends; the last is finished.
+// call sends requests to the nodes in rotation until ctx is done. It completes the last request.
 func (m *distant) call(ctx context.Context, through []*node, k callKind, shards []uint32, p *phase, dice *rand.Rand) {
 	c := newClient(callPatience)
 	defer c.Close()
@@ -481,8 +473,7 @@ func (seen Wide) Wrong() string {
 	return fmt.Sprintf("%d reads were older than they may be", stale)
 }
 
-// WriteText writes what calls cost beside what the distances make of them, and what a
-// data centre did that was cut off.
+// WriteText writes the measured and expected latencies, and the results of the partition.
 func (seen Wide) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-5s %-19s %-7s %7s %8s %8s %8s | %8s %8s %6s %6s | %6s %6s %6s %6s %9s  %s\n",
@@ -496,7 +487,7 @@ func (seen Wide) WriteText(w io.Writer) error {
 			d.Latency.Count, d.Latency.P50, d.Latency.P99, d.Latency.Max, d.Beside.P50, d.Beside.P99, ratio(d.Latency.P50, d.Beside.P50), ratio(d.Latency.P99, d.Beside.P99), sum(d.Failed), d.Near, d.Far, d.Proofs, d.ExpectedMs, d.Expected)
 		writeReasons(&b, "  failed", d.Failed)
 	}
-	if seen.Cut.Seconds > 0 { // else it did not come so far
+	if seen.Cut.Seconds > 0 { // otherwise the run failed before the partition
 		writeCutOff(&b, seen.Cut)
 	}
 	_, err := io.WriteString(w, b.String())

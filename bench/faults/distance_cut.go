@@ -16,55 +16,54 @@ import (
 )
 
 const (
-	// cutAway is the data centre that is cut off.
+	// cutAway is the data centre that is partitioned from the others.
 	cutAway = "dc3"
-	// cutPatience is how long a client there waits: longer than a node, so that its refusal
-	// is seen.
+	// cutPatience is the client timeout in that data centre. It exceeds the node's, so that clients see the rejection.
 	cutPatience = 15 * time.Second
-	// cutPause is between two calls of a client.
+	// cutPause is the delay between a client's requests.
 	cutPause = 20 * time.Millisecond
-	// cutCalm is how long clients are at work before the cut.
+	// cutCalm is how long clients run before the partition.
 	cutCalm = 3 * time.Second
-	// cutSpreads is when all nodes have read of the cut: they look ten times a second.
+	// cutSpreads is how long all nodes take to notice a change to the network file, which they poll every 100 ms.
 	cutSpreads = 300 * time.Millisecond
-	// longBoundSeconds is a bound that no cut here lasts for.
+	// longBoundSeconds is a max-age that outlasts the partition.
 	longBoundSeconds = 300
 )
 
-// CutOff is what happened while a data centre was cut off from both others, and after.
+// CutOff describes the partition of one data centre and the recovery from it.
 type CutOff struct {
 	Seconds float64 `json:"seconds"`
-	// Writes were acknowledged by the others; Gaps are the longest times without one, in
-	// milliseconds, by shard.
+	// Writes counts the writes that the majority acknowledged. Gaps holds each shard's longest time without one, in
+	// milliseconds.
 	Writes int64              `json:"writes"`
 	Gaps   map[uint32]float64 `json:"longestGapMs"`
-	// Bounded are the cut off's reads with a bound, Linearizable those without.
+	// Bounded and Linearizable describe the reads in the isolated data centre.
 	Bounded      []CutReads `json:"bounded"`
 	Linearizable CutReads   `json:"linearizable"`
-	// The seconds from the healing until the data centre reads linearizably, and writes, in
-	// all shards, and until the cluster says that all is well.
+	// These are the seconds from healing until the data centre can read linearizably from all shards, until it can
+	// write to all, and until the cluster is healthy.
 	HealedRead  float64 `json:"healedReadSeconds"`
 	HealedWrite float64 `json:"healedWriteSeconds"`
 	HealedWell  float64 `json:"healedWellSeconds"`
 }
 
-// CutReads are reads in a data centre that is cut off.
+// CutReads describes the reads in an isolated data centre.
 type CutReads struct {
 	// Bound is the max-age in seconds; 0 is linearizable.
 	Bound int `json:"bound"`
-	// Served were answered, the last so many seconds after the cut; the oldest said an Age
-	// of Oldest seconds. Stale ones were older than the bound.
+	// Served counts successful reads, and Stale those that violated the bound. LastServed is the time from the start of
+	// the partition to the last success, and Oldest the largest Age header, both in seconds.
 	Served     int64   `json:"served"`
 	LastServed float64 `json:"lastServedSeconds"`
 	Oldest     float64 `json:"oldestAgeSeconds"`
 	Stale      int64   `json:"stale"`
-	// Refused by why, so many of them with Retry-After, after this long.
+	// Refused counts rejections by reason, and RetryAfter those with that header. Took is their latency.
 	Refused    map[string]int64 `json:"refused"`
 	RetryAfter int64            `json:"retryAfter"`
 	Took       Latency          `json:"refusedAfter"`
 }
 
-// acknowledged is when versions of a subject were: it is safe for concurrent use.
+// acknowledged records when each version of a patient was acknowledged. It is safe for concurrent use.
 type acknowledged struct {
 	mu       sync.Mutex
 	at       []time.Time
@@ -77,7 +76,7 @@ func (k *acknowledged) add(version uint64) {
 	k.at, k.versions = append(k.at, time.Now()), append(k.versions, version)
 }
 
-// by is the newest version that was acknowledged by then, 0 for none.
+// by returns the newest version acknowledged by the given time, or 0.
 func (k *acknowledged) by(then time.Time) (version uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -90,8 +89,7 @@ func (k *acknowledged) by(then time.Time) (version uint64) {
 	return version
 }
 
-// longestGap is the longest time between two acknowledgements, or between one and the
-// end, that ends after the beginning.
+// longestGap returns the longest interval without an acknowledgement that ends between began and ended.
 func (k *acknowledged) longestGap(began, ended time.Time) (longest time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -105,16 +103,16 @@ func (k *acknowledged) longestGap(began, ended time.Time) (longest time.Duration
 	return longest
 }
 
-// cutting is a data centre being cut off.
+// cutting is the state of a partition in progress.
 type cutting struct {
 	*distant
 	acknowledged map[uint32]*acknowledged
 	began        time.Time
-	whole        func() error // ends the cut
+	whole        func() error // heals the partition
 	mu           sync.Mutex
 }
 
-// cutOff cuts a data centre off and heals it.
+// cutOff partitions a data centre under load, and then heals it.
 func (m *distant) cutOff(ctx context.Context) (seen CutOff, err error) {
 	c := &cutting{distant: m, acknowledged: map[uint32]*acknowledged{}}
 	for shard := uint32(1); int(shard) <= m.config.Shards; shard++ {
@@ -160,7 +158,7 @@ func (m *distant) cutOff(ctx context.Context) (seen CutOff, err error) {
 	return seen, err
 }
 
-// cutsOf lets nothing through to or from a data centre.
+// cutsOf returns the cuts that stall all traffic to and from a data centre.
 func cutsOf(dataCentre string, all []string) (cuts []wan.CutLine) {
 	for _, other := range all {
 		if other != dataCentre {
@@ -177,7 +175,7 @@ func (m *distant) shards() (all []uint32) {
 	return all
 }
 
-// write writes one person of a shard again and again through the nodes that stay.
+// write repeatedly writes one patient of a shard through the majority side.
 func (c *cutting) write(ctx context.Context, shard uint32) {
 	s := c.subjects[place{"", shard}][0]
 	dice := rand.New(rand.NewPCG(c.config.Seed, uint64(shard)))
@@ -193,12 +191,12 @@ func (c *cutting) write(ctx context.Context, shard uint32) {
 				c.acknowledged[shard].add(a.Version())
 				break
 			}
-			_ = wait(ctx, cutPause) // whose end the loop sees
+			_ = wait(ctx, cutPause) // the loop checks ctx
 		}
 	}
 }
 
-// read reads the people who are written elsewhere, in the data centre that is cut off.
+// read reads, in the isolated data centre, the patients that the majority side writes.
 func (c *cutting) read(ctx context.Context, seen *CutReads, shards []uint32) {
 	caller, inside, took := newClient(cutPatience), c.inside(), measured.NewHistogram()
 	defer caller.Close()
@@ -223,11 +221,11 @@ func (c *cutting) read(ctx context.Context, seen *CutReads, shards []uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t := latencyOf(took); t.Count > 0 && t.Max > seen.Took.Max {
-		seen.Took = t // of several readers the one that waited longest
+		seen.Took = t // keep the slowest reader's latency
 	}
 }
 
-// enter counts an answer.
+// enter counts a response.
 func (c *cutting) enter(seen *CutReads, a call.Answer, err error, least uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,13 +251,13 @@ func (c *cutting) enter(seen *CutReads, a call.Answer, err error, least uint64) 
 	}
 }
 
-// inside is a node of the data centre that is cut off.
+// inside returns a node of the isolated data centre.
 func (c *cutting) inside() *node {
 	i := slices.IndexFunc(c.lab.nodes, func(n *node) bool { return n.dataCentre == cutAway })
 	return c.lab.nodes[i]
 }
 
-// heal heals, and measures until the data centre reads and writes in all shards.
+// heal ends the partition, and measures how long the data centre takes to read and write all shards again.
 func (c *cutting) heal(ctx context.Context, seen *CutOff) error {
 	c.config.say("%s is whole again", cutAway)
 	began := time.Now()
@@ -285,8 +283,7 @@ func (c *cutting) heal(ctx context.Context, seen *CutOff) error {
 	return nil
 }
 
-// untilAll has a call made in every shard until each was answered. Each is one request,
-// sent again.
+// untilAll sends one request for every shard, and retries each until it succeeds.
 func (c *cutting) untilAll(ctx context.Context, through *node, request func(*subject) call.Request) error {
 	var calling sync.WaitGroup
 	for _, shard := range c.shards() {
@@ -306,7 +303,7 @@ func (c *cutting) untilAll(ctx context.Context, through *node, request func(*sub
 	return ctx.Err()
 }
 
-// writeCutOff writes what happened while a data centre was cut off.
+// writeCutOff writes the results of the partition.
 func writeCutOff(b *strings.Builder, seen CutOff) {
 	longest := 0.0
 	for _, gap := range seen.Gaps {

@@ -1,26 +1,15 @@
-// Package faults runs a cluster of real processes, breaks them and the links between them,
-// and judges what its clients saw.
+// Package faults is the fault injection harness. It runs a cluster of real processes, breaks the processes, their disks
+// and the links between them, and checks the responses that clients received.
 //
-// The contract:
+//   - [Run] starts `vertebra serve` processes on loopback, with clients at every node, and injects a schedule of faults
+//     drawn from a seed. The seed determines the schedule, but not how the processes react.
+//   - Each patient is a register whose value is the family name and whose version is the ETag. Responses form one
+//     history per patient, in monotonic time. Porcupine checks linearizable operations against the register. Bounded
+//     reads are checked against their bound, and reads at a position against that position's version.
+//   - A write without a response is retried with the same request ID, through any node. If it never gets one, it stays
+//     open: it may take effect at any later time, or never.
+//   - A run is void if its load is below the minimum, or if a history cannot be checked in time.
+//   - An unexpected exit of a node is a finding.
 //
-//   - A run starts `vertebra serve` processes on loopback, gives them clients at every
-//     node, and carries out a schedule of faults drawn from a seed. A seed always gives the
-//     same schedule; what the processes make of it may differ.
-//   - A person's record is a register. Its value is the family name, unique to each write,
-//     and its version the ETag. What clients were told becomes a history for each person,
-//     in monotonic time. porcupine judges linearizable operations against the register;
-//     bounded reads are judged against their bound, and reads at a position against what
-//     the position stood for.
-//   - A write without an answer is sent again under its request id, through another node.
-//     Either the answer is the first one's, or the history shows that it is not. A write
-//     that is never answered stays open to the end: it may take effect at any time after its
-//     call, or never.
-//   - A run with less load than the stated minimum is void: it proves nothing. A history
-//     that cannot be judged in time is counted, and does not pass.
-//   - A node that ends without having been killed is a finding.
-//   - Failover, Scale, WipeNode, MeasureDistance and MeasureIdle measure a cluster and
-//     judge little: their clients are few and steady, and they keep no history. On an error
-//     they also return what they saw before it.
-//
-// Nothing here prints or returns an NHS number. Names are made up.
+// Reports contain no NHS numbers, and all names are synthetic.
 package faults

@@ -28,41 +28,39 @@ import (
 	"vertebra/bench/people"
 )
 
-// EventRun is what happens in a run of Events.
+// EventRun configures [Events].
 type EventRun struct {
-	// Changes of People, of whom the first Personal have a subscription of their own.
+	// Changes are spread over People patients. The first Personal patients have individual subscriptions.
 	Changes, People, Personal int
-	// Organisations subscribe, each to the people of one of a hundred practices.
+	// Organisations is the number of subscribers that each follow one of a hundred practices.
 	Organisations int
-	// Rate of changes a second; 0 is as fast as clients can.
+	// Rate is the number of changes per second, or 0 for no limit.
 	Rate int
-	// Faults: nodes are killed, paused and cut off meanwhile.
+	// If Faults is set, nodes are killed, paused and partitioned during the run.
 	Faults bool
-	// Webhooks, each for the people of a practice, refuse Refusing of all requests.
+	// Webhooks is the number of webhooks that each follow a practice. They reject the fraction Refusing of requests.
 	Webhooks int
 	Refusing float64
 }
 
-// EventResult is what a run came to.
+// EventResult is the result of [Events].
 type EventResult struct {
 	Nodes   int    `json:"nodes"`
 	Seed    uint64 `json:"seed"`
 	Changes int    `json:"changes"`
-	// Disturbed are changes of which a client had to ask again.
+	// Disturbed counts the changes that needed a retry.
 	Disturbed int `json:"disturbed"`
-	// Expected are the arrivals that the changes ask for, Arrived those that there were.
+	// Expected and Arrived count mailbox messages.
 	Expected int `json:"expected"`
 	Arrived  int `json:"arrived"`
-	// Took is how long the changes took, Drained how much longer the deliveries.
+	// Took is the duration of the changes, and Drained the further time until all were delivered.
 	Took    time.Duration `json:"took"`
 	Drained time.Duration `json:"drained"`
-	// P50 and P99 are from a change's time to its delivery, of what the nodes that still run
-	// have delivered: upper bounds of the metric's buckets.
+	// P50 and P99 are delivery latencies, as upper bounds of histogram buckets. They cover only running processes.
 	P50    time.Duration `json:"p50"`
 	P99    time.Duration `json:"p99"`
 	Faults []Fault       `json:"faults"`
-	// Hooked are the requests that webhooks took, Refused those that they did not, Repeated
-	// what they had taken before.
+	// Hooked and Refused count the requests that webhooks accepted and rejected. Repeated counts duplicates.
 	Hooked   int      `json:"hooked"`
 	Refused  int      `json:"refused"`
 	Repeated int      `json:"repeated"`
@@ -71,19 +69,18 @@ type EventResult struct {
 
 const (
 	eventPractices = 100
-	// personalMailboxes take the personal subscriptions' messages.
+	// personalMailboxes is the number of mailboxes shared by the individual subscriptions.
 	personalMailboxes = 10
 	eventWorkers      = 32
-	// eventPatience is how long a client asks again until its change is acknowledged, and
-	// drainPatience how long deliveries may take after the last change.
+	// eventPatience is how long a client retries a change, and drainPatience how long deliveries may take after the
+	// last change.
 	eventPatience = 90 * time.Second
 	drainPatience = 3 * time.Minute
 	eventASID     = "200000000115"
 )
 
-// Events changes people while organisations and a few about single people subscribe, and
-// holds what arrives to what was acknowledged: every change reaches every mailbox that it
-// is for, once, and those of one person in their order.
+// Events changes patients and checks the notifications. Every acknowledged change must reach each subscribed mailbox
+// exactly once, in order for each patient.
 func Events(ctx context.Context, c Config, run EventRun) (EventResult, error) {
 	b := &eventBench{config: c, run: run, reader: client{call.NewClient(nil, 30*time.Second)}, result: EventResult{Nodes: c.Nodes, Seed: c.Seed}}
 	defer b.reader.Close()
@@ -125,7 +122,7 @@ func Events(ctx context.Context, c Config, run EventRun) (EventResult, error) {
 	return b.result, err
 }
 
-// eventBench is a run under way.
+// eventBench is the state of one run of [Events].
 type eventBench struct {
 	findings
 	lab    *lab
@@ -140,13 +137,13 @@ type eventBench struct {
 	result EventResult
 }
 
-// changed is a person that one worker changes.
+// changed is a patient that a single worker changes.
 type changed struct {
 	number  string
 	version uint64
 }
 
-// prepare loads the people and makes mailboxes and subscriptions.
+// prepare loads the patients and creates the mailboxes and subscriptions.
 func (b *eventBench) prepare(ctx context.Context) error {
 	var lines bytes.Buffer
 	generator := people.New(b.config.Seed)
@@ -196,7 +193,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	return nil
 }
 
-// plainPerson is the line that loads a living person of a practice.
+// plainPerson returns the bulk-load line of a living patient registered with a practice.
 func plainPerson(number, practice string) string {
 	return fmt.Sprintf(`{"resourceType":"Patient","id":%q,"meta":{"versionId":"1","security":[{"code":"U"}]},"name":[{"id":"a1","use":"usual","family":"Bench","given":["A"]}],"gender":"male","birthDate":"1980-01-01","generalPractitioner":[{"id":"g1","type":"Organization","identifier":{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":%q}}]}`+"\n", number, practice)
 }
@@ -205,21 +202,21 @@ func practiceOf(i int) string      { return fmt.Sprintf("P%03d", i%eventPractice
 func personalMailbox(k int) string { return fmt.Sprintf("PERSON%02d", k%personalMailboxes) }
 func organisationBox(k int) string { return fmt.Sprintf("ORG%04d", k) }
 
-// subscriber is an application that may subscribe.
+// subscriber returns the headers of an application that may subscribe.
 func subscriber() http.Header {
 	return http.Header{"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"bench"},
 		"Nhsd-Scopes":                    {"mns:subscribe patient/Subscription.write"},
 		"Nhsd-End-User-Organisation-Ods": {"BENCH"}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"}}
 }
 
-// subscribe has a mailbox told of the events that meet the criteria.
+// subscribe subscribes a mailbox to the events that match criteria.
 func (l *lab) subscribe(ctx context.Context, m call.Mailbox, criteria string) error {
 	return prepare(ctx, "http://"+l.nodes[0].http+"/multicast-notification-service/subscriptions", subscriber(), fmt.Sprintf(
 		`{"resourceType":"Subscription","status":"requested","reason":"","criteria":%q,"channel":{"type":"message","endpoint":"mesh://%s?workflow_id=BENCH","payload":"application/json"}}`,
 		criteria, m.ID), http.StatusCreated)
 }
 
-// change makes the changes while faults are carried out.
+// change makes the changes while faults are injected.
 func (b *eventBench) change(ctx context.Context) (err error) {
 	var mix []string
 	if b.run.Faults {
@@ -237,7 +234,7 @@ func (b *eventBench) change(ctx context.Context) (err error) {
 	return errors.Join(err, ctx.Err())
 }
 
-// work changes the people that are this worker's, until there are enough changes.
+// work changes this worker's patients until the requested total is reached.
 func (b *eventBench) work(ctx context.Context, worker int, began time.Time) {
 	dice := rand.New(rand.NewPCG(b.config.Seed, uint64(worker)+11))
 	c := client{call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}, "Nhsd-Identity-Uuid": {"1"},
@@ -259,7 +256,7 @@ func (b *eventBench) work(ctx context.Context, worker int, began time.Time) {
 	}
 }
 
-// changeOne sends one change until it is acknowledged, with one request id.
+// changeOne retries one change with the same request ID until it is acknowledged.
 func (b *eventBench) changeOne(ctx context.Context, c client, who *changed, dice *rand.Rand) {
 	gender := [...]string{"male", "female"}[(who.version)%2]
 	r := call.Patch(who.number, strconv.FormatUint(who.version, 10), fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender))
@@ -280,12 +277,12 @@ func (b *eventBench) changeOne(ctx context.Context, c client, who *changed, dice
 	}
 }
 
-// arrival is a change as a mailbox was told of it.
+// arrival identifies the change that a notification reports.
 type arrival struct {
 	number, version string
 }
 
-// judge waits until as much has arrived as should, and compares.
+// judge waits for the expected number of messages, and checks them.
 func (b *eventBench) judge(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
 	defer cancel()
@@ -294,7 +291,7 @@ func (b *eventBench) judge(ctx context.Context) {
 		return
 	}
 	began := time.Now()
-	// Which people each mailbox is told of, with the version that each has now.
+	// wanted maps each mailbox to its patients and their current versions.
 	wanted := map[string]map[string]uint64{}
 	add := func(mailbox string, p changed) {
 		if wanted[mailbox] == nil {
@@ -331,7 +328,7 @@ func (b *eventBench) judge(ctx context.Context) {
 	}
 }
 
-// arrivalIn reads one message: a CloudEvent or a message Bundle.
+// arrivalIn parses a CloudEvent or a message Bundle.
 func arrivalIn(body []byte) arrival {
 	if header := gjson.GetBytes(body, "entry.0.resource"); header.Exists() {
 		return arrival{header.Get("extension.0.extension.0.valueIdentifier.value").Str, header.Get("meta.versionId").Str}
@@ -340,8 +337,7 @@ func arrivalIn(body []byte) arrival {
 	return arrival{gjson.GetBytes(body, "subject").Str, version}
 }
 
-// compare holds what arrived to what should have: each version of each person once, in
-// order.
+// compare checks that each version of each patient arrived exactly once and in order.
 func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]byte) {
 	last := map[string]uint64{}
 	for _, body := range got {
@@ -367,11 +363,11 @@ func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]b
 	}
 }
 
-// latency is from changes to their deliveries, of what the nodes have measured.
+// latency returns percentiles of the delivery latency from the nodes' metrics.
 func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
 	buckets := map[float64]float64{}
 	for _, n := range b.lab.nodes {
-		figures, _ := meter.ReadFigures(ctx, n.admin) // a node that tells nothing is left out
+		figures, _ := meter.ReadFigures(ctx, n.admin) // skip a node that does not respond
 		for name, count := range figures {
 			var bound float64
 			if _, err := fmt.Sscanf(name, `vertebra_cluster_event_delivery_seconds_bucket{le="%g"}`, &bound); err == nil {
@@ -397,7 +393,7 @@ func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
 // Wrong implements Seen.
 func (r EventResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText writes a run for people.
+// WriteText implements Seen.
 func (r EventResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d changes in %v (%.0f/s), %d asked again, %d faults\n%d arrivals expected, %d there after %v more; change to delivery p50 <= %v, p99 <= %v\n%d taken by webhooks, %d of them again, %d refused\n%d findings\n",
 		r.Nodes, r.Seed, r.Changes, r.Took.Round(time.Millisecond), float64(r.Changes)/max(r.Took.Seconds(), 0.001), r.Disturbed, len(r.Faults),

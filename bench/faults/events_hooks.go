@@ -18,11 +18,10 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// hookPatience is how long webhooks may take after the last change: each refusal costs a
-// second or more.
+// hookPatience is how long webhook deliveries may take after the last change. Each rejection adds at least a second.
 const hookPatience = 4 * time.Minute
 
-// hookBench is a server of webhooks that refuses at random, and what it was told.
+// hookBench is a webhook receiver that rejects requests at random and records the rest.
 type hookBench struct {
 	bench  *eventBench
 	server *httptest.Server
@@ -32,7 +31,7 @@ type hookBench struct {
 	last map[string]map[string]uint64
 }
 
-// take takes a signal, or does not.
+// take handles one delivery, checking its signature and order.
 func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	h.mu.Lock()
@@ -52,7 +51,7 @@ func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
 	h.bench.result.Hooked++
 	switch before := max(last[number], 1); {
 	case version <= before:
-		h.bench.result.Repeated++ // at least once
+		h.bench.result.Repeated++ // delivery is at least once
 	case version != before+1:
 		h.bench.find("a webhook was told of version %d after version %d", version, before)
 		fallthrough
@@ -61,7 +60,7 @@ func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// judge waits until every webhook was told of the last change of each of its people.
+// judge waits until every webhook has received the last change of each of its patients.
 func (h *hookBench) judge(ctx context.Context) {
 	until := time.Now().Add(hookPatience)
 	for ctx.Err() == nil {

@@ -22,30 +22,31 @@ import (
 	"vertebra/bench/people"
 )
 
-// ExtractRun says what Extracts does.
+// ExtractRun configures [Extracts].
 type ExtractRun struct {
 	People, Writes int
 	// If set, Reads replaces the default number of reads per second.
 	Reads int
-	// Steady is how long reads are measured before the first extract.
+	// Steady is how long reads are measured before the first export.
 	Steady time.Duration
 }
 
-// ExtractResult is what Extracts has seen.
+// ExtractResult is the result of [Extracts].
 type ExtractResult struct {
 	Nodes  int `json:"nodes"`
 	People int `json:"people"`
-	// Resources were in the first extract, which took Took without faults. WritesPerSecond were acknowledged meanwhile.
+	// Resources and Took describe the first export, which runs without faults. WritesPerSecond is the concurrent write
+	// rate.
 	Resources       int           `json:"resources"`
 	Took            time.Duration `json:"took"`
 	WritesPerSecond float64       `json:"writesPerSecond"`
-	// The p99 of reads and the cores that all nodes used, before that extract and during it.
+	// These are the p99 read latency and the cores used by all nodes, before and during that export.
 	ReadsBefore time.Duration `json:"readsBefore"`
 	ReadsDuring time.Duration `json:"readsDuring"`
 	CoresBefore float64       `json:"coresBefore"`
 	CoresDuring float64       `json:"coresDuring"`
-	// Kills came during the other two extracts, which took TookKilled. The one without names had Released people, and OptedOut
-	// were left out.
+	// Kills and TookKilled describe the other two exports. The pseudonymised one included Released patients and omitted
+	// OptedOut.
 	Kills      int           `json:"kills"`
 	TookKilled time.Duration `json:"tookKilled"`
 	Released   int           `json:"released"`
@@ -73,26 +74,26 @@ func (r ExtractResult) WriteText(w io.Writer) error {
 const (
 	bulkData      = "/bulk-data/FHIR/R4"
 	extractDomain = "bench"
-	// killEvery is the time between a node's return and the next kill.
+	// killEvery is the time between a node's restart and the next kill.
 	killEvery = 12 * time.Second
 )
 
-// extractBench is one run of Extracts.
+// extractBench is the state of one run of [Extracts].
 type extractBench struct {
 	*lab
 	findings
 	run    ExtractRun
 	began  time.Time
 	client *call.Client
-	// given are the people that an extract with names has, each with its first version; plain are those that are not restricted.
+	// given maps the patients of an identifiable export to their first versions. plain lists the unrestricted ones.
 	given map[string]uint64
 	plain []string
 	clinic
 }
 
-// Extracts loads people, and has them read, changed and opted out all the time. One extract is measured. Two more, with and without
-// names, run while the nodes are killed in turn. Each has to be the state of one moment within its kick-off, with nobody doubled or
-// missing.
+// Extracts runs bulk exports while clients read, change and opt out patients. It measures one export, and then runs an
+// identifiable and a pseudonymised one while nodes are killed in rotation. Each must be a snapshot taken during its
+// kick-off request, with no patient duplicated or missing.
 func Extracts(ctx context.Context, c Config, run ExtractRun) (r ExtractResult, err error) {
 	c.Bare = true
 	b := &extractBench{run: run, given: map[string]uint64{}, client: call.NewClient(http.Header{
@@ -166,7 +167,7 @@ func (b *extractBench) loadPeople(ctx context.Context) error {
 	return prepare(ctx, "http://"+b.nodes[0].admin+"/admin/v1/domains", http.Header{}, `{"domain":"`+extractDomain+`"}`, http.StatusOK)
 }
 
-// ask sends a request to one node after the other until one has dealt with it.
+// ask retries a request at each node in rotation until its outcome is known.
 func (b *extractBench) ask(ctx context.Context, r call.Request) (call.Answer, error) {
 	for try, late := 0, time.Now().Add(2*time.Minute); ; try++ {
 		a, err := b.client.Send(ctx, b.nodes[try%len(b.nodes)].http, r)
@@ -179,13 +180,13 @@ func (b *extractBench) ask(ctx context.Context, r call.Request) (call.Answer, er
 	}
 }
 
-// bulkJob is an extract that was asked for at one time, begun at another, and is complete.
+// bulkJob is a completed export, with the times at which it was requested, accepted and finished.
 type bulkJob struct {
 	asked, begun, done time.Duration
 	manifest           gjson.Result
 }
 
-// pathOf is an address of the service without its node: each works at all of them.
+// pathOf strips the host from a URL of the service, since every node serves the path.
 func pathOf(address string) string { return address[max(strings.Index(address, bulkData), 0):] }
 
 func (b *extractBench) extract(ctx context.Context, query string) (j bulkJob, err error) {
@@ -202,7 +203,7 @@ func (b *extractBench) extract(ctx context.Context, query string) (j bulkJob, er
 	return j, err
 }
 
-// measure takes one extract beside the clients' work, and nothing else.
+// measure runs one export under client load, without faults.
 func (b *extractBench) measure(ctx context.Context, r *ExtractResult) (bulkJob, error) {
 	used := func() (cpu time.Duration) {
 		for _, n := range b.nodes {
@@ -267,8 +268,8 @@ func (b *extractBench) lines(ctx context.Context, j bulkJob, visit func(line []b
 	return nil
 }
 
-// instant is the moment of an extract as the changes in it and those that it lacks bound it: after each of the first was sent, and
-// before any of the others was acknowledged.
+// instant bounds the time of an export's snapshot: after every included change was sent, and before any omitted change
+// was acknowledged.
 type instant struct{ after, before time.Duration }
 
 func (c *instant) heed(change change, has bool) {
@@ -339,5 +340,5 @@ func (b *extractBench) judgeAnonymous(ctx context.Context, j bulkJob) (released,
 	return len(seen), optedOut, err
 }
 
-// never is when a change was acknowledged that was not.
+// never is the acknowledgement time of an unacknowledged change.
 const never = time.Duration(math.MaxInt64)

@@ -19,16 +19,16 @@ import (
 	"vertebra/bench/care"
 )
 
-// clinic is what the clients have done that work beside extracts.
+// clinic is the history of the clients that run during exports.
 type clinic struct {
 	history sync.Mutex
-	// changes are those of each person, one for each version after the first. Only the last may be without an answer.
+	// changes holds one entry per patient for each version after the first. Only the last may be unacknowledged.
 	changes map[string][]change
 	optOuts []optOut
 	reads   []change
 }
 
-// change is when a request was first sent, and when it was answered.
+// change records when a request was first sent and when it was acknowledged.
 type change struct{ sent, acknowledged time.Duration }
 
 type optOut struct {
@@ -36,16 +36,16 @@ type optOut struct {
 	change
 }
 
-// clinicReads is how many reads a second are made, and clinicOptOuts how many people opt out.
+// clinicReads and clinicOptOuts are rates per second.
 const clinicReads, clinicOptOuts = 200, 5
 
-// clinicReaders is how many reads may be under way. With few, reads wait for each other in the bench and not in the service.
+// clinicReaders limits concurrent reads. With too few, reads would queue in the client instead of the server.
 const clinicReaders = 96
 
 // beginClinic starts clients that write, read and opt out until the context ends.
 func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) {
 	b.changes = map[string][]change{}
-	// paced has workers do something so many times a second in all. What comes due while all are busy is made up for a second.
+	// paced calls work at a fixed total rate. While all workers are busy, it queues up to one second of calls.
 	paced := func(perSecond float64, workers int, work func(worker int, due time.Duration)) {
 		due := make(chan time.Duration, 1+int(perSecond))
 		for worker := range workers {
@@ -111,7 +111,7 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 	})
 }
 
-// changeSome makes a new version of some people, and asks again under the same ids until each is acknowledged.
+// changeSome updates a batch of patients, retrying with the same request IDs until each outcome is known.
 func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.LocatorClient, node int) {
 	request := &vertebrav1.StreamRequest{Id: 1}
 	b.history.Lock()
@@ -138,7 +138,7 @@ func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.Loc
 			switch {
 			case i < len(results) && results[i].GetHeld() != nil:
 				changes[len(changes)-1].acknowledged = b.now()
-			case i < len(results) && (call.Answer{Status: int(results[i].GetError().GetHttpStatus())}).Settled(): // refused: the person is left alone
+			case i < len(results) && (call.Answer{Status: int(results[i].GetError().GetHttpStatus())}).Settled(): // rejected: stop changing this patient
 			default:
 				left = append(left, o)
 			}
@@ -150,7 +150,7 @@ func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.Loc
 	}
 }
 
-// readsP99 is of the reads that came due between two times.
+// readsP99 returns the p99 latency of the reads that were due between two times.
 func (c *clinic) readsP99(from, to time.Duration) time.Duration {
 	c.history.Lock()
 	defer c.history.Unlock()

@@ -7,7 +7,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestExtracts takes extracts of three real nodes beside writes and opt-outs, and through a kill.
+// TestExtracts runs exports on three real nodes during writes, opt-outs and a kill.
 func TestExtracts(t *testing.T) {
 	t.Parallel()
 	c := Default(binary.Path(t))

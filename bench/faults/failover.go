@@ -16,41 +16,39 @@ import (
 )
 
 const (
-	// probeEvery is how often a write is tried on each shard during an outage: the
-	// measured time is that much too long at most.
+	// probeEvery is the interval between write attempts on each shard, and so the resolution of the measurement.
 	probeEvery = 25 * time.Millisecond
-	// probePatience is how long a try may take. One that hangs on a leader which is stopped
-	// holds up its subject, not the shard: the next is of another subject.
+	// probePatience bounds one attempt. An attempt that hangs on a paused leader blocks only its own patient, and the
+	// next attempt uses another.
 	probePatience = time.Second
-	// probedPerShard is enough that one is always free.
+	// probedPerShard is large enough that one patient is always free.
 	probedPerShard = int(probePatience/probeEvery) + 2
-	// outageLimit is when a shard is given up.
+	// outageLimit is how long a shard may take to recover.
 	outageLimit = 60 * time.Second
-	// diskFollowed is when a node has seen that its disk is to hang: it looks every 100 ms, and
-	// the outage counts from before. A write until then would end one that has not begun.
+	// diskFollowed is how long a node takes to notice a disk fault, for which it polls every 100 ms. An earlier write
+	// would end the measurement before the outage began. The wait counts as part of the outage.
 	diskFollowed = 500 * time.Millisecond
-	// calm is how long all is well before the next outage.
+	// calm is the quiet time before each outage.
 	calm = 2 * time.Second
 )
 
-// ErrOutage: shards took no writes again within the limit.
+// ErrOutage is returned if shards do not accept writes again in time.
 var ErrOutage = errors.New("faults: shards stay without a leader")
 
-// Outage is what the loss of a leader cost.
+// Outage describes the loss of one leader.
 type Outage struct {
-	// How is "kill", "stop" or "hang", Node the node lost, Led how many shards it led.
+	// How is "kill", "stop" or "hang". Node is the failed node, and Led the number of shards that it led.
 	How  string `json:"how"`
 	Node string `json:"node"`
 	Led  int    `json:"led"`
-	// Took is from the loss until each shard had acknowledged a write that was sent after
-	// it, through a node that was not lost; Shards has it by shard.
+	// Took is the time from the failure until every shard acknowledged a new write through another node. Shards holds
+	// that time for each shard.
 	Took   time.Duration            `json:"took"`
 	Shards map[uint32]time.Duration `json:"shards"`
 }
 
-// Failover loses the node that leads most, again and again, and measures how long its
-// shards take no writes. How is "kill", "stop", or "hang" for a disk that answers no write any more.
-// Told is called after each time.
+// Failover repeatedly fails the node that leads most shards, and measures how long writes are unavailable. how is
+// "kill", "stop", or "hang" for a hung disk. It calls told after each outage.
 func Failover(ctx context.Context, c Config, how string, times int, told func(Outage)) (outages Outages, err error) {
 	err = inLab(ctx, c, "failover", func(l *lab) error {
 		f := &failover{load: newLoad(l, c), how: how, dice: rand.New(rand.NewPCG(c.Seed, 3)), shards: map[uint32][]*probe{}}
@@ -70,7 +68,7 @@ func Failover(ctx context.Context, c Config, how string, times int, told func(Ou
 	return outages, err
 }
 
-// failover is a measurement under way.
+// failover is the state of one run of [Failover].
 type failover struct {
 	load   *load
 	how    string
@@ -78,15 +76,15 @@ type failover struct {
 	shards map[uint32][]*probe
 }
 
-// probe is a subject that is written to see whether its shard takes writes.
+// probe is a patient that is written to test whether its shard accepts writes.
 type probe struct {
 	subject *subject
 	busy    sync.Mutex
-	// unsure: the last try has no answer, so that the version has to be read.
+	// unsure is set if the last attempt failed, so that the version must be read first.
 	unsure bool
 }
 
-// populate makes subjects until each shard has enough.
+// populate creates patients until each shard has enough.
 func (f *failover) populate(ctx context.Context) error {
 	w := f.load.newWorker(0)
 	defer w.Close()
@@ -112,7 +110,7 @@ func (f *failover) populate(ctx context.Context) error {
 	return fmt.Errorf("faults: %d subjects do not fill %d shards", limit, f.load.config.Shards)
 }
 
-// shardOf says which shard a write's position is of.
+// shardOf returns the shard that a write's position refers to.
 func shardOf(position string, shards int) (uint32, error) {
 	p, err := cluster.ParsePosition(position)
 	if err != nil {
@@ -126,7 +124,7 @@ func shardOf(position string, shards int) (uint32, error) {
 	return 0, errors.New("faults: a position of no shard")
 }
 
-// lose loses a leader, measures, and heals.
+// lose fails a leader, measures the outage and heals the node.
 func (f *failover) lose(ctx context.Context) (o Outage, err error) {
 	if err := wait(ctx, calm); err != nil {
 		return o, err
@@ -175,7 +173,7 @@ func (f *failover) measure(ctx context.Context, victim *node, began time.Time, o
 	return nil
 }
 
-// firstWrite tries writes beside each other until one is acknowledged, and returns when.
+// firstWrite starts overlapping writes until one is acknowledged, and returns the time of that acknowledgement.
 func (f *failover) firstWrite(ctx context.Context, victim *node, probes []*probe, dice *rand.Rand) (at time.Time, ok bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var trying sync.WaitGroup
@@ -208,7 +206,7 @@ func (f *failover) firstWrite(ctx context.Context, victim *node, probes []*probe
 	}
 }
 
-// try writes the probe's subject once, through a node.
+// try makes one write attempt through a node.
 func (p *probe) try(ctx context.Context, l *load, through *node) bool {
 	if !p.busy.TryLock() {
 		return false
@@ -238,14 +236,13 @@ func (o Outage) String() string {
 	return fmt.Sprintf("%s %s, which led %d: %v", o.How, o.Node, o.Led, o.Took.Round(time.Millisecond))
 }
 
-// Outages are several.
+// Outages is the result of [Failover].
 type Outages []Outage
 
-// Wrong implements Seen: how long an outage may take is not judged.
+// Wrong implements [Seen]. There is no threshold for the length of an outage.
 func (outages Outages) Wrong() string { return "" }
 
-// WriteText writes what several outages come to: the median, and the 99th of a
-// hundred, which is the longest of fewer.
+// WriteText writes the median, p99 and maximum. With fewer than 100 outages, p99 is the maximum.
 func (outages Outages) WriteText(w io.Writer) error {
 	if len(outages) == 0 {
 		return nil

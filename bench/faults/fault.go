@@ -12,19 +12,19 @@ import (
 	"vertebra/lab/wan"
 )
 
-// fault is one thing that goes wrong, and back. Its do chooses the node, and is
-// called before its heal, both by one goroutine.
+// fault is a failure that can be injected and healed. One goroutine first injects it, which chooses the target, and
+// then heals it.
 type fault interface {
-	// String names the fault and, once done, the node.
+	// String names the fault and, once it is injected, its target.
 	String() string
 	do(ctx context.Context, l *lab) error
 	heal(ctx context.Context, l *lab) error
 }
 
-// errNobody: there is no node that the fault could befall. It is left out.
+// errNobody means that a fault has no available target and is skipped.
 var errNobody = errors.New("faults: no such node is free")
 
-// role is which node a fault befalls.
+// role selects the target of a fault.
 type role uint8
 
 const (
@@ -36,24 +36,24 @@ const (
 
 func (r role) String() string { return [...]string{"any", "leader", "follower"}[r] }
 
-// victims are the nodes that a fault of processes has now: no two have the same.
+// victims tracks the nodes that currently have a fault. A node has at most one at a time.
 type victims struct {
 	mu    sync.Mutex
 	taken []*node
-	// counts says how many they were, and from when on.
+	// counts is the history of len(taken).
 	counts []count
 }
 
-// count is how many nodes had a fault from a moment on.
+// count is the number of faulty nodes from a given time on.
 type count struct {
 	from  time.Time
 	nodes int
 }
 
-// note keeps how many there are now. The lock is held.
+// note records the current number of faulty nodes. The caller holds v.mu.
 func (v *victims) note() { v.counts = append(v.counts, count{time.Now(), len(v.taken)}) }
 
-// many lists when at least so many nodes had faults at once, since a beginning.
+// many returns the intervals, relative to began, in which at least the given number of nodes had faults.
 func (v *victims) many(nodes int, began time.Time) (spans []span) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -90,7 +90,7 @@ func (v *victims) release(nodes ...*node) {
 	v.note()
 }
 
-// choose lists the nodes from the one that fits a role best.
+// choose returns the nodes sorted by how well they fit a role.
 func (l *lab) choose(ctx context.Context, r role, draw int) []*node {
 	nodes := slices.Clone(l.nodes)
 	first := draw % len(nodes)
@@ -125,16 +125,16 @@ func (l *lab) leaders(ctx context.Context) map[*node]int {
 	return leads
 }
 
-// befall is a node that a fault has, chosen by role.
+// befall is the target node of a fault, chosen by role.
 type befall struct {
 	role role
 	draw int
-	// only is the id of the one node that may be chosen, "" for any.
+	// If set, only is the ID of the one node that may be chosen.
 	only string
 	node *node
 }
 
-// take chooses a free node that answers.
+// take reserves a running node that has no other fault.
 func (b *befall) take(ctx context.Context, l *lab) error {
 	for _, n := range l.choose(ctx, b.role, b.draw) {
 		if (b.only == "" || b.only == n.id) && n.answers() && l.victims.take(n) {
@@ -152,7 +152,7 @@ func (b *befall) named(name string) string {
 	return fmt.Sprintf("%s %v %s", name, b.role, b.node.id)
 }
 
-// affliction is a fault of one node: what breaks it, and what makes it whole again.
+// affliction is a fault of one node, defined by the functions that inject and heal it.
 type affliction struct {
 	befall
 	name   string
@@ -174,24 +174,24 @@ func (f *affliction) heal(_ context.Context, l *lab) error {
 	return f.mends(f.node)
 }
 
-// kill is kill -9 of one node; it starts again on its folder.
+// kill returns a fault that sends SIGKILL to a node, and restarts it with the same data directory.
 func kill(b befall) fault {
 	return &affliction{b, "kill", func(_ *lab, n *node) error { n.kill(); return nil }, (*node).start}
 }
 
-// pause is SIGSTOP of one node, and SIGCONT.
+// pause returns a fault that sends SIGSTOP to a node, and later SIGCONT.
 func pause(b befall) fault {
 	return &affliction{b, "pause", func(_ *lab, n *node) error { return n.pause() }, (*node).resume}
 }
 
-// The ways of a cut: hears and speaks are which of them stays whole for the node.
+// The directions of a cut. With [hears] the node can still receive, and with [speaks] it can still send.
 const (
 	bothWays = "both ways"
 	hears    = "unheard"
 	speaks   = "deaf"
 )
 
-// cut breaks what one node says to the others, what they say to it, or both.
+// cut returns a fault that breaks a node's outgoing traffic, its incoming traffic, or both.
 func cut(b befall, how wan.Cut, way string) fault {
 	var whole func() error
 	return &affliction{b, "cut " + way + " " + how.String(), func(l *lab, n *node) (err error) {
@@ -204,8 +204,8 @@ func cut(b befall, how wan.Cut, way string) fault {
 	}, func(*node) error { return whole() }}
 }
 
-// badDisk is a disk of one node that is slow, hangs, or says that it has hardly any room left. The node has to see the
-// last coming: it goes on, and takes writes again when there is room.
+// badDisk returns a fault that makes a disk slow, hung or nearly full. The node must survive a full disk, and accept
+// writes again when space returns.
 func badDisk(b befall, name string, faults labdisk.Faults) fault {
 	return &affliction{b, name, func(_ *lab, n *node) error { return n.setDisk(faults) }, func(n *node) error { return n.setDisk(labdisk.Faults{}) }}
 }
@@ -214,22 +214,22 @@ func slowDisk(b befall, delay time.Duration) fault {
 	return badDisk(b, "slow disk", labdisk.Faults{FsyncDelay: labdisk.Duration(delay)})
 }
 
-// leftBytes is less than any store can go on with.
+// leftBytes is the free space of a full disk, too little for any store.
 const leftBytes = 1 << 20
 
-// brokenDisk is one that takes no writes, without warning. The node may end itself: what
-// it cannot keep it must not acknowledge. It is started again when the disk is whole.
+// brokenDisk returns a fault that fails writes without warning. The node may exit, since it must not acknowledge data
+// that it cannot store. Healing restarts it.
 func brokenDisk(b befall, writeError string) fault {
 	return &affliction{b, "broken disk", func(_ *lab, n *node) error {
 		n.excuse()
 		return n.setDisk(labdisk.Faults{WriteError: writeError})
 	}, func(n *node) error {
-		n.kill() // what goes on after an error of the disk is not trusted to be whole
+		n.kill() // do not trust a process that survived a disk error
 		return errors.Join(n.setDisk(labdisk.Faults{}), n.start())
 	}}
 }
 
-// deafLog is a node's log that nothing reads: the reader stands still with the pipe full, or has gone.
+// deafLog returns a fault in which the reader of a node's log stalls with a full pipe, or closes it.
 func deafLog(b befall, gone bool) fault {
 	name, breaks := "stalled log", (*words).stall
 	if gone {

@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// findings are sentences about what must not be. None holds anything about a person.
+// findings collects descriptions of violations. They must not contain patient data.
 type findings struct {
 	mu  sync.Mutex
 	all []string
 }
 
-// mostFindings are kept: after so many the rest are seldom news.
+// mostFindings limits the findings kept. Later ones rarely add information.
 const mostFindings = 100
 
 func (f *findings) find(format string, values ...any) {
@@ -23,7 +23,7 @@ func (f *findings) find(format string, values ...any) {
 	}
 }
 
-// countOf says how many findings there are, "" for none.
+// countOf describes the number of findings, or returns "" if there are none.
 func countOf[T any](all []T) string {
 	if len(all) == 0 {
 		return ""

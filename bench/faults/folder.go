@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// isWhole: every shard has all its voters, and nothing moves. Settled alone does not tell: a node that has not heard of
-// the last replacement yet plans nothing, as the one before is still to come back.
+// isWhole reports whether every shard has all its voters and no replica is moving. Settled alone is not enough: a node
+// that has not yet learnt of the last replacement plans no moves, because it expects the old node to return.
 func (l *lab) isWhole(ctx context.Context) bool {
 	status, err := l.status(ctx)
 	return err == nil && status.Healthy && status.Settled
 }
 
-// takeForLoss chooses a node that is to lose what it has: only while no other has lost something, and the cluster is
-// whole. Two that have are more than three can make up for. The fault unlocks replacing when it is healed.
+// takeForLoss reserves a node that will lose data. It requires a healthy cluster in which no other node has lost data,
+// because three replicas cannot survive two losses. The caller unlocks l.replacing after healing.
 func (b *befall) takeForLoss(ctx context.Context, l *lab) error {
 	if !l.replacing.TryLock() {
 		return errNobody
@@ -27,11 +27,10 @@ func (b *befall) takeForLoss(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// replacePatience is how long a cluster that suffers other things meanwhile may take to
-// let a new node in.
+// replacePatience is how long a cluster may take to admit a new node while other faults continue.
 const replacePatience = 60 * time.Second
 
-// emptyFolder is a node that loses its disk and starts again with its old settings, a founder among them.
+// emptyFolder deletes a node's data and restarts it with the same settings, even if it is a bootstrap node.
 type emptyFolder struct{ befall }
 
 func (f *emptyFolder) String() string { return f.named("empty folder") }
@@ -44,7 +43,7 @@ func (f *emptyFolder) do(ctx context.Context, l *lab) error {
 	return os.RemoveAll(f.node.dataPath())
 }
 
-// heal returns when the node has everything again, or when other faults have kept it from that for long.
+// heal waits until the node has recovered. A timeout is not an error, since other faults may delay the recovery.
 func (f *emptyFolder) heal(ctx context.Context, l *lab) error {
 	defer l.replacing.Unlock()
 	defer l.victims.release(f.node)
@@ -55,9 +54,8 @@ func (f *emptyFolder) heal(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// oldFolder is a node whose machine is rolled back to a snapshot. It has forgotten entries that it had acknowledged, and its
-// votes. Nothing else is broken from then until the node has caught up: an entry may be on two disks of three, and
-// a majority that has forgotten it is one that has lost it.
+// oldFolder rolls a node's data directory back to an earlier copy, so that it forgets votes and acknowledged entries.
+// No other fault runs until it has caught up, because an entry may now exist on only one disk.
 type oldFolder struct {
 	befall
 	copied string
@@ -65,8 +63,8 @@ type oldFolder struct {
 
 func (f *oldFolder) String() string { return f.named("old folder") }
 
-// do copies the folder, as it is when the process is killed. Replacing stays locked until the copy is back: it must
-// still be this node's.
+// do kills the node, copies its data directory and restarts it. l.replacing stays locked until the rollback, so that
+// the copy still belongs to this node.
 func (f *oldFolder) do(ctx context.Context, l *lab) error {
 	if err := f.takeForLoss(ctx, l); err != nil {
 		return err
@@ -77,7 +75,7 @@ func (f *oldFolder) do(ctx context.Context, l *lab) error {
 	return errors.Join(os.CopyFS(f.copied, os.DirFS(f.node.dataPath())), f.node.start())
 }
 
-// heal brings the copy back if everything else is well before long.
+// heal performs the rollback, provided that the cluster becomes healthy in time.
 func (f *oldFolder) heal(ctx context.Context, l *lab) error {
 	defer l.replacing.Unlock()
 	defer os.RemoveAll(f.copied)
@@ -96,10 +94,10 @@ func (f *oldFolder) heal(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// othersCatchUp is long enough for what the killed node had acknowledged to reach every other.
+// othersCatchUp is long enough for the entries that the killed node acknowledged to reach all other nodes.
 const othersCatchUp = 2 * time.Second
 
-// takeAllWhole keeps other faults from all nodes, once none has one and the cluster is whole.
+// takeAllWhole reserves all nodes, once none has a fault and the cluster is healthy.
 func (l *lab) takeAllWhole(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, replacePatience/2)
 	defer cancel()
@@ -116,8 +114,7 @@ func (l *lab) takeAllWhole(ctx context.Context) bool {
 	}
 }
 
-// replace is a node that is lost for good, with its disk, and another that takes its
-// place, at the same address or another.
+// replace permanently loses a node and its disk, and adds a new node at the same or a different address.
 type replace struct {
 	befall
 	elsewhere bool
@@ -146,7 +143,7 @@ func (f *replace) heal(ctx context.Context, l *lab) error {
 	if err != nil {
 		return err
 	}
-	if err := wait(ctx, cutSpreads); err != nil { // see lab.add
+	if err := wait(ctx, cutSpreads); err != nil { // let the other nodes learn the new address
 		return err
 	}
 	if err := f.node.start(); err != nil {

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// kind is what an operation is.
+// kind is the type of an operation.
 type kind uint8
 
-// The kinds of operations. Create makes a subject and is not part of its history.
+// The kinds of operations. A create is not part of the patient's history.
 const (
 	kindRead kind = iota
 	kindWrite
-	// kindCompare is a write for a version that is known to be gone: it must be refused.
+	// kindCompare is a write for a version known to be outdated. It must be rejected.
 	kindCompare
 	kindSearch
 	kindBounded
@@ -35,7 +35,7 @@ func (k kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (k *kind) UnmarshalText(text []byte) error { return byName(k, kinds, text) }
 
-// byName sets a value to the one below end that has a name.
+// byName sets *value to the constant below end that has the given name.
 func byName[T interface {
 	~uint8
 	fmt.Stringer
@@ -52,13 +52,13 @@ func byName[T interface {
 type outcome uint8
 
 const (
-	// succeeded: the answer is the service's.
+	// succeeded means that the service performed the operation.
 	succeeded outcome = iota
-	// mismatched: a write was refused because of its version. That is an answer too.
+	// mismatched means that a write was rejected for its version, which is also an observation.
 	mismatched
-	// refused: nothing was done, or nothing was read.
+	// refused means that nothing was written or read.
 	refused
-	// ambiguous: it is not known whether a write was carried out, or will be.
+	// ambiguous means that a write may have taken effect, or may still do so.
 	ambiguous
 	outcomes
 )
@@ -74,11 +74,10 @@ func (o outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (o *outcome) UnmarshalText(text []byte) error { return byName(o, outcomes, text) }
 
-// forever is when an ambiguous write ends.
+// forever is the return time of an ambiguous write.
 const forever = time.Duration(math.MaxInt64)
 
-// operation is one operation on one subject: what was asked, when, and what the answer
-// was. Times are since the beginning of the run.
+// operation is a request for one patient and its response. Times are relative to the start of the run.
 type operation struct {
 	Client  int           `json:"client"`
 	Node    string        `json:"node"`
@@ -86,46 +85,45 @@ type operation struct {
 	Outcome outcome       `json:"outcome"`
 	Call    time.Duration `json:"call"`
 	Return  time.Duration `json:"return"`
-	// Expect and Value are a write's; Value is also the name that a search looks for.
+	// Expect is a write's expected version. Value is the name that is written or searched for.
 	Expect uint64 `json:"expect,omitempty"`
 	Value  string `json:"value,omitempty"`
-	// MaxAge is a bounded read's bound, or the Age that was answered when that is less.
+	// MaxAge is a bounded read's bound, or the Age of the response if that is smaller.
 	MaxAge time.Duration `json:"maxAge,omitempty"`
-	// AtLeast is the version that a positioned read's position stood for.
+	// AtLeast is the version that corresponds to a positioned read's position.
 	AtLeast uint64 `json:"atLeast,omitempty"`
-	// Version and Got are what was seen. A search without a match has version 0.
+	// Version and Got are the observed version and name. A search without a match has version 0.
 	Version uint64 `json:"version,omitempty"`
 	Got     string `json:"got,omitempty"`
 }
 
-// linearizable reports whether an operation is judged by the register.
+// linearizable reports whether the operation is checked against the register model.
 func (o operation) linearizable() bool { return o.Kind <= kindSearch }
 
-// subject is a person who is read and written. Numbers stay in here: a report names a
-// subject by its ordinal.
+// subject is a patient that clients read and write. Reports identify it by ordinal, never by NHS number.
 type subject struct {
 	ordinal                   int
 	number, nameID, birthDate string
 	// first is the value of version 1.
 	first string
-	// asked and made are when its creation was sent and acknowledged.
+	// These are the times at which the create was sent and acknowledged.
 	asked, made time.Time
 
 	mu         sync.Mutex
 	known      knowledge
 	open       int
-	born, last time.Duration // last: when it was taken out of use; 0: in use
+	born, last time.Duration // last is when it was retired, or 0
 	operations []operation
 }
 
-// knowledge is the newest of a subject that any client was told.
+// knowledge is the newest state of a patient that any client has observed.
 type knowledge struct {
 	version  uint64
 	value    string
 	position string
 }
 
-// learn keeps what is newer than what is known.
+// learn records k if it is newer than the known state.
 func (s *subject) learn(k knowledge) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +138,7 @@ func (s *subject) newest() knowledge {
 	return s.known
 }
 
-// record adds an operation to the history. A refused one saw and did nothing.
+// record adds an operation to the history, unless it was rejected and so had no effect.
 func (s *subject) record(o operation) {
 	if o.Outcome == refused {
 		return
@@ -154,7 +152,7 @@ func (s *subject) record(o operation) {
 	s.operations = append(s.operations, o)
 }
 
-// history is what was recorded so far. The slice must not be changed.
+// history returns the operations so far. The caller must not modify the slice.
 func (s *subject) history() []operation {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,30 +16,28 @@ import (
 )
 
 const (
-	// idleCalm is how long a cluster is left alone before it is measured: elections, and
-	// what follows on a start, are over.
+	// idleCalm is the wait before the measurement, which lets elections and start-up work finish.
 	idleCalm = 10 * time.Second
 	// tcpEstablished is the state of a connection in the kernel's table.
 	tcpEstablished = "01"
 )
 
-// Idle is what a node without requests costs.
+// Idle is the resource usage of a node that receives no requests.
 type Idle struct {
 	Node    string  `json:"node"`
 	Seconds float64 `json:"seconds"`
-	// Cores is how much of a core it was busy.
+	// Cores is the average CPU usage.
 	Cores         float64 `json:"cores"`
 	ResidentBytes int64   `json:"residentBytes"`
 	HeapBytes     int64   `json:"heapBytes"`
 	Goroutines    int     `json:"goroutines"`
-	// Accepted are the connections that other nodes have to its peer address, Gossip those to
-	// its gossip address.
+	// Accepted and Gossip count the incoming connections to the peer and gossip addresses.
 	Accepted int `json:"acceptedConnections"`
 	Gossip   int `json:"gossipConnections"`
 	Leads    int `json:"leads"`
 }
 
-// MeasureIdle forms a cluster, leaves it alone, and says what each node costs.
+// MeasureIdle starts a cluster and measures each node's resource usage without load.
 func MeasureIdle(ctx context.Context, c Config, alone time.Duration) (seen Idles, err error) {
 	err = inLab(ctx, c, "idle", func(l *lab) error {
 		if err := wait(ctx, idleCalm); err != nil {
@@ -70,7 +68,7 @@ func MeasureIdle(ctx context.Context, c Config, alone time.Duration) (seen Idles
 	return seen, err
 }
 
-// spending is what a process has used up to a moment.
+// spending is a sample of a process's cumulative resource usage.
 type spending struct {
 	at      time.Time
 	cpu     time.Duration
@@ -78,7 +76,7 @@ type spending struct {
 }
 
 func (n *node) spending(ctx context.Context) (s spending, err error) {
-	// The time first: the asking for metrics is not the node's own business.
+	// Read the CPU time first, to exclude the cost of this metrics request.
 	s.cpu, _ = meter.Server{Process: n.processID()}.CPU()
 	s.at = time.Now()
 	s.figures, err = meter.ReadFigures(ctx, n.admin)
@@ -110,8 +108,7 @@ func (n *node) idle(before, after spending) (Idle, error) {
 	return idle, nil
 }
 
-// establishedAt counts the connections of the kernel's table by the address that they
-// were accepted at.
+// establishedAt counts the established connections in the kernel's TCP table by local address.
 func establishedAt(table io.Reader, addresses ...string) (map[string]int, error) {
 	ports := map[string]string{}
 	for _, address := range addresses {
@@ -140,13 +137,13 @@ func establishedAt(table io.Reader, addresses ...string) (map[string]int, error)
 	return counts, lines.Err()
 }
 
-// Idles are all nodes of a cluster.
+// Idles is the result of [MeasureIdle].
 type Idles []Idle
 
-// Wrong implements Seen: what a cluster costs is not judged.
+// Wrong implements [Seen]. There is no threshold for resource usage.
 func (seen Idles) Wrong() string { return "" }
 
-// WriteText writes what each node costs, and all together.
+// WriteText writes the usage of each node and the total.
 func (seen Idles) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-6s %8s %10s %9s %11s %12s %12s %6s\n",

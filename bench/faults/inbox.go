@@ -14,14 +14,14 @@ import (
 	"vertebra/bench/call"
 )
 
-// inbox is a mailbox as its owner reads it, through any node that answers.
+// inbox reads a mailbox as its owner, through any running node.
 type inbox struct {
 	lab    *lab
 	reader client
 	id     string
 }
 
-// await returns the messages in their order when there are as many as expected, or when time is up.
+// await returns the messages in order, once the expected number has arrived or the deadline has passed.
 func (in inbox) await(ctx context.Context, expected int, until time.Time) ([][]byte, error) {
 	var ids []string
 	for {
@@ -52,7 +52,7 @@ func (in inbox) await(ctx context.Context, expected int, until time.Time) ([][]b
 	return bodies, readers.Wait()
 }
 
-// list lists all that waits, in its order.
+// list returns the IDs of all waiting messages, in order.
 func (in inbox) list(ctx context.Context) (ids []string, err error) {
 	next := "/messageexchange/" + in.id + "/inbox?max_results=5000"
 	for next != "" {

@@ -26,8 +26,8 @@ type IsolationRun struct {
 	For, Baseline, Settle time.Duration
 }
 
-// Isolation measures read latency alone and beside each kind of work. Every measurement has a new cluster, so that what
-// one kind leaves to do does not count against the next.
+// Isolation measures read latency with and without each kind of background work. Every measurement uses a new cluster,
+// so that leftover work does not affect the next.
 func Isolation(ctx context.Context, c Config, run IsolationRun) (turns IsolationTurns, err error) {
 	c.Bare, c.Centres = true, 1
 	binaries := []string{c.Binary}

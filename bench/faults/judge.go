@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Finding is something that must not be.
+// Finding is a violation of a guarantee.
 type Finding struct {
-	// Kind is a stable word: "not linearizable", "bound exceeded" and so on.
+	// Kind is a stable label, such as "not linearizable" or "bound exceeded".
 	Kind string `json:"kind"`
-	// Subject is the ordinal of the person, -1 when the finding is about none.
+	// Subject is the patient's ordinal, or -1 if the finding concerns no patient.
 	Subject int    `json:"subject"`
 	Detail  string `json:"detail"`
 }
@@ -22,7 +22,7 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s: subject %d: %s", f.Kind, f.Subject, f.Detail)
 }
 
-// The kinds of findings that a history shows.
+// The kinds of findings.
 const (
 	notLinearizable  = "not linearizable"
 	boundExceeded    = "bound exceeded"
@@ -40,8 +40,8 @@ const (
 	notHealed        = "not healed"
 )
 
-// judgeValues looks at what porcupine does not: every value seen, at any freshness, is
-// one that was written as that version, and by a write that had begun.
+// judgeValues checks that every value read, at any freshness, was written as that version by a write that had already
+// started. Porcupine sees only linearizable reads.
 func judgeValues(s *subject) (found []Finding) {
 	history := s.history()
 	acknowledged := map[uint64]string{1: s.first}
@@ -51,7 +51,7 @@ func judgeValues(s *subject) (found []Finding) {
 			continue
 		}
 		written := register{o.Expect + 1, o.Value}
-		if first, sent := begun[written]; !sent || o.Call < first { // one without an answer may be sent again
+		if first, sent := begun[written]; !sent || o.Call < first { // an unacknowledged write may be repeated
 			begun[written] = o.Call
 		}
 		if o.Outcome == succeeded {
@@ -78,11 +78,11 @@ func judgeValues(s *subject) (found []Finding) {
 	return found
 }
 
-// judgeFreshness looks at bounded and positioned reads: a bounded one sees at least
-// what anybody was shown before its bound began, a positioned one at least its version.
-// And what any of them was shown, every linearizable read after it sees too.
+// judgeFreshness checks that reads are not too stale. A bounded read must include every version observed before its
+// bound, a positioned read the version of its position, and a linearizable read every version observed before it
+// started.
 func judgeFreshness(s *subject) (found []Finding) {
-	// What answers showed, and from when on: first that the subject is there.
+	// Record when each version was first observed, starting with the create.
 	shown := showing{{s.born, 1}}
 	for _, o := range byReturn(s.history()) {
 		version := o.Version
@@ -110,16 +110,16 @@ func judgeFreshness(s *subject) (found []Finding) {
 	return found
 }
 
-// shownFrom is the least version that reads after a time must show.
+// shownFrom is the minimum version that reads must return after a given time.
 type shownFrom struct {
 	at      time.Duration
 	version uint64
 }
 
-// showing is in the order of time, versions rising.
+// showing is sorted by time and by version.
 type showing []shownFrom
 
-// before returns the highest version that was shown before a time.
+// before returns the highest version observed before a time.
 func (s showing) before(at time.Duration) (version uint64) {
 	for _, one := range s {
 		if one.at >= at {

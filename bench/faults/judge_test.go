@@ -7,7 +7,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// at is a moment of a history.
+// at returns a time in a history.
 func at(ms int) time.Duration { return time.Duration(ms) * time.Millisecond }
 
 func wrote(from, to int, expect uint64, value string) operation {
@@ -38,7 +38,7 @@ func searched(from, to int, wanted string, version uint64, got string) operation
 	return operation{Kind: kindSearch, Call: at(from), Return: at(to), Value: wanted, Version: version, Got: got}
 }
 
-// TestJudges shows each judge histories that are right, and one wrong in each way.
+// TestJudges runs the checkers on valid histories, and on one with each kind of violation.
 func TestJudges(t *testing.T) {
 	for _, test := range []struct {
 		name    string
@@ -90,7 +90,7 @@ func TestJudges(t *testing.T) {
 	}
 }
 
-// kindsOf is what all judges find in a history.
+// kindsOf returns the kinds of findings that the checkers report for a history.
 func kindsOf(s *subject) map[string]bool {
 	found := map[string]bool{}
 	for _, f := range append(judgeValues(s), judgeFreshness(s)...) {
@@ -102,8 +102,7 @@ func kindsOf(s *subject) map[string]bool {
 	return found
 }
 
-// TestFirstWrong: of a history that is not linearizable the first answer is named that
-// cannot be, also where a write that was answered later may have happened by then.
+// The first impossible response is identified, even if a write in flight may already have taken effect.
 func TestFirstWrong(t *testing.T) {
 	s := &subject{first: "Aaa"}
 	for _, o := range []operation{
@@ -116,8 +115,7 @@ func TestFirstWrong(t *testing.T) {
 	}
 }
 
-// TestGaps: a gap is counted from the fault, between acknowledged writes, and to the
-// end of what the fault answers for.
+// Gaps are measured from the start of the interval, between acknowledged writes, and up to its end.
 func TestGaps(t *testing.T) {
 	history := []operation{wrote(10, 100, 1, "Bad"), left(110, 2, "Cad"), wrote(150, 400, 2, "Dad"), wrote(410, 500, 3, "Fad")}
 	for _, test := range []struct{ from, to, want int }{{50, 500, 300}, {150, 450, 250}, {450, 900, 400}, {0, 90, 90}} {
@@ -127,8 +125,7 @@ func TestGaps(t *testing.T) {
 	}
 }
 
-// TestAGapEndsWithTheClients: a fault that is taken back when the clients have long stopped,
-// as the replacement of a node may be, has not kept anybody from writing since then.
+// Healing, such as replacing a node, may finish long after the clients stop. That time is not a write gap.
 func TestAGapEndsWithTheClients(t *testing.T) {
 	c := Default("")
 	c.Duration = time.Second
@@ -144,8 +141,7 @@ func TestAGapEndsWithTheClients(t *testing.T) {
 	}
 }
 
-// TestAGapWithoutAMajority: of a gap the time is left out in which two of three voters had
-// faults at once, and the longest of what is left may be another gap.
+// ServedGap excludes the time in which two of three voters had faults, so it may come from a different gap.
 func TestAGapWithoutAMajority(t *testing.T) {
 	c := Default("")
 	c.Duration = at(1000)
@@ -173,7 +169,7 @@ func TestAGapWithoutAMajority(t *testing.T) {
 	}
 }
 
-// Many findings of one kind leave no other out: what was lost is seen behind whatever else is wrong.
+// Many findings of one kind must not displace another kind, such as a lost write.
 func TestFindingsAreBoundedByKind(t *testing.T) {
 	l := newLoad(nil, Config{})
 	for range 2 * maxFindings {

@@ -22,15 +22,15 @@ import (
 	"vertebra/lab/wan"
 )
 
-// lab is a cluster of processes, and the ways to break it.
+// lab is a cluster of processes into which faults can be injected.
 type lab struct {
 	dir    string
 	config Config
 	nodes  []*node
-	// can says in which ways this binary can be broken.
+	// can lists the kinds of fault injection that the binary supports.
 	can capabilities
 
-	// cuts are in force; the file that the processes follow has the same.
+	// cutting guards the current cuts and links, which mirror the network file that the processes poll.
 	cutting sync.Mutex
 	cuts    []wan.CutLine
 	links   []wan.LinkLine
@@ -40,13 +40,13 @@ type lab struct {
 	victims victims
 	// injected counts the faults that have begun.
 	injected atomic.Int64
-	// replacing is held while a node is lost for good and not replaced.
+	// replacing is held from a node's loss of data until its recovery or replacement.
 	replacing sync.Mutex
-	// suspect: something was found, so that the nodes' data and logs are kept.
+	// suspect is set after a finding, to keep the nodes' data and logs.
 	suspect bool
 }
 
-// inLab runs a scenario in a cluster of its own. The nodes' folders are left when it fails, or suspects something.
+// inLab starts a cluster, calls run and stops the cluster. It keeps the nodes' directories after an error or a finding.
 func inLab(ctx context.Context, c Config, name string, run func(*lab) error) error {
 	dir, err := os.MkdirTemp(c.Dir, "vertebra-"+name+"-")
 	if err != nil {
@@ -65,14 +65,14 @@ func inLab(ctx context.Context, c Config, name string, run func(*lab) error) err
 	return os.RemoveAll(dir)
 }
 
-// capabilities are the flags of serve that only a lab uses, and whether the operator's
-// calls are answered. Help names all flags: an older build has fewer.
+// capabilities records whether a binary has the fault injection flags and the admin API. help is the help text of
+// serve, which lists fewer flags in older releases.
 type capabilities struct {
 	wan, disk, operator bool
 	help                string
 }
 
-// known leaves out flags, each with a value, that the build does not have.
+// known filters flag and value pairs, keeping those that the binary supports.
 func (c capabilities) known(flags []string) (known []string) {
 	for i := 0; i+1 < len(flags); i += 2 {
 		if strings.Contains(c.help, flags[i]+" ") {
@@ -82,9 +82,9 @@ func (c capabilities) known(flags []string) (known []string) {
 	return known
 }
 
-// newLab forms a cluster in a folder and returns when all its nodes are ready.
+// newLab starts a cluster in dir and waits until all nodes are ready.
 func newLab(ctx context.Context, c Config, dir string) (_ *lab, err error) {
-	// The binary's help says what it can.
+	// Detect the supported flags from the help text.
 	out, err := exec.CommandContext(ctx, c.Binary, "serve", "--help").CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("faults: %s serve --help: %w", filepath.Base(c.Binary), err)
@@ -137,8 +137,7 @@ func newNode(dir, id string) (*node, error) {
 	return n, n.setDisk(labdisk.Faults{})
 }
 
-// arguments are serve's for a node: one of those that found the cluster, or, when it
-// expects no others, one that joins it.
+// arguments returns a node's command line. If expect is 0, the node joins an existing cluster.
 func (l *lab) arguments(n *node, member string, expect int) []string {
 	var join []string
 	for _, other := range l.nodes {
@@ -181,7 +180,7 @@ func (l *lab) startAll(ctx context.Context) error {
 	return waiting.Wait()
 }
 
-// upgrade restarts one node after the other with another binary.
+// upgrade performs a rolling restart with another binary.
 func (l *lab) upgrade(ctx context.Context, binary string) error {
 	for _, n := range l.nodes {
 		if err := n.stop(); err != nil {
@@ -195,7 +194,7 @@ func (l *lab) upgrade(ctx context.Context, binary string) error {
 	return nil
 }
 
-// healAll takes every fault back.
+// healAll heals all network, disk, pause and log faults.
 func (l *lab) healAll() error {
 	var faults []error
 	l.cutting.Lock()
@@ -212,10 +211,10 @@ func (l *lab) healAll() error {
 	return errors.Join(faults...)
 }
 
-// comeBack heals everything, and returns when all nodes are ready.
+// comeBack heals all faults and waits until every node is ready.
 func (l *lab) comeBack(ctx context.Context) error { return errors.Join(l.healAll(), l.startAll(ctx)) }
 
-// crashes lists the processes that ended by themselves.
+// crashes returns an error for each process that exited unexpectedly.
 func (l *lab) crashes() (all []error) {
 	for _, n := range l.nodes {
 		all = append(all, n.allCrashes()...)
@@ -223,8 +222,7 @@ func (l *lab) crashes() (all []error) {
 	return all
 }
 
-// close ends all processes in order, also where what is broken cannot be healed before: nothing else
-// would end them.
+// close stops all processes gracefully. It does so even if healing fails, since they would otherwise leak.
 func (l *lab) close() error {
 	healed := l.healAll()
 	stopping := make([]error, len(l.nodes))
@@ -236,8 +234,8 @@ func (l *lab) close() error {
 	return errors.Join(healed, errors.Join(stopping...))
 }
 
-// replaced makes another node stand at a place, one unknown to the others: at other
-// addresses for nodes, or, like one whose disk was replaced, at the same.
+// replaced gives n a new member ID and an empty data directory. If elsewhere is set, it also gets new peer and gossip
+// addresses.
 func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
@@ -262,7 +260,7 @@ func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
 	return member, l.writeCuts()
 }
 
-// writeCuts puts the file in place that all nodes follow. The lock is held.
+// writeCuts replaces the network file that all nodes poll. The caller holds l.cutting.
 func (l *lab) writeCuts() error {
 	file := wan.File{Nodes: map[string]wan.Place{}, Cuts: l.cuts, Links: l.links}
 	for _, n := range l.nodes {
@@ -271,13 +269,13 @@ func (l *lab) writeCuts() error {
 	return file.Write(l.wanPath())
 }
 
-// leading asks a node how many shards it leads; 0 when it does not say in time.
+// leading returns the number of shards that the node leads, or 0 if it does not respond in time.
 func (n *node) leading(ctx context.Context) int {
 	if !n.answers() {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	figures, _ := meter.ReadFigures(ctx, n.admin) // a node that does not answer counts as no leader
+	figures, _ := meter.ReadFigures(ctx, n.admin) // 0 on error
 	return int(figures["vertebra_consensus_leading_shards"])
 }

@@ -16,23 +16,22 @@ import (
 )
 
 const (
-	// settlePatience is how long a write without an answer is sent again: longer than
-	// any election, and than a restart of all nodes at once mostly takes.
+	// settlePatience is how long an unacknowledged write is retried. It outlasts any election and most restarts of the
+	// whole cluster.
 	settlePatience = 6 * time.Second
-	// settlePause is between two tries of it.
+	// settlePause is the delay between those retries.
 	settlePause = 100 * time.Millisecond
-	// subjectLife is how long a subject is in use, at least.
+	// subjectLife is the minimum time for which a patient stays in use.
 	subjectLife = 4 * time.Second
-	// retriedOneIn is the share of acknowledged writes that are sent once more.
+	// One acknowledged write in retriedOneIn is sent again.
 	retriedOneIn = 20
-	// maxFindings is how many findings of one kind are kept: after a few the rest are
-	// seldom news.
+	// maxFindings limits the findings kept of each kind. Later ones rarely add information.
 	maxFindings = 50
 	// toldFailures is how many failed requests a finding describes.
 	toldFailures = 10
 )
 
-// load is the clients of a run, and what they were told.
+// load runs the clients of a run, and holds their histories and findings.
 type load struct {
 	lab      *lab
 	config   Config
@@ -40,11 +39,11 @@ type load struct {
 	subjects subjects
 	coiner   *coiner
 	counts   [kinds][outcomes]atomic.Int64
-	// failed counts the requests that the service did not answer at the first try.
+	// failed counts the requests whose first attempt got no definite response.
 	failed atomic.Int64
 
 	mu sync.Mutex
-	// failures tell when the first of those requests ended, and how.
+	// failures describes the first few of those requests.
 	failures []string
 	findings []Finding
 	kept     map[string]int // by kind
@@ -56,10 +55,10 @@ func newLoad(l *lab, c Config) *load {
 	return &load{lab: l, config: c, began: time.Now(), coiner: newCoiner(c.Seed), kept: map[string]int{}}
 }
 
-// now is the time since the run began, by a clock that never jumps.
+// now returns the monotonic time since the start of the run.
 func (l *load) now() time.Duration { return time.Since(l.began) }
 
-// fail counts a request that the service did not answer at the first try.
+// fail counts a request whose first attempt got no definite response.
 func (l *load) fail(a call.Answer) {
 	if l.failed.Add(1) > toldFailures {
 		return
@@ -87,7 +86,7 @@ func (l *load) add(found ...Finding) {
 	}
 }
 
-// answered counts the operations that the service answered.
+// answered counts the operations that got a definite response.
 func (l *load) answered() (total int64) {
 	for k := range l.counts {
 		total += l.counts[k][succeeded].Load() + l.counts[k][mismatched].Load()
@@ -95,8 +94,7 @@ func (l *load) answered() (total int64) {
 	return total
 }
 
-// worker is one caller at one node. It reaches the others only to settle what its own
-// left open.
+// worker is a client attached to one node. It uses other nodes only to retry writes.
 type worker struct {
 	client
 	load   *load
@@ -114,10 +112,10 @@ func (l *load) newWorker(number int) *worker {
 		dice: rand.New(rand.NewPCG(l.config.Seed, 100+uint64(number)))}
 }
 
-// anywhere draws a node.
+// anywhere returns a random node.
 func (w *worker) anywhere() *node { return w.load.lab.nodes[w.dice.IntN(len(w.load.lab.nodes))] }
 
-// operate does one operation. A hundred is dealt out among the kinds.
+// operate performs one operation of a random kind.
 func (w *worker) operate(ctx context.Context, s *subject) {
 	switch roll := w.dice.IntN(100); {
 	case roll < 38:
@@ -125,13 +123,13 @@ func (w *worker) operate(ctx context.Context, s *subject) {
 	case roll < 63:
 		w.finishWrite(ctx, s, kindWrite, s.newest().version)
 	case roll < 67:
-		// For a version that is gone, where one is.
+		// Write to an outdated version, if there is one.
 		if before := s.newest().version - 1; before > 0 {
 			w.finishWrite(ctx, s, kindCompare, before)
 		}
 	case roll < 79:
-		// The newest name, or the first one, which is mostly gone: as it is, or with a wildcard in the middle. Postings answer
-		// both.
+		// Search for the newest name or for the first, which is usually outdated, with or without a wildcard. Postings
+		// serve both forms.
 		family := s.newest().value
 		if w.dice.IntN(4) == 0 {
 			family = s.first
@@ -166,7 +164,7 @@ func (w *worker) ask(ctx context.Context, r call.Request) call.Answer {
 		w.load.fail(a)
 	}
 	if err != nil {
-		_ = wait(ctx, retryPause) // the context of an operation does not end
+		_ = wait(ctx, retryPause) // an operation's context is never cancelled
 	}
 	return a
 }
@@ -184,8 +182,7 @@ func (w *worker) readPositioned(ctx context.Context, s *subject) (call.Answer, b
 	return w.finishRead(ctx, s, o, r)
 }
 
-// finishRead carries out a read and enters what it saw. A person who is not there is
-// version 0, which no register has.
+// finishRead sends a read and records the result. A missing patient is recorded as version 0, which no register has.
 func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call.Request) (call.Answer, bool) {
 	a := w.ask(ctx, r)
 	o.Return, o.Outcome = w.load.now(), refused
@@ -193,11 +190,11 @@ func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call
 	case a.Status == http.StatusOK:
 		o.Outcome, o.Version, o.Got = succeeded, a.Version(), familyOf(a.Body)
 		if age := a.Age(); o.Kind == kindBounded && age != call.NoAge {
-			// Age is rounded up to a second, and counts until the answer leaves.
+			// Age is rounded up to a second, and includes the time until the response is sent.
 			if age-time.Second >= o.MaxAge+o.Return-o.Call {
 				w.load.find(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
 			}
-			o.MaxAge = min(o.MaxAge, age) // an answer that says it is younger is held to that
+			o.MaxAge = min(o.MaxAge, age) // check the response against the age that it claims
 		}
 		s.learn(knowledge{o.Version, o.Got, positionOf(a)})
 	case a.Status == http.StatusNotFound:
@@ -211,8 +208,7 @@ func (w *worker) finishRead(ctx context.Context, s *subject, o operation, r call
 
 func positionOf(a call.Answer) string { return a.Header.Get("Vertebra-Position") }
 
-// withWildcard leaves four letters out of a name. It may have a wildcard from the third
-// letter on.
+// withWildcard replaces four letters of a name with a wildcard, which the API allows from the third letter on.
 func withWildcard(family string) string { return family[:2] + "*" + family[6:] }
 
 func (w *worker) searchFor(ctx context.Context, s *subject, family string) (found bool) {
@@ -253,7 +249,7 @@ func (w *worker) finishWrite(ctx context.Context, s *subject, k kind, expect uin
 	}
 	w.end(s, o)
 	if o.Outcome == succeeded && w.dice.IntN(retriedOneIn) == 0 {
-		// An acknowledged write is sent again, to any node: the answer is the first one.
+		// Repeating an acknowledged write at any node must return the original response.
 		at := w.anywhere()
 		again, _ := w.send(ctx, at, r)
 		outcome := refused
@@ -267,8 +263,8 @@ func (w *worker) finishWrite(ctx context.Context, s *subject, k kind, expect uin
 	}
 }
 
-// settle sends a write until it is known what became of it, first at home and then anywhere. Only a 429 to the
-// first try says that nothing was done, and is returned: a later one says nothing of the tries before it.
+// settle retries a write until its outcome is known, first at the home node and then at random nodes. It returns a 429
+// only from the first attempt, since a later one does not prove that earlier attempts had no effect.
 func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 	began := time.Now()
 	a, _ := w.send(ctx, w.home, r)
@@ -286,8 +282,7 @@ func (w *worker) settle(ctx context.Context, r call.Request) call.Answer {
 	return a
 }
 
-// create makes a subject. One whose creation is never answered is left out: its number
-// is not known.
+// create creates a patient. It reports false without an acknowledgement, because the NHS number is then unknown.
 func (w *worker) create(ctx context.Context) (*subject, bool) {
 	s := &subject{first: w.load.coiner.name(), birthDate: w.load.coiner.birthDate(), asked: time.Now()}
 	a := w.settle(ctx, createRequest(s.first, s.birthDate))
@@ -308,8 +303,7 @@ func (w *worker) create(ctx context.Context) (*subject, bool) {
 	return s, o == succeeded
 }
 
-// renew brings new subjects into use until the context ends: one every so often, and
-// more while there are too few.
+// renew periodically brings a new patient into use, and replaces exhausted ones, until ctx is done.
 func (w *worker) renew(ctx context.Context) {
 	defer w.Close()
 	wanted := w.load.config.Subjects
@@ -324,9 +318,8 @@ func (w *worker) renew(ctx context.Context) {
 	}
 }
 
-// searchNew searches for a person just created, through any node and in the way that
-// bleve answers. Later it would prove less: any version that bleve was ever fed leads
-// to the person, and the name is compared with the present one.
+// searchNew checks, through a random node, that bleve finds a newly created patient. A later search would prove less:
+// any indexed version leads to the patient, whose current name is then compared.
 func (w *worker) searchNew(ctx context.Context, s *subject) {
 	w.home = w.anywhere()
 	a := w.ask(ctx, mistypedRequest(s, s.first))

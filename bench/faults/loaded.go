@@ -22,10 +22,10 @@ import (
 	bulk "vertebra/bench/load"
 )
 
-// maxLineBytes bounds a person in a file, as the loader does.
+// maxLineBytes is the loader's limit on the length of a line.
 const maxLineBytes = 512 << 10
 
-// load loads the lines of people and their records through a node. Progress may be nil.
+// load bulk-loads patients and their records through the node. progress may be nil.
 func (n *node) load(ctx context.Context, lines io.Reader, progress func(bulk.Summary)) (bulk.Summary, error) {
 	conn, err := grpc.NewClient("passthrough:///"+n.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -37,14 +37,14 @@ func (n *node) load(ctx context.Context, lines io.Reader, progress func(bulk.Sum
 	return bulk.Run(ctx, vertebrav1.NewLocatorClient(conn), lines, bulk.Options{OnProgress: progress})
 }
 
-// sampled is a person from a file.
+// sampled is a patient drawn from a file.
 type sampled struct {
 	number string
 	query  url.Values
 }
 
-// sampleFile draws people from a file, each with the same chance, of those that clients
-// may change: a write to a restricted record is answered 403, which is no failure.
+// sampleFile draws a uniform sample of the unrestricted patients in a file. Writes to restricted patients would
+// correctly fail with 403.
 func sampleFile(path string, count int, dice *rand.Rand) (drawn []sampled, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -80,8 +80,7 @@ func sampledFrom(line []byte) sampled {
 		"family": {get("name.0.family")}, "given": {get("name.0.given.0")}, "gender": {get("gender")}, "birthdate": {get("birthDate")}}}
 }
 
-// takePeople makes the traffic one of people who were loaded. Those who cannot be read
-// or found as the others, because of what their records say of them, are left out.
+// takePeople makes the clients use loaded patients. It skips those that cannot be read or found by a search.
 func (t *traffic) takePeople(ctx context.Context, l *lab, drawn []sampled) error {
 	t.queries = map[*subject]url.Values{}
 	through := newClient(callPatience)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Clients are not given people whom nobody may change: each write would be refused.
+// Every write to a restricted patient would be rejected, so the sample must omit them.
 func TestSampleFileLeavesOutTheRestricted(t *testing.T) {
 	var lines strings.Builder
 	for i := range 300 {

@@ -23,46 +23,45 @@ import (
 	"vertebra/storage/record"
 )
 
-// MailboxRun is one large message through a cluster of processes.
+// MailboxRun configures [Mailbox].
 type MailboxRun struct {
 	// Bytes are sent in chunks of ChunkBytes.
 	Bytes, ChunkBytes int64
-	// Kill: the node that leads the mailbox's shard is killed in the middle of the middle chunk, and comes
-	// back a second later.
+	// If Kill is set, the leader of the mailbox's shard is killed halfway through the middle chunk, and restarted a
+	// second later.
 	Kill bool
 }
 
-// MailboxResult is what it cost.
+// MailboxResult is the result of [Mailbox].
 type MailboxResult struct {
 	Bytes  int64 `json:"bytes"`
 	Chunks int   `json:"chunks"`
 	// Sent and Got are how long sending and downloading took.
 	Sent time.Duration `json:"sent"`
 	Got  time.Duration `json:"got"`
-	// Retried are chunks that were sent again, Killed the node that was killed.
+	// Retried counts chunk retries, and Killed names the killed node.
 	Retried int    `json:"retried"`
 	Killed  string `json:"killed,omitempty"`
 	// Peaks are the largest resident sets of the processes, by node.
 	Peaks map[string]int64 `json:"peaks"`
-	// Disk is what all nodes together have on disk at the end.
+	// Disk is the final disk usage of all nodes, in bytes.
 	Disk int64 `json:"disk"`
-	// Small are the times of small messages to another mailbox, sorted: before the large one,
-	// and while it was sent.
+	// Before and During are the sorted latencies of small messages to another mailbox, before and during the upload.
 	Before []time.Duration `json:"-"`
 	During []time.Duration `json:"-"`
-	// Failed are small messages that were not taken while it was sent.
+	// Failed counts the small messages that failed during the upload.
 	Failed int `json:"failed"`
-	// Sum is the SHA-256 of what was sent; Equal: what was downloaded has it too.
+	// Sum is the SHA-256 of the upload. Equal reports whether the download matched it.
 	Sum   string `json:"sum"`
 	Equal bool   `json:"equal"`
 }
 
-// The mailboxes of a run, their secrets, and how often small messages are sent.
+// The mailboxes of a run, and the interval between small messages.
 const (
 	bigSender, bigRecipient = "BENCHA", "BENCHB"
 	smallRecipient          = "BENCHC"
 	smallEvery              = 20 * time.Millisecond
-	// chunkTries is how often a chunk is sent before the run is given up.
+	// chunkTries is the maximum number of attempts per chunk.
 	chunkTries = 20
 )
 
@@ -74,7 +73,7 @@ func Mailbox(ctx context.Context, c Config, r MailboxRun) (result MailboxResult,
 				return err
 			}
 		}
-		if err := wait(ctx, 2*time.Second); err != nil { // every node knows of them
+		if err := wait(ctx, 2*time.Second); err != nil { // until every node knows the mailboxes
 			return err
 		}
 		b := &mailboxBench{lab: l, run: r, client: &http.Client{Timeout: 5 * time.Minute}}
@@ -84,7 +83,7 @@ func Mailbox(ctx context.Context, c Config, r MailboxRun) (result MailboxResult,
 	return result, err
 }
 
-// mailboxBench is a run under way.
+// mailboxBench is the state of one run of [Mailbox].
 type mailboxBench struct {
 	lab    *lab
 	run    MailboxRun
@@ -93,10 +92,10 @@ type mailboxBench struct {
 	result MailboxResult
 }
 
-// mailboxOf is a mailbox of the bench.
+// mailboxOf returns a mailbox with the fixed test credentials.
 func mailboxOf(id string) call.Mailbox { return call.Mailbox{ID: id, Password: "password", Key: "key"} }
 
-// register makes a mailbox.
+// register creates a mailbox.
 func (l *lab) register(ctx context.Context, m call.Mailbox) error {
 	return prepare(ctx, "http://"+l.nodes[0].admin+"/admin/v1/mailboxes", http.Header{},
 		fmt.Sprintf(`{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q}`, m.ID, m.Password, m.Key), http.StatusOK)
@@ -150,7 +149,7 @@ func (b *mailboxBench) do(ctx context.Context) (MailboxResult, error) {
 	return b.result, nil
 }
 
-// send sends all chunks, and returns the message's id and the sum of what was sent.
+// send uploads all chunks, and returns the message ID and checksum.
 func (b *mailboxBench) send(ctx context.Context) (id, sum string, err error) {
 	all := sha256.New()
 	for n := 1; n <= b.result.Chunks; n++ {
@@ -166,12 +165,12 @@ func (b *mailboxBench) send(ctx context.Context) (id, sum string, err error) {
 	return id, hex.EncodeToString(all.Sum(nil)), nil
 }
 
-// chunkContent is the content of a chunk: noise, the same each time.
+// chunkContent returns deterministic random bytes for chunk n.
 func chunkContent(n int, size int64) io.Reader {
 	return io.LimitReader(rand.NewChaCha8([32]byte{byte(n), byte(n >> 8), 1}), size)
 }
 
-// sendChunk sends a chunk until a node takes it.
+// sendChunk retries a chunk until a node accepts it.
 func (b *mailboxBench) sendChunk(ctx context.Context, id string, n int, size int64) (string, error) {
 	var last error
 	for try := range chunkTries {
@@ -199,7 +198,7 @@ func (b *mailboxBench) sendChunk(ctx context.Context, id string, n int, size int
 	return "", last
 }
 
-// answering is the k-th node, or the next of those that answer.
+// answering returns the first node from index k on that is running and not paused.
 func (l *lab) answering(k int) *node {
 	for i := range l.nodes {
 		if n := l.nodes[(k+i)%len(l.nodes)]; n.answers() {
@@ -209,7 +208,7 @@ func (l *lab) answering(k int) *node {
 	return l.nodes[0]
 }
 
-// tripwire calls trip once, when so many bytes were read.
+// tripwire calls trip once, after left bytes have been read.
 type tripwire struct {
 	io.Reader
 	left int64
@@ -226,7 +225,8 @@ func (t *tripwire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// killLeaderOf kills the node that leads a mailbox's shard, and has it come back. It returns the node's id, "" for none.
+// killLeaderOf kills the leader of a mailbox's shard and restarts it a second later. It returns the node's ID, or "" if
+// no node was killed.
 func (l *lab) killLeaderOf(ctx context.Context, mailbox string) string {
 	standing, err := l.status(ctx)
 	if err != nil {
@@ -280,7 +280,7 @@ func (b *mailboxBench) post(ctx context.Context, n *node, path, to, chunk string
 	return taken.ID, json.NewDecoder(answer.Body).Decode(&taken)
 }
 
-// ask sends a request of a mailbox's owner. Bodies are larger than what call.Client keeps in memory.
+// ask sends a request as a mailbox's owner. It avoids call.Client, which buffers whole bodies.
 func (b *mailboxBench) ask(request *http.Request, mailbox string) (*http.Response, error) {
 	for name, values := range mailboxOf(mailbox).Owner() {
 		request.Header[name] = values
@@ -288,8 +288,7 @@ func (b *mailboxBench) ask(request *http.Request, mailbox string) (*http.Respons
 	return b.client.Do(request)
 }
 
-// small sends small messages for a while, one after the other, and returns how long each
-// took.
+// small sends small messages sequentially for the given time, and returns their sorted latencies.
 func (b *mailboxBench) small(ctx context.Context, long time.Duration) (times []time.Duration, failed int) {
 	ctx, cancel := context.WithTimeout(ctx, long)
 	defer cancel()
@@ -308,7 +307,7 @@ func (b *mailboxBench) small(ctx context.Context, long time.Duration) (times []t
 	return times, failed
 }
 
-// download reads all chunks and returns the sum of them.
+// download reads all chunks and returns their checksum.
 func (b *mailboxBench) download(ctx context.Context, id string) (string, error) {
 	all := sha256.New()
 	for n := 1; n <= b.result.Chunks; n++ {

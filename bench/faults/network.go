@@ -12,9 +12,8 @@ import (
 	"vertebra/lab/wan"
 )
 
-// Spread puts links between data centres in place, instead of those that there were: both
-// ends are data centres of the cluster, each direction a link of its own. None: all nodes
-// are on loopback. What is cut stays cut.
+// Spread replaces the simulated links between the cluster's data centres. Each link has one direction. Without links
+// there is no added delay. Existing cuts remain.
 func (c *Cluster) Spread(links []measured.Link) error {
 	lines := make([]wan.LinkLine, len(links))
 	for i, l := range links {
@@ -32,10 +31,10 @@ func (c *Cluster) Spread(links []measured.Link) error {
 	return nil
 }
 
-// ErrLink: no such link can be.
+// ErrLink is returned for an invalid link specification.
 var ErrLink = errors.New("faults: a link is from:to:delay:jitter:loss, the last two as wanted, as in dc1:dc2:10ms:1ms:0.001")
 
-// ParseLink reads the two directions of a link between data centres.
+// ParseLink parses "from:to:delay[:jitter[:loss]]" and returns a link for each direction.
 func ParseLink(text string) (both []measured.Link, err error) {
 	parts := strings.Split(text, ":")
 	if len(parts) < 3 || len(parts) > 5 || parts[0] == "" || parts[1] == "" {
@@ -60,13 +59,13 @@ func ParseLink(text string) (both []measured.Link, err error) {
 	return []measured.Link{l, back}, nil
 }
 
-// spanOf is a time that is told in milliseconds.
+// spanOf converts milliseconds to a duration.
 func spanOf(milliseconds float64) time.Duration {
 	return time.Duration(milliseconds * float64(time.Millisecond))
 }
 
-// ThreeCentres are the links between three data centres that are 10, 20 and 35 ms apart, one
-// way: dc1 is near both others.
+// ThreeCentres returns links between three data centres with one-way delays of 10, 20 and 35 ms. dc1 is the most
+// central.
 func ThreeCentres() (links []measured.Link) {
 	for _, from := range dataCentres {
 		for _, to := range dataCentres {
@@ -78,7 +77,7 @@ func ThreeCentres() (links []measured.Link) {
 	return links
 }
 
-// centres lists the data centres in which nodes stand.
+// centres returns the data centres that have nodes.
 func (l *lab) centres() (names []string) {
 	for _, n := range l.nodes {
 		if !slices.Contains(names, n.dataCentre) {
@@ -88,7 +87,7 @@ func (l *lab) centres() (names []string) {
 	return names
 }
 
-// cutAll breaks several directions and returns what makes them whole.
+// cutAll applies network cuts, and returns a function that heals them.
 func (l *lab) cutAll(lines []wan.CutLine) (heal func() error, err error) {
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
@@ -105,5 +104,5 @@ func (l *lab) cutAll(lines []wan.CutLine) (heal func() error, err error) {
 	}, l.writeCuts()
 }
 
-// Dir is the folder that has the nodes' folders.
+// Dir returns the parent of the nodes' directories.
 func (c *Cluster) Dir() string { return c.lab.dir }

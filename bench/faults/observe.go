@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// Endpoint is where clients find a node.
+// Endpoint is a node's ID and HTTP address.
 type Endpoint struct{ Node, Address string }
 
-// Observation is what clients were told by a cluster. It can be kept as JSON, and judged again.
+// Observation holds the responses that clients received. It can be stored as JSON and checked later.
 type Observation struct {
 	Histories []History
-	// Findings are those that were plain from one answer.
+	// Findings lists the violations that were evident from a single response.
 	Findings []Finding
 }
 
-// History is what clients were told of one person.
+// History holds the operations on one patient.
 type History struct {
 	// First is the name of version 1, and Born when that was acknowledged.
 	First      string
@@ -24,8 +24,8 @@ type History struct {
 	Operations []operation
 }
 
-// Observe sets clients to work on a cluster that the caller runs, breaks and heals itself. When healed is closed, all
-// people are read through every node. Of the config it needs the seed and what concerns clients.
+// Observe runs clients against a cluster that the caller starts, breaks and heals. Once healed is closed, it reads
+// every patient through every node. It uses only the seed and the client settings of c.
 func Observe(ctx context.Context, c Config, nodes []Endpoint, healed <-chan struct{}) (o Observation, err error) {
 	l := &lab{config: c}
 	for _, n := range nodes {
@@ -52,7 +52,8 @@ func Observe(ctx context.Context, c Config, nodes []Endpoint, healed <-chan stru
 	return o, ctx.Err()
 }
 
-// Judge judges the histories, and returns how many operations they have. One that cannot be judged in time is a finding.
+// Judge checks the histories, and returns the number of operations and the findings. A check that times out is a
+// finding.
 func (o Observation) Judge() (operations int, found []Finding) {
 	l := &load{kept: map[string]int{}}
 	l.add(o.Findings...)

@@ -15,16 +15,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrOperator: a node refused an operator's call, or did not answer it.
+// ErrOperator is returned if an admin request is rejected or gets no response.
 var ErrOperator = errors.New("faults: operator's call")
 
-// operatorPatience bounds an operator's call, checkPatience one that looks at everything.
+// operatorPatience bounds an ordinary admin request, and checkPatience one that scans all data.
 const (
 	operatorPatience = 5 * time.Second
 	checkPatience    = time.Minute
 )
 
-// operate sends an operator's call to a node and hands over what it answers.
+// operate sends an admin request to the node, and passes the response body to read.
 func (n *node) operate(ctx context.Context, patience time.Duration, method, path string, body any, read func(*json.Decoder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -46,13 +46,13 @@ func (n *node) operate(ctx context.Context, patience time.Duration, method, path
 		var refusal struct {
 			Error string `json:"error"`
 		}
-		_ = json.NewDecoder(response.Body).Decode(&refusal) // the status says enough
+		_ = json.NewDecoder(response.Body).Decode(&refusal) // the error text is optional
 		return fmt.Errorf("%w: %s at %s: status %d %s", ErrOperator, path, n.id, response.StatusCode, refusal.Error)
 	}
 	return read(json.NewDecoder(response.Body))
 }
 
-// ask has the first node that can answer an operator's call about the cluster.
+// ask sends a cluster admin request to each running node until one succeeds.
 func (l *lab) ask(ctx context.Context, method, path string, body, into any) (err error) {
 	err = ErrOperator
 	for _, n := range l.nodes {
@@ -70,12 +70,12 @@ func (l *lab) status(ctx context.Context) (s placement.Status, err error) {
 	return s, l.ask(ctx, http.MethodGet, "status", nil, &s)
 }
 
-// order has a node do something. Its answer has nothing to tell.
+// order sends a cluster admin command and discards the response.
 func (l *lab) order(ctx context.Context, path string, body any) error {
 	return l.ask(ctx, http.MethodPost, path, body, &struct{}{})
 }
 
-// insist repeats an order until it is carried out.
+// insist retries an admin command until it succeeds or ctx is done.
 func (l *lab) insist(ctx context.Context, path string, body any) error {
 	for {
 		err := l.order(ctx, path, body)
@@ -88,16 +88,16 @@ func (l *lab) insist(ctx context.Context, path string, body any) error {
 	}
 }
 
-// waitWell returns when the cluster says that all its nodes answer and nothing moves.
+// waitWell waits until the cluster is healthy and no replica is moving.
 func (l *lab) waitWell(ctx context.Context, patience time.Duration) error {
 	return l.waitUntil(ctx, patience, "all is well", func(s placement.Status) bool { return s.Healthy && s.Settled })
 }
 
-// steadyLooks is how often in a row a cluster must say so before it is believed: a node
-// may not have heard yet what was begun at another.
+// steadyLooks is the number of consecutive polls that must agree, since a node may not yet know of a change started at
+// another.
 const steadyLooks = 3
 
-// waitUntil returns when the cluster's status is as wanted, and stays so.
+// waitUntil waits until the cluster status satisfies a condition for several consecutive polls.
 func (l *lab) waitUntil(ctx context.Context, patience time.Duration, wanted string, is func(placement.Status) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -121,7 +121,7 @@ func (l *lab) waitUntil(ctx context.Context, patience time.Duration, wanted stri
 	}
 }
 
-// holders are the nodes with a replica.
+// holders returns the nodes that have a replica of the shard.
 func holders(s placement.ShardStatus) (nodes []string) {
 	for _, r := range s.Replicas {
 		nodes = append(nodes, r.Node)
@@ -129,7 +129,7 @@ func holders(s placement.ShardStatus) (nodes []string) {
 	return nodes
 }
 
-// transfer has another voter lead a shard.
+// transfer transfers a shard's leadership to another voter.
 type transfer struct{ draw int }
 
 func (f *transfer) String() string { return "transfer" }
@@ -137,7 +137,7 @@ func (f *transfer) String() string { return "transfer" }
 func (f *transfer) do(ctx context.Context, l *lab) error {
 	status, err := l.status(ctx)
 	if err != nil || len(status.Shards) == 0 {
-		return errNobody // no node can be asked
+		return errNobody // no node responds
 	}
 	shard := status.Shards[f.draw%len(status.Shards)]
 	others := slices.DeleteFunc(holders(shard), func(node string) bool { return node == shard.Leader })
@@ -146,7 +146,7 @@ func (f *transfer) do(ctx context.Context, l *lab) error {
 	}
 	to := others[f.draw/len(status.Shards)%len(others)]
 	if l.order(ctx, fmt.Sprintf("shards/%d/transfer", shard.ID), map[string]string{"to": to}) != nil {
-		return errNobody // refused, as things are
+		return errNobody // rejected in the current state
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (f *move) do(ctx context.Context, l *lab) error {
 
 func (f *move) heal(context.Context, *lab) error { return nil }
 
-// split begins to split a shard, unless that leaves parts smaller than one in splitFactor of a first shard.
+// split starts a shard split, unless the halves would be smaller than 1/splitFactor of an initial shard.
 type split struct{ draw int }
 
 const splitFactor = 4
@@ -223,8 +223,7 @@ func (f *brokenSplit) do(ctx context.Context, l *lab) error {
 
 func (f *brokenSplit) heal(ctx context.Context, l *lab) error { return f.by.heal(ctx, l) }
 
-// compareReplicas waits until nothing moves, has a node compare the replicas of all shards byte by byte, and
-// returns what differs.
+// compareReplicas waits for the cluster to settle, compares the replicas of all shards, and returns the differences.
 func (l *lab) compareReplicas(ctx context.Context) (differ []string, err error) {
 	if err := l.waitWell(ctx, settledPatience); err != nil {
 		return nil, err
@@ -257,7 +256,7 @@ func (l *lab) compareReplicas(ctx context.Context) (differ []string, err error) 
 // settledPatience is how long moves may take after everything is healed.
 const settledPatience = 60 * time.Second
 
-// prepare sends a call of preparation, before anything is broken.
+// prepare sends a set-up request and checks its status. It does not retry, so call it before injecting faults.
 func prepare(ctx context.Context, to string, header http.Header, body string, want int) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader([]byte(body)))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	measured "vertebra/bench/outcome"
 )
 
-// Latency is how long calls took, in milliseconds.
+// Latency summarises request latencies, in milliseconds.
 type Latency struct {
 	Count int64   `json:"count"`
 	P50   float64 `json:"p50"`
@@ -26,24 +26,22 @@ func latencyOf(h measured.Histogram) Latency {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// Phase is what steady clients saw while one thing was going on. Latencies are from the
-// first try of a call to its answer: retries count into them.
+// Phase holds the clients' statistics for one phase of a scenario. Latencies include retries.
 type Phase struct {
 	Name     string  `json:"name"`
 	Seconds  float64 `json:"seconds"`
 	Reads    Latency `json:"reads"`
 	Writes   Latency `json:"writes"`
 	Searches Latency `json:"searches"`
-	// Retried counts tries that were followed by another, by why; Failed, by why, the calls
-	// that had no right answer in the time that a client has.
+	// Retried counts retries, and Failed the requests without a correct response in time, both by reason.
 	Retried map[string]int64 `json:"retried"`
 	Failed  map[string]int64 `json:"failed"`
 }
 
-// Retries counts tries beyond the first.
+// Retries returns the total number of retries.
 func (p Phase) Retries() int64 { return sum(p.Retried) }
 
-// Failures counts the calls that failed.
+// Failures returns the total number of failed requests.
 func (p Phase) Failures() int64 { return sum(p.Failed) }
 
 func sum(counts map[string]int64) (total int64) {
@@ -53,7 +51,7 @@ func sum(counts map[string]int64) (total int64) {
 	return total
 }
 
-// phase is one that is going on, or was. It is safe for concurrent use.
+// phase collects the statistics of a [Phase]. It is safe for concurrent use.
 type phase struct {
 	name  string
 	began time.Time
@@ -100,7 +98,7 @@ func (p *phase) end() {
 	p.ended = time.Now()
 }
 
-// seen is what was seen in a phase that has ended.
+// seen returns the statistics of a phase that has ended.
 func (p *phase) seen() Phase {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +108,7 @@ func (p *phase) seen() Phase {
 	}
 }
 
-// Phases are those of a measurement, in order of time.
+// Phases lists the phases of a scenario in order.
 type Phases []Phase
 
 // Wrong implements Seen.
@@ -125,8 +123,8 @@ func (phases Phases) Wrong() string {
 	return fmt.Sprintf("%d requests failed", failed)
 }
 
-// WriteText writes a table. The last column of a line compares its reads'
-// p99 with the first phase's. What was retried and what failed follows, by why.
+// WriteText writes a row for each phase, followed by its retries and failures. The last column is the p99 read latency
+// relative to the first phase.
 func (phases Phases) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-32s %7s | %7s %7s %7s %8s | %7s %7s %7s %8s | %8s %7s %7s | %7s %6s %8s\n", "", "seconds",
@@ -148,7 +146,7 @@ func writeReasons(b *strings.Builder, what string, counts map[string]int64) {
 	}
 }
 
-// ratio is 0 where there is nothing to compare with.
+// ratio returns a/b, or 0 if b is 0.
 func ratio(a, b float64) float64 {
 	if b == 0 {
 		return 0

@@ -12,7 +12,7 @@ func TestPhaseKeepsKindsApart(t *testing.T) {
 		p.took(kindRead, time.Duration(i)*time.Millisecond)
 	}
 	p.took(kindWrite, 7*time.Millisecond)
-	p.took(kindSearch, 2*time.Minute) // more than is kept
+	p.took(kindSearch, 2*time.Minute) // beyond the histogram's range
 	p.retry("read: status 503")
 	p.fail("write: status 500")
 	p.fail("write: status 500")

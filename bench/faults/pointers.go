@@ -36,7 +36,7 @@ func newPointerClient() client {
 	}, callPatience)}
 }
 
-// pointerRequest sends a crisis plan about a person, with an id of the producer's.
+// pointerRequest returns a request that stores a pointer to a patient's crisis plan under the given ID.
 func pointerRequest(method, id, number string) call.Request {
 	r := call.New(method, producerPath)
 	r.Body = pointerBody(id, number)
@@ -53,7 +53,7 @@ func pointerBody(id, number string) []byte {
 		`"content":[{"attachment":{"contentType":"application/pdf","url":"https://example.org/my-doc.pdf"}}]}`, id, number, pointerOrganisation)
 }
 
-// consumerSearch asks for everything about a person.
+// consumerSearch returns a search for all pointers of a patient.
 func consumerSearch(number string) call.Request {
 	return call.New(http.MethodGet, consumerPath+"?"+url.Values{"subject:identifier": {"https://fhir.nhs.uk/Id/nhs-number|" + number}}.Encode())
 }
@@ -67,18 +67,17 @@ func pointersIn(body []byte) map[string]bool {
 	return ids
 }
 
-// FreshResult is what a run of FreshPointers came to.
+// FreshResult is the result of [FreshPointers].
 type FreshResult struct {
 	Nodes, Voters int
-	// Searches were made at once after a create; Missed did not find what it made, Failed were not
-	// answered.
+	// Missed counts the searches that lacked the new pointer, and Failed those that returned an error.
 	Creates, Searches, Missed, Failed int
 	// Create and Search are how long each took, sorted.
 	Create, Search []time.Duration
 }
 
-// FreshPointers creates pointers through one node after another, and searches as a
-// consumer through every node at the same moment as soon as each is acknowledged.
+// FreshPointers creates pointers through each node in rotation, and checks that a search through every node finds each
+// one as soon as it is acknowledged.
 func FreshPointers(ctx context.Context, c Config, creates int) (r FreshResult, err error) {
 	err = inLab(ctx, c, "pointers", func(l *lab) error {
 		r.Nodes, r.Voters = c.Nodes, c.Replicas
@@ -89,7 +88,7 @@ func FreshPointers(ctx context.Context, c Config, creates int) (r FreshResult, e
 		}
 		dice, generator := rand.New(rand.NewPCG(c.Seed, 5)), people.New(c.Seed)
 		for k := range creates {
-			number := string(generator.Number(dice.IntN(max(creates/3, 1)))) // three each
+			number := string(generator.Number(dice.IntN(max(creates/3, 1)))) // three pointers per patient
 			if err := r.once(ctx, l, clients, k%len(clients), number); err != nil {
 				return err
 			}
@@ -144,7 +143,7 @@ func (r FreshResult) Wrong() string {
 	return "not everything was found at once"
 }
 
-// WriteText writes a run in words.
+// WriteText implements Seen.
 func (r FreshResult) WriteText(w io.Writer) error {
 	at := func(sorted []time.Duration, share float64) time.Duration {
 		if len(sorted) == 0 {

@@ -20,45 +20,43 @@ import (
 // readyPatience is how long a node may take to be ready on a busy machine.
 const readyPatience = 90 * time.Second
 
-// node is one place for a process: its addresses and folder stay, processes come and go.
-// Its methods may be called from several goroutines.
+// node manages the successive processes that share a directory and addresses. It is safe for concurrent use.
 type node struct {
-	// id names the place, and the node that founded the cluster there.
+	// id is the member ID of the first process. It stays the same when the member is replaced.
 	id, dataCentre                  string
 	http, grpc, admin, peer, gossip string
-	// ports are the place's own. Once another node stands there at other addresses, moved has
-	// these.
+	// ports reserves the original addresses, and moved those of a replacement at different addresses.
 	ports, moved *freeport.Row
-	// dir holds the node's data and its log; disk is a file that the process reads again
-	// when it changes.
+	// dir holds the node's data and log. disk is the file that the process polls for disk faults.
 	dir, disk string
 	binary    string
-	// words takes what the processes say, if that is to be broken; else they write to the log themselves.
+	// If set, words carries the process's log so that log faults can be injected. Otherwise the process writes to the
+	// file directly.
 	words *words
 
 	mu sync.Mutex
-	// member is the node that stands there now; arguments are its process's.
+	// member is the current member ID, and arguments its command line.
 	member    string
 	arguments []string
 	process   *process
 	paused    bool
-	// crashes are the processes that ended by themselves.
+	// crashes lists the unexpected exits.
 	crashes []error
 }
 
-// process is one life of a node.
+// process is one execution of a node's binary.
 type process struct {
 	command *exec.Cmd
 	log     *os.File
 	done    chan struct{}
-	err     error // once done
-	// killed says that its end was made or allowed.
+	err     error // valid once done is closed
+	// killed is set if the harness caused or allowed the exit.
 	killed bool
 }
 
-// EndedError is a process that ended by itself.
+// EndedError reports an unexpected exit of a process.
 type EndedError struct {
-	// Node is the node's id, Log the file that has its last words.
+	// Node is the node's ID, and Log the path of its log file.
 	Node, Log string
 	Err       error
 }
@@ -68,20 +66,20 @@ func (e *EndedError) Error() string {
 	return fmt.Sprintf("node %s ended by itself: %v; see %s", e.Node, e.Err, e.Log)
 }
 
-// Unwrap returns how the process ended.
+// Unwrap returns the exit error.
 func (e *EndedError) Unwrap() error { return e.Err }
 
 func (n *node) dataPath() string { return filepath.Join(n.dir, "data") }
 
-// now returns the node that stands here.
+// now returns the current member ID.
 func (n *node) now() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.member
 }
 
-// become makes another node stand here from the next start on, with an empty folder.
-// No process may be running.
+// become sets the member ID and arguments for the next start, and deletes the data directory. No process may be
+// running.
 func (n *node) become(member string, arguments []string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -89,7 +87,7 @@ func (n *node) become(member string, arguments []string) error {
 	return os.RemoveAll(n.dataPath())
 }
 
-// release lets others have the ports, once the last process has ended.
+// release frees the node's ports and log pipe. Call it after the last process has exited.
 func (n *node) release() error {
 	err := n.ports.Close()
 	if n.words != nil {
@@ -101,7 +99,7 @@ func (n *node) release() error {
 	return err
 }
 
-// setDisk puts what is wrong with the node's disk in place as a whole: the process reads the file again.
+// setDisk atomically replaces the node's disk faults.
 func (n *node) setDisk(f labdisk.Faults) error {
 	text, err := json.Marshal(f)
 	if err != nil {
@@ -114,7 +112,7 @@ func (n *node) setDisk(f labdisk.Faults) error {
 	return os.Rename(draft, n.disk)
 }
 
-// processID is 0 when there is no process.
+// processID returns the process ID, or 0 if the node is not running.
 func (n *node) processID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -152,7 +150,7 @@ func (n *node) start() error {
 	return nil
 }
 
-// openLog opens what a process writes its log to.
+// openLog opens the destination of the process's output.
 func (n *node) openLog() (*os.File, error) {
 	if n.words != nil {
 		return n.words.open()
@@ -160,7 +158,7 @@ func (n *node) openLog() (*os.File, error) {
 	return os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }
 
-// running reports whether there is a process. The lock is held.
+// running reports whether the process is alive. The caller holds n.mu.
 func (n *node) running() bool {
 	if n.process == nil {
 		return false
@@ -173,13 +171,13 @@ func (n *node) running() bool {
 	}
 }
 
-// kill ends the process as a crash does.
+// kill sends SIGKILL and waits for the process to exit.
 func (n *node) kill() {
 	n.mu.Lock()
 	p := n.process
 	if n.running() {
 		p.killed = true
-		_ = p.command.Process.Kill() // it may have ended meanwhile
+		_ = p.command.Process.Kill() // it may already have exited
 	}
 	n.mu.Unlock()
 	if p != nil {
@@ -187,7 +185,7 @@ func (n *node) kill() {
 	}
 }
 
-// excuse allows the process to end by itself from now on.
+// excuse allows the current process to exit without causing a finding.
 func (n *node) excuse() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -196,7 +194,7 @@ func (n *node) excuse() {
 	}
 }
 
-// pause stops the process with SIGSTOP; resume lets it go on.
+// pause suspends the process with SIGSTOP.
 func (n *node) pause() error  { return n.signal(syscall.SIGSTOP, true) }
 func (n *node) resume() error { return n.signal(syscall.SIGCONT, false) }
 
@@ -210,21 +208,21 @@ func (n *node) signal(s syscall.Signal, paused bool) error {
 	return n.process.command.Process.Signal(s)
 }
 
-// answers reports whether the node has a process that is not stopped.
+// answers reports whether the process is running and not paused.
 func (n *node) answers() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.running() && !n.paused
 }
 
-// ended returns an EndedError if the last process ended without having been killed.
+// ended returns an EndedError if the last process exited unexpectedly.
 func (n *node) ended() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.crash()
 }
 
-// crash is ended with the lock held.
+// crash is like [node.ended], but the caller holds n.mu.
 func (n *node) crash() error {
 	if n.process == nil || n.running() || n.process.killed {
 		return nil
@@ -232,7 +230,7 @@ func (n *node) crash() error {
 	return &EndedError{Node: n.id, Log: n.logPath(), Err: n.process.err}
 }
 
-// noteCrash keeps it in mind, before another process takes the place. The lock is held.
+// noteCrash records an unexpected exit before the process is replaced. The caller holds n.mu.
 func (n *node) noteCrash() {
 	if err := n.crash(); err != nil {
 		n.crashes = append(n.crashes, err)
@@ -240,7 +238,7 @@ func (n *node) noteCrash() {
 	}
 }
 
-// allCrashes lists every process of the node that ended by itself.
+// allCrashes returns all unexpected exits of the node.
 func (n *node) allCrashes() []error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -248,10 +246,10 @@ func (n *node) allCrashes() []error {
 	return n.crashes
 }
 
-// stopPatience is for the end of a process that was asked to end.
+// stopPatience bounds a graceful shutdown.
 const stopPatience = 15 * time.Second
 
-// stop ends the process in order, and kills it when it takes too long.
+// stop sends SIGTERM, and kills the process if it does not exit in time.
 func (n *node) stop() error {
 	n.mu.Lock()
 	p := n.process
@@ -259,7 +257,7 @@ func (n *node) stop() error {
 		n.mu.Unlock()
 		return nil
 	}
-	p.killed = true // told to
+	p.killed = true // the exit is expected
 	err := p.command.Process.Signal(syscall.SIGTERM)
 	n.mu.Unlock()
 	limit := time.NewTimer(stopPatience)
@@ -273,7 +271,7 @@ func (n *node) stop() error {
 	}
 }
 
-// waitReady returns when /readyz answers 200.
+// waitReady waits until /readyz returns 200.
 func (n *node) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyPatience)
 	defer cancel()
@@ -306,7 +304,7 @@ func (n *node) ready(ctx context.Context) bool {
 	return response.StatusCode == http.StatusOK
 }
 
-// wait waits for a time, or returns the context's error when that ends first.
+// wait sleeps for d, or returns the context's error if it is done first.
 func wait(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -10,15 +10,14 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// register is the state of a subject as the model has it.
+// register is the model's state of one patient.
 type register struct {
 	version uint64
 	value   string
 }
 
-// step says whether the register could have answered an operation so, and what it is
-// afterwards. A write without an answer may take effect at any time or never, which
-// is to say it is placed where its version has passed, or behind everything.
+// step reports whether the register could have produced an operation's result, and returns the next state. An ambiguous
+// write that never took effect is linearized after its version has passed, or at the very end.
 func (r register) step(o operation) (bool, register) {
 	switch o.Kind {
 	case kindRead:
@@ -27,7 +26,7 @@ func (r register) step(o operation) (bool, register) {
 		if o.Version == 0 {
 			return !fits(r.value, o.Value), r
 		}
-		return r == register{o.Version, o.Got}, r // whether it fits is judged beside
+		return r == register{o.Version, o.Got}, r // judgeValues checks that the name matches
 	}
 	written := register{r.version + 1, o.Value}
 	switch {
@@ -41,8 +40,7 @@ func (r register) step(o operation) (bool, register) {
 	return true, r
 }
 
-// fits reports whether a name is what a search looks for: the name itself, or with a
-// wildcard in the middle.
+// fits reports whether a name matches a search term, which may contain one wildcard.
 func fits(name, wanted string) bool {
 	front, back, wild := strings.Cut(wanted, "*")
 	if !wild {
@@ -51,7 +49,7 @@ func fits(name, wanted string) bool {
 	return len(name) >= len(front)+len(back) && strings.HasPrefix(name, front) && strings.HasSuffix(name, back)
 }
 
-// model is the register as porcupine has it, beginning with what create made.
+// model returns the Porcupine model of a register with the given initial state.
 func model(first register) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return first },
@@ -66,7 +64,7 @@ func model(first register) porcupine.Model {
 	}
 }
 
-// String describes an operation in a picture of a history.
+// String describes the operation for findings and visualisations.
 func (o operation) String() string {
 	switch o.Kind {
 	case kindRead:
@@ -84,16 +82,15 @@ func (o operation) String() string {
 	return fmt.Sprintf("%s: write %s at %d -> %v", o.Node, o.Value, o.Expect, o.Outcome)
 }
 
-// judgePatience is how long porcupine may think about one subject.
+// judgePatience bounds Porcupine's check of one history.
 const judgePatience = 20 * time.Second
 
-// linearizable asks porcupine about a subject's history.
+// linearizable checks the patient's history with Porcupine.
 func (s *subject) linearizable() porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(model(register{1, s.first}), s.porcupine(), judgePatience)
 }
 
-// firstWrong returns the operation with whose answer a history that is not linearizable
-// ceased to be.
+// firstWrong returns the first operation whose response made the history non-linearizable.
 func (s *subject) firstWrong() operation {
 	answered := slices.DeleteFunc(byReturn(s.history()), func(o operation) bool { return !o.linearizable() })
 	m := model(register{1, s.first})
@@ -103,8 +100,7 @@ func (s *subject) firstWrong() operation {
 	return answered[at]
 }
 
-// until is what was known of a history when its last operation was answered: writes
-// that were not yet may have happened or not.
+// until returns the history as it was known when answered[last] returned. Writes still in flight become ambiguous.
 func until(answered []operation, last int) (known []operation) {
 	for i, o := range answered {
 		switch {

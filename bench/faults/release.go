@@ -18,44 +18,42 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// HighStreet is the size of a run of pharmacies.
+// HighStreet configures [Release].
 type HighStreet struct {
-	// Pharmacies each have so many Tills, which release what is nominated to their pharmacy.
+	// Each pharmacy has Tills clients, which release the prescriptions nominated to it.
 	Pharmacies, Tills int
-	// Patients have a prescription each when the faults begin. Surgeries send more for them meanwhile.
+	// Patients is the number of patients. Each starts with one prescription, and surgeries order more during the run.
 	Patients int
 }
 
 const (
 	surgeries = 12
-	// staffPause is about how long a till or a surgery rests between two calls.
+	// staffPause is the average delay between the requests of a till or surgery.
 	staffPause = time.Second
 )
 
-// ReleaseResult is what pharmacies saw, and what is wrong with it.
+// ReleaseResult is the result of [Release].
 type ReleaseResult struct {
 	Nodes, Pharmacies, Tills, Patients int
 	Seed                               uint64
 	Duration                           time.Duration
 	Faults                             []Fault
-	// Ordered prescriptions were acknowledged; Open are orders that were never answered.
+	// Ordered counts acknowledged orders, and Open those whose outcome is unknown.
 	Ordered, Open int
 	// Released, Dispensed and Returned prescriptions.
 	Released, Dispensed, Returned int
-	// Retried counts tries that were followed by another.
+	// Retried counts retries.
 	Retried int64
-	// Orders and Releases are how long those took, retries included.
+	// Orders and Releases are latencies, including retries.
 	Orders, Releases Latency
-	// Records that were audited, of all nodes.
+	// Records counts the records checked on all nodes.
 	Records int64
-	// Findings are what must not be. None holds anything about a person.
+	// Findings lists the violations. They contain no patient data.
 	Findings []string
 }
 
-// Release has pharmacies release nominated prescriptions through all nodes of a
-// cluster that is broken meanwhile. Each prescription must be given to one till and no
-// other; none may be lost; every till must get to know what it was given; and the logs
-// of all, on every node, must obey the table of the service.
+// Release makes pharmacies release nominated prescriptions through all nodes while faults are injected. Each
+// prescription must reach exactly one till, and its history on every node must follow the service's state transitions.
 func Release(ctx context.Context, c Config, who HighStreet) (r ReleaseResult, err error) {
 	mix := roughMix()
 	if c.Mix != "" {
@@ -98,8 +96,7 @@ func Release(ctx context.Context, c Config, who HighStreet) (r ReleaseResult, er
 	return r, err
 }
 
-// highStreet is the surgeries and pharmacies of a run, and what became of each
-// prescription as they were told.
+// highStreet is the state of one run of [Release].
 type highStreet struct {
 	findings
 	HighStreet
@@ -107,7 +104,7 @@ type highStreet struct {
 	series prescribing.Series
 	signer *prescribing.Signer
 	began  time.Time
-	// next is the place in the series of the next prescription to be ordered.
+	// next is the index in the series of the next prescription to order.
 	next    atomic.Int64
 	retried atomic.Int64
 
@@ -116,18 +113,18 @@ type highStreet struct {
 	orders, releases measured.Histogram
 }
 
-// tracked is what the surgery and the pharmacy of a prescription know of it.
+// tracked is the clients' view of one prescription.
 type tracked struct {
 	prescribing.Prescription
-	// acknowledged: the surgery was told that the order was taken.
+	// acknowledged is set once the order is accepted.
 	acknowledged bool
-	// given are the release responses that it was in.
+	// given lists the IDs of the release responses that contained it.
 	given []string
-	// status is what the tracker must show.
+	// status is the status that the tracker must return.
 	status string
 }
 
-// open orders a prescription for each patient, while all is well.
+// open orders a prescription for each patient before faults begin.
 func (h *highStreet) open(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for number := range creators {
@@ -151,7 +148,7 @@ func (h *highStreet) open(ctx context.Context) error {
 	return nil
 }
 
-// work runs all tills and surgeries until the time is up. Each finishes its last call, unless ctx ends.
+// work runs all tills and surgeries until bounded is done. Each completes its last request, unless ctx is done.
 func (h *highStreet) work(ctx, bounded context.Context) {
 	var working sync.WaitGroup
 	work := func(number int, do func(*staff, context.Context)) {
@@ -177,7 +174,7 @@ func (h *highStreet) work(ctx, bounded context.Context) {
 	working.Wait()
 }
 
-// close heals what is broken, and has each pharmacy collect until there is no more.
+// close heals the cluster, and makes each pharmacy release its remaining prescriptions.
 func (h *highStreet) close(ctx context.Context) error {
 	err := h.lab.comeBack(ctx)
 	for _, crash := range h.lab.crashes() {
@@ -200,7 +197,7 @@ func (h *highStreet) close(ctx context.Context) error {
 	return group.Wait()
 }
 
-// audit compares what tills and surgeries were told with each other, and with what the tracker shows.
+// audit checks the responses to tills and surgeries against each other and against the tracker.
 func (h *highStreet) audit(ctx context.Context) {
 	h.mu.Lock()
 	all := make([]*tracked, 0, len(h.known))
@@ -229,8 +226,7 @@ func (h *highStreet) audit(ctx context.Context) {
 	_ = group.Wait() // none returns an error
 }
 
-// check has each node audit what it has, so that every log obeys the table on every
-// replica, and has the replicas compared byte by byte.
+// check compares the replicas, and makes each node validate its stored prescription histories.
 func (h *highStreet) check(ctx context.Context) (records int64) {
 	differ, err := h.lab.compareReplicas(ctx)
 	if err != nil {
@@ -284,7 +280,7 @@ func (h *highStreet) result() ReleaseResult {
 // Wrong implements Seen.
 func (r ReleaseResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText writes a run for people.
+// WriteText implements Seen.
 func (r ReleaseResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d pharmacies with %d tills each, %d patients, %d nodes, seed %d, %v, %d faults\n"+
 		"ordered %d, of which released %d, handed over %d, given back %d; orders without answer %d; tries again %d\n"+

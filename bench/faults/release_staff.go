@@ -15,7 +15,7 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// What the tracker shows of a prescription by what its pharmacy has done.
+// The statuses that the tracker reports.
 const (
 	statusOrdered   = "0001"
 	statusReleased  = "0002"
@@ -24,14 +24,14 @@ const (
 )
 
 const (
-	// staffPatience is how long one try may take: a release decides about many people.
+	// staffPatience bounds one attempt. It is long because a release updates many patients.
 	staffPatience = 10 * time.Second
-	// staffInsists is how long a call is tried altogether. It outlasts every fault.
+	// staffInsists is how long a request is retried. It outlasts every fault.
 	staffInsists = 90 * time.Second
 )
 
-// staff is one client at a surgery or a till, used by one goroutine. Calls go to the node
-// at home, and when that does not answer, to the next.
+// staff is a client at a surgery or till, used by one goroutine. It tries its home node first, and then the following
+// nodes.
 type staff struct {
 	client
 	street *highStreet
@@ -43,7 +43,7 @@ func (h *highStreet) newStaff(number int) *staff {
 	return &staff{client: client{call.NewClient(prescribing.Caller(), staffPatience)}, street: h, dice: rand.New(rand.NewPCG(h.lab.config.Seed, 5000+uint64(number))), home: number}
 }
 
-// order sends the order of one more prescription.
+// order orders the next prescription.
 func (s *staff) order(ctx context.Context) {
 	h := s.street
 	p := &tracked{Prescription: h.series.At(int(h.next.Add(1) - 1)), status: statusOrdered}
@@ -67,8 +67,7 @@ func (s *staff) order(ctx context.Context) {
 	}
 }
 
-// collect releases what is nominated to a pharmacy, and deals with what comes. It
-// returns how many that are.
+// collect releases and processes the prescriptions nominated to a pharmacy, and returns their number.
 func (s *staff) collect(ctx context.Context, pharmacy string) int {
 	h := s.street
 	a, ok := s.ask(ctx, http.MethodPost, prescribing.ReleasePath, prescribing.Collect(uuid.NewString(), pharmacy), &h.releases)
@@ -103,7 +102,7 @@ func (s *staff) collect(ctx context.Context, pharmacy string) int {
 	return len(ids)
 }
 
-// releasedIn are the ids of the prescriptions that a release has given.
+// releasedIn returns the prescription IDs in a release response.
 func releasedIn(body []byte) map[string]bool {
 	ids := map[string]bool{}
 	gjson.GetBytes(body, `parameter.#(name=="passedPrescriptions").resource.entry`).ForEach(func(_, entry gjson.Result) bool {
@@ -118,7 +117,7 @@ func releasedIn(body []byte) map[string]bool {
 	return ids
 }
 
-// deal hands some prescriptions over, gives some back and keeps the rest.
+// deal randomly dispenses, returns or keeps a prescription.
 func (s *staff) deal(ctx context.Context, p *tracked, response, pharmacy string) {
 	now := time.Now()
 	becomes, path, body := "", "", []byte(nil)
@@ -140,7 +139,7 @@ func (s *staff) deal(ctx context.Context, p *tracked, response, pharmacy string)
 	p.status = becomes
 }
 
-// track is the status that the tracker shows.
+// track returns the status that the tracker reports.
 func (s *staff) track(ctx context.Context, p prescribing.Prescription) string {
 	a, ok := s.ask(ctx, http.MethodGet, p.Tracker(), nil, nil)
 	if !ok || a.Status != http.StatusOK {
@@ -149,13 +148,12 @@ func (s *staff) track(ctx context.Context, p prescribing.Prescription) string {
 	task := gjson.GetBytes(a.Body, "entry.0.resource")
 	status := task.Get("businessStatus.coding.0.code").Str
 	if status == statusOrdered && task.Get("owner").Raw == "" {
-		return statusReturned // its nomination went with it
+		return statusReturned // a return removes the nomination
 	}
 	return status
 }
 
-// ask sends a request until the cluster has dealt with it, and enters how long that took. A call that never is answered
-// is a finding.
+// ask retries a request until its outcome is known, and records the latency. A timeout is a finding.
 func (s *staff) ask(ctx context.Context, method, path string, body []byte, took *measured.Histogram) (a call.Answer, ok bool) {
 	h, began, at := s.street, time.Now(), s.home
 	r := call.New(method, path)

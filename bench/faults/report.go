@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// WriteHead writes the head of the table of runs. Its gap is Result.LongestGap, served
+// WriteHead writes the header of the table of runs. The gap and served columns show Result.LongestGap and
 // Result.ServedGap.
 func WriteHead(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%-10s %5s %6s %9s %7s %8s %8s %9s %6s %9s %7s %7s  %s\n",
@@ -48,7 +48,7 @@ func (r *Result) verdictWords() string {
 	return string(r.Verdict)
 }
 
-// Results are those of several runs.
+// Results holds the results of several runs.
 type Results []Result
 
 // Wrong implements Seen.
@@ -65,8 +65,7 @@ func (results Results) Wrong() string {
 	return fmt.Sprintf("%d of %d runs failed or are void", bad, len(results))
 }
 
-// WriteText writes what all runs come to: operations by kind and outcome, faults by
-// kind with their longest gap, verdicts.
+// WriteText summarises all runs: operations by kind and outcome, write gaps by kind of fault, and verdicts.
 func (results Results) WriteText(w io.Writer) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "\n%-16s", "operations")
@@ -85,7 +84,7 @@ func (results Results) WriteText(w io.Writer) error {
 		}
 		text.WriteByte('\n')
 	}
-	// The faults by sort: how many, and the median and longest gap.
+	// Group the write gaps by kind of fault.
 	gaps := map[string][]time.Duration{}
 	for _, r := range results {
 		for _, f := range r.Faults {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestOutages: the 99th of a hundred is not the longest, of twenty it is.
+// p99 is the maximum of twenty outages, but not of a hundred.
 func TestOutages(t *testing.T) {
 	for _, test := range []struct {
 		count int
@@ -28,8 +28,7 @@ func TestOutages(t *testing.T) {
 	}
 }
 
-// TestVerdict: findings go before everything, and a run that proves nothing has not
-// passed.
+// Findings take precedence, and an inconclusive run does not pass.
 func TestVerdict(t *testing.T) {
 	for _, test := range []struct {
 		name     string

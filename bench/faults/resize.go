@@ -10,10 +10,11 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// mixResize has nothing break: after an eighth of the run each shard becomes splitFactor, and these become one again.
+// mixResize injects no failures. After an eighth of the run, it splits each shard into splitFactor shards and merges
+// them again.
 const mixResize = "resize"
 
-// neighbours lists the pairs of data shards whose slots adjoin, by their slots.
+// neighbours returns the pairs of adjacent data shards, in slot order.
 func neighbours(s placement.Status) (pairs [][2]placement.ShardID) {
 	shards := slices.SortedFunc(slices.Values(s.Shards[1:]), func(a, b placement.ShardStatus) int { return cmp.Compare(a.Low, b.Low) })
 	for i := 1; i < len(shards); i++ {
@@ -26,7 +27,7 @@ func (l *lab) merge(ctx context.Context, pair [2]placement.ShardID) error {
 	return l.order(ctx, fmt.Sprintf("shards/%d/merge", pair[0]), map[string]any{"with": pair[1]})
 }
 
-// merge begins to merge two neighbours, if there are any that may be. With by, that fault comes in the middle of it.
+// merge starts a merge of two adjacent shards, if possible. If by is set, that fault is injected during the merge.
 type merge struct {
 	draw  int
 	after time.Duration
@@ -61,15 +62,15 @@ func (f *merge) heal(ctx context.Context, l *lab) error {
 	return f.by.heal(ctx, l)
 }
 
-// resize is the one fault of mixResize. It counts only if it is over before the run is.
+// resize is the only fault of mixResize. It counts only if it finishes before the run does.
 type resize struct{}
 
 func (resize) String() string { return mixResize }
 
 func (resize) heal(context.Context, *lab) error { return nil }
 
-// do takes one step at a time, as the runbook has it: the widest shard is split, or the narrowest neighbours are merged, and then
-// all has to be well again. The steps are spread over four fifths of the run.
+// do follows the runbook: it splits the widest shard or merges the narrowest neighbours, and waits for a healthy
+// cluster before the next step. The steps are spread over four fifths of the run.
 func (resize) do(ctx context.Context, l *lab) error {
 	first := l.config.Shards
 	steps := 2 * (splitFactor - 1) * first
@@ -108,18 +109,18 @@ func (resize) do(ctx context.Context, l *lab) error {
 	return nil
 }
 
-// Resizing is what clients saw of a run of mixResize.
+// Resizing holds the clients' statistics for a run of the resize mix.
 type Resizing struct {
-	// Took is from the first split to the last merge.
+	// Took is the time from the first split to the last merge.
 	Took time.Duration `json:"took"`
-	// Failed counts the requests of the whole run that got no answer of the service at the first try.
+	// Failed counts the requests of the whole run whose first attempt got no definite response.
 	Failed int64 `json:"failed"`
-	// WritesPerSecond were acknowledged meanwhile.
+	// WritesPerSecond is the rate of acknowledged writes during the resize.
 	WritesPerSecond float64 `json:"writesPerSecond"`
-	// ReadsBefore and ReadsDuring are the p99 of linearizable reads, before the first split and meanwhile.
+	// ReadsBefore and ReadsDuring are the p99 latencies of linearizable reads before and during the resize.
 	ReadsBefore time.Duration `json:"readsBefore"`
 	ReadsDuring time.Duration `json:"readsDuring"`
-	// Longest is the longest of the reads meanwhile.
+	// Longest is the maximum read latency during the resize.
 	Longest time.Duration `json:"longest"`
 }
 

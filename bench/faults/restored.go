@@ -25,12 +25,12 @@ const (
 	notRestrictive = "wrong restriction"
 )
 
-// stampSlack: the time of a moment is rounded up to a millisecond.
+// stampSlack allows for a snapshot's time being rounded up to a millisecond.
 const stampSlack = time.Millisecond
 
 var restoredAt = regexp.MustCompile(`as it was at (\S+),`)
 
-// restore restores a moment as an operator does, starts a node on it, and judges that.
+// restore restores a point in time with the command line, starts a node on the result, and checks it.
 func (b *restoreBench) restore(ctx context.Context, moment []string, exactly bool) (err error) {
 	n, err := newNode(b.lab.dir, "restored")
 	if err != nil {
@@ -101,8 +101,8 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 	return err
 }
 
-// asItWas says why a version with a value cannot be the person's at a moment, "" if it can. Version 0 is nobody. The history's
-// times count from began.
+// asItWas explains why the patient cannot have had a version and value at the given time, or returns "" if it can.
+// Version 0 means that the patient does not exist. Times in the history are relative to began.
 func (s *subject) asItWas(at, began time.Time, version uint64, value string) string {
 	least, written := uint64(0), version == 0 || version == 1 && value == s.first && s.asked.Before(at)
 	if s.made.Before(at.Add(-stampSlack)) {

@@ -18,15 +18,15 @@ import (
 	"vertebra/cluster/backup"
 )
 
-// RestoresResult is what Restores came to.
+// RestoresResult is the result of [Restores].
 type RestoresResult struct {
 	Nodes int    `json:"nodes"`
 	Seed  uint64 `json:"seed"`
-	// Backups were taken, Full of them with all states copied anew; GivenUp are those that ended with an error.
+	// Backups counts the completed backups, Full the full ones among them, and GivenUp those that failed.
 	Backups int `json:"backups"`
 	Full    int `json:"full"`
 	GivenUp int `json:"givenUp"`
-	// Restored counts the clusters that were started and judged; People, Events and Restrictions what was compared in them.
+	// Restored counts the restored clusters. People, Events and Restrictions count the items checked in them.
 	Restored     int `json:"restored"`
 	People       int `json:"people"`
 	Events       int `json:"events"`
@@ -37,7 +37,8 @@ type RestoresResult struct {
 }
 
 const (
-	// backupsOfACluster is after how many backups another cluster is begun: each restore is judged against all of its history.
+	// backupsOfACluster limits the backups per cluster, because each restore is checked against the cluster's whole
+	// history.
 	backupsOfACluster = 10
 	// backupPatience is how long a backup may take under faults, and the shipping of the log after them.
 	backupPatience = 3 * time.Minute
@@ -45,17 +46,17 @@ const (
 	// recover, so a backup may only finish after they stop.
 	faultsPerBackup = time.Minute
 	restoredBox     = "CHANGES"
-	// guardedPeople are restricted one after the other, one with each backup.
+	// guardedPeople is the number of patients set aside to be restricted, one after each backup.
 	guardedPeople = backupsOfACluster + 1
 )
 
-// restoresMix is what befalls a cluster while it is backed up.
+// restoresMix returns the faults injected during backups.
 func restoresMix() []string {
 	return []string{"kill", "kill", "pause", "cut", "cut", "disk", "disk", "transfer", "move", "move", "split", "broken-split", "merge"}
 }
 
-// Restores takes so many backups at random moments under load and faults, while the log is shipped. For each, its own moment or a
-// later one is restored twice, exactly and not, and the node that is started on it is judged against the clients' histories.
+// Restores takes backups at random times under load and faults, with log shipping enabled. It restores each backup, or
+// a later point in time, with and without --exactly, and checks the restored node against the clients' histories.
 func Restores(ctx context.Context, c Config, times int) (RestoresResult, error) {
 	r := RestoresResult{Nodes: c.Nodes, Seed: c.Seed, Faults: map[string]int{}}
 	c.Clients, c.Think, c.Subjects = 1, 40*time.Millisecond, 6
@@ -75,7 +76,7 @@ func Restores(ctx context.Context, c Config, times int) (RestoresResult, error) 
 	return r, err
 }
 
-// restoreBench is one cluster of a run.
+// restoreBench is the state of one cluster in a run of [Restores].
 type restoreBench struct {
 	*load
 	result  *RestoresResult
@@ -84,10 +85,10 @@ type restoreBench struct {
 	guarded []guarded
 }
 
-// guarded is a person whom nothing changes but a restriction.
+// guarded is a patient whose only change is a restriction.
 type guarded struct {
 	number string
-	// asked and acknowledged are zero until the restriction is.
+	// asked and acknowledged are the times of the restriction, or zero before it.
 	asked, acknowledged time.Time
 }
 
@@ -175,7 +176,7 @@ func (b *restoreBench) prepare(ctx context.Context) error {
 	return err
 }
 
-// label loads a person with a confidentiality.
+// label loads a patient with the given confidentiality code.
 func (b *restoreBench) label(ctx context.Context, n *node, number, code string) error {
 	ctx, cancel := context.WithTimeout(ctx, operatorPatience)
 	defer cancel()
@@ -191,7 +192,7 @@ func (b *restoreBench) restrict(ctx context.Context, g *guarded) error {
 	return err
 }
 
-// persist tries something at one node after the other until it succeeds.
+// persist calls try with each node in rotation until it succeeds or times out.
 func (b *restoreBench) persist(ctx context.Context, try func(context.Context, *node) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, backupPatience)
 	defer cancel()
@@ -214,7 +215,7 @@ func (b *restoreBench) awaitReport(ctx context.Context, wanted func(backup.Repor
 	return r, err
 }
 
-// backUp asks for a backup at a random moment, and returns how it has ended.
+// backUp starts a backup after a random delay, and returns its outcome.
 func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error) {
 	if err := wait(ctx, time.Duration(b.dice.Int64N(int64(2*time.Second)))); err != nil {
 		return o, err
@@ -228,7 +229,7 @@ func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error)
 	}
 	_, err = b.awaitReport(ctx, func(r backup.Report) bool {
 		for _, ended := range []*backup.Outcome{r.Last, r.Failed} {
-			if ended != nil && ended.ID >= job.ID && (r.Job == nil || r.Job.ID != job.ID) { // one that began by itself may have followed
+			if ended != nil && ended.ID >= job.ID && (r.Job == nil || r.Job.ID != job.ID) { // a scheduled backup may have followed
 				o = *ended
 				return true
 			}
@@ -241,7 +242,7 @@ func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error)
 // Wrong implements Seen.
 func (r RestoresResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText writes a run for people.
+// WriteText implements Seen.
 func (r RestoresResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d backups, %d of them full, and %d given up; faults: %s\n"+
 		"%d restored clusters, in which %d people, %d events and %d restrictions were compared\n%d findings\n",

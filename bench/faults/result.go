@@ -12,20 +12,20 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Verdict is what a run is worth.
+// Verdict is the overall outcome of a run.
 type Verdict string
 
 // The verdicts, from best to worst.
 const (
-	// Passed: enough was done, and nothing is wrong with what was seen.
+	// Passed means that the load was sufficient and there are no findings.
 	Passed Verdict = "passed"
-	// Void: too little was done, or a history could not be judged.
+	// Void means that the run did too little, or a history could not be checked.
 	Void Verdict = "void"
-	// Failed: there are findings.
+	// Failed means that there are findings.
 	Failed Verdict = "failed"
 )
 
-// Result is what a run saw. Durations are in nanoseconds.
+// Result is the result of [Run]. Durations are encoded in nanoseconds.
 type Result struct {
 	Mix      string        `json:"mix"`
 	Nodes    int           `json:"nodes"`
@@ -33,27 +33,25 @@ type Result struct {
 	Duration time.Duration `json:"duration"`
 	// Operations are counted by kind and outcome.
 	Operations map[string]map[string]int64 `json:"operations"`
-	// Answered is how many the service answered within the duration, PerSecond and Minimum
-	// what that is a second and had to be.
+	// Answered counts the operations with a definite response. PerSecond is their rate, and Minimum the required rate.
 	Answered  int64   `json:"answered"`
 	PerSecond float64 `json:"perSecond"`
 	Minimum   float64 `json:"minimum"`
 	Faults    []Fault `json:"faults"`
-	// LongestGap is the longest time that a person in use was not written. ServedGap is the
-	// longest of those without the time in which so many nodes had a fault that a shard may
-	// have lacked a majority: what is left is the service's own.
+	// LongestGap is the longest time without an acknowledged write to a patient in use. ServedGap excludes the time in
+	// which faults may have left a shard without a majority.
 	LongestGap time.Duration `json:"longestGap"`
 	ServedGap  time.Duration `json:"servedGap"`
-	// Histories were judged, a person each; Undecided of them not to the end.
+	// Histories counts the checked histories, one per patient, and Undecided those whose check timed out.
 	Histories int       `json:"histories"`
 	Undecided int       `json:"undecided"`
 	Findings  []Finding `json:"findings"`
 	Verdict   Verdict   `json:"verdict"`
-	// Resizing is of the mix that splits and merges all shards; nil where that did not come to its end.
+	// Resizing is set if a run of the resize mix completed its last merge.
 	Resizing *Resizing `json:"resizing,omitempty"`
 }
 
-// finish counts, and comes to a verdict.
+// finish computes the statistics and the verdict.
 func (r *Result) finish(l *load) {
 	r.Operations = map[string]map[string]int64{}
 	for k := range kinds {
@@ -74,7 +72,7 @@ func (r *Result) finish(l *load) {
 	outages := l.lab.victims.many(voters-voters/2, l.began)
 	r.LongestGap = longestGap(everybody, span{0, r.Duration}, span.length)
 	r.ServedGap = longestGap(everybody, span{0, r.Duration}, func(gap span) time.Duration {
-		// How much of the gap is in none of the outages, which do not overlap.
+		// Subtract the outages, which do not overlap each other.
 		left := gap.length()
 		for _, o := range outages {
 			left -= max(0, min(gap.to, o.to)-max(gap.from, o.from))
@@ -92,10 +90,10 @@ func (r *Result) finish(l *load) {
 	}
 }
 
-// spared: nothing went wrong, where something was to.
+// spared reports whether the run should have injected faults but injected none.
 func (r *Result) spared() bool { return r.Mix != mixNone && len(r.Faults) == 0 }
 
-// count adds up an outcome of all kinds.
+// count returns the number of operations with an outcome.
 func (r *Result) count(o outcome) (total int64) {
 	for _, counts := range r.Operations {
 		total += counts[o.String()]
@@ -103,16 +101,15 @@ func (r *Result) count(o outcome) (total int64) {
 	return total
 }
 
-// recovery is how long after its end a fault is held answerable for a gap.
+// recovery is how long after healing a write gap is still attributed to the fault.
 const recovery = 3 * time.Second
 
-// span is a time of a run.
+// span is an interval relative to the start of a run.
 type span struct{ from, to time.Duration }
 
 func (s span) length() time.Duration { return s.to - s.from }
 
-// longestGap is the longest time within a span that a person in use was not written, as
-// length measures it.
+// longestGap returns the longest time within a span, as measured by length, in which a patient in use was not written.
 func longestGap(everybody []*subject, within span, length func(span) time.Duration) (longest time.Duration) {
 	for _, s := range everybody {
 		s.mu.Lock()
@@ -126,7 +123,7 @@ func longestGap(everybody []*subject, within span, length func(span) time.Durati
 	return longest
 }
 
-// gapOf is the longest time without an acknowledged write within a span.
+// gapOf returns the longest time within a span without an acknowledged write.
 func gapOf(history []operation, within span, length func(span) time.Duration) (longest time.Duration) {
 	before := within.from
 	for _, o := range byReturn(history) {
@@ -138,7 +135,7 @@ func gapOf(history []operation, within span, length func(span) time.Duration) (l
 	return max(longest, length(span{before, within.to}))
 }
 
-// byReturn sorts a copy by when operations ended.
+// byReturn returns a copy of the history sorted by return time.
 func byReturn(history []operation) []operation {
 	sorted := slices.Clone(history)
 	slices.SortFunc(sorted, func(a, b operation) int {
@@ -153,7 +150,7 @@ func byReturn(history []operation) []operation {
 	return sorted
 }
 
-// keep writes a subject's history, as lines of JSON and as porcupine's picture.
+// keep saves the patient's history as NDJSON and as a Porcupine visualisation.
 func (s *subject) keep(dir string) (err error) {
 	name := filepath.Join(dir, "subject-"+strconv.Itoa(s.ordinal))
 	file, err := os.Create(name + ".ndjson")

@@ -17,59 +17,56 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Config says what a run is like.
+// Config configures a cluster, its clients and its faults.
 type Config struct {
-	// Binary is the vertebra that is run.
+	// Binary is the path of the vertebra executable.
 	Binary string
-	// Upgraded, in a run of faults, is an older one that forms the cluster and makes the first people; may be empty.
+	// If set, Upgraded is an older binary with which [Run] bootstraps the cluster and creates the first patients.
 	Upgraded string
-	// Nodes found the cluster, which has so many data shards, and of each so many voters.
+	// Nodes, Shards and Replicas are the initial numbers of nodes, data shards and voters per shard.
 	Nodes, Shards, Replicas int
-	// Centres is how many data centres the nodes are dealt to in turns; 0: each stands in
-	// one of its own.
+	// Centres is the number of data centres, assigned round-robin. If it is 0, each node has its own.
 	Centres int
-	// ElectionTimeout is serve's.
+	// ElectionTimeout is passed to serve.
 	ElectionTimeout time.Duration
-	// ReadLeases is serve's, "true" or "false"; without it the environment decides, or else the nodes do.
+	// If set, ReadLeases ("true" or "false") is passed to serve. Otherwise the environment or the default applies.
 	ReadLeases string
-	// Bare nodes have nothing between them and their links and disks: they cannot be put
-	// apart, cut off or slowed, and cost what they cost an operator.
+	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool
-	// Duration is how long clients and faults are at work.
+	// Duration is how long clients and faults run.
 	Duration time.Duration
-	// Seed draws the schedule and what clients do.
+	// Seed determines the fault schedule and the clients' choices.
 	Seed uint64
 	// Mix names the faults, as Mixes lists them.
 	Mix string
-	// Clients at each node wait Think between two operations on one of so many Subjects.
+	// Each node has Clients clients, which pause for Think between operations. Subjects patients are in use at a time.
 	Clients  int
 	Think    time.Duration
 	Subjects int
-	// Writes a second are made beside that by clients of their own; may be 0.
+	// If set, Writes is the rate per second of additional writes by dedicated clients.
 	Writes int
-	// Rest is called after Think, and may wait longer; may be nil.
+	// If set, Rest is called after each pause and may extend it.
 	Rest func(*rand.Rand)
-	// Life is how long a subject is in use, if that is longer than usual.
+	// Life is how long a patient stays in use, if that is longer than the default.
 	Life time.Duration
-	// Dial connects clients to a node; nil is TCP.
+	// If set, Dial replaces TCP for client connections.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// MinimumLoad is how many operations a second have to be answered: below it the run is
-	// void.
+	// MinimumLoad is the rate of completed operations per second below which the run is void.
 	MinimumLoad float64
 	// If set, the run continues after Duration until a fault has begun and MinimumOperations operations have been
 	// answered since. A short run then checks as much on a slow machine as on a fast one. A run that does not get that
 	// far within maxOvertime fails.
 	MinimumOperations int64
-	// Dir is where the processes have their folders, a temporary one when it is empty. It is
-	// removed after a run without findings.
+	// Dir is the parent of the run's directory, which is removed after a run without findings. It defaults to the
+	// system's temporary directory.
 	Dir string
-	// Out is the folder for histories and logs of what went wrong; empty keeps none.
+	// If set, Out is the directory that receives the histories and logs of failed runs.
 	Out string
-	// Progress is told in a line how the run goes; may be nil.
+	// If set, Progress receives progress messages.
 	Progress func(line string)
 }
 
-// centres is how many data centres there are.
+// centres returns the number of data centres.
 func (c Config) centres() int {
 	if c.Centres == 0 {
 		return c.Nodes
@@ -88,14 +85,14 @@ func (c Config) overtime() time.Duration {
 	return maxOvertime
 }
 
-// say tells how the run goes.
+// say reports a progress message.
 func (c Config) say(format string, arguments ...any) {
 	if c.Progress != nil {
 		c.Progress(fmt.Sprintf(format, arguments...))
 	}
 }
 
-// Default is a run of a minute on three nodes.
+// Default returns the configuration of a one-minute run on three nodes.
 func Default(binary string) Config {
 	return Config{
 		Binary: binary, Nodes: 3, Shards: 4, Replicas: 3, ElectionTimeout: 600 * time.Millisecond, Duration: time.Minute, Seed: 1, Mix: "all",
@@ -103,8 +100,8 @@ func Default(binary string) Config {
 	}
 }
 
-// Run runs a cluster under faults and judges it. An error means that the run could not
-// be carried out; what is wrong with the cluster is in the result.
+// Run runs a cluster under faults and checks the clients' histories. An error means that the run could not be
+// completed. Violations are reported in the result.
 func Run(ctx context.Context, c Config) (r Result, err error) {
 	mix, err := mixOf(c.Mix)
 	if err != nil {
@@ -137,15 +134,14 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 	return r, err
 }
 
-// result is what is known when the clients have stopped. The run lasted as long as they were
-// at work: to take a fault back may take longer, without clients.
+// result returns the figures known when the clients stop. The duration excludes any healing after that.
 func (l *load) result(faults []Fault) Result {
 	c := l.config
 	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration + l.overtime, Answered: l.answered(), Faults: faults}
 }
 
-// able leaves out of a mix of several sorts what the binary cannot suffer. A sort that
-// was asked for by its own name is not left out.
+// able removes from a mix the faults that the binary does not support. It returns ErrUnable if such a fault was
+// requested by name.
 func (l *lab) able(mix []string, name string) (able []string, err error) {
 	for _, sort := range mix {
 		lacks := l.can.unable(sort)
@@ -197,7 +193,7 @@ func (l *load) awaitProgress(ctx context.Context) error {
 		l.lab.injected.Load(), l.answered()-beforeFault)
 }
 
-// begin makes the first subjects.
+// begin creates the first patients.
 func (l *load) begin(ctx context.Context) error {
 	w := l.newWorker(0)
 	defer w.Close()
@@ -211,7 +207,7 @@ func (l *load) begin(ctx context.Context) error {
 	return nil
 }
 
-// work has the clients work until the context ends, and tells how it goes.
+// work runs the clients and reports progress until ctx is done.
 func (l *load) work(ctx context.Context) {
 	var working sync.WaitGroup
 	count := l.config.Clients * len(l.lab.nodes)
@@ -242,13 +238,13 @@ func (l *load) work(ctx context.Context) {
 	working.Wait()
 }
 
-// reportEvery is how often a run says how it goes.
+// reportEvery is the interval between progress messages.
 const reportEvery = 5 * time.Second
 
-// judges is how many histories are judged at the same time.
+// judges is the number of histories checked concurrently.
 const judges = 2
 
-// judge looks at every subject's history.
+// judge checks every patient's history.
 func (l *load) judge(r *Result) {
 	var mu sync.Mutex
 	var judging errgroup.Group
@@ -273,7 +269,7 @@ func (l *load) judge(r *Result) {
 	_ = judging.Wait() // none returns an error
 }
 
-// keep writes the histories that something was found in, and the nodes' logs.
+// keep saves the nodes' logs and the histories that have findings.
 func (l *load) keep(dir string, r *Result) error {
 	if len(r.Findings) == 0 || l.config.Out == "" {
 		return nil

@@ -52,8 +52,7 @@ func TestShortRun(t *testing.T) {
 	}
 }
 
-// TestANodeStartsBesideADeadShard: a node that is started again serves whom it can, although
-// another shard has lost its only voter.
+// A restarted node serves its available shards, even if another shard has lost its only voter.
 func TestANodeStartsBesideADeadShard(t *testing.T) {
 	t.Parallel()
 	c := Default(binary.Path(t))
@@ -97,8 +96,7 @@ func TestANodeStartsBesideADeadShard(t *testing.T) {
 	})
 }
 
-// TestCloseEndsEveryProcess: a disk that is full keeps a lab from being healed, and its processes
-// would go on beside whatever is measured next.
+// A full disk makes healing fail. The processes must still stop, or they would disturb the next measurement.
 func TestCloseEndsEveryProcess(t *testing.T) {
 	n, err := newNode(t.TempDir(), "n1")
 	if err != nil {
@@ -118,13 +116,13 @@ func TestCloseEndsEveryProcess(t *testing.T) {
 	}
 }
 
-// TestKeepHasTheLogs: whoever is given the folder of a run with findings has the nodes' words in it.
+// The output directory of a run with findings includes the nodes' logs.
 func TestKeepHasTheLogs(t *testing.T) {
 	n, err := newNode(t.TempDir(), "n1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = n.release() }() // nobody had the ports
+	defer func() { _ = n.release() }() // the ports were never used
 	if err := os.WriteFile(n.logPath(), []byte("last words"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -138,8 +136,7 @@ func TestKeepHasTheLogs(t *testing.T) {
 	}
 }
 
-// TestPlanIsOfTheSeed: the same seed draws the same schedule, another draws another, and
-// it covers the run.
+// The seed determines the schedule, which covers the whole run.
 func TestPlanIsOfTheSeed(t *testing.T) {
 	mix, err := mixOf("all")
 	if err != nil {
@@ -169,7 +166,7 @@ func told(lanes [2][]planned) (lines []string) {
 	return lines
 }
 
-// TestMixes: every mix that a command's help names is one.
+// Every mix listed in the help text exists.
 func TestMixes(t *testing.T) {
 	for _, name := range Mixes() {
 		if _, err := mixOf(name); err != nil {
@@ -181,7 +178,7 @@ func TestMixes(t *testing.T) {
 	}
 }
 
-// TestNamesDiffer: no two names are the same, and each has room for a wildcard.
+// Generated names are unique, and long enough for a wildcard.
 func TestNamesDiffer(t *testing.T) {
 	c, seen := newCoiner(1), map[string]bool{}
 	for range 50_000 {

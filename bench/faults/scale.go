@@ -9,27 +9,23 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Growth says how a cluster grows and shrinks under load. The nodes, shards and voters
-// to begin with are the Config's.
+// Growth configures [Scale].
 type Growth struct {
-	// Old is the binary that every second node runs until the rolling restart; empty is the
-	// same as the others'.
+	// If set, Old is the binary that every second node runs until the rolling restart.
 	Old string
-	// People are created; the clients, who wait Think between calls, read and write them.
+	// People is the number of patients, and Think the delay between a client's requests.
 	People int
 	Think  time.Duration
-	// Steady is how long the phases last in which nothing is going on; Patience how long
-	// moves may take.
+	// Steady is the length of the quiet phases. Patience bounds replica moves.
 	Steady, Patience time.Duration
 }
 
-// Scale grows a cluster by two nodes, drains and removes the first, and restarts all
-// others one after the other, and returns what clients saw in each phase. An error
-// comes with the phases until then.
+// Scale adds two nodes under load, drains and removes the first node, and performs a rolling restart. It returns the
+// clients' statistics for each phase, including the phases before an error.
 func Scale(ctx context.Context, c Config, g Growth) (phases Phases, err error) {
 	binary := c.Binary
 	if g.Old != "" {
-		c.Binary = g.Old // whose flags are the fewer
+		c.Binary = g.Old // use only the flags that both binaries support
 	}
 	s := &scaling{config: c, growth: g, binary: binary, traffic: newTraffic(c.Seed, g.Think)}
 	err = inLab(ctx, c, "scale", func(l *lab) error {
@@ -59,7 +55,7 @@ func Scale(ctx context.Context, c Config, g Growth) (phases Phases, err error) {
 	return phases, err
 }
 
-// scaling is a measurement under way.
+// scaling is the state of one run of [Scale].
 type scaling struct {
 	lab     *lab
 	config  Config
@@ -70,7 +66,7 @@ type scaling struct {
 	calling context.Context
 }
 
-// grow goes through the phases, the first of which has begun.
+// grow runs the phases. The first has already begun.
 func (s *scaling) grow(ctx context.Context) error {
 	first := s.lab.nodes[0]
 	steps := []struct {
@@ -81,9 +77,9 @@ func (s *scaling) grow(ctx context.Context) error {
 		{"settled", s.steady},
 		{"drain and remove " + first.id, func(ctx context.Context) error { return s.lab.retire(ctx, first, s.growth.Patience) }},
 		{"settled", s.steady},
-		{"rolling restart", func(ctx context.Context) error { // each when all is well again; afterwards all run the newer binary
+		{"rolling restart", func(ctx context.Context) error { // also upgrades every node
 			for _, n := range s.lab.nodes {
-				if n == first { // it is gone
+				if n == first { // already removed
 					continue
 				}
 				if err := s.restart(ctx, n); err != nil {
@@ -129,8 +125,7 @@ func (s *scaling) addTwo(ctx context.Context) error {
 	return s.lab.waitWell(ctx, s.growth.Patience)
 }
 
-// restart stops a node in order, starts it again with the newer binary, and waits until
-// all is well.
+// restart gracefully restarts a node with the newer binary, and waits for a healthy cluster.
 func (s *scaling) restart(ctx context.Context, n *node) error {
 	if err := n.stop(); err != nil {
 		return err
@@ -145,7 +140,7 @@ func (s *scaling) restart(ctx context.Context, n *node) error {
 	return s.lab.waitWell(ctx, s.growth.Patience)
 }
 
-// joining makes a place for a node that is to join. It has the lab's binary.
+// joining prepares a new node with the configured binary, without starting it.
 func (l *lab) joining(dataCentre string) (*node, error) {
 	n, err := newNode(l.dir, fmt.Sprintf("n%d", len(l.nodes)+1))
 	if err != nil {
@@ -158,10 +153,10 @@ func (l *lab) joining(dataCentre string) (*node, error) {
 	return n, errors.Join(n.become(n.id, l.arguments(n, n.id, 0)), l.writeCuts())
 }
 
-// add starts a joining node and has it take part.
+// add starts a prepared node and adds it to the cluster.
 func (l *lab) add(ctx context.Context, n *node) error {
-	// The others must have read where it stands before they can dial it: a connection that is
-	// made to an unknown address has no distance and is never cut.
+	// The other nodes must read the new address from the network file before they dial it. A connection to an unknown
+	// address is never delayed or cut.
 	if err := wait(ctx, cutSpreads); err != nil {
 		return err
 	}
@@ -176,7 +171,7 @@ func (l *lab) add(ctx context.Context, n *node) error {
 	return n.waitReady(ctx)
 }
 
-// retire drains a node, removes it, and ends its process.
+// retire drains, removes and stops a node.
 func (l *lab) retire(ctx context.Context, n *node, patience time.Duration) error {
 	if err := l.insist(ctx, "nodes/"+n.id+"/drain", map[string]any{}); err != nil {
 		return err
@@ -188,7 +183,7 @@ func (l *lab) retire(ctx context.Context, n *node, patience time.Duration) error
 	if err != nil {
 		return err
 	}
-	n.excuse() // a removed node ends by itself
+	n.excuse() // a removed node exits
 	if err := l.insist(ctx, "nodes/"+n.id+"/remove", map[string]any{}); err != nil {
 		return err
 	}

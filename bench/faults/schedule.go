@@ -16,19 +16,19 @@ import (
 	"vertebra/lab/wan"
 )
 
-// planned is a fault of a schedule: a pause before it, and how long it lasts.
+// planned is a scheduled fault, with the delay before it and its duration.
 type planned struct {
 	after, hold time.Duration
 	fault       fault
 }
 
-// maker draws a fault of one sort, and how long it lasts.
+// maker generates random faults of one kind, with their durations.
 type maker struct {
 	sort string
 	draw func(dice *rand.Rand) (fault, time.Duration)
 }
 
-// makers are the sorts of faults that there are.
+// makers returns a generator for each kind of fault.
 func makers() []maker {
 	between := func(dice *rand.Rand, low, high time.Duration) time.Duration {
 		return low + time.Duration(dice.Int64N(int64(high-low)))
@@ -61,7 +61,7 @@ func makers() []maker {
 			}
 			return slowDisk(befalls(dice), between(dice, 20*time.Millisecond, 800*time.Millisecond)), hold
 		}},
-		// Longer than every timeout there is between nodes.
+		// These two outlast every timeout between nodes.
 		{"hang", func(dice *rand.Rand) (fault, time.Duration) {
 			return badDisk(befalls(dice), "hung disk", labdisk.Faults{Hangs: true}), between(dice, 5*time.Second, 25*time.Second)
 		}},
@@ -103,14 +103,14 @@ func makers() []maker {
 	}
 }
 
-// roughMix is what befalls nodes while something else than the service's whole table is looked at.
+// roughMix returns the default faults for scenarios that test a single service.
 func roughMix() []string { return []string{"kill", "pause", "cut"} }
 
-// mixNone is a mix without faults: what is wrong then is wrong without excuse.
+// mixNone is the mix without faults.
 const mixNone = "none"
 
-// mixOf returns the sorts of faults that a mix draws from, each as often as it is to be
-// drawn. Killing all at once stops the load altogether, so it is rare among others.
+// mixOf returns the kinds of faults in a mix, repeated according to their weights. kill-all has a low weight, because
+// it stops all load.
 func mixOf(name string) ([]string, error) {
 	switch name {
 	case mixNone:
@@ -146,13 +146,13 @@ func Mixes() []string {
 	return names
 }
 
-// ErrMix: no mix of faults has that name.
+// ErrMix is returned for an unknown mix.
 var ErrMix = errors.New("faults: unknown mix")
 
-// ErrUnable: the binary cannot be broken in a way that the mix needs.
+// ErrUnable is returned if the binary does not support a requested fault.
 var ErrUnable = errors.New("faults: this binary has no")
 
-// unable says what a sort of fault needs and the binary lacks; "" when nothing.
+// unable returns the feature that a kind of fault needs and the binary lacks, or "".
 func (c capabilities) unable(sort string) string {
 	switch {
 	case sort == "cut" && !c.wan:
@@ -165,12 +165,10 @@ func (c capabilities) unable(sort string) string {
 	return ""
 }
 
-// allCalm is how much longer all is well before all nodes are killed: what is
-// acknowledged in between is what can be lost.
+// allCalm is the extra quiet time before all nodes are killed, so that there are recent writes to lose.
 const allCalm = 2 * time.Second
 
-// plan draws a schedule in two lanes: faults of one lane follow each other, those of
-// the second befall nodes beside them. It covers the duration.
+// plan generates a schedule that covers duration. Its two lanes run concurrently, each with one fault at a time.
 func plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]planned) {
 	if len(mix) == 0 {
 		return lanes
@@ -196,20 +194,20 @@ func plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]planned
 	return lanes
 }
 
-// Fault is a fault that was carried out.
+// Fault describes a fault that was injected.
 type Fault struct {
-	// Sort is the fault and the role of its node, Name the same with the node.
+	// Sort names the fault and its target's role. Name also includes the node.
 	Sort string `json:"sort"`
 	Name string `json:"name"`
-	// From and To are since the beginning of the run.
+	// From and To are relative to the start of the run.
 	From time.Duration `json:"from"`
 	To   time.Duration `json:"to"`
-	// LongestGap is the longest time within the fault and the recovery after it that a
-	// person in use was not written.
+	// LongestGap is the longest time without a write to a patient in use, during the fault and the recovery.
 	LongestGap time.Duration `json:"longestGap"`
 }
 
-// beside carries out a schedule until work is done or the context ends, and returns the faults carried out.
+// beside runs work while it injects a schedule of faults, until work returns or ctx is done. It returns the injected
+// faults.
 func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, work func()) ([]Fault, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var working sync.WaitGroup
@@ -218,7 +216,7 @@ func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, w
 		work()
 	})
 	defer working.Wait()
-	// The lanes run beside each other until the context ends. Faults that found no free node are left out.
+	// The lanes run concurrently. Faults without an available target are skipped.
 	var faults []Fault
 	var mu sync.Mutex
 	var running errgroup.Group
@@ -244,8 +242,8 @@ func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, w
 	return faults, err
 }
 
-// suffer has a fault befall the cluster after a pause, and takes it back after another. It returns when that was, and
-// nothing for a fault that found no free node, or whose time did not come.
+// suffer injects a fault after a delay, holds it and heals it. It returns the fault's interval, which is zero if there
+// was no target or ctx was done first.
 func (l *lab) suffer(ctx context.Context, f fault, after, hold time.Duration, began time.Time) (was span, err error) {
 	if wait(ctx, after) != nil {
 		return span{}, nil
@@ -259,8 +257,8 @@ func (l *lab) suffer(ctx context.Context, f fault, after, hold time.Duration, be
 		return span{}, fmt.Errorf("%v: %w", f, err)
 	}
 	l.injected.Add(1)
-	_ = wait(ctx, hold) // cut short: what is broken is healed all the same
-	// Healed although the run may be over.
+	_ = wait(ctx, hold) // cancellation only shortens the fault
+	// Heal even if the run is over.
 	if err := f.heal(context.WithoutCancel(ctx), l); err != nil {
 		return span{}, fmt.Errorf("heal %v: %w", f, err)
 	}

@@ -2,10 +2,10 @@ package faults
 
 import "io"
 
-// Seen is what a scenario came to. As JSON it is kept for programs.
+// Seen is the result of a scenario. It can also be encoded as JSON.
 type Seen interface {
-	// WriteText writes it for people.
+	// WriteText writes a human-readable report.
 	WriteText(w io.Writer) error
-	// Wrong says in a few words what must not be, "" for nothing.
+	// Wrong summarises the violations, or returns "" if there are none.
 	Wrong() string
 }

@@ -16,16 +16,17 @@ import (
 	"vertebra/bench/call"
 )
 
-// Config.Writes are made as a system that writes much makes them: in batches over the locator's stream, by steadyStreams clients.
+// Config.Writes imitates a high-volume system: steadyStreams clients send batches over the locator's stream.
 const (
 	steadyBatch   = 50
 	steadyStreams = 12
-	// SteadySubjects is how many may be written at one time. No subject is in two batches, so there should be more.
+	// SteadySubjects is the maximum number of patients in concurrent batches. A patient is in one batch at a time, so
+	// Config.Subjects should be larger.
 	SteadySubjects = steadyBatch * steadyStreams
 )
 
-// writeSteadily has clients of their own, numbered from first on, write at Config.Writes until the context ends. Batches that
-// come due while all of them wait are made up for a second.
+// writeSteadily writes at the rate Config.Writes until ctx is done, with clients numbered from first. While all are
+// busy, it queues up to one second of batches.
 func (l *load) writeSteadily(ctx context.Context, first int) {
 	due := make(chan struct{}, 1+l.config.Writes/steadyBatch)
 	var writing sync.WaitGroup
@@ -67,7 +68,7 @@ func (l *load) writeSteadily(ctx context.Context, first int) {
 	}
 }
 
-// touch makes a new version of each subject that keeps its name, as most changes of a person do. What is not answered stays open.
+// touch updates each patient without changing the name, as most real updates do. Unacknowledged writes stay open.
 func (w *worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, batch []*subject) {
 	request, begun := &vertebrav1.StreamRequest{Id: 1}, make([]operation, len(batch))
 	for i, s := range batch {
@@ -102,7 +103,7 @@ func (w *worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, ba
 	}
 }
 
-// exchange sends one batch, and returns its results; none if it is not answered in time.
+// exchange sends one batch and returns its results, or nil after an error or timeout.
 func exchange(ctx context.Context, locator vertebrav1.LocatorClient, request *vertebrav1.StreamRequest) []*vertebrav1.Result {
 	ctx, cancel := context.WithTimeout(ctx, callPatience)
 	defer cancel()

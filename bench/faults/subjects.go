@@ -7,19 +7,17 @@ import (
 	"time"
 )
 
-// maxOpen is how many ambiguous writes make a subject too dear to judge: it is taken
-// out of use for another.
+// maxOpen is the number of ambiguous writes at which a patient is retired, because more are too expensive to check.
 const maxOpen = 4
 
-// subjects are all people of a run: a few in use, the others looked at in the end.
+// subjects holds all patients of a run. Only the few in hot are in use.
 type subjects struct {
 	mu  sync.Mutex
 	all []*subject
 	hot []*subject
 }
 
-// add takes a new subject into use, and out of use the one that was longest, or had too
-// many writes open, once there are as many as wanted.
+// add brings a patient into use, and retires the oldest if there are then more than wanted.
 func (p *subjects) add(s *subject, wanted int, now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -33,7 +31,7 @@ func (p *subjects) add(s *subject, wanted int, now time.Duration) {
 	p.hot = slices.Clone(p.hot[1:])
 }
 
-// pick draws a subject in use, nil when there is none.
+// pick returns a random patient in use, or nil.
 func (p *subjects) pick(dice *rand.Rand) *subject {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,15 +41,14 @@ func (p *subjects) pick(dice *rand.Rand) *subject {
 	return p.hot[dice.IntN(len(p.hot))]
 }
 
-// everybody lists all subjects of the run. The slice must not be changed.
+// everybody returns all patients of the run. The caller must not modify the slice.
 func (p *subjects) everybody() []*subject {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.all
 }
 
-// exhausted lists subjects in use that have too many writes open, and takes them out of
-// use.
+// dropExhausted retires the patients with too many open writes, and returns their number.
 func (p *subjects) dropExhausted(now time.Duration) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,7 +75,7 @@ func (s *subject) retire(now time.Duration) {
 	s.last = now
 }
 
-// coiner makes unique names. It is safe for concurrent use.
+// coiner generates unique names. It is safe for concurrent use.
 type coiner struct {
 	mu    sync.Mutex
 	dice  *rand.Rand
@@ -89,8 +86,8 @@ func newCoiner(seed uint64) *coiner {
 	return &coiner{dice: rand.New(rand.NewPCG(seed, 1))}
 }
 
-// name is six letters at random, so that runs against one cluster do not meet, and a
-// counter in letters, so that no two of one run do.
+// name returns six random letters, which separate runs against one cluster, followed by a counter in letters, which
+// makes the name unique within the run.
 func (c *coiner) name() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

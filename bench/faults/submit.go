@@ -24,7 +24,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// SubmitRun is one file of so many Lines about People. Kill: the node that works on it is killed half way.
+// SubmitRun configures [Submit]. The file has Lines lines about People patients. If Kill is set, the node that
+// processes it is killed halfway.
 type SubmitRun struct {
 	Lines, People int
 	Kill          bool
@@ -32,20 +33,20 @@ type SubmitRun struct {
 	Steady time.Duration
 }
 
-// Submitted is what came of the file.
+// Submitted is the result of [Submit].
 type Submitted struct {
 	Lines int `json:"lines"`
-	// Took is from the first byte sent to the report. CPU is that of all nodes meanwhile; 0 where one was killed.
+	// Took is the time from the first byte to the report. CPU is the total of all nodes, or 0 if one was killed.
 	Took   time.Duration `json:"took"`
 	CPU    time.Duration `json:"cpu"`
 	Killed string        `json:"killed,omitempty"`
-	// Report is the report's first line. Held counts the resources that are with their person.
+	// Report is the report's first line. Held counts the resources stored under the correct patient.
 	Report   string   `json:"report"`
 	Held     int      `json:"held"`
 	Findings []string `json:"findings,omitempty"`
 }
 
-// publishedPeak is the most records a second that a national spine has said that it takes in.
+// publishedPeak is the published peak ingestion rate of a national spine, in records per second.
 const publishedPeak = 4088
 
 // WriteText implements Seen.
@@ -67,19 +68,20 @@ func (s Submitted) Wrong() string { return strings.Join(s.Findings, "; ") }
 const (
 	submitter, submissionService = "BENCHS", "X26HC038"
 	submitChunkBytes             = 32 << 20
-	// Of twenty lines one has a name, and one has the identifier of the line movedFrom before it, which is in an earlier batch.
+	// In every twenty lines, one identifies its patient by name, and one reuses the identifier from movedFrom lines
+	// earlier, which is in an earlier batch.
 	namedLine, movingLine, movedFrom = 3, 19, 1509
-	// submitPatience is how long no line may be dealt with.
+	// submitPatience is the longest allowed time without progress.
 	submitPatience = 2 * time.Minute
 )
 
-// submitBench is a run under way.
+// submitBench is the state of one run of [Submit].
 type submitBench struct {
 	lab    *lab
 	run    SubmitRun
 	client *call.Client
-	// living are the people that lines are about. holder has for each line the place among them of the person who is to hold a
-	// resource with that line's identifier, or -1.
+	// living lists the patients that lines refer to. holder maps each identifier to the index of the patient that must
+	// hold its resource, or -1.
 	living []people.Person
 	holder []int32
 	moved  int
@@ -108,7 +110,7 @@ func Submit(ctx context.Context, c Config, r SubmitRun) (Submitted, error) {
 	return b.result, err
 }
 
-// furnish makes the mailboxes and loads the people.
+// furnish creates the mailboxes and loads the patients.
 func (b *submitBench) furnish(ctx context.Context) error {
 	first := b.lab.nodes[0]
 	err := errors.Join(b.lab.register(ctx, mailboxOf(submitter)), prepare(ctx, "http://"+first.admin+"/admin/v1/mailboxes", http.Header{},
@@ -125,7 +127,7 @@ func (b *submitBench) furnish(ctx context.Context) error {
 		for i := range b.run.People {
 			p := generator.Person(i)
 			if _, err := out.Write(append(p.AppendLine(nil), '\n')); err != nil {
-				return // the loader has failed, and says why
+				return // the loader reports the error
 			}
 			if p.Resource, p.PDS = nil, nil; p.Live {
 				b.living = append(b.living, p)
@@ -136,10 +138,10 @@ func (b *submitBench) furnish(ctx context.Context) error {
 	_ = in.Close()
 	<-written
 	b.lab.config.say("%d people are loaded", b.run.People)
-	return errors.Join(err, wait(ctx, max(b.run.Steady, 2*time.Second))) // every node knows of the mailboxes
+	return errors.Join(err, wait(ctx, max(b.run.Steady, 2*time.Second))) // until every node knows the mailboxes
 }
 
-// file returns the lines as gzip, and notes what is to come of them.
+// file returns the gzipped lines, and records their expected outcome.
 func (b *submitBench) file() []byte {
 	var file bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&file, gzip.BestSpeed) // the level is valid, and a bytes.Buffer does not fail
@@ -165,7 +167,8 @@ func (b *submitBench) file() []byte {
 	return file.Bytes()
 }
 
-// asOwner sends a request below the provider's mailbox to the k-th node that answers.
+// asOwner sends a request as the submitter, with a path relative to its mailbox, to the first running node from index k
+// on.
 func (b *submitBench) asOwner(ctx context.Context, k int, r call.Request) ([]byte, error) {
 	r.Path = "/messageexchange/" + submitter + r.Path
 	maps.Copy(r.Header, mailboxOf(submitter).Owner())
@@ -215,7 +218,7 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 		if b.run.Kill && b.result.Killed == "" && done >= b.run.Lines/2 {
 			b.result.Killed = b.lab.killLeaderOf(ctx, submissionService)
 		}
-		inbox, _ := b.asOwner(ctx, try, call.New(http.MethodGet, "/inbox")) // a node that is starting is asked again
+		inbox, _ := b.asOwner(ctx, try, call.New(http.MethodGet, "/inbox")) // the loop retries
 		if id := gjson.GetBytes(inbox, "messages.0").Str; id != "" {
 			if b.result.Took = time.Since(began); b.result.Killed == "" {
 				b.result.CPU = cpu() - before
@@ -226,7 +229,7 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 	return nil, fmt.Errorf("faults: no report has come, and no line was dealt with for %v", submitPatience)
 }
 
-// linesDone adds up what the running processes have counted.
+// linesDone returns the number of lines that the running processes have handled.
 func (b *submitBench) linesDone(ctx context.Context) (lines int) {
 	for _, n := range b.lab.nodes {
 		figures, _ := meter.ReadFigures(ctx, n.admin) // a node that is down has counted nothing
@@ -239,7 +242,7 @@ func (b *submitBench) find(format string, arguments ...any) {
 	b.result.Findings = append(b.result.Findings, fmt.Sprintf(format, arguments...))
 }
 
-// judgeReport checks the counts. A name that is not enough for a match is no finding, and its line is not to be stored.
+// judgeReport checks the report's counts. A line with only a name may be unmatched, and must then not be stored.
 func (b *submitBench) judgeReport(report []byte) {
 	var faults string
 	b.result.Report, faults, _ = strings.Cut(string(report), "\n")
@@ -255,7 +258,7 @@ func (b *submitBench) judgeReport(report []byte) {
 	}
 }
 
-// judgeFolders stops the nodes, and reads each shard at the replica that has applied most.
+// judgeFolders stops the nodes, and checks each shard at the replica with the highest applied index.
 func (b *submitBench) judgeFolders(ctx context.Context) error {
 	if err := b.lab.waitWell(ctx, readyPatience); err != nil {
 		return err

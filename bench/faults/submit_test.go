@@ -6,7 +6,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestSubmit has three real nodes store a file, and kills the one that works on it.
+// TestSubmit submits a file to three real nodes, and kills the node that processes it.
 func TestSubmit(t *testing.T) {
 	t.Parallel()
 	c := Default(binary.Path(t))

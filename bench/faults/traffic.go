@@ -18,25 +18,25 @@ import (
 )
 
 const (
-	// trafficPatience is how long a client tries one call.
+	// trafficPatience is how long a client retries a request.
 	trafficPatience = 5 * time.Second
-	// trafficPause is between two tries of a call.
+	// trafficPause is the delay between retries.
 	trafficPause = 25 * time.Millisecond
-	// readyEvery is how often clients look which nodes are ready, as a load balancer does.
+	// readyEvery is the interval between readiness probes, which imitate a load balancer.
 	readyEvery = 100 * time.Millisecond
-	// The clients of a measurement: so many of each kind.
+	// The number of clients of each kind.
 	steadyReaders, steadyWriters, steadySearchers = 4, 2, 1
-	// creators make people at the same time.
+	// creators is the number of clients that create patients concurrently.
 	creators = 8
 )
 
-// traffic is steady clients, and what they saw, phase by phase. Each call goes to any
-// node that is ready; one without a right answer is tried again, for a while.
+// traffic runs steady clients and collects their statistics by phase. Each request goes to a random ready node, and is
+// retried for a limited time.
 type traffic struct {
-	// written are the people that writers rename, sought those that searches look for:
-	// they are never changed, so that every search must find them. Both are read.
+	// Writers rename the patients in written. Searches use the other patients, which never change and so must always be
+	// found. Readers use both.
 	written, sought []*subject
-	// queries find those of the sought that were loaded, not created here.
+	// queries holds the search parameters of patients that were loaded from a file.
 	queries map[*subject]url.Values
 	coiner  *coiner
 	think   time.Duration
@@ -52,7 +52,7 @@ func newTraffic(seed uint64, think time.Duration) *traffic {
 	return &traffic{coiner: newCoiner(seed), think: think, seed: seed}
 }
 
-// makePeople creates people through the nodes of a lab: half of them to be written.
+// makePeople creates patients, half for writes and half for searches.
 func (t *traffic) makePeople(ctx context.Context, l *lab, count int) error {
 	through := newLoad(l, l.config)
 	through.coiner = t.coiner
@@ -82,7 +82,7 @@ func (t *traffic) makePeople(ctx context.Context, l *lab, count int) error {
 	return nil
 }
 
-// begin starts the clients in a first phase. They work until the context ends.
+// begin starts the first phase and the clients, which run until ctx is done.
 func (t *traffic) begin(ctx context.Context, first string, nodes []*node) {
 	t.phases = []*phase{newPhase(first)}
 	for _, n := range nodes {
@@ -106,7 +106,7 @@ func (t *traffic) begin(ctx context.Context, first string, nodes []*node) {
 	start(steadySearchers, (*caller).search)
 }
 
-// reach has clients send calls to a node while it is ready.
+// reach makes the clients use a node whenever it is ready.
 func (t *traffic) reach(ctx context.Context, n *node) {
 	t.set(n, n.ready(ctx))
 	t.working.Go(func() {
@@ -125,7 +125,7 @@ func (t *traffic) set(n *node, ready bool) {
 	}
 }
 
-// anyone draws a node that is ready, nil when none is.
+// anyone returns a random ready node, or nil.
 func (t *traffic) anyone(dice *rand.Rand) *node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,8 +135,8 @@ func (t *traffic) anyone(dice *rand.Rand) *node {
 	return t.ready[dice.IntN(len(t.ready))]
 }
 
-// enter ends a phase and begins another, and returns what was seen. A call belongs to
-// the phase that it began in.
+// enter starts a new phase and returns the statistics of the previous one. A request counts in the phase in which it
+// started.
 func (t *traffic) enter(name string) Phase {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,7 +152,7 @@ func (t *traffic) phase() *phase {
 	return t.phases[len(t.phases)-1]
 }
 
-// end waits for the clients, whose context has ended, and returns all phases.
+// end waits for the clients and returns all phases. Their context must be done.
 func (t *traffic) end() (seen []Phase) {
 	t.working.Wait()
 	t.phase().end()
@@ -166,10 +166,10 @@ func (t *traffic) end() (seen []Phase) {
 type caller struct {
 	client
 	traffic *traffic
-	// own is its place among those of its kind, so that no two writers have one person.
+	// own is the client's index among those of its kind. Writers use it to partition the patients.
 	own  int
 	dice *rand.Rand
-	// unsure are people whose last write has no answer: their version has to be read.
+	// unsure marks the patients whose last write failed, so that the version must be read first.
 	unsure map[*subject]bool
 }
 
@@ -225,8 +225,8 @@ func (c *caller) write(ctx context.Context) {
 	}
 }
 
-// call tries a call until it is answered, each time at any node that is ready, and
-// enters how that went. Judge says what is wrong with an answer, "" for nothing.
+// call retries a request at random ready nodes, and records the outcome. judge describes an incorrect response, or
+// returns "".
 func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(call.Answer) string) (call.Answer, bool) {
 	now, began := c.traffic.phase(), time.Now()
 	for {
@@ -243,11 +243,11 @@ func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(ca
 			return a, false
 		}
 		now.retry(k.String() + ": " + reason)
-		_ = wait(ctx, trafficPause) // the context of an operation does not end
+		_ = wait(ctx, trafficPause) // an operation's context is never cancelled
 	}
 }
 
-// try sends a call once. Again says that another try may do better.
+// try makes one attempt. again reports whether a retry may succeed.
 func (c *caller) try(ctx context.Context, r call.Request) (a call.Answer, reason string, again bool) {
 	n := c.traffic.anyone(c.dice)
 	if n == nil {
@@ -263,8 +263,7 @@ func (c *caller) try(ctx context.Context, r call.Request) (a call.Answer, reason
 	return a, fmt.Sprintf("at %s: status %d %s", n.id, a.Status, a.Code()), !a.Settled()
 }
 
-// withoutAddress is what went wrong with a connection, so that it counts as the same
-// wherever it does.
+// withoutAddress strips the addresses from a network error, so that equal errors are counted together.
 func withoutAddress(err error) error {
 	var failed *net.OpError
 	if errors.As(err, &failed) {

@@ -17,42 +17,38 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Wipe says how a node loses its disk. The cluster is the Config's.
+// Wipe configures [WipeNode].
 type Wipe struct {
-	// File has the people, one a line; the clients, who wait Think between calls, read and
-	// write Sample of them.
+	// File holds one patient per line. Clients use Sample of them, and pause for Think between requests.
 	File   string
 	Sample int
 	Think  time.Duration
-	// Steady is how long all is quiet before and after; Patience how long the node may take
-	// to come back.
+	// Steady is the quiet time before and after the wipe. Patience bounds the recovery.
 	Steady, Patience time.Duration
 }
 
-// Wiped is how a node came back that had lost its disk. Seconds are since its process
-// was started on the empty folder.
+// Wiped is the result of [WipeNode]. Recovery times count from the restart with an empty data directory.
 type Wiped struct {
 	People        int64   `json:"people"`
 	LoadSeconds   float64 `json:"loadSeconds"`
 	LoadPerSecond float64 `json:"loadPerSecond"`
-	// DiskBytes is what the node's folder held before, and DiskBytesAfter when it was back.
+	// DiskBytes and DiskBytesAfter are the sizes of the data directory before the wipe and after the recovery.
 	DiskBytes      int64 `json:"diskBytes"`
 	DiskBytesAfter int64 `json:"diskBytesAfter"`
-	// Ready: /readyz says so. Held: it votes in all shards again and nothing moves.
-	// Searchable: it answers searches of all shards itself.
+	// These are the seconds until /readyz succeeds, until the node votes in all shards of a settled cluster, and until
+	// it serves searches locally.
 	Ready      float64 `json:"readySeconds"`
 	Held       float64 `json:"heldSeconds"`
 	Searchable float64 `json:"searchableSeconds"`
-	// PulledBytes came from other nodes as state, in PullSeconds from the first byte to the
-	// last; indexes are made anew of it. A shard whose log still has everything, which is
-	// so after few writes, comes as log instead and is in none of the two.
+	// PulledBytes and PullSeconds describe the snapshot transfers, from which indexes are rebuilt. They exclude shards
+	// with so few writes that they are recovered from the log.
 	PulledBytes float64 `json:"pulledBytes"`
 	PullSeconds float64 `json:"pullSeconds"`
-	// Phases are what clients of the other nodes saw.
+	// Phases holds the statistics of the other nodes' clients.
 	Phases Phases `json:"phases"`
 }
 
-// WipeNode loads people, takes the last node's disk away and measures how it comes back.
+// WipeNode loads patients, deletes the last node's data, and measures its recovery.
 func WipeNode(ctx context.Context, c Config, w Wipe) (seen Wiped, err error) {
 	m := &wiping{config: c, wipe: w, traffic: newTraffic(c.Seed, w.Think)}
 	err = inLab(ctx, c, "wipe", func(l *lab) error {
@@ -70,7 +66,7 @@ func WipeNode(ctx context.Context, c Config, w Wipe) (seen Wiped, err error) {
 	return m.seen, err
 }
 
-// wiping is a measurement under way.
+// wiping is the state of one run of [WipeNode].
 type wiping struct {
 	lab     *lab
 	config  Config
@@ -80,7 +76,7 @@ type wiping struct {
 	seen    Wiped
 }
 
-// load loads the file, and waits until nothing is left to do of it.
+// load loads the file and waits until it is indexed.
 func (m *wiping) load(ctx context.Context) error {
 	told := time.Now()
 	file, err := os.Open(m.wipe.File)
@@ -157,7 +153,7 @@ func (m *wiping) enter(name string) {
 	m.config.say("%s", name)
 }
 
-// follow looks at the node until it holds, votes and searches as it did.
+// follow polls the node until it is ready, votes in all shards and serves searches.
 func (m *wiping) follow(ctx context.Context, began time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, m.wipe.Patience)
 	defer cancel()
@@ -186,7 +182,7 @@ func (m *wiping) follow(ctx context.Context, began time.Time) error {
 	return nil
 }
 
-// pulling is how much came of each shard: a gauge begins again when a pull does.
+// pulling tracks the peak of each shard's snapshot transfer gauge, which resets when a transfer restarts.
 type pulling struct {
 	shards      map[string]float64
 	first, last time.Time
@@ -220,7 +216,7 @@ func (p *pulling) bytes() (total float64) {
 	return total
 }
 
-// held: the node votes in every shard, none names what it was before, and nothing moves.
+// held reports whether the node votes in every shard, no shard lists its former incarnation, and no replica is moving.
 func (m *wiping) held(ctx context.Context) bool {
 	s, err := m.lab.status(ctx)
 	if err != nil || !s.Healthy || !s.Settled {
@@ -237,8 +233,8 @@ func (m *wiping) held(ctx context.Context) bool {
 	return true
 }
 
-// searches: a search at the node is answered without asking another. A node has others
-// search the shards whose postings and documents it does not have all of.
+// searches reports whether the node serves a search locally. A node forwards searches of shards whose indexes are
+// incomplete.
 func (m *wiping) searches(ctx context.Context) bool {
 	before, err := meter.ReadFigures(ctx, m.lost.admin)
 	if err != nil {
@@ -264,7 +260,7 @@ func (m *wiping) searches(ctx context.Context) bool {
 // Wrong implements Seen.
 func (seen Wiped) Wrong() string { return seen.Phases.Wrong() }
 
-// WriteText writes how a node came back, and what clients saw meanwhile.
+// WriteText writes the recovery times and the clients' statistics.
 func (seen Wiped) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, `%-44s %12d
 %-44s %12.1f s, %.0f/s

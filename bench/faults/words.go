@@ -9,23 +9,24 @@ import (
 	"syscall"
 )
 
-// words is a named pipe that a node logs into, and its reader: what a container's log driver or a log shipper is to a
-// node. The reader writes what it reads into the node's log, and it can stand still or go away.
+// words imitates a container's log driver. A node logs into a named pipe, and a reader copies the pipe to the log file.
+// The reader can stall or close the pipe.
 type words struct {
 	pipe, log string
 
 	mu sync.Mutex
-	// moved is told of every change below.
+	// moved is signalled when the fields below change.
 	moved *sync.Cond
-	// reader is nil while nothing reads the pipe. stalled has it stop at its next piece, where it is parked.
+	// reader is nil while the pipe is closed. stalled asks the reader to stop after its next read, and parked is set
+	// once it has.
 	reader          *os.File
 	stalled, parked bool
-	// Marks are zero bytes in the pipe, which are not written to the log: once as many were read as written, all that
-	// was said before them has been, too.
+	// marked and read count the marks written and read. A mark is a zero byte that is not copied to the log. When the
+	// counts are equal, all earlier output is in the log.
 	marked, read int
 }
 
-// listen makes the pipe and begins to read it.
+// listen creates the pipe and starts reading it.
 func listen(pipe, log string) (*words, error) {
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		return nil, err
@@ -35,7 +36,7 @@ func listen(pipe, log string) (*words, error) {
 	return w, w.hear()
 }
 
-// open returns an end for a node's process. It blocks the process that writes to a full pipe, as any log does.
+// open returns a write end for a node's process. Writes block while the pipe is full.
 func (w *words) open() (*os.File, error) {
 	fd, err := syscall.Open(w.pipe, syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -47,7 +48,7 @@ func (w *words) open() (*os.File, error) {
 	return os.NewFile(uintptr(fd), w.pipe), nil
 }
 
-// stall stops the reader and fills the pipe, so that the next line has no room.
+// stall stops the reader and fills the pipe, so that the next write blocks.
 func (w *words) stall() error {
 	w.mu.Lock()
 	w.stalled = true
@@ -63,7 +64,7 @@ func (w *words) stall() error {
 	return w.mark(true)
 }
 
-// goOn lets a stalled reader read on.
+// goOn resumes a stalled reader.
 func (w *words) goOn() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -71,7 +72,7 @@ func (w *words) goOn() {
 	w.moved.Broadcast()
 }
 
-// leave closes the reading end: from now on nothing reads the pipe, and what is in it is lost.
+// leave closes the read end, discarding any unread output.
 func (w *words) leave() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -87,7 +88,7 @@ func (w *words) leave() error {
 	return err
 }
 
-// hear begins to read the pipe, unless something does.
+// hear starts the reader unless it is running.
 func (w *words) hear() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -98,7 +99,7 @@ func (w *words) hear() error {
 	if err != nil {
 		return err
 	}
-	// Opened for both, it does not end when a process does and the next has not begun.
+	// O_RDWR prevents an EOF between the exit of one process and the start of the next.
 	reader, err := os.OpenFile(w.pipe, os.O_RDWR|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return errors.Join(err, log.Close())
@@ -126,7 +127,7 @@ func (w *words) copy(reader io.Reader, log io.WriteCloser) {
 		}
 		w.parked = false
 		if err != nil {
-			_ = log.Close() // what could not be written is missing, and the node knows nothing of it
+			_ = log.Close() // a failed write loses output without affecting the node
 			w.reader = nil
 		}
 		w.moved.Broadcast()
@@ -137,7 +138,7 @@ func (w *words) copy(reader io.Reader, log io.WriteCloser) {
 	}
 }
 
-// mark writes a mark, or as many as there is room for.
+// mark writes one mark or, if full is set, fills the pipe with marks.
 func (w *words) mark(full bool) error {
 	fd, err := syscall.Open(w.pipe, syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if errors.Is(err, syscall.ENXIO) {
@@ -169,7 +170,7 @@ func (w *words) mark(full bool) error {
 	return nil
 }
 
-// settle returns when all that was said is in the log.
+// settle waits until all output so far is in the log file.
 func (w *words) settle() error {
 	w.goOn()
 	if err := w.mark(false); err != nil {

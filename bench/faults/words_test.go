@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestWordsStallAndGo: a stalled pipe has no room for a byte, one without a reader breaks, and after both all that
-// could be said is in the log.
+// A stalled pipe is full and a closed pipe fails writes. Afterwards the log holds all successful writes.
 func TestWordsStallAndGo(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
