@@ -57,6 +57,17 @@ func TestKeyringPrintsNoKeys(t *testing.T) {
 	}
 }
 
+// Truncating a long key file would silently drop the newest keys.
+func TestOversizedKeyFileIsRejected(t *testing.T) {
+	source := sealed.FileSource{Path: filepath.Join(t.TempDir(), "keys")}
+	for size, want := range map[int]error{64 << 10: nil, 64<<10 + 1: sealed.ErrInvalidKeys} {
+		must(t, os.WriteFile(source.Path, make([]byte, size), 0o600))
+		if _, err := source.Read(t.Context()); !errors.Is(err, want) {
+			t.Errorf("%d bytes: got %v, want %v", size, err, want)
+		}
+	}
+}
+
 // A world-readable key file is rejected. A command's output is used as keys, and is left out of errors.
 func TestSources(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")

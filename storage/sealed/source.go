@@ -59,9 +59,13 @@ func (s FileSource) Read(context.Context) ([]byte, error) {
 	if err := checkPrivate(s.Path, info); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidKeys, err)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxSourceBytes))
+	text, err := io.ReadAll(io.LimitReader(f, maxSourceBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("sealed: keys: %w", err)
+	}
+	if len(text) > maxSourceBytes {
+		clear(text)
+		return nil, fmt.Errorf("%w: %s is larger than %d KiB", ErrInvalidKeys, s.Path, maxSourceBytes>>10)
 	}
 	return text, nil
 }
