@@ -89,16 +89,22 @@ func Open(r io.Reader, o Options) (*File, error) {
 	return f, f.recognise(o)
 }
 
-// decompress removes any number of layers of gzip compression.
+// maxGzipLayers limits nested compression. Each layer needs its own buffers, and a gzip file can decompress to itself.
+const maxGzipLayers = 8
+
+// decompress removes up to maxGzipLayers layers of gzip compression, and fails if there are more.
 func decompress(r io.Reader) (raw *bufio.Reader, packed bool, err error) {
 	raw = bufio.NewReaderSize(r, sampleBytes)
-	for {
+	for layers := 0; ; layers++ {
 		start, err := peekStart(raw)
 		if err != nil {
 			return nil, packed, err
 		}
 		if len(start) < 2 || start[0] != 0x1f || start[1] != 0x8b {
 			return raw, packed, nil
+		}
+		if layers == maxGzipLayers {
+			return nil, packed, fmt.Errorf("gzip: the file is compressed more than %d times", maxGzipLayers)
 		}
 		unpacked, err := gzip.NewReader(raw)
 		if err != nil {

@@ -165,6 +165,16 @@ func TestDamagedResources(t *testing.T) {
 	}
 }
 
+func TestGzipLayersAreLimited(t *testing.T) {
+	input := person(1)
+	for layers := 1; layers <= maxGzipLayers+1; layers++ {
+		input = gzipped(t, input)
+		if _, _, err := decompress(strings.NewReader(input)); (err != nil) != (layers > maxGzipLayers) {
+			t.Errorf("%d layers: error %v", layers, err)
+		}
+	}
+}
+
 // An unsupported file gets a single error that identifies it and suggests a remedy.
 func TestKinds(t *testing.T) {
 	for input, says := range map[string]string{
