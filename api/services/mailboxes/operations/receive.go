@@ -212,21 +212,26 @@ func (c *call) downloadError(err error) error {
 	return context.Canceled
 }
 
-// acceptsGzip reports whether Accept-Encoding allows gzip. A missing header allows any encoding.
+// acceptsGzip reports whether Accept-Encoding allows gzip. A missing header allows any encoding. An entry for gzip
+// takes precedence over "*", wherever it is in the list.
 func acceptsGzip(values []string) bool {
 	if len(values) == 0 {
 		return true
 	}
+	wildcard := false
 	for _, value := range values {
 		for offer := range strings.SplitSeq(strings.ToLower(value), ",") {
 			name, weight, _ := strings.Cut(strings.TrimSpace(offer), ";")
+			allowed := strings.Trim(strings.TrimPrefix(strings.TrimSpace(weight), "q="), "0.") != "" || weight == ""
 			switch strings.TrimSpace(name) {
-			case "gzip", "x-gzip", "*":
-				return strings.Trim(strings.TrimPrefix(strings.TrimSpace(weight), "q="), "0.") != "" || weight == ""
+			case "gzip", "x-gzip":
+				return allowed
+			case "*":
+				wildcard = allowed
 			}
 		}
 	}
-	return false
+	return wildcard
 }
 
 // download reads one chunk of a message, piece by piece.
