@@ -50,8 +50,8 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
-			{Name: "demographics.UnnotedError", Is: service.Is[*UnrecordedMergeError], Fault: true}, // LoadMerged handles it
-			{Name: "demographics.UnaskedError", Is: service.Is[*MergedSecurityError], Fault: true},  // LoadMerged handles it
+			{Name: "demographics.UnrecordedMergeError", Is: service.Is[*UnrecordedMergeError], Fault: true}, // LoadMerged handles it
+			{Name: "demographics.MergedSecurityError", Is: service.Is[*MergedSecurityError], Fault: true},  // LoadMerged handles it
 			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
 			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
 		}},

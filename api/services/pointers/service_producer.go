@@ -17,7 +17,7 @@ func NewProducer(env *service.Env) service.Module {
 	m := module(producerPrefix, "Record locator, producer", service.Bind[vertebrav1.PointerProducerServer](s,
 		vertebrav1.RegisterPointerProducerServer, vertebrav1.RegisterPointerProducerHandlerServer))
 	m.Errors.Mappings = []service.ErrorMapping{
-		service.IssueMapping[*RequestError]("pointers.Refusal"),
+		service.IssueMapping[*RequestError]("pointers.RequestError"),
 		service.Fault("pointers.ErrNoID", ErrNoID),
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}

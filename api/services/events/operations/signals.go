@@ -37,7 +37,7 @@ func (c SignalsConfig) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: events.AccessPolicy()},
 		Errors: service.ErrorFormat{
 			Codes: fhir.SpineCodes, Unrouted: withoutID(fhir.SpineCodes),
-			Mappings: []service.ErrorMapping{{Name: "events.Refusal", Is: service.Is[*events.SignalError], Issue: issueOf}},
+			Mappings: []service.ErrorMapping{{Name: "events.SignalError", Is: service.Is[*events.SignalError], Issue: issueOf}},
 			Render: func(f service.Failure) (body []byte, contentType string) {
 				refusal := events.NewSignalError(f.Status, f.Text)
 				return refusal.JSON(), refusal.ContentType()
