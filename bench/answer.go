@@ -15,42 +15,39 @@ import (
 	"vertebra/bench/call"
 )
 
-// answer is what came for one person of a question: a body, or the fault that came
-// instead.
+// answer is the response for one patient in a request: a body or a fault.
 type answer struct {
 	body  []byte
 	fault string
-	// code is the service's own word for a fault, if it has one.
+	// code is the service's error code, if any.
 	code string
-	// version is the record's, 0 when it is not told apart from the body; age how old the
-	// answer says that it is, or call.NoAge.
+	// version is the record's version, or 0 if only the body carries it. age is the reported age, or call.NoAge.
 	version uint64
 	age     time.Duration
-	// location is where what was made can be read.
+	// location is the URL of a created resource.
 	location string
-	// everything is what a stream's result holds.
+	// everything holds all records of a stream result.
 	everything *vertebrav1.Held
 }
 
-// The kinds of fault that are not a status. There are few: they are keys of counts.
+// Faults other than error statuses. They are counter keys, so the set must stay small.
 const (
 	faultTimeout  = "timeout"
 	faultNoAnswer = "no answer"
-	// faultMissing: the person who must be found is not in the answer.
+	// faultMissing means that a search did not return the expected patient.
 	faultMissing = "person missing"
-	// faultOther: a read was answered with another person, or with what is no Patient.
+	// faultOther means that the response has the wrong content, such as another patient.
 	faultOther = "other answer"
-	// faultStale: the person was found in a version before the one that was written.
+	// faultStale means that the response predates an acknowledged write.
 	faultStale = "older version"
 )
 
-// httpFault begins the kinds of fault that are an HTTP status.
+// httpFault is the prefix of faults that are HTTP statuses.
 const httpFault = "HTTP "
 
-// faultOfStatus names an HTTP status that is no success.
 func faultOfStatus(code int) string { return httpFault + strconv.Itoa(code) }
 
-// faultOf names what kept a call from being answered.
+// faultOf classifies the error of a failed call.
 func faultOf(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return faultTimeout
@@ -65,15 +62,15 @@ func faultOf(err error) string {
 	return "gRPC " + s.Code().String()
 }
 
-// verdict is what an answer is worth.
+// verdict is the result of checking a response.
 type verdict struct {
 	fault   string
 	tooMany bool
-	// gone: another caller had taken what was asked for. It counts neither as right nor as wrong.
+	// gone means that another client had already claimed the item. It is neither a success nor a failure.
 	gone bool
 }
 
-// judge says whether an answer is right for the question.
+// judge checks the response for the request's ith patient.
 func (q question) judge(i int, a answer) verdict {
 	switch {
 	case a.fault != "":

@@ -14,38 +14,34 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// CrowdSettings say how clients ask, and about which people.
+// CrowdSettings configures a [Crowd].
 type CrowdSettings struct {
 	Mix      Mix
 	Protocol Protocol
-	// Clients are spread over the targets in turn, each with connections of its own.
+	// Clients is the number of clients. They are assigned to targets round-robin and share no connections.
 	Clients int
-	// People are held, made of Seed, which draws what is asked too.
+	// People is the number of loaded patients. Seed generates both them and the requests.
 	People int
 	Seed   uint64
-	// Batch is how many operations a call over the stream carries, where a call can carry
-	// several.
+	// Batch is the number of operations per stream message, for operations that can be batched.
 	Batch int
-	// Nonce tells what this run makes from what others made.
+	// Nonce distinguishes this run's data from that of other runs.
 	Nonce uint64
-	// Uniform draws all people equally often; else few are asked for often, as Zipf
-	// has it.
+	// Uniform selects patients uniformly instead of from a Zipf distribution.
 	Uniform bool
 }
 
-// Crowd is clients of a mix, for drive.Run. Its people, and what it learns of them, are
-// shared by its clients.
+// Crowd generates the load of a mix. It provides the clients for drive.Run and holds their shared state.
 type Crowd struct {
 	settings CrowdSettings
 	people   population
 	recorder *outcome.Recorder
 	clients  []*member
-	// acknowledged are the versions that people are known to have, by their place: what a
-	// read that begins later may not be older than.
+	// acknowledged holds the last acknowledged version by patient index, to detect stale reads.
 	acknowledged []acknowledged
-	// changes: one person in changedOf is changed, and not looked for by what is changed.
+	// If changes is set, one patient in changedOf may be updated, and searches avoid those patients.
 	changes bool
-	// loaded counts the people loaded by this run, beyond those held before.
+	// loaded counts the patients that this run has added.
 	loaded atomic.Uint64
 	// registered counts the deaths.
 	registered atomic.Uint64
@@ -54,7 +50,7 @@ type Crowd struct {
 
 type acknowledged struct{ version, at atomic.Int64 }
 
-// street is prescriptions on their way: places of the series.
+// street queues prescriptions between order, release and dispensing.
 type street struct {
 	series         prescribing.Series
 	signer         *prescribing.Signer
@@ -62,20 +58,20 @@ type street struct {
 	ordered, given chan handled
 }
 
-// handled is a prescription, and the answer of the release that gave it.
+// handled is a prescription's index in the series and, once it is released, the id of the release response.
 type handled struct {
 	place   int
 	release string
 }
 
-// streetCapacity bounds what waits between an order and its release.
+// streetCapacity is the capacity of each prescription queue.
 const streetCapacity = 1 << 16
 
 func newStreet(series prescribing.Series, signer *prescribing.Signer) *street {
 	return &street{series: series, signer: signer, ordered: make(chan handled, streetCapacity), given: make(chan handled, streetCapacity)}
 }
 
-// NewCrowd connects the clients of a mix. Nothing travels before they are driven.
+// NewCrowd creates the clients of a mix. They connect on first use.
 func NewCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder) (*Crowd, error) {
 	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters, opBook, opCancelBooking) && s.People < changedOf*s.Clients {
 		return nil, fmt.Errorf("bench: there have to be %d people for %d clients to change them", changedOf*s.Clients, s.Clients)
@@ -97,7 +93,7 @@ func NewCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder) (*Crowd, e
 	return c, nil
 }
 
-// newCrowd connects clients whose operations are drawn by draws, one for each share of the mix.
+// newCrowd creates the clients. draws has one generator for each share of the mix.
 func newCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder, draws []drawing) *Crowd {
 	c := &Crowd{settings: s, recorder: r, people: newPopulation(Settings{Seed: s.Seed, Patients: s.People}), acknowledged: make([]acknowledged, s.People)}
 	for i := range s.Clients {
@@ -112,15 +108,14 @@ func newCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder, draws []dr
 	return c
 }
 
-// Zipf over people: the place k is drawn like 1/(zipfFlat+k)^zipfExponent. At a million
-// people the busiest is asked for once in 700 times, and half of all questions are about
-// 2 % of them.
+// Rank k is chosen with a probability proportional to 1/(zipfFlat+k)^zipfExponent. Among a million patients, the
+// hottest gets one request in 700, and 2% of them get half of all requests.
 const (
 	zipfExponent = 1.05
 	zipfFlat     = 50
 )
 
-// Clients are those to drive.
+// Clients returns the clients to pass to drive.Run.
 func (c *Crowd) Clients() (clients []drive.Client) {
 	for _, m := range c.clients {
 		clients = append(clients, m)
@@ -135,7 +130,7 @@ func (c *Crowd) Close() {
 	}
 }
 
-// member is one client of a crowd, used by one goroutine.
+// member is one client of a [Crowd]. It is not safe for concurrent use.
 type member struct {
 	crowd  *Crowd
 	target Target
@@ -145,30 +140,30 @@ type member struct {
 	shares []drawn
 	total  int
 
-	// sessions are connections, made when they are first needed; the others name some.
+	// sessions holds the lazily opened connections. The next three fields are typed references to its entries.
 	sessions map[Protocol]session
 	http     *httpSession
 	unary    *unarySession
 	stream   *streamSession
 
-	// versions are of the people that only this client changes.
+	// versions caches the state of the patients that only this client updates.
 	versions map[int]ownKnowledge
 	open     errands
 
-	// now is the operation that was drawn, counter counts it.
+	// now is the current operation, and counter records its result.
 	now     operation
 	counter *outcome.Counter
 	answers []answer
 	sent    time.Time
 }
 
-// ownKnowledge is what a client knows of a person that it changes.
+// ownKnowledge is the last known state of a patient that the client updates.
 type ownKnowledge struct {
 	version uint64
 	gender  string
 }
 
-// drawn is a share with the sum of all up to it.
+// drawn is a share of the mix with its cumulative weight.
 type drawn struct {
 	upTo    int
 	draw    drawing
@@ -181,12 +176,12 @@ func (m *member) close() {
 	}
 }
 
-// anyone draws a person whose record every caller may read, and their place.
+// anyone picks an unrestricted patient and also returns the patient's index.
 func (m *member) anyone() (place int, p people.Person, err error) {
 	return m.crowd.people.draw(m.place)
 }
 
-// stride scatters the ranks of Zipf over places: it is prime, and no people are as many.
+// stride is a prime that scatters Zipf ranks over patient indexes.
 const stride = 1_000_003
 
 func (m *member) place() int {
@@ -197,10 +192,10 @@ func (m *member) place() int {
 	return int(m.zipf.Uint64() * stride % uint64(count))
 }
 
-// changedOf: a mix may change one person in so many.
+// A mix may update one patient in changedOf.
 const changedOf = 4
 
-// mine is a place near another at which this client alone changes people.
+// mine returns the index of a patient near place that only this client updates.
 func (m *member) mine(place int) int {
 	clients := m.crowd.settings.Clients
 	k := place / changedOf
@@ -219,12 +214,10 @@ func (m *member) httpClient() *httpSession {
 	return m.http
 }
 
-// PointerPermission lets the callers of BehindGateway see all pointers: the body of the
-// operator's call.
+// PointerPermission is the body of the admin request that lets callers of BehindGateway see all pointers.
 const PointerPermission = `{"appId":"bench","odsCode":"` + recordOrganisation + `","permissions":["allow-all-pointer-types"]}`
 
-// BehindGateway returns the target with what a gateway in front says of its callers, for a
-// node that believes it.
+// BehindGateway returns t with the identity headers of an API gateway. The node must trust these headers.
 func (t Target) BehindGateway() Target {
 	t.Header = http.Header{
 		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}, "Nhsd-Identity-Uuid": {"555254239107"},
@@ -237,8 +230,7 @@ func (t Target) BehindGateway() Target {
 	return t
 }
 
-// staleness is by how much an answer is older than it may be at most, going by what was
-// acknowledged before it was asked for; 0 for none.
+// staleness returns how long before the request a newer version had been acknowledged, or 0 if none had.
 func (c *Crowd) staleness(place int, version uint64, asked time.Time) time.Duration {
 	a := &c.acknowledged[place]
 	newest, at := a.version.Load(), a.at.Load()
@@ -248,15 +240,14 @@ func (c *Crowd) staleness(place int, version uint64, asked time.Time) time.Durat
 	return time.Duration(asked.UnixNano() - at)
 }
 
-// nextLoaded is the place of a person that the node does not hold yet. Those of a run begin at a place of its own:
-// an earlier run may have loaded people into the same node, and to put them again changes nothing.
+// nextLoaded returns the index of a patient that is not loaded yet. Each run starts at its own offset, because
+// reloading the patients of an earlier run would write nothing.
 func (c *Crowd) nextLoaded() int {
 	others := uint64(max(people.MaxPeople-c.people.count, 1))
 	return c.people.count + int((c.settings.Nonce%others+c.loaded.Add(1))%others)
 }
 
-// ProtocolOf returns the protocol that the command line calls so: http, grpc, unary,
-// stream.
+// ProtocolOf parses a protocol name from the command line: http, grpc, unary or stream.
 func ProtocolOf(name string) (Protocol, error) {
 	if name == "unary" {
 		return Unary, nil

@@ -62,7 +62,7 @@ func TestCrowdCountsRightAndWrong(t *testing.T) {
 	}
 }
 
-// That too many people match is a right answer, and counted apart: it is quicker than the others.
+// TOO_MANY_MATCHES is correct, but is counted separately because it is faster.
 func TestCrowdCountsTooManyApart(t *testing.T) {
 	node, c, r := crowdOf(t, "trace-year", 1)
 	node.search = func([]*fakePerson) (int, string) {
@@ -74,8 +74,7 @@ func TestCrowdCountsTooManyApart(t *testing.T) {
 	}
 }
 
-// A read that is older than what was acknowledged before it is asked for is stale, unless
-// it may be that old.
+// A read that misses an acknowledged write is stale, unless MaxAge allows it.
 func TestCrowdObservesStaleness(t *testing.T) {
 	_, c, r := crowdOf(t, "reads", 1)
 	long := time.Now().Add(-3 * time.Second).UnixNano()
@@ -137,8 +136,7 @@ func TestMixes(t *testing.T) {
 	}
 }
 
-// No two clients change one person, none whom searches look for, and few are asked for
-// often.
+// Clients update disjoint patients, searches avoid those patients, and the distribution is skewed.
 func TestCrowdDrawsPeople(t *testing.T) {
 	_, c, _ := crowdOf(t, "compare-and-set", 5)
 	owner, asked, draws := map[int]int{}, map[int]int{}, 0
@@ -184,8 +182,7 @@ func TestTooFewPeopleToChange(t *testing.T) {
 	}
 }
 
-// Whoever loads people into a node that runs already loads others each time: a person who is
-// there costs next to nothing.
+// Each run must load new patients, because reloading an existing one is almost free.
 func TestEachRunLoadsOthers(t *testing.T) {
 	const runs, each = 20, 50
 	seen := map[int]int{}

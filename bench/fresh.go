@@ -17,15 +17,14 @@ import (
 	"vertebra/bench/people"
 )
 
-// freshWay is one way to search for a person renamed a moment ago.
+// freshWay is one kind of search for a patient who has just been renamed.
 type freshWay struct {
 	name, says string
 	trace      func(people.Person, *rand.Rand) (url.Values, bool)
 }
 
-// freshWays go through all that has to be current: the postings of names and of
-// sounds, those that wildcards scan, and the index with the queue of what it does not
-// have yet.
+// freshWays returns searches that cover every structure that must be current: name and phonetic postings, wildcard
+// scans, and the search index with its queue of pending changes.
 func freshWays() []freshWay {
 	return []freshWay{
 		{"fresh-exact", "the new family name, given, gender, birth date", traceExact},
@@ -35,12 +34,11 @@ func freshWays() []freshWay {
 	}
 }
 
-// freshWrite is the name of the writes' own result.
+// freshWrite names the result for the writes.
 const freshWrite = "fresh-write"
 
-// traceFalseStart mistypes the first two letters: nothing that begins alike or sounds
-// alike is the name, so that only a given name beside it leads there, and, with no more than a year of
-// birth, only the index does.
+// traceFalseStart swaps the first two letters of the family name, which defeats prefix and phonetic lookups. With just
+// the given name and year of birth left, only the search index can find the patient.
 func traceFalseStart(p people.Person, _ *rand.Rand) (url.Values, bool) {
 	query := fuzzy(exchanged(p.Family, 0), p.Given[0], p.BirthDate)
 	query["birthdate"] = birthYear(p.BirthDate)
@@ -52,11 +50,9 @@ func traceWildcardDay(p people.Person, random *rand.Rand) (url.Values, bool) {
 	return url.Values{"family": {pattern}, "birthdate": {"eq" + p.BirthDate}}, ok
 }
 
-// Fresh renames so many people by PATCH and traces each at once, in every way that
-// must find it. The first result is of the writes, then one of each way: its
-// operations are the people found in the version just written, its faults the people
-// not found in it. Each person gets the old name back, even when ctx ends. The clients
-// rename different people at the same time.
+// Fresh renames count patients by PATCH and immediately searches for each in several ways. It returns one result for
+// the writes, then one for each kind of search. A search succeeds only if it finds the version just written. Clients
+// work concurrently on disjoint patients, and restore the original names even if ctx is cancelled.
 func Fresh(ctx context.Context, t Target, s Settings, count int) (results []Result, err error) {
 	rows := []Workload{{Name: freshWrite, Says: "PATCH of the usual family name", Protocol: HTTP, Batch: 1}}
 	for _, way := range freshWays() {
@@ -103,17 +99,17 @@ func Fresh(ctx context.Context, t Target, s Settings, count int) (results []Resu
 	return results, nil
 }
 
-// writer is one client that renames people, those of its own part.
+// writer is a client that renames the patients of one partition.
 type writer struct {
 	session *httpSession
 	people  population
-	// choice draws the people to rename, names their new names.
+	// choice picks the patients, and names generates their new names.
 	choice, names *rand.Rand
-	// counters are of the writes, then of each way.
+	// counters has one entry for the writes, then one for each kind of search.
 	counters []*outcome.Counter
 }
 
-// renameOne gives a person a new name for each way, traces, and gives the old one back.
+// renameOne renames and looks up a patient once for each kind of search, then restores the name.
 func (w *writer) renameOne(ctx context.Context, person people.Person) error {
 	name, err := w.usualName(ctx, string(person.Number))
 	if errors.Is(err, errNotRenamed) {
@@ -135,13 +131,12 @@ func (w *writer) renameOne(ctx context.Context, person people.Person) error {
 	return ctx.Err()
 }
 
-// storedName is where a person's usual name stands in the record, and its version.
+// storedName locates the usual name in one version of a record.
 type storedName struct {
 	number, version, id string
 	at                  int
 }
 
-// errNotRenamed: the record has no usual name that could be changed.
 var errNotRenamed = errors.New("bench: no usual name")
 
 func (w *writer) usualName(ctx context.Context, number string) (storedName, error) {
@@ -161,11 +156,11 @@ func (w *writer) usualName(ctx context.Context, number string) (storedName, erro
 	return n, nil
 }
 
-// rename writes the family name and moves n to the version that this made.
+// rename updates the family name and stores the new version in n. It reports whether it succeeded.
 func (w *writer) rename(ctx context.Context, n *storedName, family string) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	// A field of an item changes only beside a test of the item's id (contract 1.9.2).
+	// A patch that changes a list item must also test the item's id.
 	body := fmt.Appendf(nil, `{"patches":[{"op":"test","path":"/name/%d/id","value":%q},{"op":"replace","path":"/name/%d/family","value":%q}]}`,
 		n.at, n.id, n.at, family)
 	began := time.Now()
@@ -183,13 +178,13 @@ func (w *writer) rename(ctx context.Context, n *storedName, family string) bool 
 	return true
 }
 
-// find traces the person once: what is not found now was not found at once.
+// find searches without retrying, because the write must be visible immediately.
 func (w *writer) find(ctx context.Context, way freshWay, c *outcome.Counter, person people.Person, version string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	query, ok := way.trace(person, w.names)
 	if !ok {
-		return // a coined name suits every way
+		return // unreachable for generated names
 	}
 	began := time.Now()
 	answers, err := w.session.ask(ctx, question{numbers: []string{string(person.Number)}, query: query})
@@ -214,9 +209,8 @@ func (w *writer) find(ctx context.Context, way freshWay, c *outcome.Counter, per
 	c.Right(time.Now(), took, 1)
 }
 
-// coined makes a new family name of eight letters: long enough for a
-// fuzzy search to allow it two mistakes, and never two vowels or consonants together, so
-// that its first two letters are not the same.
+// coined generates a family name of eight letters, enough for a fuzzy search to allow two edits. Consonants and vowels
+// alternate, so the first two letters differ.
 func coined(random *rand.Rand) string {
 	const consonants, vowels = "bdfgklmnprstvz", "aeiou"
 	name := make([]byte, 0, 8)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// familiesOf is what everybody is called.
+// familiesOf returns the family name of each patient.
 func familiesOf(n *fakeNode) map[string]string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -47,7 +47,7 @@ func TestFreshFindsAll(t *testing.T) {
 	expectOldNames(t, node, before)
 }
 
-// TestFreshNoticesAnIndexThatLags: not found, or found as it was before.
+// A lagging index either misses the patient or returns the previous version.
 func TestFreshNoticesAnIndexThatLags(t *testing.T) {
 	for name, plant := range map[string]struct {
 		fault  string

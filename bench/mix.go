@@ -9,26 +9,25 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Mix is operations in proportions, carried out by clients again and again: a workload
-// as data. It is a value.
+// Mix is a workload made of weighted operations.
 type Mix struct {
-	// Name is what it is called on the command line and in reports.
+	// Name identifies the mix on the command line and in reports.
 	Name string
-	// Says what it does in a few words.
+	// Says is a short description.
 	Says string
 	// Shares are its operations.
 	Shares []Share
-	// Day: at a rate, the rate follows a day's curve and is its peak.
+	// If Day is set, an open loop follows a daily curve that peaks at the configured rate.
 	Day bool
 }
 
-// Share is how often an operation is drawn: Weight of the sum of all weights.
+// Share is an operation and its relative weight in a mix.
 type Share struct {
 	Operation string
 	Weight    int
 }
 
-// Mixes is the table of all mixes.
+// Mixes returns the predefined mixes.
 func Mixes() []Mix {
 	alone := func(operation string) []Share { return []Share{{operation, 1}} }
 	return []Mix{
@@ -49,21 +48,22 @@ func Mixes() []Mix {
 	}
 }
 
-// SpineDay is the name of the mix of a national spine's day.
+// SpineDay names the mix that models a day of national traffic.
 const SpineDay = "spine-day"
 
-// spineShares are of 10,000 messages. What the reports of the real services say is a mean
-// of 672 messages a second (1.8 billion in December 2021), and of that
-//   - prescriptions: 15 a year each of 90 million patients are 43 a second, with an order,
-//     a release, a notification and a look at the tracker each: 26 %;
-//   - views of summaries: 290,000 a week are 0.5 a second: 7 of 10,000;
-//   - notifications of events: 85,000 a day are 1 a second: 15, here looks into a mailbox;
-//   - registrations with a practice: 6 million a year are 0.2 a second: 3; with corrections
-//     of addresses, telephones, deaths and next of kin ten times as many are taken;
-//   - pointers: 400,000 are held; searches for them are taken to be as many as views.
+// spineShares returns weights per 10,000 messages. Reports on the real services give a mean of 672 messages/s (1.8
+// billion in December 2021), which divides as follows:
 //
-// What is left is demographics. How much of it is a trace no report says: one of eight is
-// taken, two thirds of those exact.
+//   - Prescriptions: 15 per year for 90 million patients is 43/s. With an order, a release, a notification and a
+//     tracker query each, that is 26%.
+//   - Summary views: 290,000 per week is 0.5/s, or weight 7.
+//   - Event notifications: 85,000 per day is 1/s, or weight 15, modelled as inbox polls.
+//   - Practice registrations: 6 million per year is 0.2/s, or weight 3. All updates together are assumed to be ten
+//     times that.
+//   - Pointers: 400,000 exist. Searches are assumed to be as frequent as summary views.
+//
+// The rest is demographics. No report gives the share of traces; the mix assumes one in eight, two thirds of them
+// exact.
 func spineShares() []Share {
 	return []Share{
 		{opRead, 6_190}, {opEverything, 200},
@@ -73,7 +73,7 @@ func spineShares() []Share {
 	}
 }
 
-// careShares are some shares, and every operation of careOperations with one weight.
+// careShares appends every operation of careOperations with the given weight.
 func careShares(weight int, beside ...Share) []Share {
 	for _, name := range slices.Sorted(maps.Keys(careOperations())) {
 		beside = append(beside, Share{name, weight})
@@ -81,7 +81,7 @@ func careShares(weight int, beside ...Share) []Share {
 	return beside
 }
 
-// The names of operations that are not those of a Workload.
+// Names of the operations that have no Workload.
 const (
 	opRead       = "patient-read"
 	opEverything = "person-read"
@@ -94,7 +94,7 @@ const (
 	opInbox      = "mailbox-look"
 )
 
-// kindOf says what an operation is to its caller.
+// kindOf classifies an operation as a read, a search or a write.
 func kindOf(operation string) outcome.Kind {
 	switch operation {
 	case opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
@@ -109,7 +109,7 @@ func kindOf(operation string) outcome.Kind {
 	return outcome.KindRead
 }
 
-// UnknownMixError is returned for a name that no mix has.
+// UnknownMixError reports an unknown mix name.
 type UnknownMixError struct{ Name string }
 
 // Error implements error.
@@ -121,8 +121,7 @@ func (e *UnknownMixError) Error() string {
 	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
 }
 
-// MixOf returns the mix of a name: one of the table, or of the single operations, traces
-// above all, that have a name of their own.
+// MixOf returns the named mix. The name of an operation gives a mix of only that operation.
 func MixOf(name string) (Mix, error) {
 	for _, m := range Mixes() {
 		if m.Name == name {
@@ -135,7 +134,7 @@ func MixOf(name string) (Mix, error) {
 	return Mix{Name: name, Says: "nothing but " + name, Shares: []Share{{name, 1}}}, nil
 }
 
-// Has reports whether an operation is in the mix.
+// has reports whether the mix contains any of the operations.
 func (m Mix) has(operations ...string) bool {
 	for _, s := range m.Shares {
 		for _, o := range operations {

@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 
 const token = "secret1"
 
-// fakeNode holds the people of a seed in a map. It finds everybody with a birth date
-// in the range, which is more than was asked for and never fewer.
+// fakeNode holds the patients of a seed in a map. Its search filters by birth date only, so it returns a superset of
+// the matches.
 type fakeNode struct {
 	vertebrav1.UnimplementedDemographicsServer
 	vertebrav1.UnimplementedLocatorServer
@@ -76,7 +76,7 @@ func bundle(people []*fakePerson, version func(*fakePerson) int) string {
 
 func current(p *fakePerson) int { return p.version }
 
-// startNode serves the people that the settings know.
+// startNode serves the patients described by s.
 func startNode(t *testing.T, s Settings) (*fakeNode, Target) {
 	t.Helper()
 	n := &fakeNode{people: map[string]*fakePerson{}, requests: map[string]bool{}}
@@ -107,7 +107,7 @@ func (n *fakeNode) startGRPC(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// metrics uses a second of CPU between two looks at it.
+// metrics reports one more second of CPU time on each scrape.
 func (n *fakeNode) metrics(w http.ResponseWriter, _ *http.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -174,7 +174,7 @@ func (n *fakeNode) found(query url.Values) (int, string) {
 	return http.StatusOK, bundle(found, current)
 }
 
-// patch takes what the contract takes: the version, and a test of the item's id.
+// patch requires the version and a test of the item's id, like the real service.
 func (n *fakeNode) patch(number string, r *http.Request) (int, string) {
 	var body struct {
 		Patches []struct{ Op, Path, Value string }
@@ -193,7 +193,7 @@ func (n *fakeNode) patch(number string, r *http.Request) (int, string) {
 	return http.StatusOK, p.json(p.version)
 }
 
-// patient answers gRPC, to whom gives the token and, where it is asked for, a request id.
+// patient serves an authenticated gRPC read.
 func (n *fakeNode) patient(ctx context.Context, number string) ([]byte, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -217,7 +217,7 @@ func (n *fakeNode) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientReq
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.asked = md
-	_ = grpc.SetHeader(ctx, metadata.Pairs("etag", `W/"1"`, "age", "2")) // fails for nobody who waits
+	_ = grpc.SetHeader(ctx, metadata.Pairs("etag", `W/"1"`, "age", "2")) // fails only if the client has gone
 	return &httpbody.HttpBody{Data: body}, err
 }
 
@@ -256,7 +256,7 @@ func (n *fakeNode) Stream(stream vertebrav1.Locator_StreamServer) error {
 	}
 }
 
-// someSettings are short: what is asserted is counted, never timed.
+// someSettings returns settings for a short run. Tests assert counts, never timings.
 func someSettings() Settings {
 	return Settings{Patients: 80, Seed: 3, Clients: 3, Measure: 10 * time.Millisecond, Nonce: 5}
 }

@@ -18,26 +18,25 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// operation is one call of a mix, drawn and ready to be sent.
+// operation is a request that is ready to send.
 type operation struct {
-	// asked is the question of a read or a search.
+	// asked is set for reads and searches.
 	asked question
-	// send carries it out: an answer for each of its parts.
+	// send sends the request and returns one response per part.
 	send func(ctx context.Context) ([]answer, error)
-	// judge says whether a part's answer is right.
+	// judge checks the response for part i.
 	judge func(i int, a answer) verdict
-	// settled, if not nil, is told whether all are, and may learn from them.
+	// If set, settled is called with the outcome. right means that all parts were correct.
 	settled func(right bool, answers []answer)
-	// parts is how many operations it counts as, places whose records it reads, if any:
-	// staleness is observed on them.
+	// parts is the batch size. places holds the indexes of the patients read, for the staleness check.
 	parts  int
 	places []int
 }
 
-// drawing draws one operation for a client.
+// drawing generates an operation for a client.
 type drawing = func(*member, context.Context) (operation, error)
 
-// operations are all that a mix may have, by name.
+// operations returns the generators of all operations by name.
 func operations() map[string]drawing {
 	all := map[string]drawing{
 		opRead: (*member).drawRead, opEverything: (*member).drawEverything, opUpdate: (*member).drawUpdate, opPut: (*member).drawPut,
@@ -53,7 +52,7 @@ func operations() map[string]drawing {
 	return all
 }
 
-// draw draws a question of the workload for a client.
+// draw generates a request of the workload.
 func (w Workload) draw(m *member, ctx context.Context) (operation, error) {
 	switch {
 	case w.trace != nil:
@@ -85,7 +84,7 @@ func (w Workload) draw(m *member, ctx context.Context) (operation, error) {
 	return m.drawRead(ctx)
 }
 
-// asking is a question over a session.
+// asking returns an operation that sends q over s.
 func asking(s session, q question) operation {
 	return operation{asked: q, parts: len(q.numbers), send: func(ctx context.Context) ([]answer, error) { return s.ask(ctx, q) },
 		judge: func(i int, a answer) verdict { return q.judge(i, a) }}
@@ -106,7 +105,7 @@ func (m *member) drawRead(context.Context) (operation, error) {
 	return o, err
 }
 
-// batch is how many reads travel together.
+// batch returns the number of operations per request.
 func (m *member) batch() int {
 	if m.crowd.settings.Protocol != Stream {
 		return 1
@@ -114,7 +113,7 @@ func (m *member) batch() int {
 	return max(m.crowd.settings.Batch, 1)
 }
 
-// drawEverything asks the locator, whatever the protocol: FHIR has no one call for it.
+// drawEverything always uses the locator, because no single FHIR request returns all of a patient's records.
 func (m *member) drawEverything(context.Context) (operation, error) {
 	over := Unary
 	if m.crowd.settings.Protocol == Stream {
@@ -143,8 +142,8 @@ func (m *member) drawEverything(context.Context) (operation, error) {
 	return o, err
 }
 
-// drawUpdate changes a gender, for the version that the client knows: it is the only one
-// who changes this person. What it does not know it reads first, which is not timed.
+// drawUpdate toggles the gender of a patient that only this client updates. If the version is not cached, it first
+// makes an untimed read.
 func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	place, p, err := m.crowd.people.draw(func() int { return m.mine(m.place()) })
 	if err != nil {
@@ -169,7 +168,7 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 		return verdict{fault: a.fault}
 	}}
 	o.settled = func(right bool, _ []answer) {
-		delete(m.versions, place) // it is not known what a fault has done
+		delete(m.versions, place) // a failed update may have been applied
 		if right {
 			m.versions[place] = next
 			a := &m.crowd.acknowledged[place]
@@ -181,12 +180,12 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	return o, err
 }
 
-// failing is an operation that could not be prepared.
+// failing returns an operation that fails with err.
 func failing(err error) operation {
 	return operation{send: func(context.Context) ([]answer, error) { return nil, err }, parts: 1}
 }
 
-// lookUp reads what is to be changed.
+// lookUp reads a patient's version and gender linearizably.
 func (m *member) lookUp(ctx context.Context, number string) (ownKnowledge, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -203,7 +202,7 @@ func (m *member) lookUp(ctx context.Context, number string) (ownKnowledge, error
 	return ownKnowledge{answers[0].version, gjson.GetBytes(answers[0].body, "gender").Str}, nil
 }
 
-// patch sends a change in the way of the client's protocol.
+// patch returns a function that sends a patch over the client's protocol.
 func (m *member) patch(number string, version uint64, body []byte) (func(context.Context) ([]answer, error), error) {
 	p := m.crowd.settings.Protocol
 	if p == HTTP || p == GRPC {
@@ -217,7 +216,7 @@ func (m *member) patch(number string, version uint64, body []byte) (func(context
 	return m.writing([]*vertebrav1.Operation{o})
 }
 
-// writing sends changes over the locator.
+// writing returns a function that sends changes to the locator.
 func (m *member) writing(changes []*vertebrav1.Operation) (func(context.Context) ([]answer, error), error) {
 	if m.crowd.settings.Protocol != Stream {
 		if _, err := m.sessionFor(Unary); err != nil {
@@ -249,12 +248,12 @@ func (m *member) drawPut(context.Context) (operation, error) {
 	return operation{parts: count, send: send, judge: func(_ int, a answer) verdict { return verdict{fault: a.fault} }}, err
 }
 
-// message sends a FHIR message about prescriptions.
+// message returns an operation on the prescription service.
 func (m *member) message(method, path string, body []byte, right func(a answer) bool, settled func(a answer)) operation {
 	return m.judged(call.Request{Method: method, Path: path, Body: body, Header: prescribing.Caller()}, right, settled)
 }
 
-// judged is a call over HTTP. right judges an answer, nil takes any; settled, if not nil, hears a right one.
+// judged returns an HTTP operation. If set, right validates the response, and settled receives a valid one.
 func (m *member) judged(r call.Request, right func(a answer) bool, settled func(a answer)) operation {
 	o := m.request(r)
 	o.judge = func(_ int, a answer) verdict {
@@ -273,7 +272,7 @@ func (m *member) judged(r call.Request, right func(a answer) bool, settled func(
 	return o
 }
 
-// request is any call over HTTP, which is right when it succeeds.
+// request returns an HTTP operation that checks only the status.
 func (m *member) request(r call.Request) operation {
 	return operation{parts: 1, send: func(ctx context.Context) ([]answer, error) {
 		a, err := m.httpClient().send(ctx, r)
@@ -281,7 +280,7 @@ func (m *member) request(r call.Request) operation {
 	}, judge: func(_ int, a answer) verdict { return verdict{fault: a.fault} }}
 }
 
-// hand passes something on to those who wait for it; what is too much is forgotten.
+// hand enqueues h, or drops it if the queue is full.
 func hand(to chan handled, h handled) {
 	select {
 	case to <- h:
@@ -301,18 +300,17 @@ func (m *member) drawOrder(context.Context) (operation, error) {
 	judge := o.judge
 	o.judge = func(i int, a answer) verdict {
 		if a.code == codeDeceased {
-			return verdict{} // some of the series' patients are held, and have died
+			return verdict{} // some loaded patients are deceased
 		}
 		return judge(i, a)
 	}
 	return o, err
 }
 
-// codeDeceased is the right answer to an order for a person who has died.
+// codeDeceased is the expected error for an order for a deceased patient.
 const codeDeceased = "PATIENT_DECEASED"
 
-// drawRelease takes what was ordered longest ago. When nothing was, it is an order: the
-// counter is still the release's, so a mix must not be without orders.
+// drawRelease releases the oldest order. If there is none, it places an order instead.
 func (m *member) drawRelease(ctx context.Context) (operation, error) {
 	s := m.crowd.street
 	select {
@@ -339,7 +337,7 @@ func (m *member) drawNotify(ctx context.Context) (operation, error) {
 
 func (m *member) drawTrack(ctx context.Context) (operation, error) {
 	s := m.crowd.street
-	// Those under way are not looked for: an order that was not answered is not there.
+	// Skip the most recent orders, which may still be in flight.
 	settled := int(s.made.Load()) - 2*m.crowd.settings.Clients
 	if settled <= 0 {
 		return m.instead(ctx, opOrder, (*member).drawOrder)
@@ -348,13 +346,13 @@ func (m *member) drawTrack(ctx context.Context) (operation, error) {
 	return m.message(http.MethodGet, p.Tracker(), nil, nil, nil), nil
 }
 
-// instead draws another operation, which counts as what it is.
+// instead substitutes another operation, which is counted under its own name.
 func (m *member) instead(ctx context.Context, name string, draw drawing) (operation, error) {
 	m.countAs(name)
 	return draw(m, ctx)
 }
 
-// Mailbox is that of the subscriber to changes.
+// Mailbox returns the mailbox of the event subscriber.
 func Mailbox() call.Mailbox {
 	return call.Mailbox{ID: "SPINEDAY", Password: "bench-password", Key: "bench-shared-key"}
 }
@@ -363,7 +361,7 @@ func (m *member) drawInbox(context.Context) (operation, error) {
 	return m.request(call.Request{Method: http.MethodGet, Path: "/messageexchange/" + Mailbox().ID + "/inbox?max_results=10", Header: Mailbox().Owner()}), nil
 }
 
-// sessionFor is the client's connection for a protocol, made when it is first needed.
+// sessionFor returns the client's connection for a protocol, creating it on first use.
 func (m *member) sessionFor(p Protocol) (session, error) {
 	if held, ok := m.sessions[p]; ok {
 		return held, nil
@@ -430,7 +428,7 @@ func (m *member) Settle(at time.Time, took time.Duration, err error) {
 	m.settled(wrong == 0)
 }
 
-// judge is the operation's, and observes how old a read is.
+// judge runs the operation's check and records the staleness of a read.
 func (m *member) judge(i int, a answer) verdict {
 	v := m.now.judge(i, a)
 	if v.fault != "" || i >= len(m.now.places) {

@@ -36,8 +36,8 @@ const (
 	opCancelBooking      = "booking-cancel"
 )
 
-// careOperations are those operations by name. A client has one vaccination, death, referral and booking open at most. An operation
-// that is drawn out of its turn is replaced by the one that is due, and counts as that.
+// careOperations returns the generators of the care operations by name. A client has at most one open vaccination,
+// death, referral and booking. An operation that does not fit that state is replaced by, and counted as, one that does.
 func careOperations() map[string]drawing {
 	return map[string]drawing{
 		opVaccinations: (*member).drawVaccinations, opVaccinate: (*member).drawVaccinate, opReadVaccination: (*member).drawReadVaccination,
@@ -49,7 +49,7 @@ func careOperations() map[string]drawing {
 	}
 }
 
-// errands are what a client has begun and not ended. Each id is empty while there is none.
+// errands holds a client's open resources. An empty id means that none is open.
 type errands struct {
 	vaccination   care.Vaccination
 	vaccinationID string
@@ -60,7 +60,7 @@ type errands struct {
 	referral   care.Referral
 	referralID string
 
-	// slots are booked in turn: one that was just cancelled may take a second to be free.
+	// slots are booked round-robin, because a cancelled slot may take a second to become free.
 	slots     []care.Slot
 	bookings  int
 	bookingID string
@@ -69,13 +69,14 @@ type errands struct {
 // slotsEach is how many slots a client offers.
 const slotsEach = 20
 
-// services are the two between which a run refers. Each run has its own, so that what an earlier one left open is in nobody's way.
+// services returns the sender and recipient of referrals. They are unique to the run, to avoid conflicts with referrals
+// that earlier runs left open.
 func (c *Crowd) services() (from, to care.Service) {
 	name := fmt.Sprintf("B%08X", uint32(c.settings.Nonce))
 	return care.Service{Number: name + "-1", Mailbox: name}, care.Service{Number: name + "-2", Mailbox: name}
 }
 
-// OpenServices registers the services that the mix refers and books at, if it does. It needs the node's admin port.
+// OpenServices registers the services that the mix needs for referrals and bookings. It uses the admin port.
 func (c *Crowd) OpenServices(ctx context.Context, t Target) error {
 	if !c.settings.Mix.has(opRefer, opRevoke, opReferrals, opEncounters, opSlots, opBook, opCancelBooking) {
 		return nil
@@ -103,12 +104,14 @@ func (c *Crowd) OpenServices(ctx context.Context, t Target) error {
 	return nil
 }
 
-// expecting is a request whose answer has a value at a path. then, if not nil, hears such an answer.
+// expecting returns an operation whose response must have the value want at a JSON path. If set, then receives a valid
+// response.
 func (m *member) expecting(r call.Request, at, want string, then func(answer)) operation {
 	return m.judged(r, func(a answer) bool { return gjson.GetBytes(a.body, at).String() == want }, then)
 }
 
-// once has something done when an operation has been sent, whatever came of it. One that is drawn as a phase ends is never sent.
+// once makes o call sent when it is sent, regardless of the outcome. An operation generated at the end of a phase is
+// never sent.
 func (o operation) once(sent func()) operation {
 	send := o.send
 	o.send = func(ctx context.Context) ([]answer, error) {
@@ -118,12 +121,12 @@ func (o operation) once(sent func()) operation {
 	return o
 }
 
-// countAs has the operation that is drawn counted under a name.
+// countAs records the current operation under name.
 func (m *member) countAs(name string) {
 	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
 }
 
-// living draws a person who has not died, from the places that next names.
+// living returns the first living patient among the indexes that next yields.
 func (m *member) living(next func() int) (place int, p people.Person, err error) {
 	for range maxDraws {
 		if place, p, err = m.crowd.people.draw(next); err != nil || !gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
@@ -133,7 +136,7 @@ func (m *member) living(next func() int) (place int, p people.Person, err error)
 	return 0, p, errNobody
 }
 
-// referred draws a person whom this client alone refers and books, and whom nobody changes.
+// referred picks a patient that only this client refers and books, and that no client updates.
 func (m *member) referred() (people.Person, error) {
 	_, p, err := m.living(func() int { return min(m.mine(m.place())+1, m.crowd.people.count-1) })
 	return p, err
@@ -176,9 +179,9 @@ func (m *member) drawDeleteVaccination(ctx context.Context) (operation, error) {
 	return m.request(care.DeleteVaccination(id)), nil
 }
 
-// drawDeath registers the death of a person whom this client alone changes, or takes the last one back.
+// drawDeath registers the death of one of this client's patients, or cancels the previous registration.
 func (m *member) drawDeath(context.Context) (operation, error) {
-	clear(m.versions) // one of them changes
+	clear(m.versions) // a cached version becomes outdated
 	if last := m.open.death; last != nil {
 		m.countAs(opCancelDeath)
 		return m.expecting(last.Cancel(), "status", "cancelled", nil).once(func() { m.open.death = nil }), nil
@@ -192,7 +195,7 @@ func (m *member) drawDeath(context.Context) (operation, error) {
 	m.open.death = &care.Death{Registration: m.crowd.settings.Nonce%1e17 + m.crowd.registered.Add(1), Number: string(p.Number),
 		Family: p.Family, Given: p.Given[0], BirthDate: p.BirthDate, Died: now.AddDate(0, 0, -1).Format(time.DateOnly), Registered: now}
 	return m.judged(m.open.death.Register(), func(a answer) bool {
-		// An earlier run on the same node has left its last deaths standing.
+		// An earlier run may have left its last registrations uncancelled.
 		return gjson.GetBytes(a.body, "status").Str == "matched" || gjson.GetBytes(a.body, "reason").Str == "already-registered"
 	}, nil), nil
 }
@@ -209,7 +212,7 @@ func (m *member) drawConfirm(context.Context) (operation, error) {
 	return m.request(call.New(http.MethodPost, qualityPath+"/Patient/"+string(p.Number)+"/confirmation")), err
 }
 
-// drawPracticeIssues asks for the first page of a practice's list, as a clinician there.
+// drawPracticeIssues requests the first page of a practice's issues, as one of its clinicians.
 func (m *member) drawPracticeIssues(context.Context) (operation, error) {
 	for range maxDraws {
 		_, p, err := m.anyone()
@@ -237,7 +240,7 @@ func (m *member) drawReferral(context.Context) (operation, error) {
 	}), err
 }
 
-// searchAtService searches for the resources of the person whom the client has referred last, who has some.
+// searchAtService searches for the resources of the client's most recently referred patient.
 func searchAtService(resourceType string) drawing {
 	return func(m *member, ctx context.Context) (operation, error) {
 		if m.open.referralID == "" {
@@ -247,7 +250,7 @@ func searchAtService(resourceType string) drawing {
 	}
 }
 
-// offer makes the client's slots, at a time of their own, unless it has them. That is not timed.
+// offer creates the client's slots on first use, with a start time unique to the client. It is not timed.
 func (m *member) offer(ctx context.Context) error {
 	if m.open.slots != nil {
 		return nil

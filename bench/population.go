@@ -11,15 +11,13 @@ import (
 	"vertebra/bench/people"
 )
 
-// maxDraws bounds how many people are looked at for one that suits: all but one in
-// five hundred suit a read, and two of three the pickiest trace.
+// maxDraws limits the attempts to find a suitable patient. About 99.8% of patients suit a read, and two thirds suit the
+// most selective trace.
 const maxDraws = 1000
 
-// errNobody: so few people were asked for that none of them suits.
 var errNobody = errors.New("bench: nobody among the people suits the workload; there have to be more")
 
-// population is the people that the node holds: the first so many people of a seed. Part p of
-// n parts is every n-th of them; a whole one is part 0 of 1. It is read only.
+// population is an immutable partition of the first count patients of a seed: those whose index modulo parts is part.
 type population struct {
 	generator   *people.Generator
 	count       int
@@ -30,22 +28,21 @@ func newPopulation(s Settings) population {
 	return population{people.New(s.Seed), s.Patients, 0, 1}
 }
 
-// of returns one of several parts without common members.
+// of returns one of several disjoint partitions.
 func (p population) of(part, parts int) population {
 	p.part, p.parts = part, parts
 	return p
 }
 
-// size counts the people of the part.
 func (p population) size() int { return (p.count - p.part + p.parts - 1) / p.parts }
 
-// any draws a person whose record every caller can read and find.
+// any picks a live, unrestricted patient.
 func (p population) any(random *rand.Rand) (people.Person, error) {
 	_, person, err := p.draw(func() int { return random.IntN(p.size())*p.parts + p.part })
 	return person, err
 }
 
-// draw returns the first such person at the places that next names.
+// draw returns the first live, unrestricted patient among the indexes that next yields.
 func (p population) draw(next func() int) (place int, person people.Person, err error) {
 	for range maxDraws {
 		place = next()
@@ -57,17 +54,16 @@ func (p population) draw(next func() int) (place int, person people.Person, err 
 	return 0, person, errNobody
 }
 
-// question is what one call asks: for records by number, or for a search that must
-// find the only person in it.
+// question is a read of patients by NHS number or, if query is set, a search that must find numbers[0].
 type question struct {
 	numbers []string
 	query   url.Values
-	// record is asked for instead, in the way that its kind is.
+	// If set, record is requested instead of the Patient.
 	record *recordQuestion
 }
 
-// randomOf is the stream of draws of one client in one phase of a workload. The
-// name is in it so that a workload asks the same whichever others are run.
+// randomOf returns a client's random source. Each workload has its own, so its requests do not depend on which other
+// workloads run.
 func randomOf(seed uint64, workload string, client int) *rand.Rand {
 	h := fnv.New64a()
 	h.Write([]byte(workload))

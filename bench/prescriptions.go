@@ -22,29 +22,27 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// Prescribing is how to measure the prescription service of a node that believes the
-// headers of a gateway.
+// Prescribing configures a benchmark of the prescription service. The node must trust gateway headers.
 type Prescribing struct {
-	// HTTP is where the node answers, as host:port.
+	// HTTP is the node's host:port.
 	HTTP string
-	// Series is what the node holds, so many of it.
+	// The node holds the first [Held] prescriptions of Series.
 	Series prescribing.Series
 	Held   int
-	// Released is the first place of the prescriptions not released yet.
+	// Released is the index of the first unreleased prescription.
 	Released int
-	// Signer signs the orders: before their time is taken.
+	// Signer signs the orders. Signing is not timed.
 	Signer *prescribing.Signer
-	// Clients ask at the same time, each with a connection of its own.
+	// Clients is the number of concurrent clients, each with its own connection.
 	Clients int
-	// WarmUp passes before anything is counted, Measure is then counted; each operation has both.
+	// Each operation runs unmeasured for WarmUp and is then measured for Measure.
 	WarmUp, Measure time.Duration
 
 	// If set, dial opens the connections of a measurement instead of TCP.
 	dial dialFunc
 }
 
-// Prescribed is what was measured of one operation: of right answers. Latencies are in
-// milliseconds.
+// Prescribed is the result for one operation. Latencies are in milliseconds and cover correct responses only.
 type Prescribed struct {
 	Name      string  `json:"name"`
 	Count     int64   `json:"count"`
@@ -52,21 +50,20 @@ type Prescribed struct {
 	P50       float64 `json:"p50"`
 	P99       float64 `json:"p99"`
 	Max       float64 `json:"max"`
-	// Given is how many prescriptions came with the answers.
+	// Given is the number of prescriptions released.
 	Given int64 `json:"given"`
-	// Wrong counts answers that are not what must come, and calls without one. They are in
-	// nothing else: a refusal is quick.
+	// Wrong counts incorrect and missing responses. The other figures exclude them, because errors are fast.
 	Wrong int64 `json:"wrong"`
-	// EndedAfter is when all that the node held had been released, in seconds, if that was before the time was up.
+	// EndedAfter is the time in seconds after which the prescriptions ran out, if they did.
 	EndedAfter float64 `json:"ended_after_s,omitempty"`
-	// Gone counts prescriptions that had been released before, as by an earlier run.
+	// Gone counts prescriptions that were already released, for example by an earlier run.
 	Gone int64 `json:"gone,omitempty"`
 }
 
-// ErrNotHeld: the node does not hold the prescriptions that it is asked for.
+// ErrNotHeld means that the node was not loaded with the expected prescriptions.
 var ErrNotHeld = errors.New("bench: the node does not hold these prescriptions")
 
-// LoadPrescriptions orders what the node is to hold, from a place on.
+// LoadPrescriptions orders the prescriptions of the series, starting at index from.
 func LoadPrescriptions(ctx context.Context, p Prescribing, from int) error {
 	next := atomic.Int64{}
 	next.Store(int64(from))
@@ -95,8 +92,8 @@ func LoadPrescriptions(ctx context.Context, p Prescribing, from int) error {
 	return group.Wait()
 }
 
-// MeasurePrescriptions measures orders, releases by id, nominated releases and the tracker, one after the other. A
-// release takes something away from what the node holds, so an operation ends early when nothing is left for it.
+// MeasurePrescriptions measures orders, releases by id, nominated releases and the tracker in turn. Releases consume
+// prescriptions, so they end early if none are left.
 func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed, err error) {
 	c := call.NewClient(prescribing.Caller(), time.Minute)
 	c.DialBy(p.dial)
@@ -110,7 +107,7 @@ func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed
 			return nil, ErrNotHeld
 		}
 	}
-	fresh := p.Series // an order that an earlier run has sent is no order
+	fresh := p.Series // new ids avoid replaying an earlier run's orders
 	fresh.Seed = uint64(time.Now().UnixNano())
 	s := &stock{held: p.Series, next: p.Released, bare: make([]bool, p.Series.Pharmacies)}
 	for _, operation := range []struct {
@@ -136,10 +133,10 @@ func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed
 // isTracked reports whether the tracker shows a prescription.
 func isTracked(answer []byte) bool { return bytes.Contains(answer, []byte(`"businessStatus"`)) }
 
-// givenIn counts the prescriptions in an answer to a release.
+// givenIn counts the prescriptions in a release response.
 func givenIn(answer []byte) int64 { return int64(bytes.Count(answer, []byte(`"Provenance"`))) }
 
-// warmUpPart is how much a warm-up may use up: one part of so many.
+// A warm-up consumes at most 1/warmUpPart of the prescriptions.
 const warmUpPart = 5
 
 func (p Prescribing) measure(ctx context.Context, name string, draw drawing, s *stock, orders *street) (row Prescribed, err error) {
@@ -169,21 +166,21 @@ func (p Prescribing) measure(ctx context.Context, name string, draw drawing, s *
 
 func inMilliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// stock is the prescriptions that the node holds and that have not been released.
+// stock tracks the unreleased prescriptions.
 type stock struct {
 	held prescribing.Series
 
 	mu sync.Mutex
-	// next to end are the places of what may be released by its id.
+	// Indexes in [next, end) may be released by id.
 	next, end int
-	// bare are the pharmacies for which nothing more is ready, of the first so many that may release.
+	// bare marks the pharmacies with nothing left to release. Only indexes below pharmacies are used.
 	bare       []bool
 	pharmacies int
-	// given is how many were released since the warm-up, gone how many had been before.
+	// given counts releases since the warm-up, and gone the prescriptions found already released.
 	given, gone int64
 }
 
-// mostGiven is how many prescriptions a nominated release gives: with fewer the pharmacy has all.
+// mostGiven is the page size of a nominated release. A shorter response is the pharmacy's last.
 const mostGiven = 25
 
 func (s *stock) drawByID(m *member, _ context.Context) (operation, error) {
@@ -220,7 +217,7 @@ func (s *stock) drawNominated(m *member, _ context.Context) (operation, error) {
 	return s.release(m, prescribing.Collect(uuid.NewString(), prescribing.Pharmacy(at)), func(given int64) { s.bare[at] = given < mostGiven }), nil
 }
 
-// release sends a release. The lock is held when told hears what it gave.
+// release returns a release operation. The callback receives the number released, with s.mu held.
 func (s *stock) release(m *member, body []byte, told func(given int64)) operation {
 	return m.message(http.MethodPost, prescribing.ReleasePath, body, nil, func(a answer) {
 		given := givenIn(a.body)

@@ -31,7 +31,7 @@ func serveInBubble(t *testing.T, h http.Handler) dialFunc {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
 }
 
-// prescriptionNode takes each order once, and refuses all releases.
+// prescriptionNode accepts each order once and rejects all releases.
 type prescriptionNode struct {
 	mu       sync.Mutex
 	ordered  map[string]bool
@@ -53,7 +53,7 @@ func (n *prescriptionNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.ordered[id] = true
 }
 
-// Only right answers are measured, and an order that an earlier run has sent is none.
+// Only correct responses are measured, and no run repeats an earlier run's orders.
 func TestPrescriptionsAreMeasuredByRightAnswers(t *testing.T) {
 	synctest.Test(t, testOnlyRightAnswersAreMeasured)
 }
@@ -85,10 +85,10 @@ func testOnlyRightAnswersAreMeasured(t *testing.T) {
 	}
 }
 
-// pharmacyNode holds prescriptions of a series, each of which it gives once.
+// pharmacyNode releases each prescription of a series once.
 type pharmacyNode struct {
 	mu     sync.Mutex
-	held   map[string]bool // by id, false when it was given
+	held   map[string]bool // by id; false once released
 	series prescribing.Series
 }
 
@@ -113,7 +113,7 @@ func (n *pharmacyNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// A node that has given all that it held has done nothing wrong: the release ends early and says so.
+// Running out of prescriptions is not a failure. The measurement ends early and reports it.
 func TestPrescriptionsRunOut(t *testing.T) {
 	synctest.Test(t, testPrescriptionsRunOut)
 }

@@ -14,22 +14,21 @@ import (
 const (
 	// PointersEach is how many pointers each person has.
 	PointersEach = 3
-	// SummaryEvery: one person in so many has a summary.
+	// SummaryEvery is the number of patients per summary.
 	SummaryEvery = 10
-	// summaryBytes is about how large a summary is: the public examples have 56 KB.
+	// summaryBytes is the approximate size of a summary. The public examples have 56 KB.
 	summaryBytes = 50_000
-	// recordOrganisation made all pointers.
+	// recordOrganisation is the custodian of all pointers.
 	recordOrganisation = "A83008"
 )
 
-// Records makes up what is held about the people of a seed beside their Patient
-// resources. The same seed makes the same records. It is read only.
+// Records deterministically generates pointers and summaries for the patients of a seed. It is immutable.
 type Records struct{ people *people.Generator }
 
 // NewRecords returns the records of the people of a seed.
 func NewRecords(seed uint64) Records { return Records{people.New(seed)} }
 
-// dice are the draws of one person's records of one kind.
+// dice returns the random source for one kind of record of patient i.
 func (r Records) dice(i int, kind uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(r.people.Seed()^kind<<32, uint64(i)))
 }
@@ -39,8 +38,7 @@ var pointerTypes = [PointersEach][2]string{
 	{"736253002", "Mental health crisis plan"}, {"1382601000000107", "ReSPECT form"}, {"736373009", "End of life care plan"},
 }
 
-// AppendPointers appends person i's pointers as lines of a load, with the ids that a
-// server would have drawn.
+// AppendPointers appends patient i's pointers as NDJSON, with ids in the server's format.
 func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
 	number, dice := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
 	for k, kind := range pointerTypes {
@@ -69,7 +67,7 @@ func (r Records) HasSummary(i int) bool { return i%SummaryEvery == 0 }
 // SummaryID is the identifier of person i's summary.
 func (r Records) SummaryID(i int) string { return uuidOf(r.dice(i, 2)) }
 
-// AppendSummary appends person i's summary as a line of a load.
+// AppendSummary appends patient i's summary as a line of NDJSON.
 func (r Records) AppendSummary(dst []byte, i int) []byte {
 	return append(r.appendBundle(dst, i, r.SummaryID(i), r.dice(i, 3)), '\n')
 }

@@ -15,21 +15,19 @@ import (
 	"vertebra/bench/call"
 )
 
-// recordKind is what is asked about a person's records.
+// recordKind selects a request on a patient's records.
 type recordKind uint8
 
 const (
-	// askPointers is a consumer's search, askSummary the get of a summary, askAll everything
-	// about a person with a summary in one read, putSummary an upload.
+	// The requests are a consumer's pointer search, a summary read, a read of all records, and a summary upload.
 	askPointers recordKind = iota + 1
 	askSummary
 	askAll
 	putSummary
 )
 
-// RecordWorkloads is the table of the workloads about pointers and summaries. They need
-// a node that was loaded with the Records of the seed. The last writes: it gives summaries
-// to people who have none.
+// RecordWorkloads returns the workloads on pointers and summaries. The node must be loaded with the seed's [Records].
+// The last workload uploads summaries for patients that have none.
 func RecordWorkloads() []Workload {
 	return []Workload{
 		{"pointer-search", "consumer search, three pointers", HTTP, 1, nil, askPointers},
@@ -39,7 +37,6 @@ func RecordWorkloads() []Workload {
 	}
 }
 
-// recordQuestion is one question about records.
 type recordQuestion struct {
 	call.Request
 	kind   recordKind
@@ -52,7 +49,7 @@ const (
 	summaryPath  = "/summary-care-record/FHIR/R4/Bundle"
 )
 
-// drawRecord draws a person and asks for their records.
+// drawRecord returns a request on the records of a random patient.
 func (p population) drawRecord(kind recordKind, random *rand.Rand) (question, error) {
 	records := Records{p.generator}
 	for range maxDraws {
@@ -80,15 +77,14 @@ func (p population) drawRecord(kind recordKind, random *rand.Rand) (question, er
 				"composition.identifier": {records.SummaryID(i)}, "composition.subject:Patient.identifier": {numberSystem + r.number}}.Encode()
 		case putSummary:
 			r.Method, r.Path, r.Header = http.MethodPost, summaryPath, http.Header{"Content-Type": {"application/fhir+json"}}
-			r.Body = records.appendBundle(nil, i, uuid.NewString(), random) // another one each time
+			r.Body = records.appendBundle(nil, i, uuid.NewString(), random) // a new summary each time
 		}
 		return question{numbers: []string{r.number}, record: r}, nil
 	}
 	return question{}, errNobody
 }
 
-// judge says whether an answer is right. What is large is not taken apart: that would be
-// most of the measuring program's work.
+// judge checks a response. It avoids parsing large bodies, which would dominate the client's CPU time.
 func (r *recordQuestion) judge(body []byte) verdict {
 	right := false
 	switch head := body[:min(len(body), 400)]; r.kind {
@@ -110,11 +106,10 @@ func (r *recordQuestion) judge(body []byte) verdict {
 	return verdict{}
 }
 
-// everybodys reports whether a person may have so many pointers: those of numbers that were merged into
-// theirs come with their own, and so do open referrals and bookings.
+// everybodys reports whether a pointer count is plausible. Merges, open referrals and bookings add pointers.
 func everybodys(pointers int64) bool { return pointers >= PointersEach }
 
-// kindsIn says what a read of everything has, in few words.
+// kindsIn summarises a patient's records as a small JSON object.
 func kindsIn(held *vertebrav1.Held) []byte {
 	words := []byte(`{"held":1`)
 	for _, record := range held.GetRecords() {

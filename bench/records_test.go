@@ -10,8 +10,7 @@ import (
 	"vertebra/api/services/summaries"
 )
 
-// TestRecords: what is made up is what the services take, the same each time, and is
-// about the person whom it is asked for.
+// Generated records are valid, deterministic and about the requested patient.
 func TestRecords(t *testing.T) {
 	records := NewRecords(7)
 	for i := range 20 {
@@ -37,7 +36,6 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TestRecordJudge: a wrong answer is not counted as a right one.
 func TestRecordJudge(t *testing.T) {
 	r := &recordQuestion{kind: askPointers, number: "9990000018"}
 	for body, right := range map[string]bool{

@@ -10,16 +10,16 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Report is one run: enough to repeat it and to compare it with another.
+// Report holds a run's results and the settings needed to repeat it.
 type Report struct {
 	Environment outcome.Environment `json:"environment"`
 	Settings    Settings            `json:"settings"`
 	Results     []Result            `json:"results"`
-	// Fresh is what Fresh returned, when it was asked for.
+	// Fresh holds the results of the freshness check, if it ran.
 	Fresh []Result `json:"fresh,omitempty"`
 }
 
-// Wrong counts all that was answered wrongly or not at all.
+// Wrong returns the number of failed operations.
 func (r Report) Wrong() (n int64) {
 	for _, result := range slices.Concat(r.Results, r.Fresh) {
 		n += result.Wrong()
@@ -27,7 +27,7 @@ func (r Report) Wrong() (n int64) {
 	return n
 }
 
-// WriteJSON writes the report, indented: one is read by people as often as by programs.
+// WriteJSON writes the report as indented JSON.
 func (r Report) WriteJSON(w io.Writer) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
@@ -36,9 +36,7 @@ func (r Report) WriteJSON(w io.Writer) error {
 
 const rowFormat = "%-17s %9s %8s %8s %8s %8s %8s %8s  %s\n"
 
-// WriteHead writes the head of the table that WriteRow continues, so that a row can
-// be seen as soon as it is measured. Latencies are in milliseconds, CPU is the node's,
-// in microseconds an operation.
+// WriteHead writes the table header. WriteRow then prints each result as soon as it is measured.
 func WriteHead(w io.Writer) error {
 	_, err := fmt.Fprintf(w, rowFormat, "workload", "ops/s", "p50 ms", "p90 ms", "p99 ms", "p99.9 ms", "max ms", "CPU µs", "errors")
 	return err
@@ -47,7 +45,7 @@ func WriteHead(w io.Writer) error {
 // WriteRow writes a result as one row.
 func WriteRow(w io.Writer, r Result) error {
 	l := r.Latency
-	// Answers of too many matches stand beside the faults, since they are none.
+	// TOO_MANY_MATCHES is not a fault, so it is listed separately.
 	words := fmt.Sprint(r.Wrong())
 	var kinds []string
 	for kind, n := range r.Faults {

@@ -18,32 +18,31 @@ type Latency struct {
 	Mean float64 `json:"mean"`
 }
 
-// Result is what one workload came to.
+// Result holds the measurements of one workload.
 type Result struct {
 	Workload string   `json:"workload"`
 	Says     string   `json:"says"`
 	Client   Protocol `json:"client"`
 	Clients  int      `json:"clients"`
-	// Batch is how many operations one call carries; latencies are of calls.
+	// Batch is the number of operations per request. Latencies are per request.
 	Batch int `json:"batch"`
-	// Operations counts right answers, one a person asked for; TooMany those of them that
-	// were TOO_MANY_MATCHES.
+	// Operations counts correct responses, one per patient. TooMany counts the TOO_MANY_MATCHES among them.
 	Operations   int64   `json:"operations"`
 	Seconds      float64 `json:"seconds"`
 	OpsPerSecond float64 `json:"ops_per_s"`
 	TooMany      int64   `json:"too_many"`
-	// Faults counts what was wrong, by kind.
+	// Faults counts failures by kind.
 	Faults  map[string]int64 `json:"faults,omitempty"`
 	Latency Latency          `json:"latency_us"`
-	// CPUPerOperation is what the node's process used in all that time, in microseconds, by
-	// right answer; NodeMemory what it held at the end. Zero where it cannot be told.
+	// CPUPerOperation is the node's CPU time per correct response in microseconds, and NodeMemory its final resident
+	// size. They are zero if unknown.
 	CPUPerOperation float64 `json:"node_cpu_us_per_op,omitempty"`
 	NodeMemory      int64   `json:"node_memory_bytes,omitempty"`
 	// Histogram is the latencies in nanoseconds, as HdrHistogram V2, compressed, base64.
 	Histogram string `json:"histogram"`
 }
 
-// Wrong counts the operations that were answered wrongly or not at all.
+// Wrong returns the number of failed operations.
 func (r Result) Wrong() int64 { return outcome.Operation{Errors: r.Faults}.Wrong() }
 
 func newResult(w Workload, clients int, seen outcome.Operation, elapsed time.Duration, before, after meter.Usage) (Result, error) {
@@ -61,7 +60,7 @@ func newResult(w Workload, clients int, seen outcome.Operation, elapsed time.Dur
 	}
 	for kind, n := range seen.Errors {
 		if status, ok := strings.CutPrefix(kind, httpFault); ok {
-			kind = httpFault + status[:len("200")] // without the service's own code behind it
+			kind = httpFault + status[:len("200")] // drop the service's error code
 		}
 		r.Faults[kind] += n
 	}

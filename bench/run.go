@@ -13,19 +13,18 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Target is where a node answers, as host:port, and how clients identify themselves.
+// Target holds a node's addresses, as host:port, and the clients' credentials.
 type Target struct {
 	HTTP, GRPC string
-	// Admin serves the node's metrics; empty leaves out what they tell.
+	// If set, Admin is the address from which the node's metrics are read.
 	Admin string
 	// Token is a bearer token; empty sends none.
 	Token string
-	// Header is sent with each request, over gRPC as metadata: what a gateway in front says
-	// of the caller.
+	// Header holds gateway identity headers. It is sent with each request, as metadata over gRPC.
 	Header http.Header
 	// MaxAge is how old reads may be; 0 reads linearizably.
 	MaxAge time.Duration
-	// DataCentre is where the node stands, and clients that ask it.
+	// DataCentre is the location of the node and its clients.
 	DataCentre string
 
 	// If set, dial opens HTTP connections instead of TCP.
@@ -34,30 +33,28 @@ type Target struct {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Settings is how to measure.
+// Settings configures a measurement.
 type Settings struct {
-	// Patients and Seed say which people the node holds: the first so many of the seed. The seed is
-	// that of the choice among them, too.
+	// The node holds the first Patients patients of Seed. Seed also determines the requests.
 	Patients int    `json:"patients"`
 	Seed     uint64 `json:"seed"`
-	// Clients ask at the same time, each with a connection of its own.
+	// Clients is the number of concurrent clients, each with its own connection.
 	Clients int `json:"clients"`
-	// WarmUp passes before anything is counted, Measure is then counted; each workload has both.
+	// Each workload runs unmeasured for WarmUp and is then measured for Measure.
 	WarmUp  time.Duration `json:"warm_up_ns"`
 	Measure time.Duration `json:"measure_ns"`
-	// Nonce makes the names that Fresh writes. It has to be another one each time: a name of
-	// an earlier run is history, and a fuzzy search finds it there.
+	// Nonce seeds the names that Fresh writes. It must differ between runs, because fuzzy searches match former names.
 	Nonce uint64 `json:"nonce"`
 }
 
-// ErrOtherPeople: the node does not hold the people that it is asked for.
+// ErrOtherPeople means that the node was not loaded with the expected patients.
 var ErrOtherPeople = errors.New("bench: the node does not hold these people")
 
-// checkPeople is how many of the first and of the last people Check asks for.
+// checkPeople is the number of patients that Check reads at each end of the range.
 const checkPeople = 8
 
-// Check returns ErrOtherPeople unless the node answers with the first and the last of
-// the people: a run against another load would measure how fast a search finds nothing.
+// Check returns ErrOtherPeople unless the node holds the first and last few patients. A run against other data would
+// measure only empty searches.
 func Check(ctx context.Context, t Target, s Settings) error {
 	session := newHTTPSession(t)
 	defer session.close()
@@ -87,8 +84,8 @@ func Check(ctx context.Context, t Target, s Settings) error {
 	return nil
 }
 
-// Run measures one workload in a closed loop, by clients that ask for all people equally often. What the node
-// does wrong is in the result; an error is of the measuring itself, or ctx's.
+// Run measures one workload in a closed loop, choosing patients uniformly. Failed requests are counted in the result.
+// An error means that the measurement itself failed or ctx ended.
 func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) {
 	recorder := outcome.NewRecorder(time.Now())
 	crowd := newCrowd([]Target{t}, CrowdSettings{
@@ -96,7 +93,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 		Protocol: w.Protocol, Clients: s.Clients, People: s.Patients, Seed: s.Seed, Batch: w.Batch, Uniform: true,
 	}, recorder, []drawing{w.draw})
 	defer crowd.Close()
-	// Each client asks once at least, so that all connections stand when the warm-up is over.
+	// Each client sends at least one request, so all connections are open after the warm-up.
 	if _, err := drive.Run(ctx, crowd.Clients(), drive.Paced{}, s.WarmUp); err != nil {
 		return Result{}, err
 	}
@@ -117,7 +114,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 	return newResult(w, s.Clients, seen, elapsed, before, after)
 }
 
-// usage is what the node has used so far; nothing where Admin is empty.
+// usage returns the node's resource usage so far, or zero if Admin is empty.
 func (t Target) usage(ctx context.Context) (meter.Usage, error) {
 	used := meter.Server{Admin: t.Admin}.Read(ctx)
 	if t.Admin != "" && !used.Told {

@@ -47,7 +47,7 @@ func TestEveryWorkloadIsAnsweredRightly(t *testing.T) {
 	}
 }
 
-// TestWrongAnswersAreCounted: each thing that a node can do wrong has its name.
+// Each kind of failure is counted under its own name.
 func TestWrongAnswersAreCounted(t *testing.T) {
 	answering := func(status int, body string) func(*fakeNode) {
 		return func(n *fakeNode) {
@@ -152,7 +152,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// TestTheSameSeedAsksTheSame: whichever other workloads or clients there are.
+// A client's requests do not depend on other workloads or clients.
 func TestTheSameSeedAsksTheSame(t *testing.T) {
 	s := someSettings()
 	ask := func(seed uint64, name string, client int) (asked []string) {
@@ -192,7 +192,7 @@ func TestNobodySuits(t *testing.T) {
 	}
 }
 
-// oneClient is a client of a workload that draws, and asks nobody.
+// oneClient returns an unconnected client for generating requests.
 func oneClient(t *testing.T, people int, w Workload, dice *rand.Rand) *member {
 	s := CrowdSettings{Mix: Mix{Shares: []Share{{w.Name, 1}}}, Protocol: w.Protocol, Batch: w.Batch, Clients: 1, People: people, Seed: someSettings().Seed, Uniform: true}
 	m := newCrowd([]Target{{}}, s, outcome.NewRecorder(time.Now()), []drawing{w.draw}).clients[0]
@@ -226,7 +226,7 @@ func TestPartsHaveNobodyInCommon(t *testing.T) {
 	}
 }
 
-// TestTheWarmUpIsNotCounted: each client asks once at least before anything counts.
+// Each client sends at least one request before the measurement starts.
 func TestTheWarmUpIsNotCounted(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
@@ -239,7 +239,6 @@ func TestTheWarmUpIsNotCounted(t *testing.T) {
 	}
 }
 
-// TestAResultTooFewIsAFault: the batch is answered, but not all of it.
 func TestAResultTooFewIsAFault(t *testing.T) {
 	response := &vertebrav1.StreamResponse{Results: []*vertebrav1.Result{{Result: &vertebrav1.Result_Held{Held: heldOf([]byte(`{"id":"1"}`))}}}}
 	recorder := outcome.NewRecorder(time.Now())
@@ -251,8 +250,7 @@ func TestAResultTooFewIsAFault(t *testing.T) {
 	}
 }
 
-// TestReadsOverGRPCAskForTheirAge: as over HTTP, what may be old is asked for so, and its age
-// and version are seen.
+// As over HTTP, gRPC reads send max-age and record the response's age and version.
 func TestReadsOverGRPCAskForTheirAge(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)

@@ -15,23 +15,21 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// askTimeout bounds one call: what the service itself allows by default, and a bit.
+// askTimeout is slightly longer than the server's default request timeout.
 const askTimeout = 12 * time.Second
 
-// maxAnswerBytes bounds one answer: fifty people, or a batch of a stream.
+// maxAnswerBytes is enough for fifty patients or one stream batch.
 const maxAnswerBytes = 8 << 20
 
-// session is one client with its connection, used by one goroutine. ask returns one
-// answer for each person asked for, or the error that there is none.
+// session is a client's connection. It returns one response per requested patient, and is not safe for concurrent use.
 type session interface {
 	ask(ctx context.Context, q question) ([]answer, error)
 	close()
 }
 
-// errClosed: a stream broke, and with it all that this client could ask.
 var errClosed = errors.New("bench: the stream has ended")
 
-// newSession connects one client. Nothing travels before the first question.
+// newSession returns a session, which connects on first use.
 func newSession(t Target, p Protocol) (session, error) {
 	if p == HTTP {
 		return newHTTPSession(t), nil
@@ -63,7 +61,7 @@ func (t Target) calling(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, said...)
 }
 
-// freshness is what reads ask for over the locator; nil is linearizable.
+// freshness returns the staleness bound for locator reads, or nil for linearizable reads.
 func (t Target) freshness() *vertebrav1.Freshness {
 	if t.MaxAge == 0 {
 		return nil

@@ -20,7 +20,7 @@ type fhirSession struct {
 	target Target
 }
 
-func (s *fhirSession) close() { _ = s.conn.Close() } // nothing is lost with a connection that is of no more use
+func (s *fhirSession) close() { _ = s.conn.Close() }
 
 func (s *fhirSession) ask(ctx context.Context, q question) ([]answer, error) {
 	ctx = metadata.AppendToOutgoingContext(s.target.calling(ctx), "x-request-id", uuid.NewString())
@@ -40,7 +40,7 @@ type unarySession struct {
 	target Target
 }
 
-func (s *unarySession) close() { _ = s.conn.Close() } // as above
+func (s *unarySession) close() { _ = s.conn.Close() }
 
 func (s *unarySession) ask(ctx context.Context, q question) ([]answer, error) {
 	if q.record != nil {
@@ -52,7 +52,7 @@ func (s *unarySession) ask(ctx context.Context, q question) ([]answer, error) {
 	return []answer{{body: patientIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 }
 
-// ageOf is how old the answer says that it is.
+// ageOf returns the reported age of a response, or call.NoAge.
 func ageOf(held *vertebrav1.Held) time.Duration {
 	if held.GetAge() == nil {
 		return call.NoAge
@@ -70,7 +70,7 @@ func versionIn(held *vertebrav1.Held) uint64 {
 	return 0
 }
 
-// patientOf asks for the Patient alone: what every other way of reading gives.
+// patientOf selects only the Patient, to match the other protocols.
 func patientOf(number string) *vertebrav1.Selection {
 	return &vertebrav1.Selection{NhsNumber: number, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT}}
 }
@@ -96,7 +96,7 @@ type streamSession struct {
 
 func (s *streamSession) close() {
 	s.leave()
-	_ = s.conn.Close() // as above
+	_ = s.conn.Close()
 }
 
 func (s *streamSession) leave() {
@@ -118,9 +118,8 @@ func (s *streamSession) ask(ctx context.Context, q question) ([]answer, error) {
 	return s.exchange(ctx, operations)
 }
 
-// exchange sends one batch and waits for its results. It opens a stream when there is
-// none, so that a broken one costs one batch. The stream outlives ctx, which is of this
-// batch; whose end cuts it off.
+// exchange sends one batch and waits for its results. It reopens the stream if necessary, so a broken stream costs one
+// batch. The stream outlives ctx, unless ctx ends during the call.
 func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.Operation) ([]answer, error) {
 	if s.stream == nil {
 		var streaming context.Context
@@ -149,7 +148,7 @@ func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.O
 	return answersOf(response, len(operations)), nil
 }
 
-// answersOf takes a batch apart. A result too few is no answer.
+// answersOf splits a batch response. A missing result is a fault.
 func answersOf(response *vertebrav1.StreamResponse, people int) []answer {
 	answers := make([]answer, people)
 	for i := range answers {

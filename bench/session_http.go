@@ -47,7 +47,7 @@ func (s *httpSession) ask(ctx context.Context, q question) ([]answer, error) {
 	return []answer{a}, err
 }
 
-// send sends one request. The answer's body is good until the next.
+// send sends one request. The response body is valid until the next call.
 func (s *httpSession) send(ctx context.Context, r call.Request) (answer, error) {
 	a, err := s.Send(ctx, s.target.HTTP, r)
 	if err != nil {
@@ -59,5 +59,5 @@ func (s *httpSession) send(ctx context.Context, r call.Request) (answer, error) 
 	return answer{body: a.Body, version: a.Version(), age: a.Age(), location: a.Header.Get("Location")}, nil
 }
 
-// cacheControl asks for what is no older than MaxAge, in whole seconds.
+// cacheControl returns the Cache-Control value for MaxAge, in whole seconds.
 func (t Target) cacheControl() string { return "max-age=" + strconv.Itoa(int(t.MaxAge.Seconds())) }

@@ -10,38 +10,36 @@ import (
 	"vertebra/bench/people"
 )
 
-// Protocol is how clients speak to the node.
+// Protocol selects the API that clients use.
 type Protocol string
 
 // The protocols.
 const (
-	// HTTP is FHIR over HTTP/1.1, a kept connection a client.
+	// HTTP is FHIR over HTTP/1.1, with one persistent connection per client.
 	HTTP Protocol = "http"
-	// GRPC is the FHIR services' own calls over gRPC, a connection a client.
+	// GRPC is FHIR over gRPC, with one connection per client.
 	GRPC Protocol = "grpc"
 	// Unary is the locator's call for one record.
 	Unary Protocol = "locator"
-	// Stream is the locator's stream, one a client, one batch at a time.
+	// Stream is the locator's stream. Each client has its own, with one batch in flight.
 	Stream Protocol = "stream"
 )
 
-// streamBatch is how many reads of a stream travel together: the order of what a
-// busy system has waiting, far below the 1,000 that the service takes.
+// streamBatch is a typical batch size for a busy client, well below the server's limit of 1,000.
 const streamBatch = 64
 
-// Workload is one kind of question, asked again and again. It is a value.
+// Workload is one kind of request, sent repeatedly.
 type Workload struct {
-	// Name is what it is called on the command line and in reports.
+	// Name identifies the workload on the command line and in reports.
 	Name string
-	// Says what it does in a few words.
+	// Says is a short description.
 	Says     string
 	Protocol Protocol
-	// Batch is how many people one call asks for.
+	// Batch is the number of patients per request.
 	Batch int
-	// trace makes the search that must find a person, or false for a person it does not
-	// suit; nil reads by NHS number.
+	// If set, trace returns a search that must find the patient, or false if the patient is unsuitable.
 	trace func(people.Person, *rand.Rand) (url.Values, bool)
-	// record is what is asked about a person's records beside the Patient; 0 for none.
+	// If set, record selects a request on pointers or summaries.
 	record recordKind
 }
 
@@ -63,9 +61,8 @@ func workloads() []Workload {
 	}
 }
 
-// Trace is the search that must find a person, as query parameters of the FHIR search;
-// false for a person that the workload does not suit, and for a workload of reads. A
-// comparison with another system asks both the same.
+// Trace returns the FHIR search parameters that must find p, so that other systems can be given the same query. It
+// returns false if p is unsuitable or the workload is not a search.
 func (w Workload) Trace(p people.Person, r *rand.Rand) (url.Values, bool) {
 	if w.trace == nil {
 		return nil, false
@@ -73,7 +70,7 @@ func (w Workload) Trace(p people.Person, r *rand.Rand) (url.Values, bool) {
 	return w.trace(p, r)
 }
 
-// UnknownWorkloadError is returned for a name that no workload has.
+// UnknownWorkloadError reports an unknown workload name.
 type UnknownWorkloadError struct{ Name string }
 
 // Error implements error.
@@ -85,7 +82,7 @@ func (e *UnknownWorkloadError) Error() string {
 	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
 }
 
-// Select returns the workloads of the names, in the table's order; all for no name.
+// Select returns the named workloads in their standard order, or all of them if names is empty.
 func Select(names []string) ([]Workload, error) {
 	all := workloads()
 	if len(names) == 0 {

@@ -29,7 +29,7 @@ func TestSelect(t *testing.T) {
 	}
 }
 
-// TestTracesKeepTheRulesOfSearching: of 1.6.1, for thousands of names.
+// Generated searches obey the parameter rules of the demographics service.
 func TestTracesKeepTheRulesOfSearching(t *testing.T) {
 	generator := people.New(2)
 	random := randomOf(1, "rules", 0)
@@ -119,7 +119,7 @@ func TestDistortedNames(t *testing.T) {
 	}
 }
 
-// matches holds a name against a pattern whose pieces come in order.
+// matches reports whether name matches a wildcard pattern.
 func matches(pattern, name string) bool {
 	start, rest, _ := strings.Cut(pattern, "*")
 	middle := strings.TrimSuffix(rest, "*")

@@ -50,7 +50,7 @@ func traceTransposed(p people.Person, _ *rand.Rand) (url.Values, bool) {
 	return fuzzy(p.Given[0], p.Family, p.BirthDate), true
 }
 
-// fuzzy asks for all three that a fuzzy search wants at least.
+// fuzzy returns a fuzzy search with the three required parameters.
 func fuzzy(family, given, birthDate string) url.Values {
 	return url.Values{"family": {family}, "given": {given}, "birthdate": {"eq" + birthDate}, "_fuzzy-match": {"true"}}
 }
@@ -70,7 +70,7 @@ func birthYear(date string) []string {
 	return []string{"ge" + year + "-01-01", "le" + year + "-12-31"}
 }
 
-// literalStart is how many first characters may not be a wildcard (contract 1.6.1).
+// literalStart is the number of characters that a search requires before the first wildcard.
 const literalStart = 2
 
 // prefixPattern is the first two characters and a wildcard.
@@ -82,8 +82,7 @@ func prefixPattern(name string) (string, bool) {
 	return string(letters[:literalStart]) + "*", true
 }
 
-// middlePattern is Sm*t* for Smith: the first two characters and one from behind the
-// third, with a wildcard before it and one after.
+// middlePattern returns a pattern such as Sm*t* for Smith: the first two characters and one after the third.
 func middlePattern(name string, random *rand.Rand) (string, bool) {
 	letters := []rune(name)
 	if len(letters) < literalStart+2 {
@@ -93,12 +92,11 @@ func middlePattern(name string, random *rand.Rand) (string, bool) {
 	return string(letters[:literalStart]) + "*" + string(letters[at]) + "*", true
 }
 
-// Below fuzzyLetters a name has too few letters for a mistake to be one.
+// fuzzyLetters is the length of the shortest name that is given a typo.
 const fuzzyLetters = 4
 
-// soundingAlike changes one vowel behind the first two letters: what phonetic codes
-// do not hear. A name that is not all ASCII is left to the other workloads: what its
-// letters fold to is the node's business.
+// soundingAlike changes one vowel after the first two letters, which leaves the phonetic code unchanged. It skips
+// non-ASCII names, because their folding is up to the server.
 func soundingAlike(name string, random *rand.Rand) (string, bool) {
 	const vowels = "aeiou"
 	var places []int

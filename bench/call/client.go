@@ -17,49 +17,48 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// Demographics is where the FHIR services about people answer.
+// Demographics is the base path of the demographics service.
 const Demographics = "/personal-demographics/FHIR/R4"
 
-// maxAnswerBytes bounds a usual answer: fifty people.
+// maxAnswerBytes is the default response limit, enough for fifty patients.
 const maxAnswerBytes = 8 << 20
 
-// Request is one request.
+// Request is an HTTP request that can be sent to any node.
 type Request struct {
 	Method string
-	// Path has the query, too.
+	// Path includes the query string.
 	Path string
-	// ID makes it the same request when it is sent again; without, each sending is one of its own.
+	// ID is the idempotency key. If it is empty, each attempt gets a new one.
 	ID     string
 	Header http.Header
 	Body   []byte
 }
 
-// New returns a request that may be sent again.
+// New returns a request that is safe to retry.
 func New(method, path string) Request {
 	return Request{Method: method, Path: path, ID: uuid.NewString(), Header: http.Header{}}
 }
 
-// Patch returns a change of a person, for the version that it was made for.
+// Patch returns a request that updates the given version of a patient.
 func Patch(number, version string, body []byte) Request {
 	r := New(http.MethodPatch, Demographics+"/Patient/"+number)
 	r.Header, r.Body = http.Header{"If-Match": {`W/"` + version + `"`}, "Content-Type": {"application/json-patch+json"}}, body
 	return r
 }
 
-// Answer is what a client sees of an answer; its zero value is none.
+// Answer is an HTTP response. The zero value means that none arrived.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Settled reports whether the service has dealt with the request. After a time-out, a refusal for want of room or a
-// failure of the service it is open what became of it.
+// Settled reports whether the request's outcome is known. It is unknown after a timeout, a 429 or a server error.
 func (a Answer) Settled() bool {
 	return a.Status != 0 && a.Status != http.StatusRequestTimeout && a.Status != http.StatusTooManyRequests && a.Status < http.StatusInternalServerError
 }
 
-// Version is the ETag's, 0 without one.
+// Version returns the version in the ETag, or 0.
 func (a Answer) Version() uint64 {
 	version, err := strconv.ParseUint(strings.Trim(a.Header.Get("ETag"), `W/"`), 10, 64)
 	if err != nil {
@@ -68,10 +67,10 @@ func (a Answer) Version() uint64 {
 	return version
 }
 
-// NoAge is the age of an answer that has none.
+// NoAge is the age of a response without an Age header.
 const NoAge = time.Duration(-1)
 
-// Age is how old the answer says that it is.
+// Age returns the value of the Age header, or NoAge.
 func (a Answer) Age() time.Duration {
 	seconds, err := strconv.ParseUint(a.Header.Get("Age"), 10, 31)
 	if err != nil {
@@ -80,7 +79,7 @@ func (a Answer) Age() time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// Code is the first of an OperationOutcome, which is one of few; "" for none.
+// Code returns the first error code of an OperationOutcome, or "".
 func (a Answer) Code() string {
 	code := gjson.GetBytes(a.Body, "issue.0.details.coding.0.code").Str
 	if len(code) > 48 {
@@ -89,7 +88,7 @@ func (a Answer) Code() string {
 	return code
 }
 
-// Found returns the resource with an id that a searchset holds.
+// Found returns the resource with the given id from a searchset.
 func Found(body []byte, id string) (resource gjson.Result, ok bool) {
 	gjson.GetBytes(body, "entry").ForEach(func(_, entry gjson.Result) bool {
 		resource = entry.Get("resource")
@@ -101,25 +100,26 @@ func Found(body []byte, id string) (resource gjson.Result, ok bool) {
 
 // Client is one caller.
 type Client struct {
-	// Header identifies the caller. A request's own header goes before it.
+	// Header identifies the caller. A request's own headers take precedence.
 	Header http.Header
-	// Reuse has all answers share a buffer: a body is good until the next call then, and one goroutine calls.
+	// If Reuse is set, responses share a buffer. A body is then valid until the next call, and calls must not be
+	// concurrent.
 	Reuse bool
-	// MaxAnswer is how many bytes of an answer are read.
+	// MaxAnswer is the number of bytes at which a response is truncated.
 	MaxAnswer int64
 	http      http.Client
 	buffer    bytes.Buffer
 }
 
-// mostIdle connections to a node are kept: a caller has no more goroutines.
+// mostIdle is the number of idle connections kept per node.
 const mostIdle = 8
 
-// NewClient returns a client. It waits so long for an answer, or with 0 as long as the context lets it.
+// NewClient returns a client with the given identity headers and timeout. Zero means no timeout.
 func NewClient(who http.Header, patience time.Duration) *Client {
 	return &Client{Header: who, MaxAnswer: maxAnswerBytes, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: mostIdle, DisableCompression: true}}}
 }
 
-// DialBy has the client connect by a function instead of TCP. It is called before the first request.
+// DialBy replaces the TCP dialer. Call it before the first request.
 func (c *Client) DialBy(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
 	c.http.Transport.(*http.Transport).DialContext = dial
 }
@@ -127,8 +127,8 @@ func (c *Client) DialBy(dial func(ctx context.Context, network, address string) 
 // Close closes the connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Send sends a request once to an address, host:port. net/http repeats by itself only what has not reached the node,
-// and reads, when a kept connection breaks before the answer begins: such a call is one slow call.
+// Send sends a request to a host:port without retrying. If a persistent connection breaks, net/http may still retry a
+// read or an unsent request, which appears as one slow call.
 func (c *Client) Send(ctx context.Context, address string, r Request) (Answer, error) {
 	request, err := http.NewRequestWithContext(ctx, r.Method, "http://"+address+r.Path, bytes.NewReader(r.Body))
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestSend: the caller and what a request says itself arrive, and a request that is sent again is the same one.
+// The client's and the request's headers both arrive, and a retry keeps its request id.
 func TestSend(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", `W/"7"`)
@@ -37,7 +37,6 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// TestSettled: what says nothing of the request's outcome has to be asked again.
 func TestSettled(t *testing.T) {
 	for status, want := range map[int]bool{0: false, 200: true, 201: true, 404: true, 408: false, 409: true, 429: false, 500: false, 503: false} {
 		if got := (Answer{Status: status}).Settled(); got != want {

@@ -1,10 +1,6 @@
-// Package call sends requests to nodes over HTTP, as their clients do, and reads what their answers say. Every
-// client of the bench goes through it.
+// Package call is the HTTP client of the benchmarks.
 //
-// The contract:
-//
-//   - A Client is one caller with kept connections of its own. It is safe for concurrent use unless it reuses its buffer.
-//   - A request that is sent again under its ID is the same request: its answer is then the outcome, whichever node
-//     gives it and whichever attempt counted.
-//   - No error holds a URL: NHS numbers and names stand in them.
+//   - A [Client] represents one caller and has its own connections. It is safe for concurrent use unless Reuse is set.
+//   - A request with an ID is idempotent. A retry on any node returns the outcome of the attempt that took effect.
+//   - Errors never contain the URL, which may hold NHS numbers and names.
 package call

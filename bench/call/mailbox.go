@@ -13,7 +13,7 @@ import (
 // Mailbox is a mailbox with the secrets of its owner.
 type Mailbox struct{ ID, Password, Key string }
 
-// Owner returns the header of one request by the owner, which is signed.
+// Owner returns the signed headers for one request by the mailbox's owner.
 func (m Mailbox) Owner() http.Header {
 	nonce, stamp := uuid.NewString(), time.Now().UTC().Format("200601021504")
 	mac := hmac.New(sha256.New, []byte(m.Key))

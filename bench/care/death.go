@@ -20,21 +20,21 @@ type Death struct {
 	Registered time.Time
 }
 
-// registrars is how many applications share the registrations: each may send only so many a second.
+// registrars is the number of applications that share the registrations, to stay within each one's rate limit.
 const registrars = 64
 
-// Register is the first event.
+// Register returns the request that registers the death.
 func (d Death) Register() call.Request {
 	return d.event("deathRegistered", fmt.Sprintf(`"deathRegistrationTime":%q`, d.Registered.UTC().Format(time.RFC3339)))
 }
 
-// Cancel takes the registration back, a second later.
+// Cancel returns the request that cancels the registration, dated one second later.
 func (d Death) Cancel() call.Request {
 	return d.event("deathRegistrationUpdated",
 		fmt.Sprintf(`"deathRegistrationUpdateReason":"cancelled","recordUpdateTime":%q`, d.Registered.Add(time.Second).UTC().Format(time.RFC3339)))
 }
 
-// Read is for a client that is a user of the back office.
+// Read returns the request that reads the registration. The client must be a back-office user.
 func (d Death) Read() call.Request {
 	r := call.New(http.MethodGet, fmt.Sprint(deathsPath, "/", d.Registration))
 	r.Header.Set("Nhsd-Application-Id", fmt.Sprint("back-office-", d.Registration%registrars))

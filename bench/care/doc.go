@@ -1,7 +1,7 @@
-// Package care makes up the requests of those who vaccinate, register deaths, refer and book.
+// Package care builds requests for vaccinations, death registrations, referrals and bookings.
 //
-// The contract: it is pure but for request ids, and safe for concurrent use. Each request has its own id, so it may be sent
-// again, and says who calls as a gateway does.
+// It is deterministic apart from ids, and safe for concurrent use. Each request carries gateway identity headers and
+// its own request id, so it is safe to retry.
 package care
 
 import (
@@ -13,7 +13,7 @@ import (
 	"vertebra/bench/call"
 )
 
-// Organisation is the ODS code of services, mailboxes, and all callers but those who book.
+// Organisation is the ODS code of all services, mailboxes and callers, except the caller that books.
 const Organisation = "BENCH"
 
 const (
@@ -21,7 +21,7 @@ const (
 	odsSystem    = "https://fhir.nhs.uk/Id/ods-organization-code"
 )
 
-// request returns one of an application with a scope. Without a format it has no body.
+// request returns a request from an application with the given scope. An empty format means no body.
 func request(application, scope, method, path, format string, arguments ...any) call.Request {
 	r := call.New(method, path)
 	r.Header = http.Header{

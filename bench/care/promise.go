@@ -7,13 +7,13 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// Change is a referral or booking that has got a status.
+// Change is a status change of a referral or booking.
 type Change struct {
-	// Number is the person's.
+	// Number is the patient's NHS number.
 	Number, ID, Status string
 }
 
-// ChangeIn returns what a message in a service's mailbox tells of.
+// ChangeIn returns the change that a mailbox message reports.
 func ChangeIn(message []byte) Change {
 	return Change{
 		gjson.GetBytes(message, `entry.#(resource.resourceType=="Patient").resource.identifier.0.value`).Str,
@@ -21,8 +21,8 @@ func ChangeIn(message []byte) Change {
 	}
 }
 
-// Undelivered holds a mailbox to the changes that were acknowledged: it has each once, those of one person in their order, and no
-// other. It returns a sentence for each person of whom that is not so.
+// Undelivered checks that a mailbox received exactly the acknowledged changes, in order for each patient. It returns
+// one message for each patient whose changes differ.
 func Undelivered(acknowledged, mailed []Change) (wrong []string) {
 	var people []string
 	lists := map[string]*[2][]string{}

@@ -15,20 +15,20 @@ import (
 
 const serviceSystem = "https://fhir.nhs.uk/Id/dos-service-id"
 
-// Service is one of the register. Its mailbox is the Organisation's, and has to be there before it is registered.
+// Service is an entry in the service directory. Its mailbox belongs to Organisation and must exist before registration.
 type Service struct{ Number, Mailbox string }
 
-// request returns one that means the service.
+// request returns a request addressed to the service.
 func (s Service) request(method, path, format string, arguments ...any) call.Request {
 	r := request("referrer", "urn:nhsd:apim:app:level3:booking-and-referral", method, "/booking-and-referral/FHIR/R4"+path, format, arguments...)
 	r.Header.Set("NHSD-Target-Identifier", base64.StdEncoding.EncodeToString(fmt.Appendf(nil, `{"system":%q,"value":%q}`, serviceSystem, s.Number)))
 	return by(Organisation, r)
 }
 
-// booker is the organisation that books. The provider itself would be told nothing of its own bookings.
+// booker differs from the provider, because a provider is not notified of its own bookings.
 const booker = "BOOKER"
 
-// by makes a request one of an organisation.
+// by sets the calling organisation of a request.
 func by(organisation string, r call.Request) call.Request {
 	r.Header.Set("Nhsd-End-User-Organisation-Ods", organisation)
 	r.Header.Set("NHSD-End-User-Organisation", base64.StdEncoding.EncodeToString(
@@ -36,7 +36,7 @@ func by(organisation string, r call.Request) call.Request {
 	return r
 }
 
-// Register returns the requests that register the service, in their order. Each is answered 201.
+// Register returns the requests that register the service, in order. Each should return 201.
 func (s Service) Register() []call.Request {
 	return []call.Request{
 		s.request(http.MethodPut, "/Endpoint/"+s.Number, `{"resourceType":"Endpoint","identifier":[{"system":"https://bench.example/endpoints","value":%q}],"status":"active",`+
@@ -52,19 +52,19 @@ func (s Service) Of(number, resourceType string) call.Request {
 	return s.request(http.MethodGet, "/"+resourceType+"?"+url.Values{"patient:identifier": {numberSystem + "|" + number}}.Encode(), "")
 }
 
-// Referral is a person's from one service to another.
+// Referral refers a patient from one service to another.
 type Referral struct {
 	Number   string
 	From, To Service
 }
 
-// FocusID is where a message and its answer have the id of their referral or booking.
+// FocusID is the JSON path of the referral or booking id in a message or its response.
 const FocusID = "entry.1.resource.id"
 
-// Send makes the referral.
+// Send returns the request that creates the referral.
 func (r Referral) Send() call.Request { return r.message("new", `"status":"active"`) }
 
-// Revoke ends it.
+// Revoke returns the request that revokes the referral.
 func (r Referral) Revoke(id string) call.Request {
 	return r.message("update", fmt.Sprintf(`"id":%q,"status":"revoked"`, id))
 }
@@ -81,11 +81,11 @@ func (r Referral) message(reason, state string) call.Request {
 		uuid.NewString(), reason, serviceSystem, r.From.Number, r.To.Number, uuid.NewString(), state, uuid.NewString(), numberSystem, r.Number, uuid.NewString())
 }
 
-// Slot is a time of a service.
+// Slot is an appointment time at a service.
 type Slot struct {
 	Service Service
 	Start   time.Time
-	// ID is the server's; empty before the slot is offered.
+	// ID is assigned by the server when the slot is offered.
 	ID string
 }
 
@@ -96,20 +96,20 @@ func (s Slot) times() string {
 	return fmt.Sprintf(`"start":%q,"end":%q`, s.Start.UTC().Format(time.RFC3339), s.Start.Add(slotLasts).UTC().Format(time.RFC3339))
 }
 
-// Offer offers so many slots of this time. The answer has their ids at "entry.#.resource.id".
+// Offer returns the request that creates count slots. The response has their ids at "entry.#.resource.id".
 func (s Slot) Offer(count int) call.Request {
 	entries := strings.Repeat(`,{"resource":{"resourceType":"Slot","status":"free",`+s.times()+`}}`, count)
 	return s.Service.request(http.MethodPost, "/Slot", `{"resourceType":"Bundle","type":"collection","entry":[%s]}`, entries[1:])
 }
 
-// Search asks for the slots of this time that have a status: free, busy, or both with a comma.
+// Search returns a search for slots at this time with status "free", "busy" or "free,busy".
 func (s Slot) Search(status string) call.Request {
 	start := s.Start.UTC().Format(time.RFC3339)
 	return s.Service.request(http.MethodGet, "/Slot?"+url.Values{
 		"status": {status}, "start": {"ge" + start, "le" + start}, "_include": {"Slot:schedule", "Schedule:actor:HealthcareService"}}.Encode(), "")
 }
 
-// Book is answered with the Appointment, or 409.
+// Book returns the request that books the slot. The response is the Appointment, or 409.
 func (s Slot) Book(number string) call.Request {
 	return by(booker, s.Service.request(http.MethodPost, "/Appointment",
 		`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/%s"}],%s,"participant":[{"actor":{"reference":"Patient/%s"},"status":"accepted"}]}`, s.ID, s.times(), number))

@@ -17,18 +17,18 @@ const vaccinationsPath = "/immunisation-fhir-api/FHIR/R4/Immunization"
 // Vaccination is one dose of a person.
 type Vaccination struct {
 	Number string
-	// Identifier is the supplier's, and no two doses have the same.
+	// Identifier is the supplier's unique id for the dose.
 	Identifier string
 	// Nth gives the vaccine and the day.
 	Nth int
-	// Lot is LotOf the dose where it is empty.
+	// Lot defaults to the result of LotOf.
 	Lot string
 }
 
-// LargeDose is the dose of a person whose lots are ten times as large as the others'.
+// LargeDose is the index of the dose whose lots are ten times the usual size.
 const LargeDose = 9
 
-// LotOf is the lot of a person's nth dose. It has a 500th of all people.
+// LotOf returns the lot of a patient's nth dose. A usual lot covers one patient in 500.
 func LotOf(number string, nth int) string {
 	lots := uint32(500)
 	if nth == LargeDose {
@@ -37,7 +37,7 @@ func LotOf(number string, nth int) string {
 	return "L" + strconv.Itoa(nth) + "X" + strconv.Itoa(int(crc32.ChecksumIEEE([]byte(number))%lots))
 }
 
-// VaccinationsEach is how many a person has where a measurement needs them.
+// VaccinationsEach is the number of vaccinations loaded per patient.
 const VaccinationsEach = 10
 
 // AppendVaccinations appends the lines that load the first doses of a person.
@@ -48,8 +48,8 @@ func AppendVaccinations(dst []byte, p people.Person, doses int) []byte {
 	return dst
 }
 
-// append appends the Immunization. Its contained Patient is the same for everybody but for the number: the service does not
-// compare it with the person's record.
+// append appends the Immunization. Only the NHS number of the contained Patient varies, because the service does not
+// compare the other details with the record.
 func (v Vaccination) append(dst []byte, id string, dose int) []byte {
 	vaccines := [...]struct{ procedure, disease, product string }{{"822851000000102", "6142004", "34680411000001107"}, {"1324681000000101", "840539006", "39114911000001105"}}
 	vaccine, day := vaccines[v.Nth%len(vaccines)], fmt.Sprintf("%d-10-%02d", 2025-v.Nth/2%20, 1+v.Nth%28)
@@ -71,12 +71,12 @@ func vaccinator(method, path, format string, arguments ...any) call.Request {
 	return request("vaccinator", "urn:nhsd:apim:app:level3:immunisation-fhir-api imms:*.CRUDS", method, vaccinationsPath+path, format, arguments...)
 }
 
-// Record is answered with the id at the end of its Location.
+// Record returns the request that creates the record. The response's Location ends with its id.
 func (v Vaccination) Record() call.Request {
 	return vaccinator(http.MethodPost, "", "%s", v.append(nil, "", 1))
 }
 
-// Correct makes the first version of a record a second dose.
+// Correct returns the request that changes the dose number in version 1 of a record.
 func (v Vaccination) Correct(id string) call.Request {
 	r := vaccinator(http.MethodPut, "/"+id, "%s", v.append(nil, id, 2))
 	r.Header.Set("E-Tag", "1")
@@ -89,7 +89,7 @@ func ReadVaccination(id string) call.Request { return vaccinator(http.MethodGet,
 // DeleteVaccination deletes one record.
 func DeleteVaccination(id string) call.Request { return vaccinator(http.MethodDelete, "/"+id, "") }
 
-// Vaccinations searches for all of a person.
+// Vaccinations returns a search for all of a patient's vaccinations.
 func Vaccinations(number string) call.Request {
 	return vaccinator(http.MethodGet, "?"+url.Values{"patient.identifier": {numberSystem + "|" + number}, "-immunization.target": {"FLU,COVID"}}.Encode(), "")
 }

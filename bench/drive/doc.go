@@ -1,16 +1,11 @@
-// Package drive makes clients carry out operations, in a closed or an open loop.
+// Package drive runs clients in a closed or an open loop.
 //
-// The contract:
-//
-//   - Closed: each client begins when its last operation is answered. This shows what an
-//     operation costs, and how many a number of clients get.
-//   - Open: operations arrive at a rate, as a Poisson process drawn from a seed, whoever is
-//     busy. If all clients are busy the operation waits, and its latency counts from its
-//     arrival, so every arrival during a stall feels it (no coordinated omission).
-//     What arrived and was not begun before the end is counted as Unsent and has no
-//     latency: such a run did not hold its rate.
-//   - Drawing an operation and judging its answer are not part of its latency.
-//   - Lateness is how late clients themselves begin: what a timer, or a machine too busy to
-//     run the client, adds to latencies.
-//   - Time comes from package time, so tests run in a synctest bubble.
+//   - In a closed loop, each client starts an operation when its previous one completes. This measures cost and
+//     throughput.
+//   - In an open loop, operations arrive as a seeded Poisson process. Latency counts from the arrival, including any
+//     wait for a free client, so there is no coordinated omission. Arrivals not started by the end are counted as
+//     Unsent, and mean that the rate was not sustained.
+//   - Generating an operation and checking its response are not timed.
+//   - Lateness is the delay that timers and a busy machine add on the client's side.
+//   - All time comes from package time, so tests can use a synctest bubble.
 package drive

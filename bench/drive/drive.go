@@ -12,40 +12,37 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Client is one of those that ask at the same time. Its methods are called by one
-// goroutine, in this order, again and again.
+// Client is one concurrent client. A single goroutine calls its methods repeatedly, in the order listed.
 type Client interface {
-	// Draw makes the next operation. io.EOF ends this client's part of the run, another error the run.
+	// Draw prepares the next operation. io.EOF stops this client, and any other error stops the run.
 	Draw(ctx context.Context) error
-	// Send carries the operation out and waits for the answer. It bounds its own time.
+	// Send performs the operation. It must apply its own timeout.
 	Send(ctx context.Context) error
-	// Settle judges the answer, or Send's error, and counts it: answered at a moment, after
-	// a time that began when the operation was to.
+	// Settle checks and records the result of Send. at is the completion time, and took counts from the scheduled
+	// start.
 	Settle(at time.Time, took time.Duration, err error)
 }
 
-// Paced says how fast a run goes.
+// Paced sets the arrival rate of a run.
 type Paced struct {
-	// Rate is the operations a second at a time since the beginning; nil is a closed loop.
+	// Rate returns the operations per second at a time since the start. Nil selects a closed loop.
 	Rate func(since time.Duration) float64
 	// Seed draws the arrivals.
 	Seed uint64
 }
 
-// Driven is what a run tells of itself.
+// Driven reports how well an open loop kept to its schedule.
 type Driven struct {
-	// Lateness is how much later than they were to, operations began for which a client was
-	// waiting; of an open loop.
+	// Lateness records how late idle clients started their operations.
 	Lateness outcome.Histogram
-	// Unsent arrived, and were not begun before the end.
+	// Unsent counts the arrivals that were not started before the end.
 	Unsent int64
 }
 
 // faultPause keeps clients of a closed loop from spinning while no node answers.
 const faultPause = 10 * time.Millisecond
 
-// Run has clients work for a time. What they began is finished. The error is of a Draw,
-// or ctx's.
+// Run runs the clients for d and waits for operations in flight. An error comes from [Draw] or ctx.
 func Run(ctx context.Context, clients []Client, p Paced, d time.Duration) (Driven, error) {
 	if p.Rate == nil {
 		return Driven{Lateness: outcome.NewHistogram()}, closed(ctx, clients, d)
@@ -54,7 +51,7 @@ func Run(ctx context.Context, clients []Client, p Paced, d time.Duration) (Drive
 	return open(ctx, clients, &arrivals{schedule: NewSchedule(p, d), began: began, end: began.Add(d), lateness: outcome.NewHistogram()})
 }
 
-// closed lets all clients ask, to the end of what they ask last. Each asks once at least.
+// closed runs a closed loop, in which each client sends at least one request.
 func closed(ctx context.Context, clients []Client, d time.Duration) error {
 	deadline := time.Now().Add(d)
 	group, ctx := errgroup.WithContext(ctx)
@@ -137,7 +134,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// arrivals are the moments at which operations arrive. It is safe for concurrent use.
+// arrivals shares a schedule between concurrent clients.
 type arrivals struct {
 	mu         sync.Mutex
 	schedule   *Schedule
@@ -146,8 +143,7 @@ type arrivals struct {
 	unsent     int64
 }
 
-// next is the next arrival, or false when there is none or time is up: what has arrived
-// and is not begun by then stays undone.
+// next returns the next arrival, or false at the end. Once time is up, it counts the remaining arrivals as unsent.
 func (a *arrivals) next() (due time.Time, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

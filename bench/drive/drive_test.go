@@ -11,7 +11,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// stalling is a server that answers at once, but not in the second from stall on.
+// stalling is a fast server that stalls for one second.
 type stalling struct {
 	began      time.Time
 	stall, end time.Duration
@@ -52,9 +52,8 @@ func seen(t *testing.T, rate func(time.Duration) float64) (outcome.Operation, Dr
 	return recorder.End()[0], driven
 }
 
-// A stall of a second in ten is felt by a tenth of those who arrive at a rate, the first of
-// them for a second. Four clients of a closed loop tell of four slow operations in
-// thousands, which no percentile shows: that is the mistake that the open loop is against.
+// A one-second stall in ten seconds delays a tenth of an open loop's arrivals. A closed loop of four clients sees only
+// four slow operations in thousands, which is coordinated omission.
 func TestStallIsFeltByAllWhoArriveInIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, driven := seen(t, Steady(500))
@@ -79,7 +78,7 @@ func TestStallIsFeltByAllWhoArriveInIt(t *testing.T) {
 	})
 }
 
-// felt counts those that took at least so long.
+// felt counts the operations that took at least d.
 func felt(o outcome.Operation, d time.Duration) int {
 	low, high := 0.0, 100.0
 	for range 40 {
@@ -93,7 +92,7 @@ func felt(o outcome.Operation, d time.Duration) int {
 	return int(math.Round(float64(o.Count) * (100 - high) / 100))
 }
 
-// More than clients can do: latencies grow to the end, and what was not begun is counted.
+// Under overload, latencies keep growing and unsent operations are counted.
 func TestOverloadIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, driven := seen(t, Steady(8000)) // four clients can do 4,000 a second, or less
@@ -130,7 +129,7 @@ func TestScheduleIsRepeatableAndKeepsItsRate(t *testing.T) {
 	if n := len(one); n < 208_000 || n > 212_000 {
 		t.Errorf("%d arrivals in a minute at 3500/s", n)
 	}
-	// The gaps of a Poisson process vary as much as they are long.
+	// In a Poisson process, the standard deviation of the gaps equals their mean.
 	var sum, squares float64
 	for i := 1; i < len(one); i++ {
 		gap := (one[i] - one[i-1]).Seconds()

@@ -1,12 +1,8 @@
-// Package harness makes a run of the bench: it starts or finds a cluster, puts people into
-// it, sets clients to work on a mix, and returns what was seen as an outcome.Run.
+// Package harness runs a benchmark: it starts or connects to a cluster, loads patients, drives a mix and returns an
+// outcome.Run.
 //
-// The contract:
-//
-//   - Prepare makes a Stage on which phases are played. The caller closes it. One
-//     goroutine uses it.
-//   - A phase has a warm-up that does not count. Between phases nothing is asked.
-//   - Server CPU is that of the server processes during the phase, and nothing else.
-//   - Whatever a reader must know before believing a run is in its Findings, never only in
-//     a log.
+//   - [Prepare] returns a [Stage], which runs phases. It is not safe for concurrent use, and the caller must close it.
+//   - A phase starts with an unmeasured warm-up. No requests are sent between phases.
+//   - Server CPU time covers only the server processes, during the phase.
+//   - Anything that casts doubt on a run appears in its Findings, never only in a log.
 package harness

@@ -7,10 +7,10 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// lateAt is from where clients that begin late are told of: they add to latencies.
+// lateAt is the p99 client lateness above which a run gets a warning.
 const lateAt = 5 * time.Millisecond
 
-// findings are what has to be known before the numbers are believed.
+// findings returns warnings about the validity of a run.
 func findings(r outcome.Run) (said []string) {
 	for _, p := range r.Phases {
 		if p.Unsent > 0 {

@@ -15,29 +15,28 @@ import (
 	"vertebra/bench/people"
 )
 
-// Growth is a cluster that is filled in steps, and asked the same at each.
+// Growth configures a benchmark that loads a cluster in steps and measures it at each size.
 type Growth struct {
-	// Plan is how it is asked; its crowd's people and mix are those of each step.
+	// Plan is the base plan. Each step overrides its patient count and mix.
 	Plan Plan
-	// People are the steps' sizes, rising; Mixes are asked at each, one after the other.
+	// People lists the sizes in ascending order. All Mixes run at each size.
 	People []int
 	Mixes  []bench.Mix
-	// Asked is how many of the people are asked for, 0 for all. The same few at each size show
-	// what it costs that there are more, with a cache as warm.
+	// If set, Asked limits the number of patients requested. A fixed working set separates the cost of size from that
+	// of cache misses.
 	Asked int
 }
 
-// Grown is what one mix came to at one size.
+// Grown is the result of one mix at one size.
 type Grown struct {
 	People int           `json:"people"`
 	Mix    string        `json:"mix"`
 	Phase  outcome.Phase `json:"phase"`
-	// DiskBytes is what the nodes' folders hold then.
+	// DiskBytes is the total size of the data directories.
 	DiskBytes int64 `json:"disk_bytes"`
 }
 
-// Grow fills the plan's cluster step by step, and tells of each mix as it was asked. What
-// was seen before an error is returned beside it.
+// Grow runs the benchmark and passes each result to the callback. On error it returns the results so far.
 func Grow(ctx context.Context, g Growth, told func(Grown) error) (all []Grown, err error) {
 	g.Plan.Lab.Bare = true
 	cluster, err := faults.StartCluster(ctx, g.Plan.Lab)
@@ -82,7 +81,7 @@ func writePeople(w io.Writer, seed uint64, from, to int) error {
 	return buffered.Flush()
 }
 
-// ask plays one mix on the nodes as they are.
+// ask runs one mix at the cluster's current size.
 func (g Growth) ask(ctx context.Context, cluster *faults.Cluster, mix bench.Mix, size int) (one Grown, err error) {
 	p := g.Plan
 	p.Crowd.Mix, p.Crowd.People = mix, size

@@ -10,8 +10,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// The search finds what a system holds from below and from above, to within what was
-// asked for, with few tries.
+// The search converges quickly from below and from above.
 func TestSearchFindsTheRate(t *testing.T) {
 	for _, c := range []struct{ holds, first float64 }{{3500, 1000}, {3500, 3500}, {3500, 20_000}, {990, 1000}, {101, 1000}} {
 		tries := 0
@@ -32,7 +31,7 @@ func TestSearchFindsTheRate(t *testing.T) {
 	}
 }
 
-// phase has so many reads and writes, all of one latency each.
+// phase returns a phase with constant read and write latencies.
 func phase(reads, writes time.Duration, wrong, unsent int64) outcome.Phase {
 	operation := func(kind outcome.Kind, d time.Duration) outcome.Operation {
 		h := outcome.NewHistogram()
@@ -65,7 +64,6 @@ func TestAim(t *testing.T) {
 	}
 }
 
-// What a reader has to know is said.
 func TestFindings(t *testing.T) {
 	late := outcome.NewHistogram()
 	for range 10 {
@@ -86,7 +84,7 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// A day's curve is as long as a phase, its warm-up as busy as its first moment.
+// The daily curve spans one phase, and the warm-up uses its initial rate.
 func TestPaced(t *testing.T) {
 	mix, err := bench.MixOf(bench.SpineDay)
 	if err != nil {

@@ -11,48 +11,48 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Plan is how a run is made.
+// Plan configures a run.
 type Plan struct {
-	// Lab is the cluster to start; used when Running names none.
+	// Lab is the cluster to start if Running is empty.
 	Lab faults.Config
-	// Running are nodes that are there already, and hold the people.
+	// Running lists existing nodes that already hold the patients.
 	Running []Node
-	// Token is a bearer token for nodes that do not believe a gateway's headers.
+	// Token is a bearer token for nodes that do not trust gateway headers.
 	Token string
 
 	Crowd bench.CrowdSettings
 	// MaxAge is how old reads may be; 0 is linearizable.
 	MaxAge time.Duration
-	// Rate is the operations a second of an open loop; 0 is a closed loop.
+	// Rate is the arrival rate per second. Zero selects a closed loop.
 	Rate float64
-	// Flat ignores that a mix follows a day's curve.
+	// Flat disables the mix's daily curve.
 	Flat bool
-	// WarmUp passes before each phase is counted; Measure is then counted.
+	// Each phase runs unmeasured for WarmUp and is then measured for Measure.
 	WarmUp, Measure time.Duration
 	// Settle is the longest wait for the duplicate checks that follow a large load.
 	Settle time.Duration
-	// Links are put between the data centres of the cluster once people are in it.
+	// Links sets the network conditions between data centres after loading.
 	Links []outcome.Link
-	// Breakages befall the cluster during the first phase, and end with it.
+	// Breakages are the faults to inject during the first phase.
 	Breakages []faults.Breakage
-	// Said is told in a line how the run goes; may be nil.
+	// If set, Said receives progress messages.
 	Said func(line string)
 
 	Environment outcome.Environment
 	Command     []string
 }
 
-// Node is one that runs already.
+// Node describes a running node.
 type Node struct {
 	DataCentre        string
 	HTTP, GRPC, Admin string
 }
 
-// settings are the plan's, as a file has them.
+// settings converts the plan for the result file.
 func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 	client := string(p.Crowd.Protocol)
 	if p.Crowd.Protocol == bench.Unary {
-		client = "unary" // as the command line has it
+		client = "unary" // the command-line name
 	}
 	s := outcome.Settings{
 		System: system, Workload: p.Crowd.Mix.Name, Client: client, Clients: p.Crowd.Clients, Rate: p.Rate,

@@ -8,22 +8,20 @@ import (
 	"vertebra/bench/meter"
 )
 
-// Servers rest when each uses less than restShare of a core, for restSeconds in a row. A cluster that
-// is still busy after restMost is measured as it is.
+// Servers are idle once each has used less than restShare of a core for restSeconds. The wait ends after restMost.
 const (
 	restShare   = 0.15
 	restSeconds = 2
 	restMost    = 3 * time.Minute
 )
 
-// rest waits until servers have done what loading left them to do: compactions, and merges of the
-// search index, which would take cores and be counted as CPU of what is asked. Where the system
-// does not tell a process's CPU it returns at once.
+// rest waits for the compactions and index merges that follow a load, which would otherwise be charged to the workload.
+// It returns immediately if CPU time is unavailable.
 func rest(ctx context.Context, servers []meter.Server, said func(string)) error {
 	began, second := time.Now(), time.NewTicker(time.Second)
 	defer second.Stop()
 	last := make([]time.Duration, len(servers))
-	for quiet := -1; ; { // the first look only begins the first second
+	for quiet := -1; ; { // the first reading is the baseline
 		busy := false
 		for i, server := range servers {
 			used, known := server.CPU()

@@ -10,7 +10,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// samples are the CPU of servers second by second.
+// samples records the servers' CPU usage every second.
 type samples struct {
 	servers func() []meter.Server
 	end     chan struct{}
@@ -41,7 +41,7 @@ func (s *samples) sample(began time.Time) {
 	}
 }
 
-// read is the CPU of each; 0 for one that does not tell, or has no process now.
+// read returns each server's CPU time, or 0 if it is unavailable.
 func (s *samples) read() []time.Duration {
 	servers := s.servers()
 	all := make([]time.Duration, len(servers))
@@ -62,7 +62,7 @@ func (s *samples) series() (series []outcome.ProcessSeries) {
 	return series
 }
 
-// ownCPU is what this process has used.
+// ownCPU returns the CPU time of this process.
 func ownCPU() time.Duration {
 	used, _ := meter.Server{Process: os.Getpid()}.CPU()
 	return used

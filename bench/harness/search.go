@@ -8,17 +8,16 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Aim is what a rate must hold.
+// Aim is a latency objective.
 type Aim struct {
-	// Reads and Writes are the longest p99 of reads and searches, and of writes.
+	// Reads and Writes are p99 limits. Reads includes searches.
 	Reads, Writes time.Duration
 }
 
-// wrongShare is the share of operations that may go wrong where an aim holds.
+// wrongShare is the highest acceptable error rate.
 const wrongShare = 0.0001
 
-// Held reports whether a phase keeps the aim: both percentiles, all that arrived begun,
-// and nearly nothing wrong. Why says what it does not.
+// Held reports whether a phase met both latency limits with no unsent operations and few errors, and if not, why.
 func (a Aim) Held(p outcome.Phase) (held bool, why string) {
 	reads, writes := Latencies(p)
 	count, wrong := p.Right(), p.Wrong()
@@ -37,7 +36,7 @@ func (a Aim) Held(p outcome.Phase) (held bool, why string) {
 	return true, ""
 }
 
-// Latencies are those of all reads and searches, and of all writes of a phase.
+// Latencies returns a phase's combined histograms. Searches count as reads.
 func Latencies(p outcome.Phase) (reads, writes outcome.Histogram) {
 	reads, writes = outcome.NewHistogram(), outcome.NewHistogram()
 	for _, o := range p.Operations {
@@ -50,9 +49,8 @@ func Latencies(p outcome.Phase) (reads, writes outcome.Histogram) {
 	return reads, writes
 }
 
-// Search finds the highest rate that holds an aim, to within a part of it: up from the
-// first rate in steps of a half until one fails, then between what held and what failed.
-// It returns 0 when no rate held that is at least a tenth of the first. Try plays a rate.
+// Search finds the highest rate that try accepts, with the relative precision within. It raises the rate by half until
+// it fails, then bisects. It returns 0 if every rate down to a tenth of first fails.
 func Search(ctx context.Context, first, within float64, try func(rate float64) (held bool, err error)) (highest float64, err error) {
 	const up, tries = 1.5, 24
 	low, high := 0.0, 0.0

@@ -18,18 +18,18 @@ import (
 	"vertebra/bench/people"
 )
 
-// Stage is a system with people in it and clients in front of it.
+// Stage is a loaded cluster together with its clients.
 type Stage struct {
 	plan     Plan
 	measure  time.Duration   // of a phase
-	cluster  *faults.Cluster // nil for one that is there already
-	there    []meter.Server  // the nodes of one that is there already
+	cluster  *faults.Cluster // nil for an existing cluster
+	there    []meter.Server  // the nodes of an existing cluster
 	crowd    *bench.Crowd
 	recorder *outcome.Recorder
 	samples  *samples
 	began    time.Time
 	run      outcome.Run
-	// progress ticks when it is time to say how the run goes.
+	// progress ticks when a progress message is due.
 	progress <-chan time.Time
 }
 
@@ -62,7 +62,7 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	return s, nil
 }
 
-// Close ends what Prepare began.
+// Close closes the clients, and stops the cluster if Prepare started it.
 func (s *Stage) Close() (err error) {
 	if s.samples != nil {
 		close(s.samples.end)
@@ -77,7 +77,7 @@ func (s *Stage) Close() (err error) {
 	return err
 }
 
-// targets are where the clients ask, with people in them.
+// targets returns the nodes' addresses, after starting and loading a cluster if necessary.
 func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error) {
 	for _, n := range s.plan.Running {
 		t := bench.Target{HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Token: s.plan.Token, MaxAge: s.plan.MaxAge, DataCentre: n.DataCentre}
@@ -104,7 +104,7 @@ func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error)
 	return targets, s.cluster.Spread(s.plan.Links)
 }
 
-// furnish puts people into a new cluster, and what the mix needs beside them.
+// furnish loads patients, and any other data that the mix needs, into a new cluster.
 func (s *Stage) furnish(ctx context.Context) error {
 	began, mix := time.Now(), s.plan.Crowd.Mix
 	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Crowd) }); err != nil {
@@ -131,7 +131,7 @@ func (s *Stage) furnish(ctx context.Context) error {
 // fill loads the lines that write writes.
 func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) error) error {
 	input, out := io.Pipe()
-	go func() { _ = out.CloseWithError(write(out)) }() // heard by the loader
+	go func() { _ = out.CloseWithError(write(out)) }() // the loader reports the error
 	summary, err := cluster.Load(ctx, input)
 	_ = input.Close()
 	if err == nil && summary.Bad > 0 {
@@ -171,8 +171,7 @@ func writeLines(w io.Writer, c bench.CrowdSettings) error {
 	return buffered.Flush()
 }
 
-// Play plays a phase, warmed up, and returns it; it is in the run, too. Rate 0 is a closed
-// loop.
+// Play warms up and measures one phase, and adds it to the run. A rate of 0 selects a closed loop.
 func (s *Stage) Play(ctx context.Context, name string, rate float64) (outcome.Phase, error) {
 	return s.play(ctx, name, rate, true)
 }
@@ -220,10 +219,9 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 	return phase, nil
 }
 
-// progressEvery is how often a run says how it goes.
 const progressEvery = 5 * time.Second
 
-// PlayTurns divides the plan's measure into turns: only the first one is warmed up.
+// PlayTurns divides the measurement into phases, with a warm-up before the first only.
 func (s *Stage) PlayTurns(ctx context.Context, turns int) error {
 	s.measure = s.plan.Measure / time.Duration(turns)
 	for i := range turns {
@@ -235,7 +233,7 @@ func (s *Stage) PlayTurns(ctx context.Context, turns int) error {
 	return nil
 }
 
-// paced is how fast clients go: a warm-up at the rate that the phase begins with.
+// paced returns the pacing of a phase. A warm-up uses the phase's initial rate.
 func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Paced {
 	p := drive.Paced{Seed: s.plan.Crowd.Seed + uint64(len(s.run.Phases))}
 	switch {
@@ -251,8 +249,7 @@ func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Paced {
 	return p
 }
 
-// breakIt begins the faults that go on beside the first phase, and returns what ends them
-// and marks them on the timeline.
+// breakIt starts injecting faults in the first phase. The returned function stops them and marks them on the timeline.
 func (s *Stage) breakIt(ctx context.Context, began time.Time) func() error {
 	if len(s.plan.Breakages) == 0 || s.cluster == nil || len(s.run.Phases) > 0 {
 		return func() error { return nil }
@@ -283,7 +280,7 @@ func (s *Stage) read(ctx context.Context) (all []meter.Usage) {
 	return all
 }
 
-// servers are the processes as they are now: a fault may have made others of them.
+// servers returns the current processes, which change when a fault restarts a node.
 func (s *Stage) servers() []meter.Server {
 	if s.cluster == nil {
 		return s.there
@@ -298,7 +295,7 @@ func serversOf(cluster *faults.Cluster) (all []meter.Server) {
 	return all
 }
 
-// Run is all that was seen so far.
+// Run returns the results so far.
 func (s *Stage) Run() outcome.Run {
 	now := time.Now()
 	r := s.run

@@ -9,17 +9,16 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Interleaved is how two builds are played in turns.
+// Interleaved configures a comparison that alternates between two builds.
 type Interleaved struct {
-	// Stages are how often both are started anew: what a process happens to be like must not
-	// be taken for the build. Pairs of turns are played on each, every second one in the
-	// other order. Turn is how long one is: many short ones are disturbed more seldom than
-	// few long ones, and ranks forgive the few.
+	// Stages is the number of times both builds are started, to average out variation between processes. Each start
+	// runs Pairs pairs of turns in alternating order, each of length Turn. Short turns are disturbed less often, and
+	// rank tests tolerate those that are.
 	Stages, Pairs int
 	Turn          time.Duration
 }
 
-// Play plays both plans. Their runs have a phase for each pair, in the same order.
+// Play runs both plans. Each result has one phase per pair, in the same order.
 func (i Interleaved) Play(ctx context.Context, old, fresh Plan) (a, b outcome.Run, err error) {
 	for range i.Stages {
 		if err := i.stage(ctx, [2]Plan{old, fresh}, [2]*outcome.Run{&a, &b}); err != nil {

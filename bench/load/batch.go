@@ -8,26 +8,25 @@ import (
 	"time"
 )
 
-// batch is a run of lines of the input. It goes to the server as one message, and
-// again, with the same id and only what is unanswered, until nothing is.
+// batch is a sequence of lines sent as one message. A retry has the same id and contains only the pending lines.
 type batch struct {
 	id uint64
-	// open are the lines without a final answer. No two are about the same person: a
-	// server may carry out one and put off the other.
+	// open holds the pending lines. Their subjects are distinct, because the server may apply one line and defer
+	// another.
 	open []line
-	// bytes counts what was put into open.
+	// bytes is the total size of the lines added to open.
 	bytes int
-	// end and endLine are where the input was behind the batch.
+	// end and endLine are the input position after the batch.
 	end, endLine int64
 	loaded       int64
 	bad          []BadLine
-	// attempts counts the answers that put all or some of it off.
+	// attempts counts the responses so far, for the backoff.
 	attempts int
-	// due is when it is to be sent; zero while an answer is awaited.
+	// due is the next send time, or zero while the batch is in flight.
 	due time.Time
 }
 
-// size counts the lines, open and faulty: both bound a batch.
+// size counts pending and bad lines, since both use memory.
 func (b *batch) size() int { return len(b.open) + len(b.bad) }
 
 // fits reports whether the line may join the batch.
@@ -36,8 +35,7 @@ func (b *batch) fits(l line, o Options) bool {
 	return b.size() == 0 || b.size() < o.BatchLines && b.bytes+len(l.text) <= o.BatchBytes && !slices.ContainsFunc(b.open, same)
 }
 
-// readLines hands over the lines of the input until it or ctx ends, and returns the
-// input's error, nil at its end.
+// readLines sends lines to out until EOF or the end of ctx. It returns only read errors.
 func readLines(ctx context.Context, lines lineSource, out chan<- line) error {
 	defer close(out)
 	for {
@@ -56,8 +54,7 @@ func readLines(ctx context.Context, lines lineSource, out chan<- line) error {
 	}
 }
 
-// cutBatches makes batches of lines until they or ctx end. On a fast input they grow to
-// the limits. On a slow one, what there is goes out as soon as somebody takes it.
+// cutBatches groups lines into batches until the input or ctx ends. If the input is slow, it sends partial batches.
 func cutBatches(ctx context.Context, lines <-chan line, o Options, out chan<- *batch) {
 	defer close(out)
 	b := &batch{id: 1}
@@ -84,8 +81,8 @@ func cutBatches(ctx context.Context, lines <-chan line, o Options, out chan<- *b
 	}
 }
 
-// grow returns the next line. While there is none it offers what the batch holds, and
-// empties the batch, with the next id, when that was taken.
+// grow returns the next line. While it waits, it offers the partial batch to out, and starts a new one if that is
+// accepted.
 func (b *batch) grow(ctx context.Context, lines <-chan line, out chan<- *batch) (l line, more bool) {
 	select {
 	case l, more = <-lines:

@@ -16,14 +16,13 @@ import (
 // ErrOtherInput is returned when a checkpoint was made for another input.
 var ErrOtherInput = errors.New("load: the checkpoint is of another input")
 
-// headBytes is how much of the beginning of an input tells it from others.
+// headBytes is the length of the prefix that identifies an input.
 const headBytes = 4096
 
-// checkpointFormat is refused when it is not ours.
+// checkpointFormat is the only supported version of the file.
 const checkpointFormat = 1
 
-// Checkpoint says how far a Run came: all lines up to Line, which ends at Offset,
-// are answered. The zero value is the beginning.
+// Checkpoint records that all lines up to Line, which ends at Offset, are complete. The zero value is the start.
 type Checkpoint struct {
 	Format int `json:"format"`
 	// Offset counts bytes, Line lines from 1.
@@ -32,13 +31,12 @@ type Checkpoint struct {
 	// Loaded and Bad count the lines up to here.
 	Loaded int64 `json:"loaded"`
 	Bad    int64 `json:"bad"`
-	// HeadBytes and Head, a SHA-256, tell the input.
+	// Head is the SHA-256 of the input's first HeadBytes bytes.
 	HeadBytes int    `json:"headBytes"`
 	Head      string `json:"head"`
 }
 
-// readCheckpoint reads the checkpoint at path; one that does not exist is the
-// beginning.
+// readCheckpoint reads a checkpoint. A missing file gives the zero value.
 func readCheckpoint(path string) (Checkpoint, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -57,8 +55,7 @@ func readCheckpoint(path string) (Checkpoint, error) {
 	return c, nil
 }
 
-// write puts the checkpoint at path, whole or not at all. It is not synced: an older
-// one after a power loss only sends some lines again.
+// write replaces the file atomically. It does not sync, because an older checkpoint only causes lines to be resent.
 func (c Checkpoint) write(path string) error {
 	c.Format = checkpointFormat
 	text, err := json.Marshal(c)
@@ -75,9 +72,8 @@ func (c Checkpoint) write(path string) error {
 	return nil
 }
 
-// linesFrom returns the input behind the checkpoint, and the checkpoint with the head
-// of this input. A checkpoint of another input is ErrOtherInput: to begin anew without
-// being told could load a file that nobody meant.
+// linesFrom returns the input after the checkpoint, and the checkpoint with this input's hash. It returns ErrOtherInput
+// on a mismatch, because silently restarting could load the wrong file.
 func linesFrom(r io.Reader, o Options, from Checkpoint) (lineSource, Checkpoint, error) {
 	input := bufio.NewReaderSize(r, 1<<18)
 	head, err := input.Peek(headBytes)

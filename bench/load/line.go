@@ -15,24 +15,24 @@ import (
 
 // line is one line of the input.
 type line struct {
-	// number counts from 1; entry is that of a Record.
+	// number counts from 1. For entry, see [Record].
 	number, entry int64
-	// end is the offset in the input just behind the line and its newline.
+	// end is the input offset after the newline.
 	end int64
 	// text is the line without newline; nil when it has a fault or is blank.
 	text []byte
-	// subject is whom, or which pointer or vaccination, the line is about, "" when that cannot be seen from here.
+	// subject identifies the patient, pointer or vaccination, or is empty if unknown.
 	subject string
 	// fault says why the line cannot be sent at all.
 	fault string
-	// doubts counts the answers by which the server failed on it.
+	// doubts counts the internal server errors for this line.
 	doubts int
 }
 
 // lineSource is an input, line by line until io.EOF.
 type lineSource interface{ next() (line, error) }
 
-// preparedLines are those of another source, as Options.Prepare has them sent.
+// preparedLines applies Options.Prepare to another source.
 type preparedLines struct {
 	lineSource
 	prepare func(text []byte) ([]byte, error)
@@ -111,8 +111,7 @@ func (r *lineReader) read() (text []byte, over bool, err error) {
 	}
 }
 
-// faultOf says why the text can be no person, as far as that can be seen cheaply. The
-// server checks everything; what is plainly broken need not travel to it.
+// faultOf returns why text is malformed, or "". It makes only cheap checks; the server validates fully.
 func faultOf(text []byte) string {
 	switch {
 	case !utf8.Valid(text):
@@ -123,10 +122,9 @@ func faultOf(text []byte) string {
 	return ""
 }
 
-// subjectOf returns the id of the Patient, or the NHS number of one from a server with other ids, which may stand in an envelope with what
-// is not FHIR, or the number of the Patient in a Bundle. Of a DocumentReference it is the
-// pointer's own id, and of an Immunization its identifier: they may come before or after anything else about their person. It only
-// keeps lines about one subject in order: the server decides whom a line is about.
+// subjectOf returns a line's ordering key. For a Patient, whether bare, wrapped or in a Bundle, that is the NHS number.
+// Pointers and vaccinations use their own identifiers, so they are unordered relative to the patient. The server
+// determines the real subject.
 func subjectOf(text []byte) string {
 	if id := gjson.GetBytes(text, "resource.id"); id.Exists() {
 		return id.String()

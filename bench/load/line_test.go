@@ -38,9 +38,8 @@ func TestLineLimit(t *testing.T) {
 	}
 }
 
-// However an input is broken: no byte of it is lost, numbers and offsets grow, a line
-// is sent whole or not at all, and starting again behind any line gives the lines that
-// come after it.
+// For any input, every byte is consumed, positions increase, lines are never truncated, and resuming after a line
+// yields the remaining lines.
 func FuzzLine(f *testing.F) {
 	for _, seed := range []string{
 		"", "\n", "\n\n\n", "{}", "{}\r\n{}", "\ufeff{\"id\":\"1\"}\n", "\xff\n{}", "{\"resource\":{\"id\":\"9\"}}\n nul\n",
@@ -72,8 +71,7 @@ func FuzzLine(f *testing.F) {
 	})
 }
 
-// TestSubjects: lines about one subject are kept in order; a person's pointers and vaccinations are
-// subjects of their own, or a file that has them together would be sent line by line.
+// Pointers and vaccinations are separate subjects. Otherwise a file grouped by patient would be sent line by line.
 func TestSubjects(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"resourceType":"Patient","id":"9000000009"}`:                                                    "9000000009",

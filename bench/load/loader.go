@@ -17,16 +17,14 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// ErrStalled is returned when nothing was answered for Options.Patience.
+// ErrStalled is returned when no line completes for Options.Patience.
 var ErrStalled = errors.New("load: no progress")
 
-// maxDoubts is how often a line is tried that the server fails on without
-// saying that it is busy: a line that makes the server fail must not hold up the rest.
+// maxDoubts limits the attempts for a line that causes internal server errors, so that it cannot block the load.
 const maxDoubts = 5
 
-// Run loads the people that input holds, one a line or as Options.Split finds them. It returns what it did, also
-// beside an error: ErrStalled, ErrOtherInput, a *RefusedError, the input's error or
-// that of ctx. After any of them a Run with the same checkpoint goes on.
+// Run loads the records in input. The summary is valid even with an error, which may be ErrStalled, ErrOtherInput, a
+// *RefusedError, a read error or the error of ctx. Calling Run with the same checkpoint resumes the load.
 func Run(ctx context.Context, client vertebrav1.LocatorClient, input io.Reader, o Options) (Summary, error) {
 	o = o.withDefaults()
 	from, err := startOf(o)
@@ -81,10 +79,9 @@ type loader struct {
 	Options
 	client  vertebrav1.LocatorClient
 	batches chan *batch
-	session *session // nil while there is none
+	session *session // nil while disconnected
 
-	// window holds the batches that are not done, in the order of the input; held is one
-	// that waits because it is about somebody who is in the window.
+	// window holds the incomplete batches in input order. held waits because it shares a subject with one of them.
 	window   []*batch
 	held     *batch
 	subjects map[string]struct{}
@@ -101,11 +98,10 @@ type loader struct {
 	written             time.Time
 	loadedNow           int64
 	retries, reconnects int64
-	broke               error // what ended the last stream that broke
+	broke               error // the last stream error
 }
 
-// run is the loader's loop; it returns nil when the input has ended and all of it is
-// answered.
+// run is the main loop. It returns nil once every line is complete.
 func (l *loader) run(ctx context.Context) error {
 	input := l.batches
 	for {
@@ -115,7 +111,7 @@ func (l *loader) run(ctx context.Context) error {
 			return err
 		}
 		if input == nil && l.held == nil && len(l.window) == 0 {
-			return ctx.Err() // the reader stops at the end of ctx too, which is not that of the input
+			return ctx.Err() // cancellation also closes the input
 		}
 		select {
 		case b, more := <-l.room(input):
@@ -168,8 +164,8 @@ func (l *loader) broken() chan error {
 	return l.session.broken
 }
 
-// admit moves the held batch into the window unless somebody in it is there already:
-// then it waits, so that lines about one person take effect in their order.
+// admit moves the held batch into the window unless one of its subjects is already there. This keeps each patient's
+// lines in order.
 func (l *loader) admit() {
 	inWindow := func(line line) bool {
 		_, in := l.subjects[line.subject]
@@ -182,15 +178,14 @@ func (l *loader) admit() {
 		l.subjects[l.held.open[i].subject] = struct{}{}
 	}
 	if len(l.window) == 0 {
-		l.patience.Reset(l.Patience) // until now it was the input that was awaited
+		l.patience.Reset(l.Patience) // time spent waiting for input does not count
 	}
 	l.held.due = time.Now()
 	l.window = append(l.window, l.held)
 	l.held = nil
 }
 
-// dispatch sends what is due, opening a stream first when there is none, and sets the
-// timer to what is due next.
+// dispatch opens a stream if necessary, sends the batches that are due, and sets the timer for the next one.
 func (l *loader) dispatch(ctx context.Context) {
 	now := time.Now()
 	if l.session == nil {
@@ -222,7 +217,7 @@ func (l *loader) dispatch(ctx context.Context) {
 	l.wake.Reset(next.Sub(now))
 }
 
-// reconnectLater puts the unanswered batches off until another stream is open.
+// reconnectLater schedules a new stream and requeues the batches in flight.
 func (l *loader) reconnectLater(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -250,8 +245,8 @@ func (l *loader) reconnectLater(ctx context.Context, err error) error {
 	return nil
 }
 
-// drain takes the answers that arrived before the stream broke: sending their lines
-// again would be safe, but not free. A refusal among them comes again.
+// drain processes the responses received before the stream broke, to avoid resending their lines. It ignores fatal
+// errors, which will recur.
 func (l *loader) drain() {
 	for {
 		select {
@@ -271,8 +266,7 @@ func (l *loader) closeSession() {
 	}
 }
 
-// take carries out an answer. Answers to what was not asked are ignored: after a
-// broken stream an earlier one may be answered twice.
+// take processes a response. It ignores unexpected ones, which may be duplicates after a reconnection.
 func (l *loader) take(answer *vertebrav1.StreamResponse) error {
 	at := slices.IndexFunc(l.window, func(b *batch) bool { return b.id == answer.Id })
 	if at < 0 || !l.window[at].due.IsZero() {
@@ -283,7 +277,7 @@ func (l *loader) take(answer *vertebrav1.StreamResponse) error {
 		return &RefusedError{status.Errorf(codes.Internal, "%d answers to %d lines", len(answer.Results), len(b.open))}
 	}
 	l.failures = 0
-	// Each line is loaded, bad or put off.
+	// Each line is loaded, rejected or retried.
 	var again []line
 	var asked time.Duration
 	b.attempts++
@@ -315,8 +309,7 @@ func (l *loader) take(answer *vertebrav1.StreamResponse) error {
 	return nil
 }
 
-// verdictOfLine is verdictOf one line's failure. A failure that says how long to wait
-// may be tried again whatever its code.
+// verdictOfLine classifies a line's error. An error with a retry delay is always retryable.
 func verdictOfLine(failure *vertebrav1.Error, l *line) verdict {
 	v := verdictOf(codes.Code(failure.GetCode()))
 	if failure.GetRetryAfter() != nil {
@@ -331,8 +324,8 @@ func verdictOfLine(failure *vertebrav1.Error, l *line) verdict {
 	return tryAgain
 }
 
-// settle counts the batches at the front of the window that are done, tells of it, and
-// writes the checkpoint now and then.
+// settle removes completed batches from the front of the window, reports progress and periodically writes the
+// checkpoint.
 func (l *loader) settle() error {
 	before := l.done.Offset
 	for len(l.window) > 0 && len(l.window[0].open) == 0 {
@@ -358,7 +351,7 @@ func (l *loader) settle() error {
 	return l.done.write(l.Checkpoint)
 }
 
-// finish leaves the checkpoint where the Run ended, or removes it when all is loaded.
+// finish writes the checkpoint after a failure, and removes it after success.
 func (l *loader) finish(failed error) error {
 	if l.Checkpoint == "" {
 		return nil

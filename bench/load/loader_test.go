@@ -41,7 +41,7 @@ func people(n int) string {
 	return b.String()
 }
 
-// bads collects what was left out.
+// bads collects the skipped lines.
 func bads(o *Options) *[]string {
 	var list []string
 	o.OnBad = func(b BadLine) { list = append(list, fmt.Sprintf("line %d: %s", b.Line, b.Reason)) }
@@ -182,7 +182,7 @@ func TestRunLeavesOutALineThatTheServerKeepsFailingOn(t *testing.T) {
 	}
 }
 
-// Lines about one person take effect in the order of the input, whatever is put off.
+// Retries do not reorder one patient's lines.
 func TestRunKeepsTheOrderOfOnePerson(t *testing.T) {
 	server := newFakeLocator()
 	server.judge = func(id string, attempt int) *vertebrav1.Error {
@@ -258,8 +258,7 @@ type failingReader struct{ err error }
 
 func (r failingReader) Read([]byte) (int, error) { return 0, r.err }
 
-// An interrupted load goes on where all lines were answered, counts each line once, and
-// leaves no checkpoint behind when it is done.
+// An interrupted load resumes, counts each line once and removes its checkpoint.
 func TestRunResumes(t *testing.T) {
 	const n = 2000
 	server := newFakeLocator()
@@ -360,7 +359,7 @@ func TestRunSendsWhatThereIsOnASlowInput(t *testing.T) {
 		_, err := Run(t.Context(), client, in, o)
 		ended <- err
 	}()
-	// linesFrom looks at the first 4 KiB; only what comes later is slow.
+	// linesFrom waits for the first 4 KiB, so only later input is slow.
 	fmt.Fprint(out, people(200))
 	for n := int64(0); n < 190; {
 		n = <-loaded

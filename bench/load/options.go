@@ -5,38 +5,35 @@ import (
 	"time"
 )
 
-// Options bound a Run. Zero values mean the defaults.
+// Options configures Run. Zero values select the defaults.
 type Options struct {
-	// BatchLines and BatchBytes bound a batch: 256 and 1 MiB. The server takes 1,000 and
-	// 4 MiB.
+	// BatchLines and BatchBytes limit a batch. The defaults are 256 and 1 MiB; the server accepts 1,000 and 4 MiB.
 	BatchLines, BatchBytes int
-	// LineBytes bounds a line: 512 KiB.
+	// LineBytes limits a line. The default is 512 KiB.
 	LineBytes int
-	// Split reads an input of another form; nil is for NDJSON.
+	// If set, Split parses a format other than NDJSON.
 	Split Splitter
-	// Prepare turns the text of a line into what is sent; nil sends it as it is. Its error leaves the line out, and must not
-	// repeat what the line holds.
+	// If set, Prepare transforms each line. An error skips the line, and must not quote it.
 	Prepare func(text []byte) ([]byte, error)
-	// InFlight bounds the batches without an answer: 8.
+	// InFlight limits the unacknowledged batches. The default is 8.
 	InFlight int
-	// BackoffMin and BackoffMax bound the wait before another try: 50 ms and 5 s. A longer
-	// wait that the server asks for is kept to, up to a minute.
+	// BackoffMin and BackoffMax bound the retry delay, by default to 50 ms and 5 s. The server may ask for up to a
+	// minute.
 	BackoffMin, BackoffMax time.Duration
-	// Patience is how long a Run goes on without a line answered: 5 minutes.
+	// Patience is the longest time without progress. The default is 5 minutes.
 	Patience time.Duration
 	// Checkpoint is the path of the checkpoint; "" keeps none. It is removed when
 	// everything is loaded.
 	Checkpoint string
-	// CheckpointEvery is the least time between two writes of it: 1 s.
+	// CheckpointEvery is the minimum interval between checkpoints. The default is 1 s.
 	CheckpointEvery time.Duration
-	// OnBad is told of each line left out, in the order of the input; OnProgress how far
-	// the Run has come. Both are called by Run's own goroutine and must be quick. May be nil.
+	// If set, OnBad receives each skipped line in input order, and OnProgress the progress. They run on Run's goroutine
+	// and must not block.
 	OnBad      func(BadLine)
 	OnProgress func(Summary)
-	// OnBroken is told why a stream broke or was not opened, as OnBad is; the Run tries again.
+	// If set, OnBroken receives each stream error before Run retries. It must not block.
 	OnBroken func(error)
-	// Hopeless is asked whenever a stream broke: an error says that another try would end the same way, and ends the Run. The
-	// default is never.
+	// If set, Hopeless is called after each stream error. It returns an error to stop the load if retrying cannot help.
 	Hopeless func() error
 	// Jitter returns a number in [0,1) that spreads the waits of several loaders. The
 	// default is random.
@@ -45,29 +42,28 @@ type Options struct {
 
 // BadLine is a line that was left out.
 type BadLine struct {
-	// Line counts from 1; Entry is that of a Record.
+	// Line counts from 1. For Entry, see [Record].
 	Line, Entry int64
-	// Reason never repeats what the line holds.
+	// Reason never quotes the line.
 	Reason string
 }
 
-// Summary is what a Run did, or has done up to now.
+// Summary reports the progress of a load.
 type Summary struct {
-	// Line is the last line up to which all are answered; Offset its end in bytes.
+	// All lines up to Line are complete. Offset is that line's end in bytes.
 	Line, Offset int64
 	// Loaded and Bad count lines up to Line, those before a resumed checkpoint included.
 	Loaded, Bad int64
-	// ResumedAt is the line of the checkpoint that the Run went on from, ResumedOffset its
-	// end in bytes; 0 when none.
+	// ResumedAt and ResumedOffset give the position from which the load resumed, or 0.
 	ResumedAt, ResumedOffset int64
-	// LoadedNow counts what this Run loaded; Elapsed is how long it took.
+	// LoadedNow and Elapsed cover only this call of Run.
 	LoadedNow int64
 	Elapsed   time.Duration
-	// Retries counts answers that put lines off; Reconnects the streams that broke.
+	// Retries counts retried batches, and Reconnects broken streams.
 	Retries, Reconnects int64
 }
 
-// PerSecond is how many lines a second this Run loaded.
+// PerSecond returns the lines loaded per second.
 func (s Summary) PerSecond() float64 {
 	if s.Elapsed <= 0 {
 		return 0
@@ -108,7 +104,7 @@ func setDefault[T int | time.Duration](value *T, to T) {
 	}
 }
 
-// maxServerWait caps what a server may ask a loader to wait.
+// maxServerWait caps the retry delay that a server can request.
 const maxServerWait = time.Minute
 
 // backoff is how long to wait after the given number of failures in a row, or as long

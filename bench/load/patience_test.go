@@ -16,8 +16,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// slowLocator takes every line, each batch after a time. It is a client without a
-// connection, so that its time is the bubble's.
+// slowLocator accepts each batch after a delay. It has no connection, so it works in a synctest bubble.
 type slowLocator struct {
 	vertebrav1.LocatorClient
 	takes time.Duration
@@ -62,10 +61,10 @@ func (l *lateInput) Read(p []byte) (int, error) {
 	return l.Reader.Read(p)
 }
 
-// The time without a line answered is the server's: what the input took before is none of it.
+// Time spent waiting for input does not count as a stall.
 func TestPatienceBeginsWithTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := strings.NewReader(people(1) + strings.Repeat("\n", headBytes)) // what tells the input is there at once
+		first := strings.NewReader(people(1) + strings.Repeat("\n", headBytes)) // the hashed prefix is available immediately
 		input := io.MultiReader(first, &lateInput{5*time.Minute + 2*time.Second, strings.NewReader(person(2))})
 		summary, err := Run(t.Context(), slowLocator{takes: 3 * time.Second}, input, Options{})
 		if err != nil || summary.Loaded != 2 {
@@ -82,7 +81,7 @@ func (unreachableLocator) Stream(context.Context, ...grpc.CallOption) (vertebrav
 	return nil, status.Error(codes.Unavailable, "wrong certificate")
 }
 
-// Who reaches nobody is told why.
+// The error includes the reason why the connection failed.
 func TestWithoutAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := Run(t.Context(), unreachableLocator{}, strings.NewReader(people(5)), Options{})

@@ -15,13 +15,13 @@ import (
 // field 'name/0/use'" and "Missing value - 'name/0/family'".
 var fieldPattern = regexp.MustCompile(`(?:in field|Missing value -) '([A-Za-z][A-Za-z0-9_./\[\]:-]{0,100})'`)
 
-// wholePattern is the whole of what is said of a line as such; a number that is not in these words may be the line's.
+// wholePattern matches the diagnostics that are safe to print in full. Others may quote the line.
 var wholePattern = regexp.MustCompile(`^Invalid value - (the [a-z]+ is over [0-9]+ bytes|the test number of its id is that of another person)$`)
 
 // limitPattern matches the diagnostics for well-formed JSON that exceeds a limit of the server's parser.
 var limitPattern = regexp.MustCompile(`^[^']*(nested too deep|too many members|too many values) at byte [0-9]`)
 
-// longDigits is what no field name has and an NHS number or a date of birth does.
+// longDigits matches NHS numbers and dates, but no field name.
 var longDigits = regexp.MustCompile(`[0-9]{4}`)
 
 // reasonOf returns why the server rejected a line: the limit that it exceeds, or the error code and the invalid field.
@@ -55,7 +55,7 @@ func reasonOf(failure *vertebrav1.Error) string {
 // datePattern finds a value that is written as FHIR writes dates.
 var datePattern = regexp.MustCompile(`'[0-9]{4}(?:-[0-9]{2}){0,2}' in field`)
 
-// causeOf says what a value has to be, for the fields that other systems write otherwise.
+// causeOf describes the valid values of fields that other systems often format differently.
 func causeOf(field, diagnostics string) string {
 	name, dated := field[strings.LastIndexAny(field, "/.")+1:], datePattern.MatchString(diagnostics)
 	switch {

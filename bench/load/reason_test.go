@@ -7,7 +7,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// TestReasons: why a line is left out is said in words that cannot be the line's own.
+// A reason never quotes the line.
 func TestReasons(t *testing.T) {
 	for diagnostics, want := range map[string]string{
 		"Invalid value - the person is over 262144 bytes":                     "the person is over 262144 bytes",

@@ -6,13 +6,13 @@ import (
 	"fmt"
 )
 
-// Record is what a line of NDJSON would hold, of an input in another form.
+// Record is the equivalent of a line in a format other than NDJSON.
 type Record struct {
-	// Line is where it begins, from 1; Entry its place among the records where several may share a line, else 0.
+	// Line is the record's first line, from 1. Entry is its position if records can share a line, and otherwise 0.
 	Line, Entry int64
-	// End is the offset in the input behind the record. No two have the same.
+	// End is the input offset after the record. It must be unique.
 	End int64
-	// Text is the JSON; Fault says instead why there is none, without repeating what the input holds.
+	// Either Text holds the JSON, or Fault describes an error without quoting the input.
 	Text  []byte
 	Fault string
 }
@@ -24,7 +24,7 @@ type Splitter func(input *bufio.Reader) (next func() (Record, error))
 type recordReader struct {
 	record func() (Record, error)
 	limit  int
-	// from is where a resumed Run goes on: a splitter has to see its input from the beginning.
+	// from is the offset at which to resume. Earlier records are parsed and skipped, since a splitter cannot seek.
 	from int64
 }
 

@@ -31,8 +31,7 @@ func splitAtCommas(input *bufio.Reader) func() (Record, error) {
 	}
 }
 
-// TestRunOfAnotherForm: what a splitter finds is loaded as lines are, and a Run that was stopped goes on behind the last record
-// that was answered, though all stand in one line.
+// Records from a splitter load and resume like lines, even when they all share one line.
 func TestRunOfAnotherForm(t *testing.T) {
 	var list []string
 	for i := range 100 {

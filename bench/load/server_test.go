@@ -18,13 +18,12 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// fakeLocator is a Locator that keeps people in a map and fails as it is told.
+// fakeLocator is an in-memory Locator with injectable failures.
 type fakeLocator struct {
 	vertebrav1.UnimplementedLocatorServer
-	// judge answers one line; nil takes it. attempt counts from 1 for each person.
+	// judge returns a line's error, or nil to accept it. attempt counts from 1 for each patient.
 	judge func(id string, attempt int) *vertebrav1.Error
-	// breaks says whether the stream breaks at this batch; before or after it was carried
-	// out is the fake's choice by turns, since a client cannot tell.
+	// breaks returns an error to break the stream at a batch, alternately before and after applying it.
 	breaks func(batch int) error
 
 	mu       sync.Mutex

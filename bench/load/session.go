@@ -90,8 +90,7 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 	}
 }
 
-// RefusedError is returned when the server refuses the load itself and not a line:
-// trying again would change nothing.
+// RefusedError means that the server rejected the whole load, so retrying cannot help.
 type RefusedError struct{ Err error }
 
 // Error implements error.
@@ -100,14 +99,14 @@ func (e *RefusedError) Error() string { return fmt.Sprintf("load: refused: %v", 
 // Unwrap returns the server's status.
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// verdict is what a code means for what it answers.
+// verdict is the action to take for a status code.
 type verdict int
 
 const (
-	leaveOut   verdict = iota // this line can never be taken
-	tryAgain                  // later, as often as it takes
-	tryFewMore                // a few times: perhaps the server is at fault, perhaps the line
-	giveUp                    // nothing of this load can be taken
+	leaveOut   verdict = iota // skip the line
+	tryAgain                  // retry indefinitely
+	tryFewMore                // retry a few times; the line may be the cause
+	giveUp                    // abort the load
 )
 
 func verdictOf(code codes.Code) verdict {

@@ -18,20 +18,20 @@ import (
 	"vertebra/bench/people"
 )
 
-// Node is one that holds the first People of a generator.
+// Node describes a node that holds the first People patients of Generator.
 type Node struct {
 	// HTTP, GRPC and Admin are host:port. If GRPC is empty, the kinds of registration that load a relative are skipped.
 	HTTP, GRPC, Admin string
 	Generator         *people.Generator
 	People            int
-	// Nonce tells what this run makes from what others made.
+	// Nonce distinguishes this run's data from that of other runs.
 	Nonce uint64
 }
 
 // patience is how long one call may take.
 const patience = time.Minute
 
-// mistyped has a letter too few, too many or another one, or two neighbours exchanged.
+// mistyped deletes, inserts or replaces a letter, or swaps two adjacent ones.
 func mistyped(dice *rand.Rand, name string) string {
 	letters := []rune(name)
 	at, other := dice.IntN(len(letters)), rune('a'+dice.IntN(26))
@@ -48,7 +48,7 @@ func mistyped(dice *rand.Rand, name string) string {
 	return string(letters)
 }
 
-// quantile sorts the times.
+// quantile returns the qth quantile. It sorts times in place.
 func quantile(times []time.Duration, q float64) time.Duration {
 	if len(times) == 0 {
 		return 0

@@ -19,16 +19,16 @@ import (
 	"vertebra/bench/meter"
 )
 
-// Traced is what came of one file.
+// Traced is the result of one batch trace.
 type Traced struct {
-	// By says what its rows have: the number, or a misspelt name.
+	// By is "number" or "misspelt name".
 	By string
-	// Of the Rows, Right and Wrong ones were matched.
+	// Right and Wrong count the correctly and incorrectly matched rows.
 	Rows, Right, Wrong int
 	Took               time.Duration
-	// Idle and Busy are the p99 of reads before the file and meanwhile.
+	// Idle and Busy are the p99 read latencies before and during the trace.
 	Idle, Busy time.Duration
-	// Grown is the most bytes by which the node's memory was above what it had before.
+	// Grown is the peak growth of the node's memory in bytes.
 	Grown int64
 }
 
@@ -55,7 +55,7 @@ type tracer struct {
 	dice             *rand.Rand
 }
 
-// BatchTraces sends a file of so many rows with numbers, and one with misspelt names, and tells of each.
+// BatchTraces traces one file by NHS number and one by misspelt name, and passes each result to the callback.
 func BatchTraces(ctx context.Context, n Node, rows int, tell func(Traced)) error {
 	t := &tracer{
 		Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 30)),
@@ -69,7 +69,7 @@ func BatchTraces(ctx context.Context, n Node, rows int, tell func(Traced)) error
 	for _, id := range []string{t.mailbox.ID, traceService} {
 		r := call.New(http.MethodPost, "/admin/v1/mailboxes")
 		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t}`, id, t.mailbox.Password, t.mailbox.Key, id == traceService)
-		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's may be there
+		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's mailbox may exist
 			return fmt.Errorf("making a mailbox: %w", err)
 		}
 	}
@@ -83,7 +83,7 @@ func BatchTraces(ctx context.Context, n Node, rows int, tell func(Traced)) error
 	return nil
 }
 
-// file has the people in their order, and again from the first if there are too few.
+// file returns a request file that lists the patients in order, repeating them if necessary.
 func (t *tracer) file(by string, rows int) []byte {
 	file := fmt.Appendf(nil, "MPTREQ_20261104093000,SPINE_MPTPHASE4_TRACE,20261104093000,%d\n", rows)
 	for i := range rows {
@@ -126,8 +126,8 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (Traced, error)
 	return result, t.judge(ctx, reply, &result)
 }
 
-// watch reads people at a steady pace until done, which is asked four times a second. It returns their p99, and the most memory that
-// the node has had.
+// watch reads patients at a steady rate, polling done four times per second. It returns the p99 latency and the node's
+// peak memory.
 func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time.Duration, memory int64, err error) {
 	var times []time.Duration
 	for pace := time.Tick(readEvery); ; <-pace {
@@ -137,7 +137,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 			return 0, 0, errors.Join(err, fmt.Errorf("a read was answered %d", a.Status))
 		}
 		if times = append(times, time.Since(began)); len(times)%200 == 1 {
-			figures, _ := meter.ReadFigures(ctx, t.Admin) // one that is missed leaves the others
+			figures, _ := meter.ReadFigures(ctx, t.Admin) // a missed sample is harmless
 			memory = max(memory, int64(figures["process_resident_memory_bytes"]))
 		}
 		if len(times)%50 == 0 {

@@ -1,7 +1,6 @@
-// Package meter reads what server processes have used: CPU from the kernel, to the
-// nanosecond, for processes on this machine; syncs and bytes from the metrics of a node.
+// Package meter reads the resource usage of servers. CPU time of local processes comes from the kernel, and fsyncs and
+// bytes written from a node's metrics.
 //
-// The contract: what cannot be read is zero and not an error, so that a run continues
-// beside a node that is down. Reading CPU costs the process nothing; Read also fetches one
-// page of its metrics.
+// Unavailable values are zero rather than errors, so a run continues while a node is down. Reading CPU time costs the
+// server nothing; [Server.Read] also scrapes its metrics.
 package meter

@@ -14,13 +14,13 @@ import (
 // Figures are a node's metrics by name and labels, as its admin port shows them.
 type Figures map[string]float64
 
-// maxFiguresBytes bounds a node's metrics, patience the time that they may take.
+// Size and time limits of a scrape.
 const (
 	maxFiguresBytes = 8 << 20
 	patience        = 2 * time.Second
 )
 
-// ReadFigures asks an admin port, host:port, for a node's metrics. No address has none.
+// ReadFigures scrapes the admin port at host:port. It returns nil for an empty address.
 func ReadFigures(ctx context.Context, admin string) (Figures, error) {
 	if admin == "" {
 		return nil, nil
@@ -43,7 +43,7 @@ func ReadFigures(ctx context.Context, admin string) (Figures, error) {
 	return parseFigures(io.LimitReader(response.Body, maxFiguresBytes))
 }
 
-// parseFigures reads the text format. What is no number is left out.
+// parseFigures parses the Prometheus text format, skipping malformed lines.
 func parseFigures(r io.Reader) (Figures, error) {
 	f := Figures{}
 	lines := bufio.NewScanner(r)

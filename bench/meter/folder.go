@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// Folder adds up the bytes of a folder's files, which may come and go meanwhile.
+// Folder returns the total size of the files below dir. It tolerates concurrent changes.
 func Folder(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {

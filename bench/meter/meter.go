@@ -16,18 +16,16 @@ type Server struct {
 	Admin string
 }
 
-// Usage is what a process has used since it began. What cannot be told is zero.
+// Usage is a process's cumulative resource usage. Unknown values are zero.
 type Usage struct {
-	// Process is whose it is, 0 for one elsewhere.
+	// Process is the process id, or 0 for a remote server.
 	Process int
-	// CPU is up to the end of the reading, CPUBefore up to its beginning: what it costs a node to
-	// tell its metrics is in no interval between two readings.
+	// CPU and CPUBefore are read after and before the scrape, so that intervals can exclude its cost.
 	CPU, CPUBefore time.Duration
-	// Told: a node answered for its metrics. Fsyncs counts syncs of the log, Written the bytes
-	// that reached the disk.
+	// Told reports whether the scrape succeeded. Fsyncs counts log syncs, and Written the bytes written to disk.
 	Told            bool
 	Fsyncs, Written int64
-	// Memory is what is resident.
+	// Memory is the resident size in bytes.
 	Memory int64
 }
 
@@ -39,7 +37,7 @@ const (
 	metricWritten = "vertebra_storage_written_bytes"
 )
 
-// Read returns what the process has used.
+// Read returns the server's current usage.
 func (s Server) Read(ctx context.Context) (u Usage) {
 	before, _ := s.CPU()
 	figures, err := ReadFigures(ctx, s.Admin)
@@ -60,7 +58,7 @@ func (s Server) Read(ctx context.Context) (u Usage) {
 	return u
 }
 
-// CPU is what a process of this machine has used, false where it cannot be told.
+// CPU returns the CPU time of a local process, or false if it is unavailable.
 func (s Server) CPU() (time.Duration, bool) {
 	if s.Process == 0 {
 		return 0, false
@@ -68,11 +66,11 @@ func (s Server) CPU() (time.Duration, bool) {
 	return processCPU(s.Process)
 }
 
-// Since is what was used from one reading to the next, as an outcome has it.
+// Since returns the usage between two readings.
 func (s Server) Since(before, after Usage) outcome.Process {
 	p := outcome.Process{Name: s.Name, DataCentre: s.DataCentre, Memory: after.Memory, Restarted: before.Process != after.Process}
 	if p.Restarted {
-		before = Usage{Told: true} // the other process has begun with nothing
+		before = Usage{Told: true} // a new process starts from zero
 	}
 	told := before.Told && after.Told
 	if told || after.Process != 0 {

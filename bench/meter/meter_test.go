@@ -59,7 +59,7 @@ func TestMetricsAreAddedUp(t *testing.T) {
 	}
 }
 
-// What was used in an interval is of the process that ended it, and of nothing else.
+// After a restart, an interval covers only the new process.
 func TestSinceIsOfOneProcess(t *testing.T) {
 	began := Usage{Process: 7, Told: true, CPUBefore: 9 * time.Second, CPU: 10 * time.Second, Fsyncs: 100, Written: 1000}
 	ended := Usage{Process: 7, Told: true, CPUBefore: 12 * time.Second, CPU: 13 * time.Second, Fsyncs: 150, Written: 1800}

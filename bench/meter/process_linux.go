@@ -12,8 +12,8 @@ import (
 	"unsafe"
 )
 
-// processCPU asks the clock that the kernel keeps for each process (clock_getcpuclockid(3)):
-// /proc counts in ticks of 10 ms, which is one per cent of a turn of a second.
+// processCPU reads the process's CPU clock; see clock_getcpuclockid(3). The 10 ms ticks of /proc are too coarse for
+// short turns.
 func processCPU(pid int) (time.Duration, bool) {
 	const schedulerClock = 2
 	id := int32(^pid<<3 | schedulerClock)
@@ -22,10 +22,10 @@ func processCPU(pid int) (time.Duration, bool) {
 	return time.Duration(t.Nano()), failed == 0
 }
 
-// PeakMemory is the largest resident set that a process has had; 0 where it cannot be told.
+// PeakMemory returns the peak resident size of a process, or 0 if it is unknown.
 func PeakMemory(pid int) int64 { return procNumber(pid, "status", "VmHWM:") << 10 }
 
-// procNumber returns the first number behind a name in a file of /proc.
+// procNumber returns the number after name in a file of /proc.
 func procNumber(pid int, file, name string) int64 {
 	if pid == 0 {
 		return 0

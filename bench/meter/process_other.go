@@ -4,10 +4,10 @@ package meter
 
 import "time"
 
-// Other systems tell nothing of another process without tools of their own.
+// Usage of other processes is available only on Linux.
 func processCPU(int) (time.Duration, bool) { return 0, false }
 func residentMemory(int) int64             { return 0 }
 func writtenBytes(int) int64               { return 0 }
 
-// PeakMemory is the largest resident set that a process has had; 0 where it cannot be told.
+// PeakMemory returns 0, because the peak resident size is available only on Linux.
 func PeakMemory(int) int64 { return 0 }

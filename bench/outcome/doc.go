@@ -1,19 +1,11 @@
-// Package outcome is the result of a run of the bench: one file, which says where and how
-// it was made, and holds the counts raw enough to be judged again.
+// Package outcome defines the result file of a benchmark run. It holds the settings and enough raw data for later
+// analysis.
 //
-// The contract:
+//   - A [Run] has one phase per measured interval. Warm-ups appear only in the timeline.
+//   - Operations are counted per client data centre, so that one centre's problems are not averaged away.
+//   - Latencies are complete HdrHistograms, which can be merged. In an open loop they count from the scheduled start.
+//   - Only correct responses have a latency. Failures are counted by kind.
+//   - The file contains no patient identifiers.
 //
-//   - A Run has a phase for each interval that was measured: a step in a search for a rate,
-//     a turn of a comparison, or the only one. What passed between them, such as warm-up,
-//     is only in the timeline.
-//   - Operations are counted separately for the data centre of each client, so that what
-//     one centre feels is not hidden by the others.
-//   - Latencies are whole HdrHistograms, so files can be merged and any percentile taken
-//     later. In an open loop they count from when the operation was due, at the settings'
-//     rate.
-//   - Only right answers have a latency. Wrong ones are counted by kind.
-//   - A Recorder counts while a run goes on. It is safe for concurrent use.
-//   - Nothing here names a person.
-//
-// The file format is versioned (Format). Read refuses others.
+// [ReadFile] rejects any version other than [Format].
 package outcome

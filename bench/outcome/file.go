@@ -8,11 +8,10 @@ import (
 	"os"
 )
 
-// maxFileBytes bounds a file that is read: a histogram has some kilobytes, an hour's
-// timeline some hundred.
+// maxFileBytes limits a result file. An hour's timeline takes a few hundred kilobytes.
 const maxFileBytes = 256 << 20
 
-// ErrFormat is a file of another form, or none of a run's at all.
+// ErrFormat means that a file is malformed or has an unsupported version.
 var ErrFormat = errors.New("outcome: the file does not hold a run of this form")
 
 // Write writes the run as JSON.
@@ -23,7 +22,7 @@ func (r Run) Write(w io.Writer) error {
 	return e.Encode(r)
 }
 
-// read reads what Write wrote. ErrFormat for anything else.
+// read parses the output of Write, or returns ErrFormat.
 func read(from io.Reader) (r Run, err error) {
 	if err := json.NewDecoder(io.LimitReader(from, maxFileBytes)).Decode(&r); err != nil {
 		return Run{}, fmt.Errorf("%w: %w", ErrFormat, err)

@@ -8,36 +8,34 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Values are kept from 1 µs to a minute, in nanoseconds, to three figures or a microsecond. Longer ones
-// count as a minute: no client waits so long.
+// Values are nanoseconds, clamped to between 1 µs and a minute, with a precision of three digits or 1 µs.
 const (
 	shortest = int64(time.Microsecond)
 	longest  = int64(time.Minute)
 	figures  = 3
 )
 
-// Histogram is a distribution of durations. The zero value is empty and cannot be
-// recorded into; NewHistogram's can. It is not safe for concurrent use. As JSON it is a
-// string: HdrHistogram's V2 form, compressed, in base64, as its other libraries read it.
+// Histogram is a distribution of durations. The zero value is empty and read-only. It is not safe for concurrent use.
+// Its JSON form is HdrHistogram's compressed V2 encoding in base64.
 type Histogram struct{ hdr *hdrhistogram.Histogram }
 
-// NewHistogram returns an empty one.
+// NewHistogram returns an empty histogram.
 func NewHistogram() Histogram { return Histogram{hdrhistogram.New(shortest, longest, figures)} }
 
 // Record counts a duration.
 func (h Histogram) Record(d time.Duration) {
-	// Cannot fail: the value is cut to what is kept.
+	// A clamped value cannot fail.
 	_ = h.hdr.RecordValue(min(max(int64(d), shortest), longest))
 }
 
-// Add counts what another has.
+// Add merges o into h.
 func (h Histogram) Add(o Histogram) {
 	if o.hdr != nil {
 		h.hdr.Merge(o.hdr)
 	}
 }
 
-// Count is how many were counted.
+// Count returns the number of recorded values.
 func (h Histogram) Count() int64 {
 	if h.hdr == nil {
 		return 0
@@ -45,7 +43,7 @@ func (h Histogram) Count() int64 {
 	return h.hdr.TotalCount()
 }
 
-// At is the duration that a percentile of them did not exceed; 0 when there is none.
+// At returns the value at a percentile, or 0 if h is empty.
 func (h Histogram) At(percentile float64) time.Duration {
 	if h.Count() == 0 {
 		return 0
@@ -53,15 +51,15 @@ func (h Histogram) At(percentile float64) time.Duration {
 	return time.Duration(h.hdr.ValueAtPercentile(percentile))
 }
 
-// Max is the longest; 0 when there is none.
+// Max returns the largest value, or 0 if h is empty.
 func (h Histogram) Max() time.Duration {
 	if h.Count() == 0 {
-		return 0 // an empty one's is the width of its first bucket
+		return 0 // the library would return the first bucket's width
 	}
 	return time.Duration(h.hdr.Max())
 }
 
-// Mean is the average; 0 when there is none.
+// Mean returns the mean, or 0 if h is empty.
 func (h Histogram) Mean() time.Duration {
 	if h.Count() == 0 {
 		return 0
@@ -69,7 +67,7 @@ func (h Histogram) Mean() time.Duration {
 	return time.Duration(h.hdr.Mean())
 }
 
-// Copy returns one that later records do not change.
+// Copy returns an independent copy.
 func (h Histogram) Copy() Histogram {
 	c := NewHistogram()
 	c.Add(h)

@@ -114,7 +114,7 @@ func TestReadRefusesWhatIsNoRun(t *testing.T) {
 	}
 }
 
-// Progress is that of the last whole second, and asking for it takes nothing from the second that is being counted.
+// Progress covers the last full second, and reading it does not disturb the current one.
 func TestLately(t *testing.T) {
 	began := time.Unix(0, 0)
 	r := NewRecorder(began)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Recorder counts what clients see while a run goes on. It is safe for concurrent use.
+// Recorder collects the results of operations during a run. It is safe for concurrent use.
 type Recorder struct {
 	began time.Time
 
@@ -13,11 +13,10 @@ type Recorder struct {
 	counters []*Counter
 }
 
-// NewRecorder returns one whose timeline begins at a moment.
+// NewRecorder returns a recorder whose timeline starts at began.
 func NewRecorder(began time.Time) *Recorder { return &Recorder{began: began} }
 
-// Counter returns the counter of an operation of clients in a data centre: the same one
-// for the same names.
+// Counter returns the counter for an operation and data centre, creating it if necessary.
 func (r *Recorder) Counter(name string, kind Kind, dataCentre string) *Counter {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,8 +37,7 @@ func (r *Recorder) all() []*Counter {
 	return r.counters[:len(r.counters):len(r.counters)]
 }
 
-// Begin forgets what was counted since the last phase, so that a phase begins. The
-// timeline keeps it.
+// Begin starts a phase by resetting the counts. The timeline is unaffected.
 func (r *Recorder) Begin() {
 	for _, c := range r.all() {
 		c.take()
@@ -55,7 +53,7 @@ func (r *Recorder) End() (operations []Operation) {
 	return operations
 }
 
-// Since is a moment in seconds of the timeline.
+// Since returns the offset of t on the timeline, in seconds.
 func (r *Recorder) Since(t time.Time) float64 { return t.Sub(r.began).Seconds() }
 
 // Series returns the timeline up to a moment.
@@ -66,8 +64,8 @@ func (r *Recorder) Series(until time.Time) (series []Series) {
 	return series
 }
 
-// Lately returns the right answers of the last whole second, the highest p99 among its operations in microseconds, and all that
-// have failed since the start. Unlike Series it may be called while clients count.
+// Lately returns the successes and highest p99, in microseconds, of the last full second, and all failures so far.
+// Unlike Series, it may be called while clients are running.
 func (r *Recorder) Lately(now time.Time) (answered int64, p99 float64, failed int64) {
 	for _, c := range r.all() {
 		c.mu.Lock()
@@ -108,8 +106,7 @@ func newCounts() counts {
 	return counts{latency: NewHistogram(), age: NewHistogram(), errors: map[string]int64{}}
 }
 
-// Right counts a call that was answered rightly at a moment: one latency, and as many
-// right answers as the call carried operations.
+// Right records a successful request that carried the given number of operations.
 func (c *Counter) Right(at time.Time, took time.Duration, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,7 +117,7 @@ func (c *Counter) Right(at time.Time, took time.Duration, operations int64) {
 	c.series.Count[len(c.series.Count)-1] += operations
 }
 
-// Beside counts the right answers of a call that had wrong ones, too. Its latency says nothing: a refusal is quick.
+// Beside counts the successes of a partly failed batch. It records no latency, because errors are fast.
 func (c *Counter) Beside(at time.Time, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +126,7 @@ func (c *Counter) Beside(at time.Time, operations int64) {
 	c.series.Count[len(c.series.Count)-1] += operations
 }
 
-// Wrong counts operations that were answered wrongly, or not, by kind.
+// Wrong counts failed operations by kind.
 func (c *Counter) Wrong(at time.Time, kind string, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,14 +135,14 @@ func (c *Counter) Wrong(at time.Time, kind string, operations int64) {
 	c.series.Errors[len(c.series.Errors)-1] += operations
 }
 
-// TooMany counts a right answer that said only that too many people match.
+// TooMany counts a TOO_MANY_MATCHES response.
 func (c *Counter) TooMany() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.phase.tooMany++
 }
 
-// Age counts how old an answer said it was, and whether it was older than it may be.
+// Age records a response's age and whether it exceeded the allowed staleness.
 func (c *Counter) Age(age time.Duration, tooOld bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,8 +152,7 @@ func (c *Counter) Age(age time.Duration, tooOld bool) {
 	}
 }
 
-// roll closes the seconds that are over. What comes late counts in the current one: the
-// list of seconds only grows. The lock is held.
+// roll advances the timeline to at. Late results count in the current second. The caller holds c.mu.
 func (c *Counter) roll(at time.Time) {
 	second := int(at.Sub(c.began) / time.Second)
 	for s := &c.series; len(s.Count) <= second || len(s.Count) == 0; {
@@ -177,7 +173,7 @@ func (c *Counter) close() {
 	c.second.Reset()
 }
 
-// take returns what was counted in a phase and begins another.
+// take returns and resets the phase's counts.
 func (c *Counter) take() Operation {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,7 +186,7 @@ func (c *Counter) take() Operation {
 	return o
 }
 
-// seriesUntil returns the timeline, which is not counted on from then.
+// seriesUntil returns the timeline. Nothing may be recorded afterwards.
 func (c *Counter) seriesUntil(until time.Time) Series {
 	c.mu.Lock()
 	defer c.mu.Unlock()

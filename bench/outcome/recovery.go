@@ -8,43 +8,40 @@ import (
 	"text/tabwriter"
 )
 
-// What is normal, judged second by second: no errors, at least normalShare of the answers
-// and at most normalFactor of the p99 that were usual in the calm seconds before, for
-// normalSeconds in a row. A p99 below normalFloor is never too long: a thousandth that a
-// busy machine adds is no fault of anybody's.
+// A second is normal if it has no errors, at least normalShare of the baseline throughput, and a p99 within
+// normalFactor of the baseline or below normalFloor. The baseline covers the calmSeconds before the fault. Recovery
+// requires normalSeconds in a row.
 const (
 	calmSeconds   = 10
 	normalSeconds = 3
 	normalShare   = 0.5
 	normalFactor  = 3.0
 	normalFloor   = 20_000.0 // microseconds
-	// fewest is below how many answers a second's p99 says nothing.
+	// fewest is the minimum sample size for a meaningful p99.
 	fewest = 10
 )
 
-// Recovery is how one kind of call, of clients of one data centre, came through a mark.
+// Recovery describes the effect of a fault on one kind of operation in one data centre.
 type Recovery struct {
 	Mark       Mark   `json:"mark"`
 	Kind       Kind   `json:"kind"`
 	DataCentre string `json:"data_centre,omitempty"`
-	// Errors were counted, and Silent seconds went by without any right answer, until all was
-	// normal again.
+	// Errors counts failures until recovery, and Silent the seconds without a success.
 	Errors int64 `json:"errors"`
 	Silent int   `json:"silent_s"`
-	// Worst is the longest p99 of a second until then, Usual the median before, in
-	// microseconds.
+	// Worst is the highest one-second p99 until recovery, and Usual the baseline median, in microseconds.
 	Worst float64 `json:"worst_p99_us"`
 	Usual float64 `json:"usual_p99_us"`
-	// Normal is how many seconds after the mark's beginning all was normal again, to a whole
-	// second; 0 when it never was not. Back is false when the run ended before.
+	// Normal is the seconds from the fault's start to recovery, or 0 if it had no effect. Back is false if the run
+	// ended first.
 	Normal float64 `json:"normal_after_s"`
 	Back   bool    `json:"back"`
 }
 
-// Recoveries are of every mark, kind and data centre of a run.
+// Recoveries returns one entry for each mark, kind and data centre.
 func (r Run) Recoveries() (all []Recovery) {
 	for _, m := range r.Marks {
-		// The series of a kind are added up: a second's p99 is the longest of the operations that had enough answers in it.
+		// Sum the series of each kind. A second's p99 is the highest among operations with enough samples.
 		var sums []Series
 		for _, s := range r.Timeline.Operations {
 			at := slices.IndexFunc(sums, func(o Series) bool { return o.Kind == s.Kind && o.DataCentre == s.DataCentre })
@@ -84,8 +81,7 @@ func (s Series) recovery(m Mark) Recovery {
 	normal := func(i int) bool {
 		return s.Errors[i] == 0 && float64(s.Count[i]) >= normalShare*usual && s.P99[i] <= max(normalFactor*r.Usual, normalFloor)
 	}
-	// What a fault does shows within its time, or a little later: until then calm is no
-	// recovery.
+	// A fault's effect may be delayed, so recovery counts only from shortly after its end.
 	last, inARow := first-1, 0
 	for i := first; i < len(s.Count)-1; i++ { // the last second is not a whole one
 		if normal(i) {
@@ -119,7 +115,7 @@ func medianOf[T int64 | float64](all []T) float64 {
 	return float64(sorted[len(sorted)/2])
 }
 
-// WriteRecoveries writes what the marks did, as a table; nothing for a run without any.
+// WriteRecoveries writes the effects of the run's faults as a table, if there were any.
 func WriteRecoveries(w io.Writer, r Run) error {
 	all := r.Recoveries()
 	if len(all) == 0 {

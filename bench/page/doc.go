@@ -1,6 +1,5 @@
-// Package page shows runs as an HTML page, as Markdown and as a table for a terminal.
+// Package page renders runs as HTML, Markdown or plain text.
 //
-// The contract: the page needs no other file, no script and no network. Its plots are SVG,
-// so it can be kept, mailed, and read in ten years. Text from a run is never interpreted as
-// markup. Equal runs make equal pages.
+// The HTML page is self-contained, with SVG plots and no scripts, so it can be archived or mailed. Text from a run is
+// always escaped. The output is deterministic.
 package page

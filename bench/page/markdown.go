@@ -14,12 +14,12 @@ import (
 
 var (
 	markupPattern = regexp.MustCompile("[\\\\`*_<>\\[\\]|#&]")
-	// wordPattern is what a shell takes as one word without quotes.
+	// wordPattern matches shell words that need no quotes.
 	wordPattern = regexp.MustCompile(`^[\w./:,=+-]+$`)
 )
 
-// WriteMarkdown writes runs as sections of a document, each with its command, its result and one table: of its rates where it
-// played several, and otherwise of its operations. Runs that are not of one build, day and machine each say their own.
+// WriteMarkdown writes one section per run, with its command, result and a table of its rates or operations. If the
+// runs differ in build, date or machine, each section states its own.
 func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	text := func(s string) string {
 		return markupPattern.ReplaceAllString(strings.Join(strings.Fields(s), " "), `\$0`)

@@ -37,7 +37,7 @@ func Write(w io.Writer, runs []outcome.Run) error {
 	return page.Execute(w, shown)
 }
 
-// shownRun is a run as the page has it.
+// shownRun is the template data for a run.
 type shownRun struct {
 	Title, Started string
 	Result         result
@@ -87,7 +87,7 @@ func several(r outcome.Run) bool {
 	return len(seen) > 1
 }
 
-// serverRows are what each process used over all phases.
+// serverRows returns each server's usage over all phases.
 func serverRows(r outcome.Run) (all [][6]string) {
 	seconds := 0.0
 	var order []string
@@ -111,8 +111,7 @@ func serverRows(r outcome.Run) (all [][6]string) {
 	return all
 }
 
-// percentilePlot has a line for each operation of each run: the tail is stretched, since
-// it is what matters.
+// percentilePlot draws one line per operation and run, on an axis that stretches the tail.
 func percentilePlot(runs []outcome.Run) template.HTML {
 	p := plot{title: "Latency by percentile", y: axis{label: "ms", logarithmic: true}, x: axis{label: "share of operations that took no longer", low: 0, high: 5}}
 	for nines, text := range []string{"0", "90 %", "99 %", "99.9 %", "99.99 %", "99.999 %"} {
@@ -135,7 +134,7 @@ func percentilePlot(runs []outcome.Run) template.HTML {
 			if len(runs) > 1 {
 				l.name = fmt.Sprintf("%d. %s", i+1, name)
 			}
-			// As far as there are values to speak of: the last one of n is at 1 - 1/n.
+			// With n samples, the highest meaningful quantile is 1 - 1/n.
 			end := math.Log10(float64(max(byName[name].Count(), 1)))
 			for x := 0.0; x <= min(end, 5); x += 0.05 {
 				l.points = append(l.points, point{x, float64(byName[name].At(100*(1-math.Pow(10, -x)))) / 1e6})

@@ -14,8 +14,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// twoCentres is a run with clients in two data centres, a fault, and what must not become
-// markup.
+// twoCentres returns a run with two data centres, a fault and text that needs escaping.
 func twoCentres(rates ...float64) outcome.Run {
 	began := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 	r := outcome.NewRecorder(began)
@@ -115,7 +114,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// Nodes elsewhere may not tell their CPU: that is not none.
+// Unknown CPU time is not shown as zero.
 func TestCPUThatIsNotTold(t *testing.T) {
 	run := twoCentres(0)
 	run.Phases[0].Servers = []outcome.Process{{Name: "n1"}}

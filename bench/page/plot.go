@@ -17,12 +17,11 @@ type plot struct {
 	height int
 }
 
-// axis is what one direction of a plot means.
 type axis struct {
 	label string
 	// low and high are its ends; both zero takes them from the lines.
 	low, high float64
-	// logarithmic axes have no zero: what is not above it is left out.
+	// A logarithmic axis omits values that are not positive.
 	logarithmic bool
 	// ticks are the places that are labelled; none chooses them.
 	ticks []tick
@@ -33,7 +32,7 @@ type tick struct {
 	text string
 }
 
-// line is a series of points. A point that is no number interrupts it.
+// line is a series of points. A NaN leaves a gap.
 type line struct {
 	name   string
 	points []point
@@ -42,7 +41,7 @@ type line struct {
 
 type point struct{ x, y float64 }
 
-// band is an interval of x in which something was done.
+// band is a shaded interval that marks a fault.
 type band struct {
 	from, to float64
 	text     string
@@ -56,7 +55,7 @@ const (
 	gapBelow   = 44
 )
 
-// colours tell lines apart, by those who see no red or green too (Okabe and Ito).
+// colours is a colour-blind-safe palette, after Okabe and Ito.
 var colours = [...]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#999933"}
 
 func (p plot) svg() template.HTML {
@@ -112,7 +111,7 @@ func (p plot) svg() template.HTML {
 
 func escape(s string) string { return template.HTMLEscapeString(s) }
 
-// fit sets the ends of an axis to what the lines have.
+// fit sets the range of an axis from the data.
 func (a *axis) fit(lines []line, of func(point) float64) {
 	if a.low == 0 && a.high == 0 {
 		low, high := math.Inf(1), math.Inf(-1)

@@ -8,14 +8,14 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// result is what a run comes to over all of its phases and operations. Rates are a second, latencies in milliseconds.
+// result summarises a whole run. Rates are per second, and latencies in milliseconds.
 type result struct {
 	Offered, Answered, P50, P99, CPU string
-	// Failed counts the operations that were answered wrongly or not at all, and those that were not begun.
+	// Failed counts failed and unsent operations.
 	Failed int64
 }
 
-// closedLoop is what is offered where clients ask as fast as they are answered.
+// closedLoop is shown instead of an offered rate.
 const closedLoop = "closed loop"
 
 func resultOf(r outcome.Run) result {
@@ -29,7 +29,7 @@ func resultOf(r outcome.Run) result {
 	rate := func(n int64) string { return number(roughly(float64(n) / max(seconds, 1e-9))) }
 	all := result{Offered: closedLoop, Answered: rate(right), Failed: failed, CPU: costText(r.Phases),
 		P50: cmp.Or(milliseconds(latency.At(50)), "-"), P99: cmp.Or(milliseconds(latency.At(99)), "-")}
-	if rates > 0 { // what arrived: the rate of the settings is the peak where a workload follows a day's curve
+	if rates > 0 { // count arrivals, since the configured rate may be a daily peak
 		all.Offered = rate(right + failed)
 	}
 	return all

@@ -24,7 +24,7 @@ type row struct {
 	Errors                string
 }
 
-// rows adds phases up, by operation and, if they are to be told apart, data centre.
+// rows sums phases by operation and, if apart is set, by data centre.
 func rows(phases []outcome.Phase, apart bool) (all []row) {
 	type key struct{ operation, dataCentre string }
 	var order []key
@@ -69,7 +69,7 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 			kinds = append(kinds, fmt.Sprintf("%s: %d", kind, n))
 		}
 		slices.Sort(kinds)
-		if o.TooMany > 0 { // no error, but quicker than the people would be
+		if o.TooMany > 0 { // not an error, but faster than a full result
 			kinds = append(kinds, fmt.Sprintf("right, but too many match: %d", o.TooMany))
 		}
 		r.Errors = strings.Join(kinds, ", ")
@@ -106,7 +106,7 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		}
 	}
 	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %6s\n", "operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "wrong")
-	for _, row := range rows(r.Phases, len(r.Settings.Links) > 0) { // without distance, data centres differ by faults alone, which have their own table
+	for _, row := range rows(r.Phases, len(r.Settings.Links) > 0) { // split by data centre only with simulated links
 		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"), row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Wrong, row.Errors)
 	}
 	cpu, clients, seconds := 0.0, 0.0, 0.0
@@ -144,7 +144,7 @@ func differ(phases []outcome.Phase) bool {
 
 func perSecond(p outcome.Phase) float64 { return float64(p.Right()) / max(p.Seconds, 1e-9) }
 
-// costText is the servers' CPU an operation in words.
+// costText formats the server CPU time per operation.
 func costText(phases []outcome.Phase) string {
 	if cost := outcome.CPUPerOperation(phases...); cost > 0 {
 		return fmt.Sprintf("%.1f µs an operation", cost)

@@ -16,11 +16,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// alone is a node of Vertebra inside this process, asked without the API: what a search
-// costs in index and store, with nothing in front of them.
+// alone is an in-process Vertebra node. It measures the cost of the index and store without the API.
 type alone struct{ node *cluster.Node }
 
-// startAlone starts a node that stands alone.
 func startAlone(ctx context.Context, dir string, shards int) (*alone, error) {
 	node, err := cluster.Start(ctx, cluster.Config{
 		NodeID: "alone", Dir: dir, Shards: shards,
@@ -42,7 +40,7 @@ func (a *alone) stop() error {
 	return a.node.Close()
 }
 
-// load writes everybody, with the rule of a load.
+// load writes all patients with the bulk loader's transaction.
 func (a *alone) load(ctx context.Context, d data) error {
 	var next atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
@@ -68,7 +66,7 @@ func (a *alone) write(ctx context.Context, value []byte) error {
 	return err
 }
 
-// trace searches: the request's parameters become a query, and the numbers come back.
+// trace runs a search and returns the matching NHS numbers.
 func (a *alone) trace(ctx context.Context, query url.Values) ([]string, error) {
 	search, err := demographics.ParseSearch(query, access.Caller{Mode: access.HealthcareWorker, Application: "peers", Roles: []string{"R8000"}})
 	if err != nil {

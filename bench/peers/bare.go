@@ -13,14 +13,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// bare is the floor: one process that is nothing but a pebble store behind net/http,
-// each write synced. It is this program, started again with bareFlag.
+// bare is the baseline: a Pebble store behind net/http that syncs every write. It runs this program with bareFlag.
 type bare struct {
 	server  *process
 	address string
 }
 
-// bareFlag makes this program the bare server; folder and address follow.
+// bareFlag selects the bare server. The next arguments are its directory and address.
 const bareFlag = "serve-bare"
 
 func (b *bare) name() string { return "bare" }
@@ -99,7 +98,7 @@ func serveBare(dir, address string) error {
 			return
 		}
 		defer closer.Close()
-		_, _ = w.Write(value) // a client that has gone needs no answer
+		_, _ = w.Write(value) // fails only if the client has gone
 	})
 	mux.HandleFunc("PUT /{key}", func(w http.ResponseWriter, r *http.Request) {
 		value, err := io.ReadAll(io.LimitReader(r.Body, maxAnswerBytes))

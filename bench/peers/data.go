@@ -12,13 +12,12 @@ import (
 // valueBytes is how long every value is.
 const valueBytes = 500
 
-// data is what all systems hold: small Patient resources by NHS number, each of
-// the same length. A value says whose it is and which write it came from, so that an
-// answer can be judged.
+// data is the data set: equally sized Patient resources keyed by NHS number. Each value identifies its patient and
+// write, so reads can be checked.
 type data struct {
 	keys    []string
 	persons []people.Person
-	// filler is text that no compression makes shorter: some systems compress, and others do not.
+	// filler is random text, to limit the advantage of systems that compress.
 	filler []byte
 }
 
@@ -30,19 +29,17 @@ func newData(n int, seed uint64) data {
 	}
 	for i := 0; len(d.keys) < n; i++ {
 		if person := generator.Person(i); person.Live {
-			person.Resource, person.PDS = nil, nil // the record is made anew, and a million would not fit
+			person.Resource, person.PDS = nil, nil // unused, and too large to keep
 			d.keys, d.persons = append(d.keys, string(person.Number)), append(d.persons, person)
 		}
 	}
 	return d
 }
 
-// value is a person's record as a write leaves it. The version stands in an address
-// line, where every system keeps it as it is.
+// value returns patient i's record for a write. The write number is in an address line, which every system preserves.
 func (d data) value(i int, write uint64) []byte { return d.valueOf(&d.persons[i], write) }
 
-// valueOf makes a value for little: fmt took a fifth of the client's time for it, on the cores that the
-// systems need.
+// valueOf builds a record. It mostly avoids fmt, to leave CPU time for the servers.
 func (d data) valueOf(p *people.Person, write uint64) []byte {
 	b := make([]byte, 0, valueBytes+100)
 	member := func(before, text string) { b = fhir.AppendString(append(b, before...), text) }
@@ -62,8 +59,7 @@ func (d data) valueOf(p *people.Person, write uint64) []byte {
 	return append(b, end...)
 }
 
-// sought is how many of the people are looked for: the first nine of ten. The others are
-// those whom updates change, so that whoever is looked for is there.
+// sought returns the number of patients that searches target. The remaining tenth is reserved for updates.
 func (d data) sought() int { return max(1, len(d.keys)*9/10) }
 
 // change is an update: a person who is not looked for gets the family name of another.
@@ -79,8 +75,7 @@ func (d data) change(write uint64) change {
 	return change{person, d.valueOf(&person, write)}
 }
 
-// isOf reports whether a value is a write of this person's record, whatever became of
-// its blanks and the order of its members.
+// isOf reports whether value is a record of patient i, ignoring white space and field order.
 func (d data) isOf(i int, value []byte) bool {
 	return len(value) >= valueBytes && bytes.Contains(value, []byte(d.keys[i])) && bytes.Contains(value, []byte(`"0000000000`))
 }

@@ -1,18 +1,13 @@
-// Command peers measures Vertebra beside the systems that somebody would use
-// instead: the same data, the same clients, the same durability, in the same run
-// and in turns, so that whatever else the machine does hits all of them.
+// Command peers compares Vertebra with other stores, using the same data, clients and durability. The systems take
+// turns within one run, so background load affects them equally.
 //
 //	cd bench/peers && go run . --peers etcd,postgres --workload read --client unary \
 //	    --clients 64 --turns 5 --seconds 5 --json FILE
 //
-// It is a module of its own: the product does not depend on what it is compared
-// with. Each system runs as real processes of its own on loopback: Vertebra and
-// etcd as three voters, PostgreSQL as a primary with a synchronous standby, Redis
-// as one that syncs every write, and as the floor ("bare") one process that is
-// nothing but a pebble store behind net/http. A system that this machine does not
-// have is named and left out.
+// It is a separate module, so the product does not depend on those stores. Each runs as real processes on loopback:
+// Vertebra and etcd as three voters, PostgreSQL with a synchronous standby, Redis with a sync on every write, and, as a
+// baseline ("bare"), a Pebble store behind net/http. Systems that are not installed are reported and skipped.
 //
-// What is measured is what a client sees of right answers: every read is compared
-// with what was written. Because clients share the cores with the servers, the
-// servers' CPU an operation is the figure to believe.
+// Every read is checked. Clients share CPUs with the servers, so server CPU time per operation is the most reliable
+// figure.
 package main

@@ -113,7 +113,6 @@ func (e *etcd) leader(ctx context.Context, c *clientv3.Client) (string, error) {
 // etcdClient reads linearizably, which is etcd's default.
 type etcdClient struct{ reads, writes *clientv3.Client }
 
-// errAbsent: there is no such key.
 var errAbsent = errors.New("no such key")
 
 func (c etcdClient) read(ctx context.Context, key string) ([]byte, error) {

@@ -25,7 +25,7 @@ const (
 	workloadTrace = "trace"
 )
 
-// settings is what is compared, and how.
+// settings configures a comparison.
 type settings struct {
 	Peers    []string
 	Workload string
@@ -38,14 +38,14 @@ type settings struct {
 	Seed     uint64
 	JSON     string
 
-	// Through says which ways searches take; Updates how many people change a second while
-	// they are measured a second time, 0 for not at all.
+	// Through lists the search paths. If Updates is set, searches are measured again under that many updates per
+	// second.
 	Through []through
 	Updates int
 	Wait    bool
 
 	shapes []shape
-	// shape, through and updating are of the moment.
+	// shape, through and updating describe the current measurement.
 	shape    shape
 	through  through
 	updating bool
@@ -53,9 +53,9 @@ type settings struct {
 	settle time.Duration
 	binary string
 	shards int
-	// leases: nodes of vertebra answer reads by leases.
+	// leases enables Vertebra's read leases.
 	leases bool
-	// leads: clients of vertebra write to the node that leads the person.
+	// If leads is set, clients send writes directly to the leader.
 	leads bool
 }
 
@@ -212,8 +212,7 @@ func compare(ctx context.Context, s settings) (err error) {
 	return r.write(s.JSON)
 }
 
-// measureAll runs the workload; one of traces shape by shape and way by way, and all of
-// that again while people change.
+// measureAll runs the workload. Traces are measured for every shape and path, with and without concurrent updates.
 func (c *comparison) measureAll(ctx context.Context, running []system, r *report) error {
 	if c.settings.Workload != workloadTrace {
 		return c.measure(ctx, running, &r.Results)
@@ -232,7 +231,7 @@ func (c *comparison) measureAll(ctx context.Context, running []system, r *report
 	return nil
 }
 
-// passes are without updates and, when there are any, with them.
+// passes returns the values of settings.updating to measure.
 func passes(updates int) []bool {
 	if updates == 0 {
 		return []bool{false}
@@ -241,7 +240,7 @@ func passes(updates int) []bool {
 }
 
 func (c *comparison) compareShape(ctx context.Context, running []system, r *report) error {
-	if !c.settings.updating { // afterwards each has been changed in its own order
+	if !c.settings.updating { // updates make the systems' data diverge
 		for _, peer := range running[1:] {
 			a, err := c.agree(ctx, running[0], peer)
 			if err != nil {

@@ -16,8 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// postgres is a primary that answers a write when its synchronous standby has it on
-// disk too: two copies, jsonb by NHS number.
+// postgres is a primary with one synchronous standby. It stores jsonb keyed by NHS number.
 type postgres struct {
 	servers []*process
 	port    string
@@ -25,7 +24,7 @@ type postgres struct {
 
 func (p *postgres) name() string { return "postgres" }
 
-// programs finds a PostgreSQL program: Debian keeps them beside the path.
+// programs finds a PostgreSQL program. Debian installs them outside PATH.
 func programs(name string) (string, error) {
 	if path, err := exec.LookPath(name); err == nil {
 		return path, nil
@@ -37,7 +36,7 @@ func programs(name string) (string, error) {
 	return found[len(found)-1], nil
 }
 
-// owner is whom the servers run as: PostgreSQL refuses root.
+// owner returns the user to run the servers as, because PostgreSQL does not run as root.
 func owner() (*syscall.Credential, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
@@ -129,7 +128,7 @@ func (p *postgres) answers(ctx context.Context) error {
 	return conn.Close(ctx)
 }
 
-// prepare makes the tables once the standby is synchronous: before, no commit would end.
+// prepare creates the tables once the standby is synchronous. Until then, commits would block.
 func (p *postgres) prepare(ctx context.Context) error {
 	conn, err := p.dial(ctx)
 	if err != nil {
@@ -175,7 +174,7 @@ func (p *postgres) connect(ctx context.Context, _ clientKind, n int) (clients []
 func (p *postgres) connections(ctx context.Context, n int) (connections []*pgx.Conn, closeAll func(), err error) {
 	closeAll = func() {
 		for _, c := range connections {
-			_ = c.Close(context.WithoutCancel(ctx)) // nothing is lost with it
+			_ = c.Close(context.WithoutCancel(ctx))
 		}
 	}
 	for range n {
@@ -193,7 +192,7 @@ func (p *postgres) connections(ctx context.Context, n int) (connections []*pgx.C
 type postgresClient struct{ *pgx.Conn }
 
 func (c postgresClient) read(ctx context.Context, key string) (body []byte, err error) {
-	// As text, so that the client gets what it would pass on.
+	// Select text, the form that an application would return.
 	err = c.QueryRow(ctx, `SELECT body::text FROM patient WHERE nhs = $1`, key).Scan(&body)
 	return body, err
 }

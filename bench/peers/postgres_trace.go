@@ -13,14 +13,13 @@ import (
 	"vertebra/index"
 )
 
-// mostFound is how many people a search answers with at most: the FHIR search's.
+// mostFound is the result limit of the FHIR search.
 const mostFound = 50
 
-// postgresTracer asks in SQL what the FHIR search asks. Names are kept folded to small
-// letters, as the comparison there is.
+// postgresTracer translates FHIR searches to SQL. Names are stored in lower case, for case-insensitive matching.
 type postgresTracer struct {
 	*pgx.Conn
-	// records: the rows come with their records.
+	// If records is set, queries also return the record bodies.
 	records bool
 }
 
@@ -28,7 +27,7 @@ func (c postgresTracer) trace(ctx context.Context, query url.Values) ([]string, 
 	where, arguments := sqlOf(query)
 	columns := "nhs, ''"
 	if c.records {
-		columns = "nhs, body::text" // as text, so that the client gets what it would pass on
+		columns = "nhs, body::text" // the form that an application would return
 	}
 	rows, err := c.Query(ctx, fmt.Sprintf("SELECT %s FROM person WHERE %s LIMIT %d", columns, where, mostFound+1), arguments...)
 	if err != nil {
@@ -62,8 +61,8 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 	case query.Has(byTrigramsOnly):
 		return fmt.Sprintf("family %% %s AND given = %s", place(family), place(given)), arguments
 	case query.Get("_fuzzy-match") == "true":
-		// Which mistake was made nobody says: one in the family name, as it is written or as
-		// it sounds, or the names exchanged. The birth date is right.
+		// The mistake is unknown, so allow a misspelt or similar-sounding family name, or swapped names. The birth date
+		// must match.
 		f, g, sounds := place(family), place(given), place(index.PhoneticCodes(family))
 		conditions = append(conditions, fmt.Sprintf("(given = %s AND (family %% %s OR sounds && %s) OR family = %s AND given = %s)", g, f, sounds, g, f))
 		given = ""
@@ -88,8 +87,7 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 	return strings.Join(conditions, " AND "), arguments
 }
 
-// loadPeople fills the table that people are found in; their records stand in it too. The
-// indexes are made afterwards, which is the faster way.
+// loadPeople fills the search table. It creates the indexes afterwards, which is faster.
 func (p *postgres) loadPeople(ctx context.Context, d data) error {
 	conn, err := p.dial(ctx)
 	if err != nil {

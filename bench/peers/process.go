@@ -23,7 +23,7 @@ type process struct {
 	done    chan error
 }
 
-// run starts a program whose words go to a file.
+// run starts a program with its output redirected to a file.
 func run(logPath string, user *syscall.Credential, program string, arguments ...string) (*process, error) {
 	log, err := os.Create(logPath)
 	if err != nil {
@@ -41,7 +41,7 @@ func run(logPath string, user *syscall.Credential, program string, arguments ...
 
 func (p *process) pid() int { return p.command.Process.Pid }
 
-// stop asks a process to end, and makes it.
+// stop sends SIGTERM, then kills the process if it does not exit.
 func (p *process) stop() error {
 	_ = p.command.Process.Signal(syscall.SIGTERM) // it may have ended
 	select {
@@ -88,7 +88,7 @@ func family(pid int) []int {
 	return pids
 }
 
-// cpuOf is what processes have used of the cores.
+// cpuOf returns the total CPU time of the processes.
 func cpuOf(pids []int) (used time.Duration) {
 	const tick = 10 * time.Millisecond // USER_HZ is 100 on every Linux that Go runs on
 	for _, pid := range pids {
@@ -96,7 +96,7 @@ func cpuOf(pids []int) (used time.Duration) {
 		if err != nil {
 			continue // it has ended
 		}
-		// The name, in parentheses, may hold blanks.
+		// The name, in parentheses, may contain spaces.
 		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 		for _, field := range fields[11:15] { // utime, stime, and those of children that have ended
 			ticks, err := strconv.ParseInt(field, 10, 64)

@@ -10,8 +10,8 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// redis is one server that syncs every write to its file before it answers. It has
-// no second copy: with one, the replica would not have synced.
+// redis is a single server that syncs each write before responding. It has no replica, since Redis would not wait for
+// the replica's sync.
 type redis struct {
 	server  *process
 	address string
@@ -47,7 +47,7 @@ func (r *redis) connect(_ context.Context, _ clientKind, n int) (clients []clien
 	for range n {
 		clients = append(clients, redisClient{c})
 	}
-	return clients, func() { _ = c.Close() }, nil // nothing is lost with it
+	return clients, func() { _ = c.Close() }, nil
 }
 
 // redisClient uses one of as many connections as there are clients.

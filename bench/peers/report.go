@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// result is what one system came to: medians over its turns.
+// result holds one system's medians over its turns.
 type result struct {
 	System    string     `json:"system"`
 	Workload  string     `json:"workload"`
@@ -19,13 +19,13 @@ type result struct {
 	PerSecond float64    `json:"ops_per_s"`
 	P50       float64    `json:"p50_us"`
 	P99       float64    `json:"p99_us"`
-	// CPU is the servers', all of them together.
+	// CPU is the total over all servers.
 	CPU float64 `json:"server_cpu_us_per_op"`
 	// Shape says which search it was, in a run of traces by shape.
 	Shape string `json:"shape,omitempty"`
-	// Through says what the search went through: the whole API, or index and store alone.
+	// Through is the search path.
 	Through through `json:"through,omitempty"`
-	// Updates is how many people changed a second meanwhile. CPU is then of both, and left out.
+	// Updates is the rate of concurrent updates. If it is set, CPU is zero, because it would include their cost.
 	Updates float64 `json:"updates_per_s,omitempty"`
 }
 
@@ -76,8 +76,7 @@ func median(figures []float64) float64 {
 	return (figures[middle-1] + figures[middle]) / 2
 }
 
-// throughFirst are the results of one way without updates: those that the file's Results
-// stand for.
+// throughFirst returns the results for one search path without updates.
 func throughFirst(shapes []result, t through) (of []result) {
 	for _, r := range shapes {
 		if r.Through == t && r.Updates == 0 {
@@ -87,7 +86,7 @@ func throughFirst(shapes []result, t through) (of []result) {
 	return of
 }
 
-// overShapes makes one result a system of those of each shape: the median of all.
+// overShapes returns each system's median over all shapes.
 func overShapes(shapes []result) (over []result) {
 	bySystem := map[string][]result{}
 	var names []string
@@ -114,8 +113,7 @@ func overShapes(shapes []result) (over []result) {
 	return over
 }
 
-// table prints results, each beside the first system's of the same row, and, of those while
-// people changed, beside the same without.
+// table prints the results with ratios to Vertebra and, for runs with updates, to the same run without them.
 func table(w io.Writer, results []result) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(out, "system\tworkload\tthrough\tclient\tclients\tops/s\tp50 us\tp99 us\tserver CPU us/op\tvertebra's ops/s\tp50\tCPU\tupdates/s\tp50 to quiet\tp99 to quiet\t")
@@ -135,7 +133,7 @@ func table(w io.Writer, results []result) error {
 	return out.Flush()
 }
 
-// beside is a system's result of the same search, with or without updates.
+// beside returns a system's result for the same search, with or without updates.
 func (r result) beside(all []result, system string, updating bool) (other result) {
 	for _, o := range all {
 		if o.System == system && o.Shape == r.Shape && o.Through == r.Through && o.Updates > 0 == updating {

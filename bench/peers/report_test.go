@@ -29,7 +29,7 @@ func TestResultIsTheMedian(t *testing.T) {
 	}
 }
 
-// The file has the members that whoever reads it expects.
+// The report's JSON field names are stable.
 func TestReportsForm(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.json")
 	if err := (report{Results: []result{{System: "vertebra", Workload: "read", Client: streamed, Clients: 2}}}).write(path); err != nil {
@@ -50,7 +50,7 @@ func TestReportsForm(t *testing.T) {
 	}
 }
 
-// Records are of one length, say whose they are, and writes of one can be told apart.
+// Records have equal lengths, and identify their patient and write.
 func TestData(t *testing.T) {
 	d := newData(200, 1)
 	for i := range d.keys {
@@ -64,7 +64,7 @@ func TestData(t *testing.T) {
 	}
 }
 
-// Agreement counts whom only one of the two found.
+// Agreement counts the patients that only one system found.
 func TestAgreement(t *testing.T) {
 	var a agreement
 	a.count("1", [2][]string{{"1"}, {"1"}}, [2]bool{})

@@ -18,13 +18,13 @@ import (
 	"vertebra/lab/freeport"
 )
 
-// turn is what one system did while it had its turn.
+// turn is one measurement of one system.
 type turn struct {
 	operations int64
 	elapsed    time.Duration
 	cpu        time.Duration
 	latencies  *hdrhistogram.Histogram
-	// updates is how many people changed a second meanwhile.
+	// updates is the achieved rate of concurrent updates.
 	updates float64
 }
 
@@ -58,7 +58,7 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 		err = s.start(ctx, folder, row.Addresses())
 		if errors.Is(err, errMissing) {
 			c.say("%s is left out: %v", s.name(), err)
-			_ = s.stop() // whatever of it was started
+			_ = s.stop() // it may have partly started
 			continue
 		}
 		running = append(running, s)
@@ -73,7 +73,7 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 	return running, nil
 }
 
-// peopled is a system that keeps what people are found by beside their records.
+// peopled is a system with a separate table for searches.
 type peopled interface {
 	loadPeople(ctx context.Context, d data) error
 }
@@ -83,8 +83,7 @@ var _ peopled = (*postgres)(nil)
 // fillers is how many clients fill a system.
 const fillers = 64
 
-// fill writes every record once. A peer that finds people in a table of its own gets
-// that instead when people are looked for.
+// fill writes every record once. For a trace workload it loads the search table instead, if the system has one.
 func (c *comparison) fill(ctx context.Context, s system) error {
 	if p, ok := s.(peopled); ok && c.settings.Workload == workloadTrace {
 		return p.loadPeople(ctx, c.data)
@@ -114,8 +113,7 @@ func (c *comparison) fill(ctx context.Context, s system) error {
 	return group.Wait()
 }
 
-// retried tries a write of the preparation again: a system that refuses work for a
-// moment while it is filled is not what is measured.
+// retried retries a write during loading, where transient overload does not matter.
 func retried(ctx context.Context, write func() error) (err error) {
 	for range 100 {
 		if err = write(); err == nil {
@@ -130,7 +128,7 @@ func retried(ctx context.Context, write func() error) (err error) {
 	return err
 }
 
-// asker asks one question and checks the answer.
+// asker sends one request and checks the response.
 type asker func(ctx context.Context, r *rand.Rand) error
 
 // askers makes the clients of a workload.
@@ -159,8 +157,7 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 	return askers, closeAll, err
 }
 
-// take lets a system have its turn: a warm-up that is not counted, then the measure.
-// When people are to change meanwhile they do from the warm-up on.
+// take warms up and measures one system. Concurrent updates, if any, start with the warm-up.
 func (c *comparison) take(ctx context.Context, s system, number int) (t turn, err error) {
 	askers, closeAll, err := c.askers(ctx, s)
 	if err != nil {
@@ -222,8 +219,7 @@ func (c *comparison) awaitChecks(ctx context.Context, running []system) error {
 	return ctx.Err()
 }
 
-// pidsOf are the processes that work for a system: for one inside this process, this one,
-// so that its clients count too.
+// pidsOf returns a system's process ids. For the in-process node that is this process, including its clients.
 func (c *comparison) pidsOf(s system) []int {
 	if _, ok := s.(*vertebra); ok && c.settings.through == throughIndex {
 		return []int{os.Getpid()}
@@ -231,7 +227,7 @@ func (c *comparison) pidsOf(s system) []int {
 	return s.processes()
 }
 
-// ask has all clients ask for a time, each as soon as it is answered.
+// ask runs the clients in a closed loop for d.
 func (c *comparison) ask(ctx context.Context, s system, askers []asker, number int, d time.Duration) (turn, error) {
 	pids := c.pidsOf(s)
 	t := turn{latencies: newLatencies()}
@@ -248,7 +244,7 @@ func (c *comparison) ask(ctx context.Context, s system, askers []asker, number i
 				if err := one(ctx, random); err != nil {
 					return err
 				}
-				// Cannot fail: the value is within what is kept.
+				// A clamped value cannot fail.
 				_ = mine.RecordValue(min(max(time.Since(asked).Microseconds(), 1), 60_000_000))
 				operations++
 			}
@@ -264,7 +260,7 @@ func (c *comparison) ask(ctx context.Context, s system, askers []asker, number i
 	return t, err
 }
 
-// run lets the systems take turns, another one first in each round.
+// run measures the systems in turns, rotating their order in each round.
 func (c *comparison) run(ctx context.Context, all []system) (map[string][]turn, error) {
 	turns := map[string][]turn{}
 	for number := range c.settings.Turns {

@@ -9,14 +9,13 @@ import (
 	"google.golang.org/grpc"
 )
 
-// system is one of those that are compared. start and stop are called once, by one
-// goroutine; clients are made between them.
+// system is a store under comparison. One goroutine calls start and stop once each, and creates clients in between.
 type system interface {
 	name() string
-	// start returns when the system answers; errMissing when this machine does not have it.
-	// It may listen at the addresses, of which there are [freeport.Most].
+	// start returns once the system is ready, or errMissing if it is not installed. It may listen on any of the
+	// [freeport.Most] addresses.
 	start(ctx context.Context, dir string, addresses []string) error
-	// connect makes clients, each used by one goroutine, and returns what closes them.
+	// connect returns clients, each for one goroutine, and a function that closes them.
 	connect(ctx context.Context, kind clientKind, clients int) ([]client, func(), error)
 	// processes are the servers' process ids.
 	processes() []int
@@ -29,18 +28,16 @@ type tracer interface {
 	tracers(ctx context.Context, clients int, t through) ([]traceClient, func(), error)
 }
 
-// through is what a search goes through.
+// through is the path that a search takes.
 type through string
 
 const (
-	// throughAPI: the whole of it, and the records of those found come back. PostgreSQL
-	// gives its rows with their records.
+	// throughAPI uses the full API and returns the matching records.
 	throughAPI through = "api"
-	// throughBounded: the same, by a search that lets the node answer from what it has when
-	// that is no older than five seconds, without asking the others.
+	// throughBounded is like throughAPI, but allows local results up to five seconds stale.
 	throughBounded through = "bounded"
-	// throughIndex: index and store alone, within this process, and numbers come back.
-	// PostgreSQL, which has no such way, gives the numbers over its protocol.
+	// throughIndex uses the in-process node and returns only NHS numbers. PostgreSQL returns them over its usual
+	// protocol.
 	throughIndex through = "index"
 )
 
@@ -50,35 +47,33 @@ type client interface {
 	write(ctx context.Context, key string, value []byte) error
 }
 
-// traceClient finds people; the answer is their NHS numbers in any order, or errTooMany.
-// The query is that of the FHIR search.
+// traceClient runs a FHIR search, and returns NHS numbers in any order or errTooMany.
 type traceClient interface {
 	trace(ctx context.Context, query url.Values) ([]string, error)
 }
 
-// windowBytes is what a server may have on its way to a client.
+// windowBytes is the gRPC flow-control window.
 const windowBytes = 1 << 20
 
-// dialOptions are those of all gRPC clients, whatever the system: with windows that are set gRPC does
-// not look for the right ones, which is a ping for each answer that comes alone.
+// dialOptions returns the options of all gRPC clients. Fixed windows disable gRPC's bandwidth estimation, which sends a
+// ping for each isolated response.
 func dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes)}
 }
 
-// clientKind is how clients of Vertebra speak to it; the others have one way each.
+// clientKind selects Vertebra's protocol. The other systems have only one.
 type clientKind string
 
 const (
-	// unary is one call an operation, a connection a client.
+	// unary makes one call per operation, with one connection per client.
 	unary clientKind = "unary"
-	// streamed shares a stream a node among the clients, each with one operation under way.
+	// streamed shares streams between clients, each with one operation in flight.
 	streamed clientKind = "stream"
 )
 
-// errTooMany: more people fit than a search may answer with.
 var errTooMany = errors.New("too many matches")
 
-// errMissing: this machine does not have the system.
+// errMissing means that a system is not installed.
 var errMissing = errors.New("not on this machine")
 
 // systems returns Vertebra and the peers of the names, in the order in which they take turns.

@@ -20,8 +20,8 @@ type shape struct {
 	trigrams bool
 }
 
-// shapeTrigrams is a mistyped name beside a given name as PostgreSQL finds it without a
-// birth date, which the FHIR search has to have. There is no telling what else it found.
+// shapeTrigrams is trace-typo with PostgreSQL ignoring the birth date, which FHIR requires. PostgreSQL may therefore
+// return more patients.
 const shapeTrigrams = "trace-typo-trigrams"
 
 // traceShapes are the searches of these names that are compared; all for none.
@@ -45,7 +45,7 @@ func traceShapes(names []string) (shapes []shape, err error) {
 	return shapes, nil
 }
 
-// draw makes a search that must find somebody.
+// draw returns a search and the NHS number that it should find.
 func (d data) draw(s shape, r *rand.Rand) (number string, query url.Values, err error) {
 	for range 1000 {
 		i := r.IntN(d.sought())
@@ -58,7 +58,7 @@ func (d data) draw(s shape, r *rand.Rand) (number string, query url.Values, err 
 	return "", nil, fmt.Errorf("%s suits nobody: there have to be more people", s.name)
 }
 
-// asked is the query as a system is asked it.
+// asked adapts a query to a system.
 func (s shape) asked(of system, query url.Values) url.Values {
 	if _, ok := of.(*postgres); ok && s.trigrams {
 		query.Set(byTrigramsOnly, "")
@@ -66,11 +66,9 @@ func (s shape) asked(of system, query url.Values) url.Values {
 	return query
 }
 
-// errNotFound: the person whom a search was made for was not among those found.
 var errNotFound = errors.New("a search did not find whom it was made for")
 
-// traceAskers ask for one shape, the settings' current. A right answer of Vertebra has the
-// person in it; how often the peer's has is the agreement's.
+// traceAskers returns clients for the current shape. Only Vertebra's results are checked here; agree checks the peers'.
 func (c *comparison) traceAskers(ctx context.Context, s system) (askers []asker, closeAll func(), err error) {
 	t, ok := s.(tracer)
 	if !ok {
@@ -97,7 +95,7 @@ func (c *comparison) traceAskers(ctx context.Context, s system) (askers []asker,
 	return askers, closeAll, err
 }
 
-// isMistaken: what was asked for is not what is stored, and a way of finding may miss it.
+// isMistaken reports whether the search has a deliberate misspelling, and so may miss the patient.
 func (s shape) isMistaken() bool {
 	return strings.HasPrefix(s.Name, "trace-typo") || s.Name == "trace-sound"
 }
@@ -109,11 +107,10 @@ type agreement struct {
 	Peer    string  `json:"peer"`
 	Asked   int     `json:"asked"`
 	Same    int     `json:"same"`
-	// Missed counts the searches in which somebody who was thought of was found by the
-	// other one only.
+	// MissedByPeer and MissedByUs count the searches in which only the other system found the intended patient.
 	MissedByPeer int `json:"missed_by_peer"`
 	MissedByUs   int `json:"missed_by_vertebra"`
-	// More counts the searches in which one found others beside.
+	// MoreByPeer and MoreByUs count the searches in which that system returned additional patients.
 	MoreByPeer int `json:"more_by_peer"`
 	MoreByUs   int `json:"more_by_vertebra"`
 	// TooMany counts those that both answered with too many matches.
@@ -123,7 +120,7 @@ type agreement struct {
 // agreeing is how many searches of a shape are compared.
 const agreeing = 200
 
-// agree asks the first system and a peer the same.
+// agree sends the same searches to both systems and compares the results.
 func (c *comparison) agree(ctx context.Context, ours, peer system) (a agreement, err error) {
 	a = agreement{Shape: c.settings.shape.name, Through: c.settings.through, Peer: peer.name()}
 	var sides [2]traceClient

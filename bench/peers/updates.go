@@ -18,11 +18,10 @@ type updateClient interface {
 	update(ctx context.Context, change change) error
 }
 
-// updateClients is how many updates may be under way: far more than a rate of a few
-// thousand a second needs, so that the rate does not wait for them.
+// updateClients limits the updates in flight. It is ample for a few thousand per second.
 const updateClients = 64
 
-// updates arrive at a rate, whatever becomes of them.
+// updates tracks an open loop of background updates.
 type updates struct {
 	done   atomic.Int64
 	failed error
@@ -30,7 +29,7 @@ type updates struct {
 	end    func()
 }
 
-// begin lets people be updated until end is called, which is told how many were.
+// beginUpdates starts background updates, which run until end is called.
 func (c *comparison) beginUpdates(ctx context.Context, s system) (*updates, error) {
 	clients, closeAll, err := s.(updater).updaters(ctx, updateClients, c.settings.through)
 	if err != nil {
@@ -64,9 +63,8 @@ func (c *comparison) beginUpdates(ctx context.Context, s system) (*updates, erro
 	return u, nil
 }
 
-// arrive puts updates into the queue when they are due, all that a pause of the scheduler
-// made late at once. What finds the queue full, a second's worth, is left out: the rate that
-// was reached is reported.
+// arrive enqueues updates on schedule, catching up after delays. It drops them when the queue holds a second's worth,
+// so the report shows the achieved rate.
 func (c *comparison) arrive(ctx context.Context, due chan<- change) {
 	ticks := time.NewTicker(time.Millisecond)
 	defer ticks.Stop()

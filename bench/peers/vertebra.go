@@ -24,8 +24,7 @@ import (
 // voters is how many copies every replicated system keeps.
 const voters = 3
 
-// vertebra is three nodes of the program in the folder above, in one data centre, as operators
-// run it: versions, request ids, postings and access on.
+// vertebra is a three-node cluster in one data centre, with versions, request ids, postings and access control enabled.
 type vertebra struct {
 	binary string
 	shards int
@@ -34,17 +33,16 @@ type vertebra struct {
 	defaults bool
 	// versions holds the version of each record after its last PATCH.
 	versions []uint64
-	// leads: clients write to the node that leads the person.
+	// If leads is set, clients send writes directly to the shard's leader.
 	leads bool
 	nodes []*process
 	http  []string
 	grpc  []string
 	admin []meter.Server
-	// apart is a node without API in this process, when searches are measured in that way
-	// too; nil otherwise.
+	// apart is the in-process node for throughIndex, or nil.
 	apart   *alone
 	isApart bool
-	// isServed: searches go through the API too, so there are nodes.
+	// isServed reports whether any measurement needs the server processes.
 	isServed bool
 }
 
@@ -116,14 +114,13 @@ func isReady(ctx context.Context, url string) error {
 func (v *vertebra) processes() []int { return pidsOf(v.nodes) }
 func (v *vertebra) stop() error      { return errors.Join(stopAll(v.nodes), v.apart.stop()) }
 
-// caller is who asks, as an API gateway in front says it: a system that may load
-// records and read them.
+// caller adds the gateway headers of an application that may load and read records.
 func caller(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "nhsd-access-mode", "privileged-application-restricted",
 		"nhsd-application-id", "peers", "nhsd-scopes", "vertebra:load")
 }
 
-// connections are what a client asks through: Node for reads, Of for writes about a person.
+// connections routes a client's requests: Node for reads, and Of for a patient's writes.
 type connections interface {
 	Node() *grpc.ClientConn
 	Of(nhsNumber string) *grpc.ClientConn
@@ -164,7 +161,7 @@ func (v *vertebra) connect(ctx context.Context, kind clientKind, n int) (clients
 			closeAll()
 			return nil, nil, err
 		}
-		closers = append(closers, func() { _ = conns.Close() }) // nothing is lost with it
+		closers = append(closers, func() { _ = conns.Close() })
 		if kind == unary {
 			made = append(made, unaryClient{conns})
 			continue
@@ -179,7 +176,7 @@ func (v *vertebra) connect(ctx context.Context, kind clientKind, n int) (clients
 	return clients, closeAll, nil
 }
 
-// unaryClient asks with one call an operation.
+// unaryClient makes one call per operation.
 type unaryClient struct{ conns connections }
 
 func (c unaryClient) read(ctx context.Context, key string) ([]byte, error) {

@@ -15,7 +15,7 @@ import (
 // streams are a client's: one for each node that it writes to or reads from.
 type streams struct {
 	conns connections
-	ctx   context.Context // all streams live as long
+	ctx   context.Context // the lifetime of all streams
 
 	mu   sync.Mutex
 	open map[*grpc.ClientConn]*sharedStream
@@ -61,12 +61,11 @@ func (s *streams) write(ctx context.Context, key string, value []byte) error {
 	return err
 }
 
-// sharedStream is one stream that many clients share, as a busy system in front of a
-// node does: what waits while a batch is being written goes with the next.
+// sharedStream multiplexes many clients over one stream. Operations that arrive during a send form the next batch.
 type sharedStream struct {
 	stream vertebrav1.Locator_StreamClient
 	asked  chan *asked
-	// window has a place for each batch that may be unanswered.
+	// window is a semaphore for the batches in flight.
 	window chan struct{}
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -76,14 +75,14 @@ type sharedStream struct {
 	err     error
 }
 
-// asked is an operation on its way. result is closed when it cannot be answered any more.
+// asked is an operation in flight. result is closed if no response can arrive.
 type asked struct {
 	operation *vertebrav1.Operation
 	result    chan *vertebrav1.Result
 }
 
-// batchesUnanswered is how many batches a stream has on their way. With one the server
-// would rest while an answer travels; with many a batch would hold one operation.
+// batchesUnanswered limits the batches in flight. One would leave the server idle between batches, and many would
+// shrink each batch to one operation.
 const batchesUnanswered = 2
 
 // batchOperations is how many operations travel together at most.
@@ -107,7 +106,7 @@ func (s *sharedStream) close() {
 	s.done.Wait()
 }
 
-// send takes along whatever waits.
+// send batches and sends the queued operations.
 func (s *sharedStream) send(ctx context.Context) {
 	for id := uint64(1); ; id++ {
 		var batch []*asked
@@ -122,8 +121,7 @@ func (s *sharedStream) send(ctx context.Context) {
 		case first := <-s.asked:
 			batch = append(batch, first)
 		}
-		// An answer wakes all who waited for it. They ask again together when each has had his
-		// turn: without it most batches held a few of 64 clients, and reads took half as long again.
+		// A response wakes many clients. Yield so that they can all join this batch.
 		runtime.Gosched()
 		for more := true; more && len(batch) < batchOperations; {
 			select {

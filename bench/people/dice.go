@@ -2,8 +2,7 @@ package people
 
 import "math/rand/v2"
 
-// dice is a stream of random draws. PCG's output is fixed by the language's
-// promise, so that a seed makes the same people in every build.
+// dice is a random source. PCG's output is stable across Go releases, so a seed always gives the same patients.
 type dice struct{ pcg rand.PCG }
 
 // salts keep the streams of one seed apart.
@@ -26,14 +25,13 @@ func (d *dice) below(n int) int { return int(d.pcg.Uint64() % uint64(n)) }
 // between draws from low to high, both included.
 func (d *dice) between(low, high int) int { return low + d.below(high-low+1) }
 
-// chance is true in so many of 10,000 draws.
+// chance returns true with probability of10000/10,000.
 func (d *dice) chance(of10000 int) bool { return d.below(10000) < of10000 }
 
 // one draws any of list.
 func (d *dice) one(list []string) string { return list[d.below(len(list))] }
 
-// frequent draws from list with weights that fall as 1/(rank+8): the first of a
-// hundred names is four times as frequent as the twentieth, as Smith is.
+// frequent picks a name with a probability proportional to 1/(rank+8), which approximates real name frequencies.
 func (d *dice) frequent(list ranked) string {
 	at := d.below(list.total)
 	low, high := 0, len(list.names)-1

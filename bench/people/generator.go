@@ -7,8 +7,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// Generator makes the people of one seed. It is read only: use it from any number
-// of goroutines.
+// Generator generates the patients of one seed. It is safe for concurrent use.
 type Generator struct {
 	seed      uint64
 	cultures  []culture
@@ -52,28 +51,28 @@ func New(seed uint64) *Generator {
 	return g
 }
 
-// Seed is what the generator was made of.
+// Seed returns the generator's seed.
 func (g *Generator) Seed() uint64 { return g.seed }
 
-// Person is somebody made up.
+// Person is a synthetic patient.
 type Person struct {
 	Number fhir.Number
-	// Family, Given, Gender, BirthDate and Postcode are what the person can be searched by.
+	// Family, Given, Gender, BirthDate and Postcode are the searchable details.
 	Family    string
 	Given     []string
 	Gender    string
 	BirthDate string
 	Postcode  string
-	// Live: the person's own record can be read; false for a merged or withdrawn number.
+	// Live is false if the NHS number was merged or withdrawn.
 	Live bool
-	// Resource is the stored Patient, version included. PDS is what stands beside it in
-	// the sandbox's seed form; nil for most.
+	// Resource is the Patient, including its version. PDS holds history and merge data in the sandbox's seed format, or
+	// is nil.
 	Resource []byte
 	PDS      []byte
 }
 
-// AppendLine appends the person as one line of a load, without the line's end: a
-// Patient, or the seed form where there is something beside it.
+// AppendLine appends p as NDJSON without a newline. It uses the seed format if PDS is set, and otherwise a plain
+// Patient.
 func (p Person) AppendLine(dst []byte) []byte {
 	if p.PDS == nil {
 		return append(dst, p.Resource...)
@@ -93,7 +92,7 @@ func (g *Generator) Person(i int) Person {
 	// One in a thousand is merged or withdrawn, and as many are restricted.
 	switch at := l.ids.below(10000); {
 	case at < 6 && i > 0:
-		// The first duplicate is of the neighbour before, who keeps the number.
+		// The previous patient has the surviving number.
 		l.merged = g.Number(i - 1)
 	case at < 10:
 		l.withdrawn = true
@@ -105,8 +104,7 @@ func (g *Generator) Person(i int) Person {
 	return l.person(g.Number(i))
 }
 
-// Adult returns a living, unrestricted adult without history for a number, for those
-// who ask for just somebody: the same person for the same number.
+// Adult deterministically generates a living, unrestricted adult without history for an NHS number.
 func (g *Generator) Adult(n fhir.Number) Person {
 	key := uint64(0)
 	for _, c := range []byte(n) {
@@ -133,8 +131,7 @@ func (g *Generator) culture(d *dice) *culture {
 	return &g.cultures[0]
 }
 
-// surname draws one of the culture. Two of three English ones are of the long tail
-// that no list of the hundred most frequent has.
+// surname picks a surname. Two thirds of English ones are composed, to model the long tail of rare names.
 func (g *Generator) surname(c *culture, d *dice) string {
 	if c.composed && d.chance(6500) {
 		return g.composedName(d)

@@ -2,11 +2,10 @@ package people
 
 import "strconv"
 
-// thisYear is the year in which everybody is made up: fixed, so that a seed makes
-// the same people next year.
+// thisYear is fixed so that the output does not depend on the date.
 const thisYear = 2025
 
-// role is somebody's place in a household.
+// role is a person's position in a household.
 type role uint8
 
 const (
@@ -17,8 +16,8 @@ const (
 	secondChild
 )
 
-// blockPeople is how many neighbouring people are dealt into households together, so
-// that person i is found without making those before.
+// blockPeople is the number of consecutive patients assigned to households together. Blocks are independent, which
+// allows random access.
 const blockPeople = 4
 
 // seat is a person's household within the block, and the role there.
@@ -43,7 +42,7 @@ func seats(d *dice) [blockPeople]seat {
 	return [...]seat{{0, single}, {1, single}, {2, single}, {3, single}}
 }
 
-// household is what its members share.
+// household holds the details that its members share.
 type household struct {
 	culture *culture
 	surname string
@@ -59,14 +58,13 @@ type household struct {
 	phone      string
 }
 
-// address is where somebody lives.
 type address struct {
 	line, district, town, county, postcode string
 	key                                    string // PAF, or "" where it is not known
 	since                                  date
 }
 
-// household draws a household. Parents of those at home are younger than others.
+// household generates a household. Adults with children at home are younger on average.
 func (g *Generator) household(d dice, children bool) household {
 	var h household
 	h.culture = g.culture(&d)
@@ -111,7 +109,6 @@ func (g *Generator) address(d *dice) address {
 	return out
 }
 
-// date is a day.
 type date struct{ year, month, day int }
 
 func someDay(d *dice, year int) date {

@@ -6,7 +6,7 @@ import (
 	"vertebra/api/fhir"
 )
 
-// life is all that is known of one person, before it is written down.
+// life holds a patient's details before encoding.
 type life struct {
 	household *household
 	gender    int
@@ -14,7 +14,7 @@ type life struct {
 	given     []string
 	born      date
 	died      date // zero: living
-	// order is the order of birth of a twin; 0 for everybody else.
+	// order is a twin's birth order, and otherwise 0.
 	order int
 	// formerName is a family name before marriage, formerAddress a home before this one.
 	formerName    string
@@ -88,10 +88,10 @@ func inFeminine(surname string) string {
 	return surname
 }
 
-// drawLife draws what happened to the person.
+// drawLife generates the patient's death, former address and contact details.
 func (l *life) drawLife(g *Generator, d *dice) {
 	age := thisYear - l.born.year
-	dead := 2500 + 100*(age-75) // of 10,000 of an age: a register keeps them for years
+	dead := 2500 + 100*(age-75) // per 10,000; deceased patients stay on record
 	if age < 50 {
 		dead = 30
 	} else if age < 75 {

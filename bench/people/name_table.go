@@ -1,7 +1,6 @@
 package people
 
-// An origin is where a family's names come from. The tables list the more frequent
-// names first; how often each is drawn is said where it is drawn.
+// origin holds the names of one ethnic group, most frequent first.
 type origin struct {
 	// share is how many families of 1,000 have it (census of England and Wales 2021,
 	// with Scotland's, rounded).

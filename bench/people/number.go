@@ -3,9 +3,8 @@ package people
 import "vertebra/api/fhir"
 
 const (
-	// bandPeople is how many people have numbers with the same first three digits: for each
-	// of 100,000 first eight digits, nine of the nine or ten last but one that have a
-	// check digit.
+	// bandPeople is the number of patients per three-digit prefix. Each of its 100,000 eight-digit prefixes has at
+	// least nine valid numbers.
 	bandPeople = 900_000
 	// MaxPeople bounds i: 100 bands, 999 down to 900. Person repeats numbers beyond it.
 	MaxPeople = 100 * bandPeople
@@ -13,9 +12,8 @@ const (
 	stride = 611_953
 )
 
-// Number returns the NHS number of person i without making the person: another one for
-// every i below MaxPeople. Within a band they are strewn, since numbers in order
-// would all be new at the end of every index.
+// Number returns the NHS number of patient i, which is unique for i below MaxPeople. Numbers are scattered within a
+// band, because sequential keys would only append to each index.
 func (g *Generator) Number(i int) fhir.Number {
 	band := i / bandPeople % 100
 	at := (i%bandPeople*stride + int(g.seed%bandPeople)) % bandPeople

@@ -6,9 +6,8 @@ import (
 	"vertebra/api/fhir"
 )
 
-// person writes a life down. Members are in the order that the service itself
-// stores; everything is appended to one buffer, since a struct and an encoder made
-// five times fewer people a second.
+// person encodes the patient, with fields in the order that the service stores. Appending to one buffer is several
+// times faster than a JSON encoder.
 func (l *life) person(n fhir.Number) Person {
 	p := Person{
 		Number: n, Family: l.family, Given: l.given, Gender: [...]string{"male", "female"}[l.gender], Postcode: l.address.postcode,
@@ -100,8 +99,7 @@ func (l *life) appendName(b []byte, family string, since, until date) []byte {
 	return append(b, '}')
 }
 
-// appendAddresses appends the addresses; somebody very restricted has them too, they
-// are just never shown.
+// appendAddresses appends the addresses. Very restricted patients have them too; the server redacts them.
 func (l *life) appendAddresses(b []byte) []byte {
 	b = l.appendAddress(append(b, `,"address":[`...), &l.address, "home", "")
 	if l.temporary {
@@ -117,7 +115,7 @@ func (l *life) appendAddress(b []byte, a *address, use, text string) []byte {
 	b = append(append(l.appendID(b), `,"use":"`...), use...)
 	until := date{}
 	if text != "" {
-		until = date{thisYear + 25, 12, 15} // a load puts what is over into the history
+		until = date{thisYear + 25, 12, 15} // loading moves expired addresses to the history
 	}
 	b = append(appendPeriod(append(b, '"'), a.since, until), text...)
 	b = append(append(b, `,"line":["`...), a.line...)
@@ -176,7 +174,7 @@ func (l *life) appendOrganisations(b []byte) []byte {
 	return b
 }
 
-// beside returns what stands beside the Patient in the seed form, nil when nothing does.
+// beside returns the "pds" object of the seed format, or nil if it would be empty.
 func (l *life) beside() []byte {
 	var b []byte
 	if l.formerName != "" || l.formerAddress != nil {

@@ -17,7 +17,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestGolden holds a seed to its people: benchmarks of two builds must load the same.
+// A seed's output must not change, so that benchmarks of different builds are comparable.
 func TestGolden(t *testing.T) {
 	g := people.New(7)
 	sum := sha256.New()
@@ -86,7 +86,7 @@ func TestNumberIsThePersonsNumber(t *testing.T) {
 	})
 }
 
-// check asks of a person what every consumer relies on.
+// check verifies the invariants of a generated patient.
 func check(t interface{ Fatalf(string, ...any) }, p people.Person) {
 	line := p.AppendLine(nil)
 	var v map[string]any
@@ -104,7 +104,7 @@ func check(t interface{ Fatalf(string, ...any) }, p people.Person) {
 	}
 }
 
-// TestRates holds the mix to what the package says of it.
+// The population has the documented proportions.
 func TestRates(t *testing.T) {
 	n := testenv.Size(20_000, 60_000)
 	g := people.New(1)

@@ -1,8 +1,5 @@
-// Package prescribing makes up prescriptions, and the messages that a surgery and a
-// pharmacy send about them: an order, a release, a dispense notification, a return.
+// Package prescribing generates prescriptions and their messages: orders, releases, dispense notifications and returns.
 //
-// The contract: it is pure and safe for concurrent use. The messages follow the public
-// interface, with two items each, and numbers that are never issued to people. A
-// prescription's ids follow from its place in a series, so what was sent can be found
-// again.
+// It is safe for concurrent use. The messages follow the public API, with two items each and unissued NHS numbers. A
+// prescription's ids derive from its index in a series, so they need not be stored.
 package prescribing

@@ -12,7 +12,7 @@ import (
 	"vertebra/api"
 )
 
-// Path is where the service answers; the others are behind it.
+// Path is the base path of the prescription service.
 const (
 	Path        = "/electronic-prescriptions/FHIR/R4"
 	MessagePath = Path + "/$process-message"
@@ -23,7 +23,7 @@ const (
 // idSystem is that of prescription ids in a query.
 const idSystem = "https://fhir.nhs.uk/Id/prescription-order-number"
 
-// Caller is what a gateway in front says of a user who may prescribe and dispense.
+// Caller returns the gateway headers of a user who may prescribe and dispense.
 func Caller() http.Header {
 	return http.Header{
 		"Content-Type": {"application/fhir+json"}, "Nhsd-Session-Urid": {"555254240100"},
@@ -31,15 +31,15 @@ func Caller() http.Header {
 	}
 }
 
-// Series makes prescriptions. Two of one seed are the same.
+// Series is a deterministic sequence of prescriptions.
 type Series struct {
-	// Seed makes ids that no other run has.
+	// Seed determines the ids.
 	Seed uint64
 	// Patients and Pharmacies are how many of them the prescriptions are spread over.
 	Patients, Pharmacies int
 }
 
-// Prescription is one that was made up.
+// Prescription is a synthetic prescription.
 type Prescription struct {
 	// ID is the short form, Long the UUID, Items those of the two items.
 	ID, Long string
@@ -52,7 +52,7 @@ type Prescription struct {
 	Message string
 }
 
-// At returns the prescription at a place.
+// At returns the prescription with the given index.
 func (s Series) At(place int) Prescription {
 	drawn := func(what string) [32]byte { return sha256.Sum256(fmt.Appendf(nil, "%s %d %d", what, s.Seed, place)) }
 	id := drawn("id")
@@ -65,11 +65,10 @@ func (s Series) At(place int) Prescription {
 	}
 }
 
-// Pharmacy is the ODS code of a made-up pharmacy.
+// Pharmacy returns the ODS code of a synthetic pharmacy.
 func Pharmacy(place int) string { return fmt.Sprintf("VQ%03X", place) }
 
-// Number is an NHS number that is never issued, another one for each place below
-// 500,000.
+// Number returns an unissued NHS number, which is unique for each index below 500,000.
 func Number(place int) string {
 	for body := 999_000_000 + 2*place; ; body++ { // of two neighbours one has a check digit
 		digits := fmt.Sprint(body)
@@ -89,22 +88,22 @@ func uuid(b [32]byte) string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// Order is the order as the surgery sends it, signed.
+// Order returns the signed order message.
 func (p Prescription) Order(s *Signer, now time.Time) ([]byte, error) {
 	return s.Sign(fill(orderTemplate, p, p.Message, "", p.Pharmacy, now), now)
 }
 
-// Release asks for the prescription by its id, for any pharmacy.
+// Release returns a request to release the prescription by id.
 func (p Prescription) Release(message, pharmacy string) []byte {
 	return fill(releaseTemplate, p, message, "", pharmacy, time.Time{})
 }
 
-// Notification says that both items were handed over.
+// Notification returns a dispense notification for both items.
 func (p Prescription) Notification(message, release, pharmacy string, now time.Time) []byte {
 	return fill(notificationTemplate, p, message, release, pharmacy, now)
 }
 
-// Return gives the prescription back.
+// Return builds the message by which a pharmacy returns the prescription.
 func (p Prescription) Return(message, release, pharmacy string, now time.Time) []byte {
 	return fill(returnTemplate, p, message, release, pharmacy, now)
 }
@@ -114,7 +113,7 @@ func (p Prescription) Tracker() string {
 	return TaskPath + "?focus:identifier=" + idSystem + "%7C" + strings.ReplaceAll(p.ID, "+", "%2B")
 }
 
-// Collect asks for all that is nominated to a pharmacy and ready.
+// Collect returns a request to release the prescriptions nominated to a pharmacy.
 func Collect(message, pharmacy string) []byte {
 	return fill(collectTemplate, Prescription{}, message, "", pharmacy, time.Time{})
 }

@@ -25,8 +25,7 @@ type Signer struct {
 	certificate string
 }
 
-// keyBits is short: the bench signs on the machine that verifies, and verifying is what
-// is to be measured.
+// keyBits is small, because signing competes for CPU time with the server under test.
 const keyBits = 1024
 
 // NewSigner makes a key and a certificate that is good for a year.
@@ -46,15 +45,14 @@ func NewSigner(now time.Time) (*Signer, error) {
 	return &Signer{key, base64.StdEncoding.EncodeToString(der)}, nil
 }
 
-// ErrUnsigned: an order is none that can be signed.
+// ErrUnsigned means that an order is invalid and cannot be signed.
 var ErrUnsigned = errors.New("prescribing: an order cannot be signed")
 
 // signaturePlace is the placeholder for the signature in the order template. It is base64, because $prepare validates
 // the order.
 const signaturePlace = "U0lHTkFUVVJF"
 
-// Sign returns an order with its signature, in the two steps of the public interface:
-// what is to be signed is what $prepare says.
+// Sign signs the digest that $prepare returns, and inserts the signature into the order.
 func (s *Signer) Sign(order []byte, now time.Time) ([]byte, error) {
 	prepared, err := api.PrepareOrder(order, now)
 	if err != nil {

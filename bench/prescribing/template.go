@@ -2,7 +2,7 @@ package prescribing
 
 import _ "embed"
 
-// The messages, with places for what differs.
+// Message templates.
 var (
 	//go:embed templates/order.json
 	orderTemplate string

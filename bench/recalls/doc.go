@@ -1,5 +1,5 @@
-// Package recalls measures recalls on a running node that holds made-up people and their vaccinations, and checks each answer.
+// Package recalls measures and checks recall queries on a node loaded with synthetic patients and vaccinations.
 //
-// What a lot of the load has to give is found by a scan of the made-up people. The node believes a gateway's headers. A run adds
-// vaccinations in lots of its own, so it can be repeated.
+// Expected results come from a scan of the generated data. The node must trust gateway headers. Each run writes to new
+// lots, so it can be repeated.
 package recalls

@@ -21,7 +21,7 @@ import (
 	"vertebra/bench/people"
 )
 
-// ErrWrong: a recall missed a person, or listed one wrongly.
+// ErrWrong means that a recall omitted or wrongly included a patient.
 var ErrWrong = errors.New("recalls were answered wrongly")
 
 // Settings describe the node and the run.
@@ -32,28 +32,28 @@ type Settings struct {
 	People, Vaccinations int
 	// Recalls is how many lots of each size are recalled while nothing is written.
 	Recalls int
-	// Writes is how many vaccinations a second are then recorded, for Measure.
+	// Writes is the vaccinations recorded per second in the second phase, which lasts for Measure.
 	Writes  int
 	Measure time.Duration
-	// Nonce tells what this run makes from what others made.
+	// Nonce distinguishes this run's data from that of other runs.
 	Nonce uint64
 }
 
 const (
-	// writers is how many vaccinations may be on their way.
+	// writers limits the writes in flight.
 	writers = 64
 	// usualPage is the service's default, and largestPage its limit.
 	usualPage, largestPage = 100, 1000
 )
 
-// lot is what a recall of it has to answer.
+// lot is the expected result of a recall.
 type lot struct {
 	name     string
 	listed   []string
 	withheld int
 }
 
-// page is an answer.
+// page is one page of a recall response.
 type page struct {
 	AsOf            time.Time
 	Total, Withheld int
@@ -65,12 +65,12 @@ type run struct {
 	Settings
 	client *call.Client
 	out    io.Writer
-	// listed are the people whom a recall may list.
+	// listed holds the NHS numbers that a recall may disclose.
 	listed []string
 	wrong  atomic.Int64
 }
 
-// Run measures, and writes a line for each result. It waits for a search index that is being made.
+// Run waits for the search index to be built, runs the benchmark and writes one line per result.
 func Run(ctx context.Context, s Settings, out io.Writer) error {
 	r := &run{Settings: s, client: call.NewClient(http.Header{}, time.Minute), out: out}
 	defer r.client.Close()
@@ -97,7 +97,7 @@ func Run(ctx context.Context, s Settings, out io.Writer) error {
 	return nil
 }
 
-// scan goes through all people, and returns some of their lots in no order: of the usual size, and large ones.
+// scan computes the expected usual and large lots, in random order.
 func (r *run) scan() (usual, large []lot) {
 	var numbers []string
 	hidden := map[string]bool{}
@@ -237,7 +237,8 @@ type acknowledged struct {
 	count  int
 }
 
-// busy records vaccinations at the rate, while one client recalls in turns the lot that is being written and one of the load.
+// busy records vaccinations at the configured rate, while one client alternately recalls the newest lot and a preloaded
+// one.
 func (r *run) busy(ctx context.Context, lots []lot) error {
 	written := &acknowledged{lots: map[string][]string{}}
 	began := time.Now()
@@ -306,7 +307,7 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		case err != nil:
 			return err
 		case !a.Settled():
-			continue // the rate that is reported lacks it
+			continue // excluded from the reported rate
 		case a.Status != http.StatusCreated:
 			return fmt.Errorf("a vaccination was answered %d %s", a.Status, a.Code())
 		}
@@ -317,7 +318,7 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 	}
 }
 
-// quantile sorts the times.
+// quantile returns the qth quantile. It sorts times in place.
 func quantile(times []time.Duration, q float64) time.Duration {
 	if len(times) == 0 {
 		return 0

@@ -13,7 +13,7 @@ import (
 type Limit struct {
 	Workload string `json:"workload"`
 	Client   string `json:"client"`
-	// CPU is the servers', in microseconds an operation.
+	// CPU is the server CPU time per operation in microseconds.
 	CPU float64 `json:"server_cpu_us_per_op"`
 }
 
@@ -39,10 +39,9 @@ func (e *Exceeded) Error() string {
 	return fmt.Sprintf("%s over %s: %.1f µs of server CPU an operation, more than %.1f", e.Limit.Workload, e.Limit.Client, e.CPU, e.Limit.CPU)
 }
 
-// Gate holds a run to the limit of its workload. CPU is held to it and not time: on a
-// machine that others use, time is theirs as well. It returns *Exceeded for a run over its
-// limit, and an error for one that nothing limits, that tells no CPU, or in which more than a few
-// operations failed: a gate that lets through what it does not know is none.
+// Gate checks a run against its workload's CPU limit, since elapsed time is unreliable on a shared machine. It returns
+// *Exceeded if the run is over the limit. It also fails if there is no limit, CPU time is unknown, or too many
+// operations failed.
 func Gate(r outcome.Run, limits []Limit) error {
 	i := slices.IndexFunc(limits, func(l Limit) bool { return l.Workload == r.Settings.Workload && l.Client == r.Settings.Client })
 	if i < 0 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Interval is an estimate and what it may be at a confidence. Unbounded ends are infinite.
+// Interval is an estimate with its confidence interval. Unbounded ends are infinite.
 type Interval struct{ Low, Estimate, High float64 }
 
 // paired estimates the centre of differences, each of one pair.
@@ -39,9 +39,8 @@ func unpaired(a, b []float64, confidence float64) Interval {
 
 func unbounded(estimate float64) Interval { return Interval{math.Inf(-1), estimate, math.Inf(1)} }
 
-// between takes as many off each end as chance alone would put there with less than half
-// of what confidence leaves. chance has the probability of each value of the statistic that
-// counts how many of the values are above zero.
+// between returns the median of values and its confidence interval. chance is the null distribution of the number of
+// positive values, and determines how many are trimmed from each end.
 func between(values, chance []float64, confidence float64) Interval {
 	slices.Sort(values)
 	off, tail := 0, 0.0
@@ -59,8 +58,8 @@ func between(values, chance []float64, confidence float64) Interval {
 	return Interval{values[off-1], estimate, values[len(values)-off]}
 }
 
-// signedRanks is the distribution of Wilcoxon's statistic for n pairs that do not differ:
-// the sum of the ranks 1..n, each counted or not with the same chance.
+// signedRanks returns the null distribution of Wilcoxon's statistic: the sum of the ranks 1..n, each included with
+// probability 1/2.
 func signedRanks(n int) []float64 {
 	chance := []float64{1}
 	for rank := 1; rank <= n; rank++ {
@@ -74,9 +73,8 @@ func signedRanks(n int) []float64 {
 	return chance
 }
 
-// rankSums is the distribution of Mann and Whitney's statistic for n and m values that do
-// not differ: in how many of the n·m pairs the second is above. By counting the ways to
-// have u with i and j of them: the largest is one of the j, above all i, or one of the i.
+// rankSums returns the null distribution of the Mann-Whitney U statistic for samples of sizes n and m. The recurrence
+// conditions on which sample has the largest value.
 func rankSums(n, m int) []float64 {
 	rows := make([][]float64, m+1) // ways[j][u] for the current i
 	for j := range rows {

@@ -9,7 +9,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Verdict is what is said of a new build.
+// Verdict is the conclusion about a new build.
 type Verdict string
 
 // The verdicts.
@@ -19,19 +19,18 @@ const (
 	CannotTell Verdict = "cannot tell"
 )
 
-// Rule is when a difference counts.
+// Rule defines when a difference is significant.
 type Rule struct {
 	// Confidence is that of each measure's interval.
 	Confidence float64
 	// Least is the smallest difference that counts, as a share: 0.05 is 5 %.
 	Least float64
-	// Pairs says that turn i of both was made side by side.
+	// Pairs means that turn i of both runs was measured back to back.
 	Pairs bool
 }
 
-// Sensible is the rule for turns made in pairs, and for files that were made one after
-// the other: those differ by what happened to the machine in between, which no rank test
-// knows of, so that a difference has to be larger.
+// Sensible returns the default rule. Unpaired runs need a larger difference, because a rank test cannot detect drift
+// between them.
 func Sensible(pairs bool) Rule {
 	if pairs {
 		return Rule{Confidence: 0.99, Least: 0.05, Pairs: true}
@@ -50,17 +49,17 @@ type Measure struct {
 	Verdict Verdict
 }
 
-// Comparison is what came of two runs.
+// Comparison is the result of comparing two runs.
 type Comparison struct {
 	Rule     Rule
 	Measures []Measure
-	// Verdict is of all measures: what those say that can tell, when they agree.
+	// Verdict is that of the conclusive measures, if they agree.
 	Verdict Verdict
-	// Doubts are reasons not to believe it: the runs were not made alike.
+	// Doubts lists reasons to distrust the verdict, such as differing settings.
 	Doubts []string
 }
 
-// maxTurns bounds what is compared: each with each, and the distributions.
+// maxTurns bounds the cost of computing the exact distributions.
 const maxTurns = 60
 
 // Compare compares the turns of two runs.
@@ -108,7 +107,7 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 		name   string
 		failed int64
 	}{{"old", failed(old)}, {"new", failed(new)}} {
-		if run.failed > 0 { // refusing is fast, and says nothing of speed
+		if run.failed > 0 { // errors are fast and would skew the result
 			c.Verdict = CannotTell
 			c.Doubts = append(c.Doubts, fmt.Sprintf("%d operations of the %s run were answered wrongly or not at all", run.failed, run.name))
 		}
@@ -116,11 +115,10 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 	return c
 }
 
-// failedShare is how many operations of a run may fail: on a busy machine one does now and then.
+// failedShare is the tolerated error rate.
 const failedShare = 0.001
 
-// failed counts the operations of a run that were answered wrongly or not at all, or never
-// sent; 0 when they are few.
+// failed returns the number of failed and unsent operations, or 0 if it is within failedShare.
 func failed(r outcome.Run) (n int64) {
 	right := int64(0)
 	for _, p := range r.Phases {
@@ -133,7 +131,7 @@ func failed(r outcome.Run) (n int64) {
 	return n
 }
 
-// cpu is what the servers used for each right answer, medianLatency that of all operations, both in microseconds.
+// cpu and medianLatency return the two measures of a phase, in microseconds.
 func cpu(p outcome.Phase) float64           { return outcome.CPUPerOperation(p) }
 func medianLatency(p outcome.Phase) float64 { return float64(p.Latency().At(50)) / 1000 }
 
@@ -144,7 +142,7 @@ func values(phases []outcome.Phase, of func(outcome.Phase) float64) (all []float
 	return all
 }
 
-// measure judges one; false when some turn has no value, so that there is nothing to judge.
+// measure compares one measure. It returns false if any turn lacks a value.
 func (r Rule) measure(name string, old, new []float64) (Measure, bool) {
 	logs := func(values []float64) (all []float64, ok bool) {
 		for _, v := range values {

@@ -39,8 +39,7 @@ func TestDistributionsOfRanks(t *testing.T) {
 	}
 }
 
-// An interval has to hold the truth about as often as it says, for noise of the kind that
-// machines have: skewed, with outliers.
+// Intervals achieve their nominal coverage under skewed noise with outliers.
 func TestIntervalsHoldTheTruth(t *testing.T) {
 	dice := rand.New(rand.NewPCG(1, 2))
 	noise := func() float64 {
@@ -95,7 +94,7 @@ func TestTooFewTurnsTellNothing(t *testing.T) {
 	}
 }
 
-// turns are phases in which an operation costs so much CPU and takes so long.
+// turns returns a run whose phases have the given CPU costs and latencies.
 func turns(cpu []float64, latency []time.Duration) (run outcome.Run) {
 	for i := range cpu {
 		h := outcome.NewHistogram()
@@ -152,7 +151,7 @@ func TestPlantedDifferencesAreTold(t *testing.T) {
 	}
 }
 
-// One measure that says slower beside one that says faster is no verdict.
+// Conflicting measures are inconclusive.
 func TestMeasuresThatDisagree(t *testing.T) {
 	flat := func(v float64) (all []float64) {
 		for i := range 10 {
@@ -194,7 +193,7 @@ func TestMeasuresThatDisagree(t *testing.T) {
 	}
 }
 
-// A build that refuses is not fast, and runs that were not made alike are doubted.
+// Failed requests make a comparison inconclusive, and differing settings produce a warning.
 func TestRunsThatCannotBeCompared(t *testing.T) {
 	flat := func(cpu float64) outcome.Run {
 		return turns(slices.Repeat([]float64{cpu}, 10), slices.Repeat([]time.Duration{time.Duration(cpu) * time.Microsecond}, 10))

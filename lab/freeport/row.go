@@ -8,31 +8,29 @@ import (
 	"strconv"
 )
 
-// The ports are below those that Linux (32768) and others (49152) take for outgoing
-// connections: a killed node must find its own free again.
+// The ports are below the ephemeral range (32768 on Linux, 49152 elsewhere), so a killed node can bind its ports again.
 const (
 	lowest  = 10_000
 	highest = 30_000
-	// slot is how many ports lie between two rows. The first is the lock: who listens there
-	// has the others.
+	// slot is the distance between ranges. A listener on the first port locks the rest.
 	slot  = 16
 	tries = 10_000
 )
 
-// Most is how many ports a row can have.
+// Most is the largest number of ports in a range.
 const Most = slot - 1
 
-// ErrNone is returned when no row of so many ports is free.
+// ErrNone is returned when no range is free.
 var ErrNone = errors.New("freeport: no free ports")
 
-// Row is ports of 127.0.0.1, one after the other, that no other holder of a row is given.
+// Row is a reserved range of consecutive ports on 127.0.0.1.
 type Row struct {
 	lock      net.Listener
 	addresses []string
 }
 
-// Reserve takes a row of count ports, 1 to [Most], at which nobody listens with TCP or UDP.
-// The caller closes the row when who listens there has ended.
+// Reserve reserves 1 to [Most] ports that are free for both TCP and UDP. Close the range after the process that uses it
+// exits.
 func Reserve(count int) (*Row, error) {
 	if count < 1 || count > Most {
 		return nil, fmt.Errorf("freeport: a row has 1 to %d ports, not %d", Most, count)
@@ -55,10 +53,10 @@ func Reserve(count int) (*Row, error) {
 	return nil, ErrNone
 }
 
-// Addresses are the row's, as host:port, in the order of their ports.
+// Addresses returns the ports as host:port, in ascending order.
 func (r *Row) Addresses() []string { return r.addresses }
 
-// Close lets others have the ports.
+// Close releases the ports.
 func (r *Row) Close() error { return r.lock.Close() }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Nobody is given a port that another has, also when all ask for as many as there are.
+// Reserved ranges never overlap.
 func TestRowsShareNothing(t *testing.T) {
 	had := map[string]bool{}
 	for range 300 {
@@ -24,7 +24,7 @@ func TestRowsShareNothing(t *testing.T) {
 	}
 }
 
-// What somebody else listens at is not given, be it TCP or UDP.
+// A port in use for either TCP or UDP is not free.
 func TestListenedAtIsNotFree(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,11 +1,7 @@
-// Package gossipwan lets gossip suffer what connections between nodes suffer: packets
-// and streams have the delays, losses and cuts of a wan.Network. It is for tests and
-// labs; a node in earnest gossips over memberlist's own sockets.
+// Package gossipwan applies the delays, losses and partitions of a wan.Network to gossip. It is for tests and
+// experiments; production nodes use memberlist's own transport.
 //
-// The contract:
-//   - What a node sends has the conditions of the direction in which it goes; each node
-//     wraps its own transport, so that a direction counts once.
-//   - An address that the network cannot place is reached as if nothing were wrapped.
-//   - Packets are not kept: what a cut meets is lost. Streams are connections as package
-//     wan has them.
+//   - Each node wraps its own transport, so each direction's conditions apply once.
+//   - Traffic to an address that the network does not know is unaffected.
+//   - Packets sent over a cut link are lost. Streams behave like the connections of package wan.
 package gossipwan

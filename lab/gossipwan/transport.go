@@ -15,7 +15,7 @@ import (
 	"vertebra/lab/wan"
 )
 
-// Transport is memberlist's own sockets behind the links of a network.
+// Transport is a memberlist transport that sends over simulated links.
 type Transport struct {
 	*memberlist.NetTransport
 	network *wan.Network
@@ -36,7 +36,7 @@ func Listen(address string, network *wan.Network, self string) (*Transport, erro
 	}
 	sockets, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{host}, BindPort: int(number),
-		Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug), // says that a socket was closed, which is why it was
+		Logger: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug), // it would log expected socket closures
 	})
 	if err != nil {
 		return nil, fmt.Errorf("gossipwan: %w", err)
@@ -53,8 +53,7 @@ func (t *Transport) Address(host string) string {
 	return net.JoinHostPort(host, strconv.Itoa(t.GetAutoBindPort()))
 }
 
-// WriteTo implements memberlist.Transport. A packet that is lost on the way is no error
-// here, as it is none on a network.
+// WriteTo implements memberlist.Transport. Like UDP, it does not report lost packets.
 func (t *Transport) WriteTo(packet []byte, address string) (time.Time, error) {
 	there, ok := t.network.Place(address)
 	if !ok {
@@ -66,7 +65,7 @@ func (t *Transport) WriteTo(packet []byte, address string) (time.Time, error) {
 	}
 	kept := bytes.Clone(packet) // memberlist uses its buffer again
 	link.Send(len(kept), func() {
-		_, _ = t.NetTransport.WriteTo(kept, address) // lost, then
+		_, _ = t.NetTransport.WriteTo(kept, address) // an error is a lost packet
 	})
 	return now, nil
 }

@@ -50,8 +50,7 @@ func seen(by *membership.Gossip, id string) membership.Member {
 	return membership.Member{}
 }
 
-// Round trips are as long as the links, a cut node is thought lost and one that is
-// healed is found again.
+// Round-trip times reflect the links, and a partitioned node is detected and later rejoins.
 func TestGossipOverLinks(t *testing.T) {
 	// Memberlist leaves a probe that is under way to end by itself.
 	probe := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")

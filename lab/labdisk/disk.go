@@ -17,30 +17,28 @@ import (
 	"vertebra/storage"
 )
 
-// ErrFaults: not the faults of a disk.
+// ErrFaults means that a fault specification is invalid.
 var ErrFaults = errors.New("labdisk: bad faults")
 
-// Bounds of what is asked for.
+// Limits of a fault specification.
 const (
 	maxFileBytes = 64 << 10
 	maxDelay     = time.Hour
 )
 
-// Faults are what is wrong with a disk; the zero value is nothing. As JSON:
+// Faults describes a disk's faults. The zero value is a healthy disk. As JSON:
 //
 //	{"fsyncDelay": "200ms", "hangs": false, "writeError": "ENOSPC", "availableBytes": 1000000}
 type Faults struct {
 	// FsyncDelay is added to each fsync.
 	FsyncDelay Duration `json:"fsyncDelay,omitempty"`
-	// Hangs: whatever writes waits until the disk has other faults, or none. What was written
-	// before can be read, as from the machine's cache.
+	// Hangs blocks writes until it is cleared. Reads still succeed, as if from the page cache.
 	Hangs bool `json:"hangs,omitempty"`
-	// ReadsHang: what reads a file waits until this is taken away.
+	// ReadsHang blocks file reads until it is cleared.
 	ReadsHang bool `json:"readsHang,omitempty"`
-	// WriteError is what writing ends with: "ENOSPC", "EIO", or "" for nothing.
+	// If set, WriteError makes writes fail with "ENOSPC" or "EIO".
 	WriteError string `json:"writeError,omitempty"`
-	// AvailableBytes is how much room the disk says there is; nil: as much as there is. With
-	// ENOSPC it says none.
+	// If set, AvailableBytes overrides the reported free space. Otherwise ENOSPC reports none.
 	AvailableBytes *uint64 `json:"availableBytes,omitempty"`
 }
 
@@ -57,8 +55,7 @@ func (d *Duration) UnmarshalText(text []byte) error {
 	return err
 }
 
-// Parse reads faults strictly: a member that is misspelt would leave whole what was
-// meant to be broken.
+// Parse parses faults from JSON. It rejects unknown fields, so that a typo cannot silently disable a fault.
 func Parse(data []byte) (f Faults, err error) {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -93,19 +90,18 @@ func writeError(name string) (err error, ok bool) {
 	return nil, false
 }
 
-// Disk is a file system and what is wrong with it. All methods are safe for concurrent
-// use.
+// Disk is a file system with injectable faults. It is safe for concurrent use.
 type Disk struct {
-	// FS is where a store is to live.
+	// FS is the file system to give to a store.
 	FS     storage.FS
 	sleep  func(time.Duration)
 	faults atomic.Pointer[spell]
 }
 
-// spell is a time in which a disk has the same faults.
+// spell is a period during which the faults do not change.
 type spell struct {
 	Faults
-	over chan struct{} // closed when it is
+	over chan struct{} // closed when the period ends
 }
 
 // New wraps a file system, or the machine's if fs is nil. If sleep is set, a delayed sync calls it with the delay.
@@ -120,7 +116,7 @@ func New(fs storage.FS, sleep func(time.Duration)) *Disk {
 	return d
 }
 
-// Set makes the disk have these faults and no others.
+// Set replaces the disk's faults.
 func (d *Disk) Set(f Faults) error {
 	if err := f.check(); err != nil {
 		return err
@@ -129,7 +125,7 @@ func (d *Disk) Set(f Faults) error {
 	return nil
 }
 
-// Faults returns what is wrong with the disk now.
+// Faults returns the current faults.
 func (d *Disk) Faults() Faults { return d.faults.Load().Faults }
 
 // delaySync waits for the FsyncDelay of the current faults.
@@ -144,7 +140,7 @@ func (d *Disk) delaySync(f *spell) {
 	}
 }
 
-// fault is asked before each operation.
+// fault runs before each file operation.
 func (d *Disk) fault(op errorfs.Op) error {
 	f := d.faults.Load()
 	for f.Hangs && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
@@ -170,7 +166,7 @@ func (d *Disk) fault(op errorfs.Op) error {
 	return nil
 }
 
-// room is a file system whose word about its room agrees with its faults.
+// room makes the reported free space consistent with the faults.
 type room struct {
 	storage.FS
 	disk *Disk

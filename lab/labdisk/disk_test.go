@@ -13,7 +13,7 @@ import (
 	"vertebra/storage"
 )
 
-// slept notes for how long a disk made somebody wait.
+// slept returns a fake sleep function and its running total.
 func slept() (func(time.Duration), *time.Duration) {
 	total := new(time.Duration)
 	return func(d time.Duration) { *total += d }, total
@@ -52,7 +52,7 @@ func TestSlowDisk(t *testing.T) {
 	sync(2 * time.Second)
 }
 
-// From a disk that hangs no write returns until it is whole. It can be read.
+// A hung disk blocks writes until it recovers, but serves reads.
 func TestHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := New(storage.NewMemFS(), time.Sleep)
@@ -90,8 +90,7 @@ func TestHangingDisk(t *testing.T) {
 	})
 }
 
-// A full disk takes nothing, says that it is full, can be read and tidied, and goes on
-// when there is room.
+// A full disk rejects writes and reports no space, but allows reads and removals, and can recover.
 func TestFullDisk(t *testing.T) {
 	sleep, _ := slept()
 	d := New(storage.NewMemFS(), sleep)

@@ -10,11 +10,10 @@ import (
 	"vertebra/storage"
 )
 
-// Volatile is a file system in memory that can lose power, and whose write-ahead logs cost little to sync.
+// Volatile is an in-memory file system that simulates power loss and syncs write-ahead logs cheaply.
 //
-// Pebble's own copies the whole file at each sync, and a log of megabytes is synced for each entry. So here a log's file has
-// what was synced, and what was written since waits beside it: nothing reads a log while it is open. Pebble's file system
-// learns which is which when the log is closed or the power is lost.
+// Pebble's in-memory file system copies the whole file on each sync. Volatile instead buffers unsynced log data, and
+// syncs the underlying file only on close or crash. This is safe because nothing reads an open log.
 type Volatile struct {
 	storage.FS
 	memory *storage.CrashableFS
@@ -30,8 +29,8 @@ func volatileOf(memory *storage.CrashableFS) *Volatile {
 	return &Volatile{FS: memory, memory: memory, logs: map[*logFile]bool{}}
 }
 
-// AfterCrash returns the file system as it would be found after a loss of power now: all that was synced, and each piece of
-// the rest with a probability. The original goes on unharmed.
+// AfterCrash returns a copy as it would be after a power loss: all synced data, and each unsynced block with the given
+// probability. The original remains usable.
 func (v *Volatile) AfterCrash(unsyncedPercent int, seed uint64) (*Volatile, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -101,7 +100,7 @@ func (l *logFile) Close() error {
 	return errors.Join(l.settle(), l.File.Close())
 }
 
-// settle makes the file what it would be without all this.
+// settle performs the deferred sync, then writes the unsynced data to the underlying file.
 func (l *logFile) settle() (err error) {
 	if l.synced {
 		err = l.File.Sync()

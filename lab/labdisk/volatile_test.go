@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A log has what was synced after a loss of power, and the rest only if the disk happened to keep it.
+// Synced data survives a power loss. Unsynced data may be lost.
 func TestALogKeepsWhatWasSynced(t *testing.T) {
 	disk := NewVolatile()
 	log, err := disk.Create("/1.log", "test")

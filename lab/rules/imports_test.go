@@ -15,8 +15,7 @@ const module = "vertebra"
 // scheduler is the package that paces background work in the cluster and in the services.
 const scheduler = "cluster/background"
 
-// imports is an import as the rules see it: from a folder, of a path. Packages of the
-// repository are named by their folder, with own set.
+// imports describes one import. If own is set, to is a directory of this repository.
 type imports struct {
 	from, to  string
 	own, test bool
@@ -38,7 +37,7 @@ func deliversEvents(from, to string) bool {
 	return from == "api/server/delivery" && to == "api/services/events"
 }
 
-// forbidden are the import diagram's walls, each with its reason.
+// forbidden lists the prohibited imports, each with its message.
 var forbidden = []struct {
 	reason string
 	is     func(i imports) bool
@@ -104,7 +103,7 @@ var forbidden = []struct {
 		return i.own && i.from == scheduler
 	}},
 	{"only storage imports pebble", func(i imports) bool {
-		// peers is a module of its own, whose floor to compare with is a bare store; a bad disk is a file system of pebble's.
+		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
 	}},
 	{"only index imports bleve", func(i imports) bool {
@@ -140,8 +139,7 @@ var forbidden = []struct {
 	}},
 }
 
-// importRule holds code and tests to the diagram. Outside tests (package x_test) are
-// held to it too: a test that needs a forbidden neighbour tests the wrong thing.
+// importRule reports forbidden imports. It also covers tests, including external test packages.
 func importRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		if s.generated {
@@ -256,8 +254,8 @@ func TestServicesAreKnownToTheListAlone(t *testing.T) {
 	})
 }
 
-// linkFiles are those that read how the numbers of one person are linked, as it is stored. All others ask package people, so
-// that none forgets a number.
+// linkFiles may read the stored links between merged NHS numbers. Other code uses package people, so it cannot miss a
+// number.
 var linkFiles = []string{
 	"api/framework/people/status.go", "api/framework/people/numbers.go",
 	"api/services/demographics/merged.go", "api/services/demographics/facts.go", "api/services/demographics/document_person.go",
@@ -289,7 +287,7 @@ func TestOnePackageKnowsMergedNumbers(t *testing.T) {
 	})
 }
 
-// maxMethods is how many a type may have that can be held in the head.
+// maxMethods limits the methods of a type.
 const maxMethods = 60
 
 // receiver names the type of a method with its folder; "" for a function.
@@ -338,8 +336,7 @@ func TestTypesAreSmall(t *testing.T) {
 	})
 }
 
-// maxFields is how many a type may have that several goroutines use: for each of them a reader has to know by which lock it
-// is held, or which goroutine owns it.
+// maxFields limits the fields of a type shared between goroutines, since a reader must know how each is synchronised.
 const maxFields = 25
 
 // fieldsRule looks at types that have a lock or an atomic value, and at those that start goroutines.

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// docRule: every package has a doc.go that begins with the package's contract.
+// docRule requires a doc.go with a package comment in every package.
 func docRule(t *tree) (violations []string) {
 	documented := map[string]bool{}
 	for _, s := range t.code() {
@@ -37,8 +37,7 @@ func TestEveryPackageHasADoc(t *testing.T) {
 	})
 }
 
-// commentRule: every exported name has a comment that begins with it, so that it reads
-// well wherever it is shown alone. Members of a group may share the group's.
+// commentRule requires each exported name to have a comment that begins with it. A group may share one comment.
 func commentRule(t *tree) (violations []string) {
 	for _, s := range t.code() {
 		for _, decl := range s.file.Decls {
@@ -117,7 +116,7 @@ func TestEveryExportedNameIsDocumented(t *testing.T) {
 	})
 }
 
-// bannedWords say where something is kept and not what it is.
+// bannedWords are too vague to use in names.
 var bannedWords = []string{"util", "utils", "common", "manager", "helper", "helpers", "misc"}
 
 var wordPattern = regexp.MustCompile(`[A-Z]+(?:[a-z0-9]+)?|[a-z0-9]+`)
@@ -131,7 +130,7 @@ func bannedIn(name string) string {
 	return ""
 }
 
-// nameRule: no banned word in a file's, a folder's or an exported name.
+// nameRule reports banned words in file, directory and exported names.
 func nameRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		if word := bannedIn(s.name); word != "" && !s.generated {
@@ -178,7 +177,7 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// initRule: nothing runs before main does.
+// initRule forbids init functions.
 func initRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		for _, decl := range s.file.Decls {
@@ -207,11 +206,10 @@ func isCallOf(call *ast.CallExpr, pkg, name string) bool {
 	return ok && id.Name == pkg
 }
 
-// unfinished are the words that say so. They are spelt in two parts so that this file
-// does not find itself.
+// unfinished matches markers of unfinished work. They are split so that this file does not match.
 var unfinished = regexp.MustCompile(`\b(?:` + "TO" + `DO|` + "FIX" + `ME|` + "XX" + `X)\b`)
 
-// finishedRule: what is unfinished is an issue, not a comment.
+// finishedRule reports comments that mark unfinished work.
 func finishedRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		for _, group := range s.file.Comments {
@@ -230,7 +228,6 @@ func TestNothingIsLeftForLater(t *testing.T) {
 	})
 }
 
-// maxFileLines is where a file is likely two.
 const maxFileLines = 600
 
 func lengthRule(t *tree) (violations []string) {

@@ -16,8 +16,7 @@ import (
 	"testing"
 )
 
-// tree is the repository as the rules see it: file names, slash-separated and
-// relative to its root, and what the files hold.
+// tree holds a repository's files by slash-separated path, relative to its root.
 type tree struct {
 	files   map[string]string
 	names   []string // of files, sorted
@@ -69,7 +68,7 @@ func treeOf(files map[string]string) (*tree, error) {
 	return t, nil
 }
 
-// code yields the sources that people wrote and that are no tests.
+// code returns the sources that are neither tests nor generated.
 func (t *tree) code() []source {
 	return slices.DeleteFunc(slices.Clone(t.sources), func(s source) bool { return s.test || s.generated })
 }
@@ -90,10 +89,10 @@ func (t *tree) exists(name string) bool {
 	return at < len(t.names) && strings.HasPrefix(t.names[at], name+"/")
 }
 
-// maxTextBytes leaves out what is too large to be written by hand.
+// maxTextBytes excludes large data files.
 const maxTextBytes = 1 << 20
 
-// repository is the tree that the tests stand in. It is read once: parsing it takes longer than most rules.
+// repository returns this repository's tree. It is cached, because parsing takes longer than most rules.
 func repository(t *testing.T) *tree {
 	t.Helper()
 	whole, err := readRepository()
@@ -112,7 +111,7 @@ var readRepository = sync.OnceValues(func() (*tree, error) {
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-			// Others may build here meanwhile; what is gone breaks no rule.
+			// A concurrent build may remove files.
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
 			}
@@ -141,7 +140,7 @@ var readRepository = sync.OnceValues(func() (*tree, error) {
 	return treeOf(files)
 })
 
-// hold runs a rule over the repository and over its plants.
+// hold checks that a rule passes on the repository and detects each injected violation.
 func hold(t *testing.T, check rule, plants []plant) {
 	t.Helper()
 	for _, violation := range check(repository(t)) {

@@ -9,10 +9,9 @@ import (
 	"testing"
 )
 
-// stateRule: a package's variables are values that nobody changes: errors, patterns,
-// tables, embedded files. One that code assigns to, or takes the address of, is state
-// that every test and every node of a process shares without saying so. So is one that
-// is there to be changed: a channel, an empty map, anything of sync.
+// stateRule forbids mutable package variables, which all tests and nodes in a process would share. It reports variables
+// that are assigned to or have their address taken, and those that exist to be mutated: channels, empty maps and sync
+// types.
 func stateRule(t *tree) (violations []string) {
 	packages := map[string][]source{}
 	for _, s := range t.code() {
@@ -27,14 +26,13 @@ func stateRule(t *tree) (violations []string) {
 	return violations
 }
 
-// acceptedState is what has to be there all the same, with the reason.
+// acceptedState lists the exceptions and their reasons.
 var acceptedState = map[string]string{
 	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
 	"index.folders":      "bleve's hooks are the process's: they ask here whose file they are given",
 }
 
-// errNoImports is what every import gives: which local name means what can be told
-// without the packages imported.
+// errNoImports is returned for every import, since local names resolve without them.
 var errNoImports = errors.New("imports are not followed")
 
 type noImports struct{}
@@ -107,7 +105,7 @@ func rootOf(e ast.Expr) *ast.Ident {
 	}
 }
 
-// stateful lists the package's variables that are there to be changed.
+// stateful reports package variables whose type or initial value implies mutation.
 func stateful(t *tree, file *ast.File) (violations []string) {
 	for _, decl := range file.Decls {
 		d, ok := decl.(*ast.GenDecl)
@@ -140,7 +138,7 @@ func isState(typ ast.Expr) bool {
 	return false
 }
 
-// isStateValue: what is made empty is made to be filled.
+// isStateValue reports whether an initial value, such as an empty map, implies mutation.
 func isStateValue(value ast.Expr) bool {
 	switch x := value.(type) {
 	case *ast.CallExpr:

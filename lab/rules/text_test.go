@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// machinePattern finds what is true on one machine only: folders of somebody's, and
-// hosts that packages are fetched from. Some words are spelt in two parts so that this
-// file does not find itself.
+// machinePattern matches machine-specific paths and package registry hosts. Some words are split so that this file does
+// not match.
 var machinePattern = regexp.MustCompile(`(?m)(?:^|[\s"'(=` + "`" + `])(?:/(?:work|farm|root|home|Users)/[A-Za-z0-9._-]+)|` +
 	`\b(?:GO` + `PROXY|GO` + `SUMDB|GONO` + `SUMDB)\b|\b(?:registry|proxy|artifactory|nexus)\.[a-z0-9-]+\.(?:org|com|io|net|internal|local)\b`)
 
@@ -60,7 +59,7 @@ func TestFormat(t *testing.T) {
 	})
 }
 
-// isDocument reports whether a file promises something to a reader.
+// isDocument reports whether a file is documentation.
 func isDocument(name string) bool {
 	return name == "README.md" || name == contributing || path.Base(name) == "DESIGN.md" || within(name, "docs") && path.Ext(name) == ".md"
 }
@@ -77,7 +76,7 @@ var (
 	testPattern    = regexp.MustCompile(`\b((?:Test|Benchmark|Fuzz)[A-Z][A-Za-z0-9_]*)\b`)
 )
 
-// documentRule: a document names only files, commands, flags and tests that exist.
+// documentRule checks that documents name only files, commands, flags and tests that exist.
 func documentRule(t *tree) (violations []string) {
 	known := namesOf(t)
 	for _, name := range t.names {
@@ -99,8 +98,7 @@ func documentRule(t *tree) (violations []string) {
 	return violations
 }
 
-// codeOf returns the pieces of a document that stand as code: each line of a fenced
-// block and each word in backquotes.
+// codeOf returns a document's code spans and the lines of its fenced blocks.
 func codeOf(text string) (code []string) {
 	for _, fence := range fencePattern.FindAllStringSubmatch(text, -1) {
 		code = append(code, strings.Split(fence[1], "\n")...)
@@ -111,7 +109,7 @@ func codeOf(text string) (code []string) {
 	return code
 }
 
-// knownNames is what documents may speak of, as the sources have it.
+// knownNames holds the names that documents may refer to.
 type knownNames struct {
 	commands, strings, tests map[string]bool
 	files                    map[string]bool // without their folders: "every doc.go"
@@ -143,7 +141,7 @@ func namesOf(t *tree) knownNames {
 	return known
 }
 
-// wrongIn returns what a piece of code names that does not exist.
+// wrongIn reports the unknown names in a piece of code.
 func (k knownNames) wrongIn(t *tree, dir, code string) (wrong []string) {
 	if command := commandPattern.FindStringSubmatch(code); command != nil {
 		if !k.commands[command[1]] {
@@ -166,8 +164,7 @@ func (k knownNames) wrongIn(t *tree, dir, code string) (wrong []string) {
 	return wrong
 }
 
-// isPathHere reports whether a word is meant as a file or folder of the repository: it
-// begins with a folder that there is, or ends like a file that we write.
+// isPathHere reports whether a word looks like a repository path, by its first directory or its extension.
 func isPathHere(t *tree, word string) bool {
 	if !pathPattern.MatchString(word) || strings.HasPrefix(word, "/") {
 		return false
@@ -204,10 +201,10 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 	})
 }
 
-// contributing is the page whose Go code is a test's.
 const contributing = "CONTRIBUTING.md"
 
-// exampleRule: the code of the page compiles and runs, since each block of it stands in api/example_test.go.
+// exampleRule checks that each Go block in CONTRIBUTING.md appears in api/example_test.go, where it is compiled and
+// run.
 func exampleRule(t *tree) (violations []string) {
 	for _, block := range goPattern.FindAllStringSubmatch(t.files[contributing], -1) {
 		if !strings.Contains(t.files["api/example_test.go"], block[1]) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Setting a clock changes what it shows, and no duration.
+// Shifting a clock changes the wall time but not measured durations.
 func TestClocksAreSetAsOnMachines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewClock()

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// BenchmarkEcho is what a perfect link costs: 500 bytes there and back over loopback,
-// as they are and over links.
+// BenchmarkEcho measures the overhead of a perfect link on a 500-byte round trip.
 func BenchmarkEcho(b *testing.B) {
 	for name, wrap := range map[string]func(net.Conn) net.Conn{
 		"plain": func(c net.Conn) net.Conn { return c },

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Conn wraps a connection: what is written to it goes over out, what is read from it
-// comes over in. Wrapping one end is enough for both directions; wrapping both adds up.
+// Conn wraps a connection so that writes travel over out and reads over in. Wrap only one end, or the conditions apply
+// twice.
 func Conn(conn net.Conn, out, in *Link) net.Conn {
 	c := &wideConn{Conn: conn, out: newDirection(out), in: newDirection(in)}
 	go c.pumpOut()
@@ -42,7 +42,7 @@ func (c *wideConn) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// Close implements net.Conn. What was written still arrives if the link is whole.
+// Close implements net.Conn. Written data still arrives unless the link is cut.
 func (c *wideConn) Close() error {
 	c.out.end(net.ErrClosed)
 	c.in.abort(net.ErrClosed)
@@ -68,7 +68,7 @@ func (c *wideConn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// pumpOut brings what was written to the wrapped connection, and closes it at the end.
+// pumpOut copies delayed writes to the wrapped connection, and closes it at the end.
 func (c *wideConn) pumpOut() {
 	defer func() { _ = c.Conn.Close() }()
 	buf := make([]byte, chunkBytes)
@@ -84,7 +84,7 @@ func (c *wideConn) pumpOut() {
 	}
 }
 
-// pumpIn brings what comes from the wrapped connection.
+// pumpIn queues data from the wrapped connection.
 func (c *wideConn) pumpIn() {
 	buf := make([]byte, chunkBytes)
 	for {
@@ -102,7 +102,7 @@ func (c *wideConn) pumpIn() {
 	}
 }
 
-// direction is the bytes of one connection that are under way over a link.
+// direction holds one connection's bytes in flight over a link.
 type direction struct {
 	link *Link
 
@@ -111,7 +111,7 @@ type direction struct {
 	bytes   int
 	last    time.Time // arrival of the last chunk: none overtakes it
 	lost    bool      // dropped once: the stream has a hole and goes no further
-	ended   error     // nothing more is pushed; what is there still arrives
+	ended   error     // no more writes; queued data still arrives
 	aborted error     // nothing arrives any more
 	changed chan struct{}
 }
@@ -123,7 +123,7 @@ type chunk struct {
 
 func newDirection(l *Link) *direction { return &direction{link: l, changed: make(chan struct{})} }
 
-// wake tells those who wait. The lock is held.
+// wake wakes all waiters. The caller holds d.mu.
 func (d *direction) wake() {
 	close(d.changed)
 	d.changed = make(chan struct{})
@@ -147,7 +147,7 @@ func (d *direction) abort(err error) {
 	}
 }
 
-// push sends bytes on their way; it waits while too many are.
+// push queues bytes, blocking while the buffer is full.
 func (d *direction) push(p []byte, limit *deadline) error {
 	for {
 		cut, linkChanged := d.link.now()
@@ -183,7 +183,7 @@ func (d *direction) push(p []byte, limit *deadline) error {
 	}
 }
 
-// over returns why nothing goes through any more. The lock is held.
+// over returns the error that aborted the stream, if any. The caller holds d.mu.
 func (d *direction) over(cut Cut) error {
 	if cut == Reset && d.aborted == nil {
 		d.aborted, d.chunks, d.bytes = ErrReset, nil, 0
@@ -237,7 +237,7 @@ func (d *direction) pop(p []byte, limit *deadline) (int, error) {
 	}
 }
 
-// pause waits until one of the channels says something; over means too late.
+// pause waits for any of the channels. It returns a deadline error if over fires.
 func pause(due, over <-chan time.Time, changed ...<-chan struct{}) error {
 	select {
 	case <-due:

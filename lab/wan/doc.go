@@ -1,16 +1,9 @@
-// Package wan puts distance between nodes on one machine: connections with delay, jitter,
-// loss, limited bandwidth and cuts, separately for each direction, and changeable at any
-// time. It is for tests, `vertebra dev` and the bench.
+// Package wan simulates a wide-area network on one machine, for tests, `vertebra dev` and benchmarks. Delay, jitter,
+// loss, bandwidth and partitions are set per direction and can change at any time.
 //
-// The contract:
-//
-//   - A Link is one direction. All connections over it share its bandwidth. The bytes of a
-//     connection arrive in order.
-//   - A connection buffers a bounded number of bytes in each direction, as sockets do.
-//     Beyond that Write waits.
-//   - Connections lose data only by Drop and Reset; what Loss takes is sent again and
-//     arrives later. Packets are lost by Loss, by any cut, and on a link that is a second
-//     behind.
-//   - A File has the conditions of all directions. ParseFile is strict, and File.Write
-//     replaces the file as a whole, so that one process can cut others apart.
+//   - A [Link] is one direction. Its connections share its bandwidth, and each delivers its bytes in order.
+//   - Like a socket, a connection has bounded buffers, and Write blocks when they are full.
+//   - Connections lose data only under Drop and Reset; Loss merely delays it. Packets are lost under Loss, any cut, or
+//     a backlog of more than a second.
+//   - A [File] describes all links. It is parsed strictly and written atomically, so one process can partition others.
 package wan

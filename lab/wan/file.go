@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// ErrFile: a file of conditions that is not to be followed.
+// ErrFile means that a conditions file is invalid.
 var ErrFile = errors.New("wan: bad file")
 
 // Bounds of a file.
@@ -22,7 +22,7 @@ const (
 	maxDelay     = time.Minute
 )
 
-// Any, as the end of a line, is every node.
+// Any matches every node in From or To.
 const Any = "*"
 
 // File says how far apart nodes are and what is cut between them. It is JSON:
@@ -50,25 +50,25 @@ type File struct {
 	Cuts  []CutLine        `json:"cuts,omitempty"`
 }
 
-// Place is where a node stands, and the addresses by which the others reach it.
+// Place holds a node's data centre and addresses.
 type Place struct {
 	DataCentre string `json:"dc,omitempty"`
 	Peer       string `json:"peer,omitempty"`
 	Gossip     string `json:"gossip,omitempty"`
 }
 
-// LinkLine is what a direction is like when it is whole.
+// LinkLine sets the conditions of the matching links.
 type LinkLine struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 	// Delay is one way. Up to Jitter is added to it, at random.
 	Delay  Duration `json:"delay,omitempty"`
 	Jitter Duration `json:"jitter,omitempty"`
-	// Loss is the share of what is sent that is lost, and on connections sent again: 0 to 1.
+	// Loss is the fraction of transmissions lost, from 0 to 1. Connections retransmit.
 	Loss float64 `json:"loss,omitempty"`
-	// BytesPerSecond is of all connections together; 0: no cap.
+	// If set, BytesPerSecond limits the total bandwidth of the link.
 	BytesPerSecond int `json:"bytesPerSecond,omitempty"`
-	// BothWays makes the line count for the way back too.
+	// BothWays also applies the conditions in the reverse direction.
 	BothWays bool `json:"bothWays,omitempty"`
 }
 
@@ -116,8 +116,7 @@ func (c *Cut) UnmarshalText(text []byte) error {
 	return fmt.Errorf("%.20q is not whole, stall, drop or reset", text)
 }
 
-// ParseFile reads and checks what a file holds. Unknown members are errors: a misspelt
-// one would leave whole what was meant to be cut.
+// ParseFile parses and validates a file. It rejects unknown fields, so that a typo cannot silently disable a fault.
 func ParseFile(data []byte) (f File, err error) {
 	if len(data) > maxFileBytes {
 		return f, fmt.Errorf("%w: over %d bytes", ErrFile, maxFileBytes)
@@ -133,7 +132,7 @@ func ParseFile(data []byte) (f File, err error) {
 	return f, f.Check()
 }
 
-// Check returns ErrFile with what is wrong first.
+// Check returns the first validation error, wrapping ErrFile.
 func (f File) Check() error {
 	if len(f.Nodes) > maxNodes || len(f.Links)+len(f.Cuts) > maxLines {
 		return fmt.Errorf("%w: over %d nodes or %d lines", ErrFile, maxNodes, maxLines)
@@ -154,7 +153,7 @@ func (f File) Check() error {
 			return fmt.Errorf("%w: cuts[%d]: from and to are required", ErrFile, i)
 		}
 	}
-	// The ends of each line have to match a node. A file without nodes is one for nodes that are known otherwise.
+	// Endpoints can be checked only if the file lists its nodes.
 	if len(f.Nodes) == 0 {
 		return nil
 	}
@@ -177,7 +176,7 @@ func (f File) Check() error {
 	return nil
 }
 
-// Write puts the file in place as a whole: readers see the old one or the new one.
+// Write validates f and atomically replaces the file at path.
 func (f File) Write(path string) (err error) {
 	if err := f.Check(); err != nil {
 		return err
@@ -202,7 +201,7 @@ func (f File) Write(path string) (err error) {
 	return os.Rename(draft.Name(), path)
 }
 
-// Conditions returns what the direction from one node to another is like.
+// Conditions returns the conditions from one node to another.
 func (f File) Conditions(from, to string) (c Conditions) {
 	if from == to {
 		return c
@@ -225,17 +224,16 @@ func (f File) fits(lineFrom, lineTo string, bothWays bool, from, to string) bool
 		bothWays && f.names(lineFrom, to) && f.names(lineTo, from)
 }
 
-// names reports whether the end of a line means a node.
+// names reports whether an endpoint matches a node.
 func (f File) names(end, node string) bool {
 	return end == Any || end == node || end == f.Nodes[node].DataCentre
 }
 
-// nearDelay is between data centres of one place: there are three places.
+// nearDelay is the delay between data centres in the same region.
 const nearDelay = time.Millisecond
 
-// Preset returns the conditions that have a name between data centres: "uk" (10, 20
-// and 35 ms one way) or "wide" (40, 75 and 120 ms), each with a tenth of jitter. Of
-// more than three the fourth stands beside the first, and so on.
+// Preset returns named conditions between three regions: "uk" (10, 20 and 35 ms one way) or "wide" (40, 75 and 120 ms),
+// with 10% jitter. Data centres are assigned to the regions round-robin.
 func Preset(name string, dataCentres []string) (f File, err error) {
 	// One way, in milliseconds, between the first and second of three places, the first and third, the second and third.
 	delays, ok := map[string][3]int{"uk": {10, 20, 35}, "wide": {40, 75, 120}}[name]

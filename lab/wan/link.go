@@ -11,28 +11,26 @@ import (
 // Cut is how a link is broken.
 type Cut int
 
-// The ways.
+// The kinds of cut.
 const (
-	// Whole: not at all.
+	// Whole means that the link works.
 	Whole Cut = iota
-	// Stall holds everything back until the link is whole: packets are lost, and TCP
-	// sends them again.
+	// Stall delays data until the link is restored, as TCP retransmission does.
 	Stall
-	// Drop loses what is under way and what is written from now on, silently and for ever
-	// on the connections that there are: TCP gave up, or a firewall forgot.
+	// Drop silently and permanently discards the data of existing connections, like a firewall that has lost its state.
 	Drop
-	// Reset ends the connections that there are with an error, and refuses new ones.
+	// Reset fails existing connections and rejects new ones.
 	Reset
 )
 
-// ErrReset is what a connection over a link with Reset ends with.
+// ErrReset is the error of a connection over a link with Reset.
 var ErrReset = errors.New("wan: connection reset")
 
-// Conditions are what one direction is like. The zero value is a perfect link.
+// Conditions describes one direction. The zero value is a perfect link.
 type Conditions struct {
 	Delay          time.Duration // one way
 	Jitter         time.Duration // up to this is added to it, at random
-	Loss           float64       // the share of what is sent that is lost, 0 to 1
+	Loss           float64       // fraction lost, 0 to 1
 	BytesPerSecond int           // of all connections together; 0: no cap
 	Cut            Cut
 }
@@ -44,7 +42,7 @@ type Link struct {
 	mu         sync.Mutex
 	conditions Conditions
 	changed    chan struct{} // closed at the next change
-	busyUntil  time.Time     // by what was sent already
+	busyUntil  time.Time     // when the backlog will have been sent
 }
 
 // NewLink returns a link. random returns numbers from 0 to 1, for jitter.
@@ -52,7 +50,7 @@ func NewLink(c Conditions, random func() float64) *Link {
 	return &Link{random: random, conditions: c, changed: make(chan struct{})}
 }
 
-// Set changes the conditions at once, for what is under way too, but for its delay.
+// Set changes the conditions immediately. Data in flight is affected too, but keeps its delay.
 func (l *Link) Set(c Conditions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,7 +66,7 @@ func (l *Link) SetCut(cut Cut) {
 	l.Set(c)
 }
 
-// Conditions returns the present ones.
+// Conditions returns the current conditions.
 func (l *Link) Conditions() Conditions {
 	c, _ := l.now()
 	return c
@@ -80,8 +78,7 @@ func (l *Link) now() (Conditions, <-chan struct{}) {
 	return l.conditions, l.changed
 }
 
-// arrival returns when bytes of a connection that are sent now arrive, for the last time if
-// they are lost and sent again.
+// arrival returns when stream data sent now arrives, including retransmissions.
 func (l *Link) arrival(size int) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,16 +89,14 @@ func (l *Link) arrival(size int) time.Time {
 	return due
 }
 
-// What a connection loses is sent again: two round trips later, when TCP's probe of the tail
-// finds nothing acknowledged, and again as long later when that is lost too. A loss that
-// later bytes reveal is repaired in one round trip; the messages here are short and have
-// none behind them.
+// Each loss costs two round trips, as with TCP's tail loss probe. Fast retransmit would take one, but needs later data,
+// which short messages lack.
 const (
 	minResend = 10 * time.Millisecond
 	maxResent = 10
 )
 
-// passage returns when what is sent now arrives unless it is lost. The lock is held.
+// passage reserves bandwidth and returns the arrival time without loss. The caller holds l.mu.
 func (l *Link) passage(size int) time.Time {
 	c, sent := l.conditions, time.Now()
 	if c.BytesPerSecond > 0 {
@@ -123,9 +118,8 @@ func (l *Link) buffer() int {
 	return 64<<10 + int(int64(c.BytesPerSecond)*int64(2*c.Delay+10*time.Millisecond)/int64(time.Second))
 }
 
-// Dial wraps a dialer: connecting takes a round trip, and what is dialled has the
-// conditions of the two links, out to the other side and in from it. Over a link that
-// is cut it waits for the context, or with Reset fails at once.
+// Dial wraps a dialer so that its connections use the links out and in. Connecting takes one round trip. It blocks
+// while a link is cut, except that Reset fails immediately.
 func Dial(dial func(context.Context, string) (net.Conn, error), out, in *Link) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		for _, l := range []*Link{out, in} {
@@ -167,9 +161,8 @@ func (l *Link) cross(ctx context.Context) error {
 // are lost.
 const maxQueued = time.Second
 
-// Send brings a packet of some bytes over the link, once or not at all: a link that is
-// cut when it is sent, or when it would arrive, loses it without a word, as networks
-// do. deliver is called on a goroutine of its own. Packets may overtake each other.
+// Send calls deliver at most once, on its own goroutine, when a packet of the given size arrives. The packet is
+// silently lost if the link is cut on departure or arrival. Packets may be reordered.
 func (l *Link) Send(size int, deliver func()) {
 	if l.Conditions().Cut != Whole || l.backlog() > maxQueued {
 		return
@@ -185,7 +178,7 @@ func (l *Link) Send(size int, deliver func()) {
 	})
 }
 
-// packet is arrival for what is not sent again.
+// packet is like arrival, but without retransmission.
 func (l *Link) packet(size int) (due time.Time, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -193,7 +186,7 @@ func (l *Link) packet(size int) (due time.Time, lost bool) {
 	return due, l.conditions.Loss > 0 && l.random() < l.conditions.Loss
 }
 
-// backlog is how long what was sent already keeps the link busy.
+// backlog returns the time needed to transmit the queued data.
 func (l *Link) backlog() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

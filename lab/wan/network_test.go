@@ -31,8 +31,7 @@ func TestChangeConcernsLinksThereAreAndWillBe(t *testing.T) {
 	}
 }
 
-// Who dials has the conditions of the place that the address reaches; an address that
-// nobody has told is a perfect link.
+// A connection gets the conditions of its destination. An unknown address gets a perfect link.
 func TestNetworkDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := NewNetwork(func(from, _ string) Conditions {

@@ -54,8 +54,7 @@ func TestDelayIsOneWayAndEachItsOwn(t *testing.T) {
 	})
 }
 
-// What is lost of a connection comes two round trips later, after what was lost again another
-// two; a packet does not come.
+// Each loss delays a stream by two round trips. A lost packet never arrives.
 func TestLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		draws := []float64{0, 0.1, 0.1, 0.9}

@@ -23,8 +23,7 @@ const root = "../../.."
 // attempts is how many seeds a mix may take to find a bug.
 const attempts = 4
 
-// TestPlantsFit: every edit fits its file once, and what comes out is still Go. A plant
-// that no longer fits finds nothing and says nothing.
+// Every edit must match its file exactly once and leave valid Go. Otherwise it would silently test nothing.
 func TestPlantsFit(t *testing.T) {
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
@@ -40,7 +39,6 @@ func TestPlantsFit(t *testing.T) {
 	}
 }
 
-// TestPlantedBugsAreFound builds each bug and lets it be found.
 func TestPlantedBugsAreFound(t *testing.T) {
 	if !*look {
 		t.Skip("takes minutes: run with -planted")
@@ -60,7 +58,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	}
 }
 
-// mutate returns the texts of the files that edits are in, with the edits made.
+// mutate returns the edited contents of the affected files.
 func mutate(t *testing.T, edits []edit) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
@@ -80,7 +78,7 @@ func mutate(t *testing.T, edits []edit) map[string]string {
 	return texts
 }
 
-// overlay writes the texts that stand in for files, and the description that go build reads.
+// overlay writes the replacement files and returns the path for go build -overlay.
 func overlay(t *testing.T, texts map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -109,7 +107,7 @@ func write(t *testing.T, path string, text []byte) {
 	}
 }
 
-// foundByTest runs the test with the bug: it has to fail, and not for want of building.
+// foundByTest checks that the test compiles and fails with the bug.
 func (p plant) foundByTest(t *testing.T, overlay string) {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-count", "1", "-timeout", "10m", "-run", p.test, p.pkg)
@@ -123,8 +121,8 @@ func (p plant) foundByTest(t *testing.T, overlay string) {
 	t.Logf("found by %s", first)
 }
 
-// foundByRuns runs clusters with the bug until a run has findings. Where the program
-// was also slowed down, one that is slow and has no bug must have none.
+// foundByRuns runs clusters with the bug until one reports a violation. If the bug needs an injected delay, the delay
+// alone must cause none.
 func (p plant) foundByRuns(t *testing.T, overlaid string) {
 	t.Helper()
 	if len(p.slow) > 0 {
@@ -146,7 +144,7 @@ func (p plant) run(t *testing.T, binary string, seed uint64) faults.Result {
 	t.Helper()
 	c := faults.Default(binary)
 	c.Mix, c.Nodes, c.Duration, c.Seed, c.Dir, c.MinimumLoad = p.mix, p.nodes, p.during, seed, t.TempDir(), 0
-	c.ReadLeases = "false" // a read that a lease answers would hide a bug in the proof
+	c.ReadLeases = "false" // leases would hide a bug in leadership confirmation
 	r, err := faults.Run(t.Context(), c)
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)

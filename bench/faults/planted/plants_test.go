@@ -5,14 +5,13 @@ import "time"
 // edit replaces a text that a source file has exactly once.
 type edit struct{ file, old, new string }
 
-// plant is a bug and what finds it beside the simulator: a mix of faults on real processes, or a test.
+// plant is an injected bug and the fault mix or test that should detect it, in addition to the simulator.
 type plant struct {
 	name  string
 	edits []edit
-	// slow makes something slow that may be slow, where the bug shows only then. Without the
-	// bug nothing may be found all the same.
+	// slow adds a legitimate delay that exposes the bug. It must cause no violation on its own.
 	slow []edit
-	// mix and nodes are those of the runs that have to find it; during is how long each is.
+	// mix, nodes and during configure the fault runs.
 	mix    string
 	nodes  int
 	during time.Duration

@@ -19,11 +19,11 @@ import (
 
 var simulated = flag.Duration("simulated", 0, "have the simulator look for each planted bug, for so much real time at most")
 
-// switchName is the variable of the environment that names the bug which a build with all of them has.
+// switchName is the environment variable that enables one bug in the combined build.
 const switchName = "VERTEBRA_PLANTED"
 
-// switched returns the texts of a build that has all bugs, each behind a switch: one build takes a minute, and there are
-// dozens. A function that a bug changes begins with a copy of its body in which the change is made.
+// switched returns sources that contain every bug behind a switch, which saves a build per bug. Each affected function
+// starts with a conditional, edited copy of its body.
 func switched(t *testing.T, all []plant) map[string]string {
 	type insertion struct {
 		at   int
@@ -60,7 +60,7 @@ func switched(t *testing.T, all []plant) map[string]string {
 		}
 	}
 	for name, list := range insertions {
-		slices.SortFunc(list, func(a, b insertion) int { return b.at - a.at }) // from the end, so that the places stay
+		slices.SortFunc(list, func(a, b insertion) int { return b.at - a.at }) // backwards, so offsets stay valid
 		for _, in := range list {
 			texts[name] = texts[name][:in.at] + in.text + texts[name][in.at:]
 		}
@@ -68,7 +68,7 @@ func switched(t *testing.T, all []plant) map[string]string {
 	return texts
 }
 
-// functions parses a file, and lists its functions. A position in it is the offset and 1.
+// functions parses a file and lists its functions. Positions are byte offsets plus one.
 func functions(t *testing.T, name, text string) (file *ast.File, all []*ast.FuncDecl) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), name, text, 0)
