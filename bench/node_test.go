@@ -42,9 +42,9 @@ type fakeNode struct {
 
 	mu     sync.Mutex
 	people map[string]*fakePerson
-	// search, when set, answers searches instead.
+	// If set, search overrides the response to searches.
 	search func(found []*fakePerson) (status int, body string)
-	// read, when set, answers reads over HTTP instead.
+	// If set, read overrides the response to HTTP reads.
 	read      func(number string) (status int, body string)
 	scrapes   int
 	requests  map[string]bool

@@ -39,7 +39,7 @@ type Driven struct {
 	Unsent int64
 }
 
-// faultPause keeps clients of a closed loop from spinning while no node answers.
+// faultPause keeps a closed loop from spinning while no node responds.
 const faultPause = 10 * time.Millisecond
 
 // Run runs the clients for d and waits for operations in flight. An error comes from [Draw] or ctx.

@@ -23,7 +23,7 @@ type line struct {
 	text []byte
 	// subject identifies the patient, pointer or vaccination, or is empty if unknown.
 	subject string
-	// fault says why the line cannot be sent at all.
+	// If set, fault is the reason why the line cannot be sent.
 	fault string
 	// doubts counts the internal server errors for this line.
 	doubts int

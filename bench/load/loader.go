@@ -86,7 +86,7 @@ type loader struct {
 	held     *batch
 	subjects map[string]struct{}
 
-	// failures counts broken streams since the last answer; reopen is when to try again.
+	// failures counts broken streams since the last response. reopen is the time of the next attempt.
 	failures int
 	reopen   time.Time
 	wake     *time.Timer

@@ -126,7 +126,7 @@ func failure(code codes.Code, outcome string) *vertebrav1.Error {
 	return &vertebrav1.Error{Code: int32(code), Outcome: []byte(outcome)}
 }
 
-// errEnd makes the fake end the stream as if it had nothing more to say.
+// errEnd makes the fake close the stream without an error.
 var errEnd = errors.New("end")
 
 var errUnavailable = status.Error(codes.Unavailable, "gone")

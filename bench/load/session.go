@@ -13,10 +13,9 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// maxAnswerBytes bounds one answer of the server.
 const maxAnswerBytes = 16 << 20
 
-// errStreamEnded: the server ended the stream though batches were unanswered.
+// errStreamEnded means that the server closed the stream early.
 var errStreamEnded = status.Error(codes.Unavailable, "stream ended")
 
 // session is one stream with the goroutines that send and receive on it, so that the
@@ -31,8 +30,7 @@ type session struct {
 	ended  chan struct{}
 }
 
-// openSession opens a stream. window is how many batches can be unanswered, so that
-// neither channel ever makes the loader wait.
+// openSession opens a stream. Its channels hold window batches, so sends by the loader never block.
 func openSession(ctx context.Context, client vertebrav1.LocatorClient, window int) *session {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &session{
@@ -50,8 +48,7 @@ func openSession(ctx context.Context, client vertebrav1.LocatorClient, window in
 	return s
 }
 
-// converse opens the stream, sends from the outbox and receives into answers until
-// the stream breaks.
+// converse opens the stream, then sends and receives until it breaks.
 func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	stream, err := client.Stream(ctx, grpc.MaxCallRecvMsgSize(maxAnswerBytes))
@@ -67,7 +64,7 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 			select {
 			case request := <-s.outbox:
 				if stream.Send(request) != nil {
-					return // Recv says why
+					return // Recv reports the error
 				}
 			case <-ctx.Done():
 				return

@@ -41,13 +41,13 @@ func (t Traced) String() string {
 const (
 	// traceService is the mailbox that takes files.
 	traceService = "X26HC037"
-	// readEvery is the pace of the client that reads meanwhile.
+	// readEvery is the interval between background reads.
 	readEvery = 5 * time.Millisecond
 	// chunkBytes bounds a chunk of a reply.
 	chunkBytes = 100 << 20
 )
 
-// tracer is an organisation that sends files, and a clinician who reads meanwhile.
+// tracer sends batch trace files and measures concurrent reads.
 type tracer struct {
 	Node
 	mailbox          call.Mailbox

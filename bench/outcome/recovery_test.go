@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// seconds is a series of one read operation: 100 answers a second of 1 ms at p99.
+// seconds returns a series of 100 reads per second with a p99 of 1 ms.
 func seconds(n int) Series {
 	s := Series{Name: "patient-read", Kind: KindRead, DataCentre: "dc1"}
 	for range n {
@@ -52,7 +52,7 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// Operations of a kind are judged together; one with few answers has no p99.
+// Operations of one kind are combined. One with few samples contributes no p99.
 func TestRecoveryOfAKind(t *testing.T) {
 	rare := seconds(40)
 	rare.Name, rare.Count[21], rare.P99[21], rare.Errors[22] = "person-read", 2, 9_000_000, 3

@@ -79,7 +79,7 @@ type Link struct {
 
 // Phase is one interval that was measured.
 type Phase struct {
-	// Name says which: "turn 3", "4000/s".
+	// Name labels the phase, such as "turn 3" or "4000/s".
 	Name string `json:"name"`
 	// Began is in seconds since the timeline's start.
 	Began   float64 `json:"began_s"`

@@ -152,7 +152,7 @@ func costText(phases []outcome.Phase) string {
 	return "not told"
 }
 
-// describe says in a line how a run was made.
+// describe summarises a run's settings in one line.
 func describe(r outcome.Run) string {
 	s := r.Settings
 	text := fmt.Sprintf("%s: %s over %s, %d clients", s.System, s.Workload, s.Client, s.Clients)

@@ -62,7 +62,7 @@ func (d data) valueOf(p *people.Person, write uint64) []byte {
 // sought returns the number of patients that searches target. The remaining tenth is reserved for updates.
 func (d data) sought() int { return max(1, len(d.keys)*9/10) }
 
-// change is an update: a person who is not looked for gets the family name of another.
+// change is an update that gives a patient outside the searched set another's family name.
 type change struct {
 	person people.Person
 	value  []byte

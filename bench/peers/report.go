@@ -21,7 +21,7 @@ type result struct {
 	P99       float64    `json:"p99_us"`
 	// CPU is the total over all servers.
 	CPU float64 `json:"server_cpu_us_per_op"`
-	// Shape says which search it was, in a run of traces by shape.
+	// Shape names the kind of search in a trace workload.
 	Shape string `json:"shape,omitempty"`
 	// Through is the search path.
 	Through through `json:"through,omitempty"`

@@ -113,7 +113,7 @@ type agreement struct {
 	// MoreByPeer and MoreByUs count the searches in which that system returned additional patients.
 	MoreByPeer int `json:"more_by_peer"`
 	MoreByUs   int `json:"more_by_vertebra"`
-	// TooMany counts those that both answered with too many matches.
+	// TooMany counts the searches for which both systems had too many matches.
 	TooMany int `json:"too_many"`
 }
 

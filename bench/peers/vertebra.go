@@ -249,7 +249,7 @@ type fhirClient struct {
 	bounded bool
 }
 
-// maxAnswerBytes bounds the answer to a search: fifty people.
+// maxAnswerBytes is enough for fifty patients.
 const maxAnswerBytes = 4 << 20
 
 func (c *fhirClient) trace(ctx context.Context, query url.Values) ([]string, error) {

@@ -139,7 +139,7 @@ func (r *run) scan() (usual, large []lot) {
 	return usual, large
 }
 
-// awaitIndex returns when the node answers recalls.
+// awaitIndex waits until the node serves recalls.
 func (r *run) awaitIndex(ctx context.Context) error {
 	for began, waited := time.Now(), false; ; waited = true {
 		a, err := r.client.Send(ctx, r.HTTP, care.Recall("none", 1, ""))

@@ -25,7 +25,7 @@ const (
 // Any matches every node in From or To.
 const Any = "*"
 
-// File says how far apart nodes are and what is cut between them. It is JSON:
+// File describes the network conditions between nodes, as JSON:
 //
 //	{
 //	  "nodes": {
@@ -40,9 +40,8 @@ const Any = "*"
 //	  ]
 //	}
 //
-// A line's ends are a node, a data centre or "*"; it does not concern what a node says
-// to itself. Of the links that fit a direction the last one counts, and so of the
-// cuts. A direction that no line fits is perfect.
+// An endpoint is a node, a data centre or "*". For each direction, the last matching link and the last matching cut
+// apply. Unmatched directions, and a node's traffic to itself, are unaffected.
 type File struct {
 	// Nodes by their ids.
 	Nodes map[string]Place `json:"nodes,omitempty"`

@@ -6,8 +6,7 @@ import (
 	"sync"
 )
 
-// Network is the links between places, each made when it is first asked for. All
-// methods are safe for concurrent use.
+// Network holds the links between named places, and creates them on demand. It is safe for concurrent use.
 type Network struct {
 	random func() float64
 
@@ -17,8 +16,8 @@ type Network struct {
 	places     map[string]string // by address
 }
 
-// NewNetwork returns a network whose links begin with the conditions that the function
-// says. random returns numbers from 0 to 1, from many goroutines.
+// NewNetwork returns a network that calls conditions to initialise each link. random must return numbers from 0 to 1
+// and be safe for concurrent use.
 func NewNetwork(conditions func(from, to string) Conditions, random func() float64) *Network {
 	return &Network{conditions: conditions, random: random, links: map[[2]string]*Link{}, places: map[string]string{}}
 }
@@ -45,8 +44,7 @@ func (n *Network) Partition(cut Cut, these, those []string) {
 	}
 }
 
-// Change gives every link, those that are made later too, the conditions that the
-// function says. Links whose conditions stay are not disturbed.
+// Change sets the conditions of all current and future links. Unchanged links are not disturbed.
 func (n *Network) Change(conditions func(from, to string) Conditions) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -58,7 +56,7 @@ func (n *Network) Change(conditions func(from, to string) Conditions) {
 	}
 }
 
-// Locate says which place an address ("ip:port") reaches.
+// Locate assigns an "ip:port" address to a place.
 func (n *Network) Locate(address, place string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
