@@ -9,38 +9,38 @@ import (
 	"vertebra/bench/call"
 )
 
-// auditPatience is how long a healed cluster may take to respond for one patient.
-const auditPatience = 20 * time.Second
+// AuditTimeout is how long a healed cluster may take to respond for one patient.
+const AuditTimeout = 20 * time.Second
 
-// audit heals the cluster, compares the replicas and reads every patient through every node. The reads join the
+// Audit heals the cluster, compares the replicas and reads every patient through every node. The reads join the
 // histories, so a lost acknowledged write makes its history non-linearizable.
-func (l *load) audit(ctx context.Context) {
-	err := l.lab.comeBack(ctx)
-	for _, crash := range l.lab.crashes() {
-		l.find(nodeEnded, nil, "%v", crash)
+func (l *Workload) Audit(ctx context.Context) {
+	err := l.Lab.Recover(ctx)
+	for _, crash := range l.Lab.Crashes() {
+		l.AddFinding(nodeEnded, nil, "%v", crash)
 	}
 	if err != nil {
-		l.find(notHealed, nil, "%v", err)
+		l.AddFinding(notHealed, nil, "%v", err)
 		return
 	}
-	if l.lab.can.operator {
-		differ, err := l.lab.compareReplicas(ctx)
+	if l.Lab.can.operator {
+		differ, err := l.Lab.CompareReplicas(ctx)
 		if err != nil {
-			l.find(notHealed, nil, "%v", err)
+			l.AddFinding(notHealed, nil, "%v", err)
 		}
 		for _, d := range differ {
-			l.find(replicasDiffer, nil, "%s", d)
+			l.AddFinding(replicasDiffer, nil, "%s", d)
 		}
 	}
 	l.readAll(ctx)
 }
 
 // readAll reads every patient through every node, and compares the results.
-func (l *load) readAll(ctx context.Context) {
+func (l *Workload) readAll(ctx context.Context) {
 	everybody := l.subjects.everybody()
-	bodies := make([][][]byte, len(l.lab.nodes))
+	bodies := make([][][]byte, len(l.Lab.Nodes))
 	var auditing sync.WaitGroup
-	for i, n := range l.lab.nodes {
+	for i, n := range l.Lab.Nodes {
 		auditing.Go(func() { bodies[i] = l.auditThrough(ctx, i, n, everybody) })
 	}
 	auditing.Wait()
@@ -50,23 +50,23 @@ func (l *load) readAll(ctx context.Context) {
 		}
 		for n := 1; n < len(bodies); n++ {
 			if !bytes.Equal(bodies[n][i], bodies[0][i]) {
-				l.find(replicasDiffer, s, "%s and %s have different records", l.lab.nodes[0].id, l.lab.nodes[n].id)
+				l.AddFinding(replicasDiffer, s, "%s and %s have different records", l.Lab.Nodes[0].ID, l.Lab.Nodes[n].ID)
 			}
 		}
 	}
 }
 
 // auditThrough reads every patient through one node, and returns that node's copy of each record.
-func (l *load) auditThrough(ctx context.Context, number int, n *node, everybody []*subject) (bodies [][]byte) {
-	w := l.newWorker(l.config.Clients*len(l.lab.nodes) + 1 + number)
+func (l *Workload) auditThrough(ctx context.Context, number int, n *Node, everybody []*Subject) (bodies [][]byte) {
+	w := l.NewWorker(l.Config.Clients*len(l.Lab.Nodes) + 1 + number)
 	defer w.Close()
-	w.home = n
+	w.Home = n
 	for _, s := range everybody {
 		shown := l.insist(ctx, s, func() (call.Answer, bool) { return w.read(ctx, s) })
-		if shown.Version() < s.newest().version {
-			l.find(acknowledgedLost, s, "%s has version %d, and %d was shown", n.id, shown.Version(), s.newest().version)
+		if shown.Version() < s.Newest().Version {
+			l.AddFinding(acknowledgedLost, s, "%s has version %d, and %d was shown", n.ID, shown.Version(), s.Newest().Version)
 		}
-		if family := familyOf(shown.Body); family != "" {
+		if family := FamilyOf(shown.Body); family != "" {
 			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, family) })
 			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, withWildcard(family)) })
 		}
@@ -78,21 +78,21 @@ func (l *load) auditThrough(ctx context.Context, number int, n *node, everybody 
 }
 
 // insist retries ask until it succeeds. A timeout is a finding.
-func (l *load) insist(ctx context.Context, s *subject, ask func() (call.Answer, bool)) call.Answer {
-	limit := l.now() + auditPatience
+func (l *Workload) insist(ctx context.Context, s *Subject, ask func() (call.Answer, bool)) call.Answer {
+	limit := l.now() + AuditTimeout
 	for {
 		a, ok := ask()
 		if ok {
 			return a
 		}
-		if l.now() > limit || wait(ctx, retryPause) != nil {
-			l.find(notHealed, s, "no answer within %v of healing", auditPatience)
+		if l.now() > limit || Sleep(ctx, RetryDelay) != nil {
+			l.AddFinding(notHealed, s, "no answer within %v of healing", AuditTimeout)
 			return a
 		}
 	}
 }
 
-func (s *subject) unsettled() bool {
+func (s *Subject) unsettled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open > 0

@@ -51,7 +51,7 @@ func (b Breakage) String() string { return fmt.Sprintf("%s:%s:%v:%v", b.What, b.
 const slowFsync = 200 * time.Millisecond
 
 // fault returns the fault that implements b.
-func (b Breakage) fault(l *lab) fault {
+func (b Breakage) fault(l *Lab) fault {
 	who := befall{role: anybody}
 	switch b.Whom {
 	case "leader":
@@ -82,12 +82,12 @@ type cutCentre struct {
 
 func (f *cutCentre) String() string { return "cut off " + f.centre }
 
-func (f *cutCentre) do(_ context.Context, l *lab) (err error) {
-	f.whole, err = l.cutAll(cutsOf(f.centre, l.centres()))
+func (f *cutCentre) do(_ context.Context, l *Lab) (err error) {
+	f.whole, err = l.Cut(CutsOf(f.centre, l.centres()))
 	return err
 }
 
-func (f *cutCentre) heal(context.Context, *lab) error { return f.whole() }
+func (f *cutCentre) heal(context.Context, *Lab) error { return f.whole() }
 
 // Break injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
 // are healed at once. A fault without an available target is skipped and has no mark.

@@ -23,7 +23,7 @@ func TestParseBreakage(t *testing.T) {
 
 // The target of a fault is a node, except that a cut may name a data centre.
 func TestBreakageOfWhom(t *testing.T) {
-	l := &lab{nodes: []*node{{id: "n1", dataCentre: "dc1"}, {id: "n2", dataCentre: "dc2"}}}
+	l := &Lab{Nodes: []*Node{{ID: "n1", DataCentre: "dc1"}, {ID: "n2", DataCentre: "dc2"}}}
 	for text, want := range map[string]string{
 		"kill:leader:0s:1s": "kill leader", "pause:n2:0s:1s": "pause any", "slow-disk:follower:0s:1s": "slow disk follower",
 		"cut:dc2:0s:1s": "cut off dc2", "cut:n2:0s:1s": "cut both ways stall any",
@@ -36,7 +36,7 @@ func TestBreakageOfWhom(t *testing.T) {
 			t.Errorf("%s is %q, want %q", text, f, want)
 		}
 	}
-	if cuts := cutsOf("dc2", l.centres()); len(cuts) != 1 || cuts[0].To != "dc1" || !cuts[0].BothWays {
+	if cuts := CutsOf("dc2", l.centres()); len(cuts) != 1 || cuts[0].To != "dc1" || !cuts[0].BothWays {
 		t.Errorf("cutting dc2 off is %v", cuts)
 	}
 }

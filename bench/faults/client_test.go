@@ -10,7 +10,7 @@ import (
 
 // The search for a new patient must use bleve. One served by postings would not test bleve's index.
 func TestMistypedIsLeftToBleve(t *testing.T) {
-	target, err := url.Parse(mistypedRequest(&subject{birthDate: "1971-03-14"}, "Bagofu").Path)
+	target, err := url.Parse(mistypedRequest(&Subject{birthDate: "1971-03-14"}, "Bagofu").Path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // Cluster is a cluster of real processes for benchmarks that bring their own clients. It is safe for concurrent use.
-type Cluster struct{ lab *lab }
+type Cluster struct{ lab *Lab }
 
 // Place describes a node of a Cluster.
 type Place struct {
@@ -39,37 +39,37 @@ func StartCluster(ctx context.Context, c Config) (*Cluster, error) {
 
 // Places lists the nodes.
 func (c *Cluster) Places() (places []Place) {
-	for _, n := range c.lab.nodes {
-		places = append(places, Place{ID: n.id, DataCentre: n.dataCentre, HTTP: n.http, GRPC: n.grpc, Admin: n.admin, Process: n.processID()})
+	for _, n := range c.lab.Nodes {
+		places = append(places, Place{ID: n.ID, DataCentre: n.DataCentre, HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Process: n.ProcessID()})
 	}
 	return places
 }
 
 // Load bulk-loads patients and their records through the first node.
 func (c *Cluster) Load(ctx context.Context, lines io.Reader) (bulk.Summary, error) {
-	return c.lab.nodes[0].load(ctx, lines, nil)
+	return c.lab.Nodes[0].Load(ctx, lines, nil)
 }
 
 // Permit grants an application a pointer permission. body is the body of the admin request.
 func (c *Cluster) Permit(ctx context.Context, body string) error {
-	return prepare(ctx, "http://"+c.lab.nodes[0].admin+"/admin/v1/permissions", http.Header{}, body, http.StatusOK)
+	return Prepare(ctx, "http://"+c.lab.Nodes[0].Admin+"/admin/v1/permissions", http.Header{}, body, http.StatusOK)
 }
 
 // Subscribe creates a mailbox that is notified of every change.
 func (c *Cluster) Subscribe(ctx context.Context, m call.Mailbox) error {
-	if err := c.lab.register(ctx, m); err != nil {
+	if err := c.lab.CreateMailbox(ctx, m); err != nil {
 		return err
 	}
-	return c.lab.subscribe(ctx, m, "eventType='pds-record-change-2'")
+	return c.lab.Subscribe(ctx, m, "eventType='pds-record-change-2'")
 }
 
 // Ended returns an error for each process that exited unexpectedly.
-func (c *Cluster) Ended() []error { return c.lab.crashes() }
+func (c *Cluster) Ended() []error { return c.lab.Crashes() }
 
 // Stop stops all processes and removes their directories. After an unexpected exit, it keeps them for the logs.
 func (c *Cluster) Stop() error {
 	if err := errors.Join(c.lab.close(), errors.Join(c.Ended()...)); err != nil {
 		return err
 	}
-	return os.RemoveAll(c.lab.dir)
+	return os.RemoveAll(c.lab.Dir)
 }

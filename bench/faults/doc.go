@@ -11,5 +11,7 @@
 //   - A run is void if its load is below the minimum, or if a history cannot be checked in time.
 //   - An unexpected exit of a node is a finding.
 //
+// Package scenarios builds on [Lab], [Client], [Workload] and [Traffic] to test and measure particular features.
+//
 // Reports contain no NHS numbers, and all names are synthetic.
 package faults

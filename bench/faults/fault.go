@@ -17,8 +17,8 @@ import (
 type fault interface {
 	// String names the fault and, once it is injected, its target.
 	String() string
-	do(ctx context.Context, l *lab) error
-	heal(ctx context.Context, l *lab) error
+	do(ctx context.Context, l *Lab) error
+	heal(ctx context.Context, l *Lab) error
 }
 
 // errNobody means that a fault has no available target and is skipped.
@@ -39,7 +39,7 @@ func (r role) String() string { return [...]string{"any", "leader", "follower"}[
 // victims tracks the nodes that currently have a fault. A node has at most one at a time.
 type victims struct {
 	mu    sync.Mutex
-	taken []*node
+	taken []*Node
 	// counts is the history of len(taken).
 	counts []count
 }
@@ -70,7 +70,7 @@ func (v *victims) many(nodes int, began time.Time) (spans []span) {
 	return spans
 }
 
-func (v *victims) take(nodes ...*node) bool {
+func (v *victims) take(nodes ...*Node) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, n := range nodes {
@@ -83,23 +83,23 @@ func (v *victims) take(nodes ...*node) bool {
 	return true
 }
 
-func (v *victims) release(nodes ...*node) {
+func (v *victims) release(nodes ...*Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.taken = slices.DeleteFunc(v.taken, func(n *node) bool { return slices.Contains(nodes, n) })
+	v.taken = slices.DeleteFunc(v.taken, func(n *Node) bool { return slices.Contains(nodes, n) })
 	v.note()
 }
 
 // choose returns the nodes sorted by how well they fit a role.
-func (l *lab) choose(ctx context.Context, r role, draw int) []*node {
-	nodes := slices.Clone(l.nodes)
+func (l *Lab) choose(ctx context.Context, r role, draw int) []*Node {
+	nodes := slices.Clone(l.Nodes)
 	first := draw % len(nodes)
 	nodes = append(nodes[first:], nodes[:first]...)
 	if r == anybody {
 		return nodes
 	}
-	leads := l.leaders(ctx)
-	slices.SortStableFunc(nodes, func(a, b *node) int {
+	leads := l.Leaders(ctx)
+	slices.SortStableFunc(nodes, func(a, b *Node) int {
 		if r == leader {
 			return leads[b] - leads[a]
 		}
@@ -108,12 +108,12 @@ func (l *lab) choose(ctx context.Context, r role, draw int) []*node {
 	return nodes
 }
 
-// leaders counts the shards that each node leads.
-func (l *lab) leaders(ctx context.Context) map[*node]int {
+// Leaders counts the shards that each node leads.
+func (l *Lab) Leaders(ctx context.Context) map[*Node]int {
 	var mu sync.Mutex
-	leads := map[*node]int{}
+	leads := map[*Node]int{}
 	var asking sync.WaitGroup
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		asking.Go(func() {
 			count := n.leading(ctx)
 			mu.Lock()
@@ -131,13 +131,13 @@ type befall struct {
 	draw int
 	// If set, only is the ID of the one node that may be chosen.
 	only string
-	node *node
+	node *Node
 }
 
 // take reserves a running node that has no other fault.
-func (b *befall) take(ctx context.Context, l *lab) error {
+func (b *befall) take(ctx context.Context, l *Lab) error {
 	for _, n := range l.choose(ctx, b.role, b.draw) {
-		if (b.only == "" || b.only == n.id) && n.answers() && l.victims.take(n) {
+		if (b.only == "" || b.only == n.ID) && n.answers() && l.victims.take(n) {
 			b.node = n
 			return nil
 		}
@@ -149,39 +149,39 @@ func (b *befall) named(name string) string {
 	if b.node == nil {
 		return name + " " + b.role.String()
 	}
-	return fmt.Sprintf("%s %v %s", name, b.role, b.node.id)
+	return fmt.Sprintf("%s %v %s", name, b.role, b.node.ID)
 }
 
 // affliction is a fault of one node, defined by the functions that inject and heal it.
 type affliction struct {
 	befall
 	name   string
-	breaks func(l *lab, n *node) error
-	mends  func(n *node) error
+	breaks func(l *Lab, n *Node) error
+	mends  func(n *Node) error
 }
 
 func (f *affliction) String() string { return f.named(f.name) }
 
-func (f *affliction) do(ctx context.Context, l *lab) error {
+func (f *affliction) do(ctx context.Context, l *Lab) error {
 	if err := f.take(ctx, l); err != nil {
 		return err
 	}
 	return f.breaks(l, f.node)
 }
 
-func (f *affliction) heal(_ context.Context, l *lab) error {
+func (f *affliction) heal(_ context.Context, l *Lab) error {
 	defer l.victims.release(f.node)
 	return f.mends(f.node)
 }
 
 // kill returns a fault that sends SIGKILL to a node, and restarts it with the same data directory.
 func kill(b befall) fault {
-	return &affliction{b, "kill", func(_ *lab, n *node) error { n.kill(); return nil }, (*node).start}
+	return &affliction{b, "kill", func(_ *Lab, n *Node) error { n.Kill(); return nil }, (*Node).Start}
 }
 
 // pause returns a fault that sends SIGSTOP to a node, and later SIGCONT.
 func pause(b befall) fault {
-	return &affliction{b, "pause", func(_ *lab, n *node) error { return n.pause() }, (*node).resume}
+	return &affliction{b, "pause", func(_ *Lab, n *Node) error { return n.Pause() }, (*Node).Resume}
 }
 
 // The directions of a cut. With [hears] the node can still receive, and with [speaks] it can still send.
@@ -194,20 +194,20 @@ const (
 // cut returns a fault that breaks a node's outgoing traffic, its incoming traffic, or both.
 func cut(b befall, how wan.Cut, way string) fault {
 	var whole func() error
-	return &affliction{b, "cut " + way + " " + how.String(), func(l *lab, n *node) (err error) {
-		line := wan.CutLine{From: n.now(), To: wan.Any, Cut: how, BothWays: way == bothWays}
+	return &affliction{b, "cut " + way + " " + how.String(), func(l *Lab, n *Node) (err error) {
+		line := wan.CutLine{From: n.MemberID(), To: wan.Any, Cut: how, BothWays: way == bothWays}
 		if way == speaks {
-			line.From, line.To = wan.Any, n.now()
+			line.From, line.To = wan.Any, n.MemberID()
 		}
-		whole, err = l.cutAll([]wan.CutLine{line})
+		whole, err = l.Cut([]wan.CutLine{line})
 		return err
-	}, func(*node) error { return whole() }}
+	}, func(*Node) error { return whole() }}
 }
 
 // badDisk returns a fault that makes a disk slow, hung or nearly full. The node must survive a full disk, and accept
 // writes again when space returns.
 func badDisk(b befall, name string, faults labdisk.Faults) fault {
-	return &affliction{b, name, func(_ *lab, n *node) error { return n.setDisk(faults) }, func(n *node) error { return n.setDisk(labdisk.Faults{}) }}
+	return &affliction{b, name, func(_ *Lab, n *Node) error { return n.SetDisk(faults) }, func(n *Node) error { return n.SetDisk(labdisk.Faults{}) }}
 }
 
 func slowDisk(b befall, delay time.Duration) fault {
@@ -220,12 +220,12 @@ const leftBytes = 1 << 20
 // brokenDisk returns a fault that fails writes without warning. The node may exit, since it must not acknowledge data
 // that it cannot store. Healing restarts it.
 func brokenDisk(b befall, writeError string) fault {
-	return &affliction{b, "broken disk", func(_ *lab, n *node) error {
+	return &affliction{b, "broken disk", func(_ *Lab, n *Node) error {
 		n.excuse()
-		return n.setDisk(labdisk.Faults{WriteError: writeError})
-	}, func(n *node) error {
-		n.kill() // do not trust a process that survived a disk error
-		return errors.Join(n.setDisk(labdisk.Faults{}), n.start())
+		return n.SetDisk(labdisk.Faults{WriteError: writeError})
+	}, func(n *Node) error {
+		n.Kill() // do not trust a process that survived a disk error
+		return errors.Join(n.SetDisk(labdisk.Faults{}), n.Start())
 	}}
 }
 
@@ -235,7 +235,7 @@ func deafLog(b befall, gone bool) fault {
 	if gone {
 		name, breaks = "closed log", (*words).leave
 	}
-	return &affliction{b, name, func(_ *lab, n *node) error { return breaks(n.words) }, func(n *node) error {
+	return &affliction{b, name, func(_ *Lab, n *Node) error { return breaks(n.words) }, func(n *Node) error {
 		n.words.goOn()
 		return n.words.hear()
 	}}
@@ -246,22 +246,22 @@ type killAll struct{}
 
 func (*killAll) String() string { return "kill all" }
 
-func (*killAll) do(_ context.Context, l *lab) error {
-	if !l.victims.take(l.nodes...) {
+func (*killAll) do(_ context.Context, l *Lab) error {
+	if !l.victims.take(l.Nodes...) {
 		return errNobody
 	}
 	var killing sync.WaitGroup
-	for _, n := range l.nodes {
-		killing.Go(n.kill)
+	for _, n := range l.Nodes {
+		killing.Go(n.Kill)
 	}
 	killing.Wait()
 	return nil
 }
 
-func (*killAll) heal(_ context.Context, l *lab) error {
-	defer l.victims.release(l.nodes...)
-	for _, n := range l.nodes {
-		if err := n.start(); err != nil {
+func (*killAll) heal(_ context.Context, l *Lab) error {
+	defer l.victims.release(l.Nodes...)
+	for _, n := range l.Nodes {
+		if err := n.Start(); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ type kind uint8
 
 // The kinds of operations. A create is not part of the patient's history.
 const (
-	kindRead kind = iota
+	KindRead kind = iota
 	kindWrite
 	// kindCompare is a write for a version known to be outdated. It must be rejected.
 	kindCompare
@@ -100,46 +100,47 @@ type operation struct {
 // linearizable reports whether the operation is checked against the register model.
 func (o operation) linearizable() bool { return o.Kind <= kindSearch }
 
-// subject is a patient that clients read and write. Reports identify it by ordinal, never by NHS number.
-type subject struct {
+// Subject is a patient that clients read and write. Reports identify it by ordinal, never by NHS number.
+type Subject struct {
 	ordinal                   int
-	number, nameID, birthDate string
-	// first is the value of version 1.
-	first string
+	Number, nameID, birthDate string
+	// FirstValue is the value of version 1.
+	FirstValue string
 	// These are the times at which the create was sent and acknowledged.
 	asked, made time.Time
 
 	mu         sync.Mutex
-	known      knowledge
+	known      State
 	open       int
 	born, last time.Duration // last is when it was retired, or 0
 	operations []operation
 }
 
-// knowledge is the newest state of a patient that any client has observed.
-type knowledge struct {
-	version  uint64
+// State is the newest state of a patient that any client has observed.
+type State struct {
+	Version  uint64
 	value    string
-	position string
+	Position string
 }
 
-// learn records k if it is newer than the known state.
-func (s *subject) learn(k knowledge) {
+// Observe records k if it is newer than the known state.
+func (s *Subject) Observe(k State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k.version > s.known.version {
+	if k.Version > s.known.Version {
 		s.known = k
 	}
 }
 
-func (s *subject) newest() knowledge {
+// Newest returns the newest state that any client has observed.
+func (s *Subject) Newest() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.known
 }
 
 // record adds an operation to the history, unless it was rejected and so had no effect.
-func (s *subject) record(o operation) {
+func (s *Subject) record(o operation) {
 	if o.Outcome == refused {
 		return
 	}
@@ -153,7 +154,7 @@ func (s *subject) record(o operation) {
 }
 
 // history returns the operations so far. The caller must not modify the slice.
-func (s *subject) history() []operation {
+func (s *Subject) history() []operation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.operations

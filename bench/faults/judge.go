@@ -30,7 +30,7 @@ const (
 	neverWritten     = "never written"
 	wentBack         = "went back"
 	acknowledgedLost = "acknowledged write lost"
-	wrongAnswer      = "wrong answer"
+	WrongResponse    = "wrong answer"
 	answeredAnew     = "retry answered anew"
 	notFound         = "searched and not found"
 	requestsFailed   = "requests failed"
@@ -42,10 +42,10 @@ const (
 
 // judgeValues checks that every value read, at any freshness, was written as that version by a write that had already
 // started. Porcupine sees only linearizable reads.
-func judgeValues(s *subject) (found []Finding) {
+func judgeValues(s *Subject) (found []Finding) {
 	history := s.history()
-	acknowledged := map[uint64]string{1: s.first}
-	begun := map[register]time.Duration{{1, s.first}: 0}
+	acknowledged := map[uint64]string{1: s.FirstValue}
+	begun := map[register]time.Duration{{1, s.FirstValue}: 0}
 	for _, o := range history {
 		if o.Kind != kindWrite && o.Kind != kindCompare || o.Outcome == mismatched {
 			continue
@@ -56,7 +56,7 @@ func judgeValues(s *subject) (found []Finding) {
 		}
 		if o.Outcome == succeeded {
 			if other, ok := acknowledged[written.version]; ok {
-				found = append(found, Finding{wrongAnswer, s.ordinal, fmt.Sprintf("version %d was acknowledged for %s and for %s", written.version, other, o.Value)})
+				found = append(found, Finding{WrongResponse, s.ordinal, fmt.Sprintf("version %d was acknowledged for %s and for %s", written.version, other, o.Value)})
 			}
 			acknowledged[written.version] = o.Value
 		}
@@ -81,7 +81,7 @@ func judgeValues(s *subject) (found []Finding) {
 // judgeFreshness checks that reads are not too stale. A bounded read must include every version observed before its
 // bound, a positioned read the version of its position, and a linearizable read every version observed before it
 // started.
-func judgeFreshness(s *subject) (found []Finding) {
+func judgeFreshness(s *Subject) (found []Finding) {
 	// Record when each version was first observed, starting with the create.
 	shown := showing{{s.born, 1}}
 	for _, o := range byReturn(s.history()) {
@@ -101,7 +101,7 @@ func judgeFreshness(s *subject) (found []Finding) {
 			}
 		case o.Kind == kindPositioned && o.Version < o.AtLeast:
 			found = append(found, Finding{positionMissed, s.ordinal, o.String()})
-		case o.Kind == kindRead:
+		case o.Kind == KindRead:
 			if floor := shown.before(o.Call); o.Version < floor {
 				found = append(found, Finding{wentBack, s.ordinal, fmt.Sprintf("%v, where %d was shown before", o, floor)})
 			}
@@ -128,4 +128,35 @@ func (s showing) before(at time.Duration) (version uint64) {
 		version = one.version
 	}
 	return version
+}
+
+// TimestampSlack allows for a snapshot's time being rounded up to a millisecond.
+const TimestampSlack = time.Millisecond
+
+// CheckAt explains why the patient cannot have had a version and value at the given time, or returns "" if it can.
+// Version 0 means that the patient does not exist. Times in the history are relative to began.
+func (s *Subject) CheckAt(at, began time.Time, version uint64, value string) string {
+	least, written := uint64(0), version == 0 || version == 1 && value == s.FirstValue && s.asked.Before(at)
+	if s.made.Before(at.Add(-TimestampSlack)) {
+		least = 1
+	}
+	moment := at.Sub(began)
+	for _, o := range s.history() {
+		writes := o.Kind == kindWrite || o.Kind == kindCompare
+		if writes && o.Outcome != mismatched && o.Expect+1 == version && o.Value == value && o.Call < moment {
+			written = true
+		}
+		if o.Outcome == succeeded && o.Return < moment-TimestampSlack {
+			if least = max(least, o.Version); writes {
+				least = max(least, o.Expect+1)
+			}
+		}
+	}
+	switch {
+	case version < least:
+		return fmt.Sprintf("it has version %d, and %d had been shown", version, least)
+	case !written:
+		return fmt.Sprintf("it has a version %d that nobody had begun to write", version)
+	}
+	return ""
 }

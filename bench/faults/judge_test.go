@@ -23,7 +23,7 @@ func refusedAt(from, to int, expect uint64, value string) operation {
 }
 
 func read(from, to int, version uint64, got string) operation {
-	return operation{Kind: kindRead, Call: at(from), Return: at(to), Version: version, Got: got}
+	return operation{Kind: KindRead, Call: at(from), Return: at(to), Version: version, Got: got}
 }
 
 func bounded(from, to, age int, version uint64, got string) operation {
@@ -78,7 +78,7 @@ func TestJudges(t *testing.T) {
 		{"one version, two values", []operation{wrote(10, 20, 1, "Bad"), bounded(30, 40, 5, 2, "Cad")}, neverWritten},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := &subject{first: "Aaa", born: at(1)}
+			s := &Subject{FirstValue: "Aaa", born: at(1)}
 			for _, o := range test.history {
 				s.record(o)
 			}
@@ -91,7 +91,7 @@ func TestJudges(t *testing.T) {
 }
 
 // kindsOf returns the kinds of findings that the checkers report for a history.
-func kindsOf(s *subject) map[string]bool {
+func kindsOf(s *Subject) map[string]bool {
 	found := map[string]bool{}
 	for _, f := range append(judgeValues(s), judgeFreshness(s)...) {
 		found[f.Kind] = true
@@ -104,7 +104,7 @@ func kindsOf(s *subject) map[string]bool {
 
 // The first impossible response is identified, even if a write in flight may already have taken effect.
 func TestFirstWrong(t *testing.T) {
-	s := &subject{first: "Aaa"}
+	s := &Subject{FirstValue: "Aaa"}
 	for _, o := range []operation{
 		wrote(10, 50, 1, "Bad"), read(20, 25, 2, "Bad"), wrote(30, 35, 2, "Cad"), read(40, 45, 2, "Bad"), read(60, 65, 1, "Aaa"), read(70, 75, 3, "Cad"),
 	} {
@@ -129,9 +129,9 @@ func TestGaps(t *testing.T) {
 func TestAGapEndsWithTheClients(t *testing.T) {
 	c := Default("")
 	c.Duration = time.Second
-	l := newLoad(&lab{}, c)
-	l.began = time.Now().Add(-time.Minute)
-	s := &subject{first: "Aaa"}
+	l := NewWorkload(&Lab{}, c)
+	l.Began = time.Now().Add(-time.Minute)
+	s := &Subject{FirstValue: "Aaa"}
 	s.record(wrote(600, 700, 1, "Bad"))
 	l.subjects.add(s, 1, 0)
 	r := l.result([]Fault{{Sort: "replace", From: at(500), To: at(50_000)}})
@@ -145,19 +145,19 @@ func TestAGapEndsWithTheClients(t *testing.T) {
 func TestAGapWithoutAMajority(t *testing.T) {
 	c := Default("")
 	c.Duration = at(1000)
-	l := newLoad(&lab{}, c)
-	a, b := &node{}, &node{}
-	count := func(ms int, change func(...*node) bool, n *node) {
+	l := NewWorkload(&Lab{}, c)
+	a, b := &Node{}, &Node{}
+	count := func(ms int, change func(...*Node) bool, n *Node) {
 		change(n)
-		counts := l.lab.victims.counts
-		counts[len(counts)-1].from = l.began.Add(at(ms))
+		counts := l.Lab.victims.counts
+		counts[len(counts)-1].from = l.Began.Add(at(ms))
 	}
-	release := func(nodes ...*node) bool { l.lab.victims.release(nodes...); return true }
-	count(100, l.lab.victims.take, a)
-	count(200, l.lab.victims.take, b)
+	release := func(nodes ...*Node) bool { l.Lab.victims.release(nodes...); return true }
+	count(100, l.Lab.victims.take, a)
+	count(200, l.Lab.victims.take, b)
 	count(500, release, a)
 	count(900, release, b)
-	s := &subject{first: "Aaa"}
+	s := &Subject{FirstValue: "Aaa"}
 	for _, write := range []operation{wrote(90, 150, 1, "Bad"), wrote(560, 600, 2, "Cad"), wrote(700, 850, 3, "Dad"), wrote(900, 1000, 4, "Fad")} {
 		s.record(write)
 	}
@@ -171,12 +171,37 @@ func TestAGapWithoutAMajority(t *testing.T) {
 
 // Many findings of one kind must not displace another kind, such as a lost write.
 func TestFindingsAreBoundedByKind(t *testing.T) {
-	l := newLoad(nil, Config{})
+	l := NewWorkload(nil, Config{})
 	for range 2 * maxFindings {
-		l.find(wrongAnswer, nil, "status 400")
+		l.AddFinding(WrongResponse, nil, "status 400")
 	}
-	l.find(acknowledgedLost, nil, "a write")
-	if last := l.findings[len(l.findings)-1]; len(l.findings) != maxFindings+1 || last.Kind != acknowledgedLost {
-		t.Errorf("%d findings, the last %v", len(l.findings), last)
+	l.AddFinding(acknowledgedLost, nil, "a write")
+	if last := l.Findings[len(l.Findings)-1]; len(l.Findings) != maxFindings+1 || last.Kind != acknowledgedLost {
+		t.Errorf("%d findings, the last %v", len(l.Findings), last)
+	}
+}
+
+func TestAsItWas(t *testing.T) {
+	const s = time.Second
+	began := time.Now()
+	person := &Subject{FirstValue: "a", asked: began.Add(1 * s), made: began.Add(3 * s), operations: []operation{
+		{Kind: kindWrite, Call: 5 * s, Return: 7 * s, Expect: 1, Value: "b"},
+		{Kind: kindWrite, Call: 5 * s, Return: 7 * s, Expect: 1, Value: "refused", Outcome: mismatched},
+		{Kind: kindWrite, Call: 9 * s, Return: forever, Expect: 2, Value: "c", Outcome: ambiguous},
+		{Kind: KindRead, Call: 11 * s, Return: 11 * s, Version: 3, Got: "c"},
+	}}
+	for _, c := range []struct {
+		at      time.Duration
+		version uint64
+		value   string
+		right   bool
+	}{
+		{0, 0, "", true}, {0, 1, "a", false}, {2 * s, 0, "", true}, {2 * s, 1, "a", true}, {4 * s, 0, "", false}, {4 * s, 2, "b", false},
+		{6 * s, 1, "a", true}, {6 * s, 2, "b", true}, {6 * s, 2, "refused", false}, {8 * s, 1, "a", false},
+		{10 * s, 2, "b", true}, {10 * s, 3, "c", true}, {12 * s, 2, "b", false},
+	} {
+		if wrong := person.CheckAt(began.Add(c.at), began, c.version, c.value); (wrong == "") != c.right {
+			t.Errorf("%+v: %q", c, wrong)
+		}
 	}
 }

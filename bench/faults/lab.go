@@ -22,11 +22,11 @@ import (
 	"vertebra/lab/wan"
 )
 
-// lab is a cluster of processes into which faults can be injected.
-type lab struct {
-	dir    string
-	config Config
-	nodes  []*node
+// Lab is a cluster of processes into which faults can be injected.
+type Lab struct {
+	Dir    string
+	Config Config
+	Nodes  []*Node
 	// can lists the kinds of fault injection that the binary supports.
 	can capabilities
 
@@ -42,12 +42,13 @@ type lab struct {
 	injected atomic.Int64
 	// replacing is held from a node's loss of data until its recovery or replacement.
 	replacing sync.Mutex
-	// suspect is set after a finding, to keep the nodes' data and logs.
-	suspect bool
+	// KeepData is set after a finding, to keep the nodes' data and logs.
+	KeepData bool
 }
 
-// inLab starts a cluster, calls run and stops the cluster. It keeps the nodes' directories after an error or a finding.
-func inLab(ctx context.Context, c Config, name string, run func(*lab) error) error {
+// WithLab starts a cluster, calls run and stops the cluster. It keeps the nodes' directories after an error or a
+// finding.
+func WithLab(ctx context.Context, c Config, name string, run func(*Lab) error) error {
 	dir, err := os.MkdirTemp(c.Dir, "vertebra-"+name+"-")
 	if err != nil {
 		return err
@@ -59,7 +60,7 @@ func inLab(ctx context.Context, c Config, name string, run func(*lab) error) err
 	if err := errors.Join(run(l), l.close()); err != nil {
 		return fmt.Errorf("%w; the nodes' logs are in %s", err, dir)
 	}
-	if l.suspect {
+	if l.KeepData {
 		return nil
 	}
 	return os.RemoveAll(dir)
@@ -83,7 +84,7 @@ func (c capabilities) known(flags []string) (known []string) {
 }
 
 // newLab starts a cluster in dir and waits until all nodes are ready.
-func newLab(ctx context.Context, c Config, dir string) (_ *lab, err error) {
+func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 	// Detect the supported flags from the help text.
 	out, err := exec.CommandContext(ctx, c.Binary, "serve", "--help").CombinedOutput()
 	if err != nil {
@@ -92,64 +93,64 @@ func newLab(ctx context.Context, c Config, dir string) (_ *lab, err error) {
 	text := string(out)
 	can := capabilities{wan: strings.Contains(text, "--wan"), disk: strings.Contains(text, "--lab-disk"), help: text}
 	can.wan, can.disk = can.wan && !c.Bare, can.disk && !c.Bare
-	l := &lab{dir: dir, config: c, can: can}
+	l := &Lab{Dir: dir, Config: c, can: can}
 	for k := range c.Nodes {
 		n, err := newNode(dir, fmt.Sprintf("n%d", k+1))
 		if err != nil {
 			return nil, err
 		}
-		l.nodes = append(l.nodes, n)
+		l.Nodes = append(l.Nodes, n)
 	}
-	for k, n := range l.nodes {
-		n.binary, n.dataCentre = c.Binary, fmt.Sprintf("dc%d", k%c.centres()+1)
-		mix, err := mixOf(c.Mix)
+	for k, n := range l.Nodes {
+		n.Binary, n.DataCentre = c.Binary, fmt.Sprintf("dc%d", k%c.centres()+1)
+		mix, err := MixOf(c.Mix)
 		if err == nil && slices.Contains(mix, "log") {
-			if n.words, err = listen(filepath.Join(n.dir, "log.pipe"), n.logPath()); err != nil {
+			if n.words, err = listen(filepath.Join(n.Dir, "log.pipe"), n.logPath()); err != nil {
 				return nil, err
 			}
 		}
-		if err := n.become(n.id, l.arguments(n, n.id, c.Nodes)); err != nil {
+		if err := n.become(n.ID, l.arguments(n, n.ID, c.Nodes)); err != nil {
 			return nil, err
 		}
 	}
 	if err := l.writeCuts(); err != nil {
 		return nil, err
 	}
-	if err := l.startAll(ctx); err != nil {
+	if err := l.StartAll(ctx); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
-	_, err = l.status(ctx)
+	_, err = l.Status(ctx)
 	l.can.operator = err == nil
 	return l, nil
 }
 
-func newNode(dir, id string) (*node, error) {
+func newNode(dir, id string) (*Node, error) {
 	row, err := freeport.Reserve(5)
 	if err != nil {
 		return nil, err
 	}
 	ports := row.Addresses()
-	n := &node{id: id, http: ports[0], grpc: ports[1], admin: ports[2], peer: ports[3], gossip: ports[4], ports: row, dir: filepath.Join(dir, id)}
-	n.disk = filepath.Join(n.dir, "disk.json")
-	if err := os.MkdirAll(n.dir, 0o700); err != nil {
+	n := &Node{ID: id, HTTP: ports[0], GRPC: ports[1], Admin: ports[2], Peer: ports[3], Gossip: ports[4], ports: row, Dir: filepath.Join(dir, id)}
+	n.disk = filepath.Join(n.Dir, "disk.json")
+	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	return n, n.setDisk(labdisk.Faults{})
+	return n, n.SetDisk(labdisk.Faults{})
 }
 
 // arguments returns a node's command line. If expect is 0, the node joins an existing cluster.
-func (l *lab) arguments(n *node, member string, expect int) []string {
+func (l *Lab) arguments(n *Node, member string, expect int) []string {
 	var join []string
-	for _, other := range l.nodes {
+	for _, other := range l.Nodes {
 		if expect > 0 || other != n {
-			join = append(join, other.gossip)
+			join = append(join, other.Gossip)
 		}
 	}
 	arguments := []string{
-		"--node-id", member, "--dc", n.dataCentre, "--data", n.dataPath(),
-		"--http", n.http, "--grpc", n.grpc, "--admin", n.admin, "--peer", n.peer, "--gossip", n.gossip,
-		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.config.Replicas),
-		"--shards", strconv.Itoa(l.config.Shards), "--access", "gateway", "--election-timeout", l.config.ElectionTimeout.String(),
+		"--node-id", member, "--dc", n.DataCentre, "--data", n.DataPath(),
+		"--http", n.HTTP, "--grpc", n.GRPC, "--admin", n.Admin, "--peer", n.Peer, "--gossip", n.Gossip,
+		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.Config.Replicas),
+		"--shards", strconv.Itoa(l.Config.Shards), "--access", "gateway", "--election-timeout", l.Config.ElectionTimeout.String(),
 	}
 	if l.can.wan {
 		arguments = append(arguments, "--wan", l.wanPath())
@@ -158,36 +159,36 @@ func (l *lab) arguments(n *node, member string, expect int) []string {
 		arguments = append(arguments, "--lab-disk", n.disk)
 	}
 	arguments = append([]string{"serve"}, l.can.known(arguments)...)
-	if l.config.ReadLeases != "" {
-		arguments = append(arguments, "--read-leases="+l.config.ReadLeases)
+	if l.Config.ReadLeases != "" {
+		arguments = append(arguments, "--read-leases="+l.Config.ReadLeases)
 	}
 	return arguments
 }
 
-func (l *lab) wanPath() string { return filepath.Join(l.dir, "wan.json") }
+func (l *Lab) wanPath() string { return filepath.Join(l.Dir, "wan.json") }
 
-// startAll starts every node that has no process, and waits until all are ready.
-func (l *lab) startAll(ctx context.Context) error {
-	for _, n := range l.nodes {
-		if err := n.start(); err != nil {
+// StartAll starts every node that has no process, and waits until all are ready.
+func (l *Lab) StartAll(ctx context.Context) error {
+	for _, n := range l.Nodes {
+		if err := n.Start(); err != nil {
 			return err
 		}
 	}
 	waiting, ctx := errgroup.WithContext(ctx)
-	for _, n := range l.nodes {
-		waiting.Go(func() error { return n.waitReady(ctx) })
+	for _, n := range l.Nodes {
+		waiting.Go(func() error { return n.WaitReady(ctx) })
 	}
 	return waiting.Wait()
 }
 
 // upgrade performs a rolling restart with another binary.
-func (l *lab) upgrade(ctx context.Context, binary string) error {
-	for _, n := range l.nodes {
-		if err := n.stop(); err != nil {
+func (l *Lab) upgrade(ctx context.Context, binary string) error {
+	for _, n := range l.Nodes {
+		if err := n.Stop(); err != nil {
 			return err
 		}
-		n.binary = binary
-		if err := errors.Join(l.startAll(ctx), l.waitWell(ctx, settledPatience)); err != nil {
+		n.Binary = binary
+		if err := errors.Join(l.StartAll(ctx), l.WaitHealthy(ctx, settledPatience)); err != nil {
 			return err
 		}
 	}
@@ -195,14 +196,14 @@ func (l *lab) upgrade(ctx context.Context, binary string) error {
 }
 
 // healAll heals all network, disk, pause and log faults.
-func (l *lab) healAll() error {
+func (l *Lab) healAll() error {
 	var faults []error
 	l.cutting.Lock()
 	l.cuts = nil
 	faults = append(faults, l.writeCuts())
 	l.cutting.Unlock()
-	for _, n := range l.nodes {
-		faults = append(faults, n.setDisk(labdisk.Faults{}), n.resume())
+	for _, n := range l.Nodes {
+		faults = append(faults, n.SetDisk(labdisk.Faults{}), n.Resume())
 		if n.words != nil {
 			n.words.goOn()
 			faults = append(faults, n.words.hear())
@@ -211,24 +212,24 @@ func (l *lab) healAll() error {
 	return errors.Join(faults...)
 }
 
-// comeBack heals all faults and waits until every node is ready.
-func (l *lab) comeBack(ctx context.Context) error { return errors.Join(l.healAll(), l.startAll(ctx)) }
+// Recover heals all faults and waits until every node is ready.
+func (l *Lab) Recover(ctx context.Context) error { return errors.Join(l.healAll(), l.StartAll(ctx)) }
 
-// crashes returns an error for each process that exited unexpectedly.
-func (l *lab) crashes() (all []error) {
-	for _, n := range l.nodes {
+// Crashes returns an error for each process that exited unexpectedly.
+func (l *Lab) Crashes() (all []error) {
+	for _, n := range l.Nodes {
 		all = append(all, n.allCrashes()...)
 	}
 	return all
 }
 
 // close stops all processes gracefully. It does so even if healing fails, since they would otherwise leak.
-func (l *lab) close() error {
+func (l *Lab) close() error {
 	healed := l.healAll()
-	stopping := make([]error, len(l.nodes))
+	stopping := make([]error, len(l.Nodes))
 	var group sync.WaitGroup
-	for i, n := range l.nodes {
-		group.Go(func() { stopping[i] = errors.Join(n.stop(), n.release()) })
+	for i, n := range l.Nodes {
+		group.Go(func() { stopping[i] = errors.Join(n.Stop(), n.Release()) })
 	}
 	group.Wait()
 	return errors.Join(healed, errors.Join(stopping...))
@@ -236,7 +237,7 @@ func (l *lab) close() error {
 
 // replaced gives n a new member ID and an empty data directory. If elsewhere is set, it also gets new peer and gossip
 // addresses.
-func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
+func (l *Lab) replaced(n *Node, elsewhere bool) (member string, err error) {
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
 	if elsewhere {
@@ -247,13 +248,13 @@ func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
 		if n.moved != nil {
 			err = n.moved.Close()
 		}
-		n.moved, n.peer, n.gossip = row, row.Addresses()[0], row.Addresses()[1]
+		n.moved, n.Peer, n.Gossip = row, row.Addresses()[0], row.Addresses()[1]
 		if err != nil {
 			return "", err
 		}
 	}
 	l.generation++
-	member = fmt.Sprintf("%s-%d", n.id, l.generation)
+	member = fmt.Sprintf("%s-%d", n.ID, l.generation)
 	if err := n.become(member, l.arguments(n, member, 0)); err != nil {
 		return "", err
 	}
@@ -261,21 +262,31 @@ func (l *lab) replaced(n *node, elsewhere bool) (member string, err error) {
 }
 
 // writeCuts replaces the network file that all nodes poll. The caller holds l.cutting.
-func (l *lab) writeCuts() error {
+func (l *Lab) writeCuts() error {
 	file := wan.File{Nodes: map[string]wan.Place{}, Cuts: l.cuts, Links: l.links}
-	for _, n := range l.nodes {
-		file.Nodes[n.now()] = wan.Place{DataCentre: n.dataCentre, Peer: n.peer, Gossip: n.gossip}
+	for _, n := range l.Nodes {
+		file.Nodes[n.MemberID()] = wan.Place{DataCentre: n.DataCentre, Peer: n.Peer, Gossip: n.Gossip}
 	}
 	return file.Write(l.wanPath())
 }
 
 // leading returns the number of shards that the node leads, or 0 if it does not respond in time.
-func (n *node) leading(ctx context.Context) int {
+func (n *Node) leading(ctx context.Context) int {
 	if !n.answers() {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	figures, _ := meter.ReadFigures(ctx, n.admin) // 0 on error
+	figures, _ := meter.ReadFigures(ctx, n.Admin) // 0 on error
 	return int(figures["vertebra_consensus_leading_shards"])
+}
+
+// RunningNode returns the first node from index k on that is running and not paused.
+func (l *Lab) RunningNode(k int) *Node {
+	for i := range l.Nodes {
+		if n := l.Nodes[(k+i)%len(l.Nodes)]; n.answers() {
+			return n
+		}
+	}
+	return l.Nodes[0]
 }

@@ -25,9 +25,9 @@ import (
 // maxLineBytes is the loader's limit on the length of a line.
 const maxLineBytes = 512 << 10
 
-// load bulk-loads patients and their records through the node. progress may be nil.
-func (n *node) load(ctx context.Context, lines io.Reader, progress func(bulk.Summary)) (bulk.Summary, error) {
-	conn, err := grpc.NewClient("passthrough:///"+n.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
+// Load bulk-loads patients and their records through the node. progress may be nil.
+func (n *Node) Load(ctx context.Context, lines io.Reader, progress func(bulk.Summary)) (bulk.Summary, error) {
+	conn, err := grpc.NewClient("passthrough:///"+n.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return bulk.Summary{}, err
 	}
@@ -43,9 +43,9 @@ type sampled struct {
 	query  url.Values
 }
 
-// sampleFile draws a uniform sample of the unrestricted patients in a file. Writes to restricted patients would
+// SampleFile draws a uniform sample of the unrestricted patients in a file. Writes to restricted patients would
 // correctly fail with 403.
-func sampleFile(path string, count int, dice *rand.Rand) (drawn []sampled, err error) {
+func SampleFile(path string, count int, dice *rand.Rand) (drawn []sampled, err error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -80,35 +80,35 @@ func sampledFrom(line []byte) sampled {
 		"family": {get("name.0.family")}, "given": {get("name.0.given.0")}, "gender": {get("gender")}, "birthdate": {get("birthDate")}}}
 }
 
-// takePeople makes the clients use loaded patients. It skips those that cannot be read or found by a search.
-func (t *traffic) takePeople(ctx context.Context, l *lab, drawn []sampled) error {
-	t.queries = map[*subject]url.Values{}
-	through := newClient(callPatience)
+// UsePatients makes the clients use loaded patients. It skips those that cannot be read or found by a search.
+func (t *Traffic) UsePatients(ctx context.Context, l *Lab, drawn []sampled) error {
+	t.Queries = map[*Subject]url.Values{}
+	through := NewClient(RequestTimeout)
 	defer through.Close()
 	for i, d := range drawn {
-		s := &subject{number: d.number}
-		a, err := through.send(ctx, l.nodes[0], readRequest(s))
+		s := &Subject{Number: d.number}
+		a, err := through.SendTo(ctx, l.Nodes[0], ReadRequest(s))
 		if err != nil {
 			return err
 		}
 		if s.nameID = gjson.GetBytes(a.Body, "name.0.id").String(); a.Status != http.StatusOK || s.nameID == "" {
 			continue
 		}
-		s.known = knowledge{version: a.Version()}
+		s.known = State{Version: a.Version()}
 		if i%2 == 0 {
 			t.written = append(t.written, s)
 			continue
 		}
-		found, err := through.send(ctx, l.nodes[0], traceRequest(d.query))
+		found, err := through.SendTo(ctx, l.Nodes[0], TraceRequest(d.query))
 		if err != nil {
 			return err
 		}
-		if _, there := call.Found(found.Body, s.number); there {
-			t.sought = append(t.sought, s)
-			t.queries[s] = d.query
+		if _, there := call.Found(found.Body, s.Number); there {
+			t.Searched = append(t.Searched, s)
+			t.Queries[s] = d.query
 		}
 	}
-	if len(t.written) < steadyWriters || len(t.sought) == 0 {
+	if len(t.written) < steadyWriters || len(t.Searched) == 0 {
 		return errors.New("faults: hardly anybody of the sample can be read and found")
 	}
 	return nil

@@ -20,7 +20,7 @@ func TestSampleFileLeavesOutTheRestricted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, count := range []int{10, 100, 1000} {
-		drawn, err := sampleFile(file, count, rand.New(rand.NewPCG(1, 2)))
+		drawn, err := SampleFile(file, count, rand.New(rand.NewPCG(1, 2)))
 		if err != nil || len(drawn) != min(count, 100) {
 			t.Fatalf("%d of %d drawn, %v", len(drawn), count, err)
 		}

@@ -14,12 +14,14 @@ import (
 
 // Spread replaces the simulated links between the cluster's data centres. Each link has one direction. Without links
 // there is no added delay. Existing cuts remain.
-func (c *Cluster) Spread(links []measured.Link) error {
+func (c *Cluster) Spread(links []measured.Link) error { return c.lab.SetLinks(links) }
+
+// SetLinks replaces the simulated links between data centres.
+func (l *Lab) SetLinks(links []measured.Link) error {
 	lines := make([]wan.LinkLine, len(links))
 	for i, l := range links {
 		lines[i] = wan.LinkLine{From: l.From, To: l.To, Delay: wan.Duration(spanOf(l.Delay)), Jitter: wan.Duration(spanOf(l.Jitter)), Loss: l.Loss}
 	}
-	l := c.lab
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
 	before := l.links
@@ -42,11 +44,11 @@ func ParseLink(text string) (both []measured.Link, err error) {
 	}
 	l := measured.Link{From: parts[0], To: parts[1]}
 	delay, failed := time.ParseDuration(parts[2])
-	l.Delay = milliseconds(delay)
+	l.Delay = Milliseconds(delay)
 	if failed == nil && len(parts) > 3 {
 		var jitter time.Duration
 		jitter, failed = time.ParseDuration(parts[3])
-		l.Jitter = milliseconds(jitter)
+		l.Jitter = Milliseconds(jitter)
 	}
 	if failed == nil && len(parts) > 4 {
 		l.Loss, failed = strconv.ParseFloat(parts[4], 64)
@@ -64,31 +66,18 @@ func spanOf(milliseconds float64) time.Duration {
 	return time.Duration(milliseconds * float64(time.Millisecond))
 }
 
-// ThreeCentres returns links between three data centres with one-way delays of 10, 20 and 35 ms. dc1 is the most
-// central.
-func ThreeCentres() (links []measured.Link) {
-	for _, from := range dataCentres {
-		for _, to := range dataCentres {
-			if from != to {
-				links = append(links, measured.Link{From: from, To: to, Delay: milliseconds(oneWay(from, to))})
-			}
-		}
-	}
-	return links
-}
-
 // centres returns the data centres that have nodes.
-func (l *lab) centres() (names []string) {
-	for _, n := range l.nodes {
-		if !slices.Contains(names, n.dataCentre) {
-			names = append(names, n.dataCentre)
+func (l *Lab) centres() (names []string) {
+	for _, n := range l.Nodes {
+		if !slices.Contains(names, n.DataCentre) {
+			names = append(names, n.DataCentre)
 		}
 	}
 	return names
 }
 
-// cutAll applies network cuts, and returns a function that heals them.
-func (l *lab) cutAll(lines []wan.CutLine) (heal func() error, err error) {
+// Cut applies network cuts, and returns a function that heals them.
+func (l *Lab) Cut(lines []wan.CutLine) (heal func() error, err error) {
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
 	l.cuts = append(l.cuts, lines...)
@@ -105,4 +94,17 @@ func (l *lab) cutAll(lines []wan.CutLine) (heal func() error, err error) {
 }
 
 // Dir returns the parent of the nodes' directories.
-func (c *Cluster) Dir() string { return c.lab.dir }
+func (c *Cluster) Dir() string { return c.lab.Dir }
+
+// CutsOf returns the cuts that stall all traffic to and from a data centre.
+func CutsOf(dataCentre string, all []string) (cuts []wan.CutLine) {
+	for _, other := range all {
+		if other != dataCentre {
+			cuts = append(cuts, wan.CutLine{From: dataCentre, To: other, Cut: wan.Stall, BothWays: true})
+		}
+	}
+	return cuts
+}
+
+// NetworkUpdateDelay is how long all nodes take to notice a change to the network file, which they poll every 100 ms.
+const NetworkUpdateDelay = 300 * time.Millisecond

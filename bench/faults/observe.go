@@ -27,13 +27,13 @@ type History struct {
 // Observe runs clients against a cluster that the caller starts, breaks and heals. Once healed is closed, it reads
 // every patient through every node. It uses only the seed and the client settings of c.
 func Observe(ctx context.Context, c Config, nodes []Endpoint, healed <-chan struct{}) (o Observation, err error) {
-	l := &lab{config: c}
+	l := &Lab{Config: c}
 	for _, n := range nodes {
-		l.nodes = append(l.nodes, &node{id: n.Node, http: n.Address})
+		l.Nodes = append(l.Nodes, &Node{ID: n.Node, HTTP: n.Address})
 	}
-	load := newLoad(l, c)
-	if err := load.begin(ctx); err != nil {
-		return Observation{Findings: load.findings}, err
+	load := NewWorkload(l, c)
+	if err := load.CreateSubjects(ctx); err != nil {
+		return Observation{Findings: load.Findings}, err
 	}
 	working, stop := context.WithCancel(ctx)
 	go func() {
@@ -43,27 +43,27 @@ func Observe(ctx context.Context, c Config, nodes []Endpoint, healed <-chan stru
 		case <-ctx.Done():
 		}
 	}()
-	load.work(working)
+	load.Work(working)
 	load.readAll(ctx)
 	for _, s := range load.subjects.everybody() {
-		o.Histories = append(o.Histories, History{s.first, s.born, s.history()})
+		o.Histories = append(o.Histories, History{s.FirstValue, s.born, s.history()})
 	}
-	o.Findings = load.findings
+	o.Findings = load.Findings
 	return o, ctx.Err()
 }
 
 // Judge checks the histories, and returns the number of operations and the findings. A check that times out is a
 // finding.
 func (o Observation) Judge() (operations int, found []Finding) {
-	l := &load{kept: map[string]int{}}
+	l := &Workload{kept: map[string]int{}}
 	l.add(o.Findings...)
 	for i, h := range o.Histories {
-		l.subjects.all = append(l.subjects.all, &subject{ordinal: i, first: h.First, born: h.Born, operations: h.Operations})
+		l.subjects.all = append(l.subjects.all, &Subject{ordinal: i, FirstValue: h.First, born: h.Born, operations: h.Operations})
 		operations += len(h.Operations)
 	}
 	var r Result
-	if l.judge(&r); r.Undecided > 0 {
+	if l.CheckHistories(&r); r.Undecided > 0 {
 		l.add(Finding{"not judged", -1, fmt.Sprintf("%d histories", r.Undecided)})
 	}
-	return operations, l.findings
+	return operations, l.Findings
 }

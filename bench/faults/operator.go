@@ -18,21 +18,21 @@ import (
 // ErrOperator is returned if an admin request is rejected or gets no response.
 var ErrOperator = errors.New("faults: operator's call")
 
-// operatorPatience bounds an ordinary admin request, and checkPatience one that scans all data.
+// AdminTimeout bounds an ordinary admin request, and CheckTimeout one that scans all data.
 const (
-	operatorPatience = 5 * time.Second
-	checkPatience    = time.Minute
+	AdminTimeout = 5 * time.Second
+	CheckTimeout = time.Minute
 )
 
-// operate sends an admin request to the node, and passes the response body to read.
-func (n *node) operate(ctx context.Context, patience time.Duration, method, path string, body any, read func(*json.Decoder) error) error {
+// CallAdmin sends an admin request to the node, and passes the response body to read.
+func (n *Node) CallAdmin(ctx context.Context, patience time.Duration, method, path string, body any, read func(*json.Decoder) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+n.admin+path, bytes.NewReader(text))
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
@@ -47,63 +47,64 @@ func (n *node) operate(ctx context.Context, patience time.Duration, method, path
 			Error string `json:"error"`
 		}
 		_ = json.NewDecoder(response.Body).Decode(&refusal) // the error text is optional
-		return fmt.Errorf("%w: %s at %s: status %d %s", ErrOperator, path, n.id, response.StatusCode, refusal.Error)
+		return fmt.Errorf("%w: %s at %s: status %d %s", ErrOperator, path, n.ID, response.StatusCode, refusal.Error)
 	}
 	return read(json.NewDecoder(response.Body))
 }
 
 // ask sends a cluster admin request to each running node until one succeeds.
-func (l *lab) ask(ctx context.Context, method, path string, body, into any) (err error) {
+func (l *Lab) ask(ctx context.Context, method, path string, body, into any) (err error) {
 	err = ErrOperator
-	for _, n := range l.nodes {
+	for _, n := range l.Nodes {
 		if !n.answers() {
 			continue
 		}
-		if err = n.operate(ctx, operatorPatience, method, "/cluster/v1/"+path, body, func(d *json.Decoder) error { return d.Decode(into) }); err == nil {
+		if err = n.CallAdmin(ctx, AdminTimeout, method, "/cluster/v1/"+path, body, func(d *json.Decoder) error { return d.Decode(into) }); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-func (l *lab) status(ctx context.Context) (s placement.Status, err error) {
+// Status returns the cluster status from the first node that responds.
+func (l *Lab) Status(ctx context.Context) (s placement.Status, err error) {
 	return s, l.ask(ctx, http.MethodGet, "status", nil, &s)
 }
 
-// order sends a cluster admin command and discards the response.
-func (l *lab) order(ctx context.Context, path string, body any) error {
+// Command sends a cluster admin command and discards the response.
+func (l *Lab) Command(ctx context.Context, path string, body any) error {
 	return l.ask(ctx, http.MethodPost, path, body, &struct{}{})
 }
 
 // insist retries an admin command until it succeeds or ctx is done.
-func (l *lab) insist(ctx context.Context, path string, body any) error {
+func (l *Lab) insist(ctx context.Context, path string, body any) error {
 	for {
-		err := l.order(ctx, path, body)
+		err := l.Command(ctx, path, body)
 		if err == nil {
 			return nil
 		}
-		if wait(ctx, 200*time.Millisecond) != nil {
+		if Sleep(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
 	}
 }
 
-// waitWell waits until the cluster is healthy and no replica is moving.
-func (l *lab) waitWell(ctx context.Context, patience time.Duration) error {
-	return l.waitUntil(ctx, patience, "all is well", func(s placement.Status) bool { return s.Healthy && s.Settled })
+// WaitHealthy waits until the cluster is healthy and no replica is moving.
+func (l *Lab) WaitHealthy(ctx context.Context, patience time.Duration) error {
+	return l.WaitUntil(ctx, patience, "all is well", func(s placement.Status) bool { return s.Healthy && s.Settled })
 }
 
 // steadyLooks is the number of consecutive polls that must agree, since a node may not yet know of a change started at
 // another.
 const steadyLooks = 3
 
-// waitUntil waits until the cluster status satisfies a condition for several consecutive polls.
-func (l *lab) waitUntil(ctx context.Context, patience time.Duration, wanted string, is func(placement.Status) bool) error {
+// WaitUntil waits until the cluster status satisfies a condition for several consecutive polls.
+func (l *Lab) WaitUntil(ctx context.Context, patience time.Duration, wanted string, is func(placement.Status) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var last string
 	for looks := 0; ; {
-		now, err := l.status(ctx)
+		now, err := l.Status(ctx)
 		if err == nil && is(now) {
 			looks++
 		} else {
@@ -115,7 +116,7 @@ func (l *lab) waitUntil(ctx context.Context, patience time.Duration, wanted stri
 		if looks >= steadyLooks {
 			return nil
 		}
-		if wait(ctx, 250*time.Millisecond) != nil {
+		if Sleep(ctx, 250*time.Millisecond) != nil {
 			return fmt.Errorf("faults: waited %v until %s: %w; last seen:\n%s", patience, wanted, errors.Join(err, ctx.Err()), last)
 		}
 	}
@@ -134,8 +135,8 @@ type transfer struct{ draw int }
 
 func (f *transfer) String() string { return "transfer" }
 
-func (f *transfer) do(ctx context.Context, l *lab) error {
-	status, err := l.status(ctx)
+func (f *transfer) do(ctx context.Context, l *Lab) error {
+	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) == 0 {
 		return errNobody // no node responds
 	}
@@ -145,21 +146,21 @@ func (f *transfer) do(ctx context.Context, l *lab) error {
 		return errNobody
 	}
 	to := others[f.draw/len(status.Shards)%len(others)]
-	if l.order(ctx, fmt.Sprintf("shards/%d/transfer", shard.ID), map[string]string{"to": to}) != nil {
+	if l.Command(ctx, fmt.Sprintf("shards/%d/transfer", shard.ID), map[string]string{"to": to}) != nil {
 		return errNobody // rejected in the current state
 	}
 	return nil
 }
 
-func (f *transfer) heal(context.Context, *lab) error { return nil }
+func (f *transfer) heal(context.Context, *Lab) error { return nil }
 
 // move moves a replica to a node that has none of the shard.
 type move struct{ draw int }
 
 func (f *move) String() string { return "move" }
 
-func (f *move) do(ctx context.Context, l *lab) error {
-	status, err := l.status(ctx)
+func (f *move) do(ctx context.Context, l *Lab) error {
+	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) == 0 {
 		return errNobody
 	}
@@ -171,7 +172,7 @@ func (f *move) do(ctx context.Context, l *lab) error {
 				continue
 			}
 			from := all[f.draw/len(status.Shards)%len(all)]
-			if l.order(ctx, fmt.Sprintf("shards/%d/move", shard.ID), map[string]string{"from": from, "to": n.ID}) == nil {
+			if l.Command(ctx, fmt.Sprintf("shards/%d/move", shard.ID), map[string]string{"from": from, "to": n.ID}) == nil {
 				return nil
 			}
 		}
@@ -179,7 +180,7 @@ func (f *move) do(ctx context.Context, l *lab) error {
 	return errNobody
 }
 
-func (f *move) heal(context.Context, *lab) error { return nil }
+func (f *move) heal(context.Context, *Lab) error { return nil }
 
 // split starts a shard split, unless the halves would be smaller than 1/splitFactor of an initial shard.
 type split struct{ draw int }
@@ -188,22 +189,22 @@ const splitFactor = 4
 
 func (f *split) String() string { return "split" }
 
-func (f *split) do(ctx context.Context, l *lab) error {
-	status, err := l.status(ctx)
-	if err != nil || len(status.Shards) < 2 || len(status.Shards)-1+len(status.Splits) >= splitFactor*l.config.Shards {
+func (f *split) do(ctx context.Context, l *Lab) error {
+	status, err := l.Status(ctx)
+	if err != nil || len(status.Shards) < 2 || len(status.Shards)-1+len(status.Splits) >= splitFactor*l.Config.Shards {
 		return errNobody
 	}
 	shards := status.Shards[1:]
 	for i := range shards {
 		shard := shards[(f.draw+i)%len(shards)]
-		if int(shard.High-shard.Low+2)*l.config.Shards*splitFactor/2 >= record.Slots && l.order(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}) == nil {
+		if int(shard.High-shard.Low+2)*l.Config.Shards*splitFactor/2 >= record.Slots && l.Command(ctx, fmt.Sprintf("shards/%d/split", shard.ID), struct{}{}) == nil {
 			return nil
 		}
 	}
 	return errNobody
 }
 
-func (f *split) heal(context.Context, *lab) error { return nil }
+func (f *split) heal(context.Context, *Lab) error { return nil }
 
 // brokenSplit is a split with another fault in the middle of it.
 type brokenSplit struct {
@@ -214,21 +215,21 @@ type brokenSplit struct {
 
 func (f *brokenSplit) String() string { return "split and " + f.by.String() }
 
-func (f *brokenSplit) do(ctx context.Context, l *lab) error {
-	if f.split.do(ctx, l) != nil || wait(ctx, f.after) != nil {
+func (f *brokenSplit) do(ctx context.Context, l *Lab) error {
+	if f.split.do(ctx, l) != nil || Sleep(ctx, f.after) != nil {
 		return errNobody
 	}
 	return f.by.do(ctx, l)
 }
 
-func (f *brokenSplit) heal(ctx context.Context, l *lab) error { return f.by.heal(ctx, l) }
+func (f *brokenSplit) heal(ctx context.Context, l *Lab) error { return f.by.heal(ctx, l) }
 
-// compareReplicas waits for the cluster to settle, compares the replicas of all shards, and returns the differences.
-func (l *lab) compareReplicas(ctx context.Context) (differ []string, err error) {
-	if err := l.waitWell(ctx, settledPatience); err != nil {
+// CompareReplicas waits for the cluster to settle, compares the replicas of all shards, and returns the differences.
+func (l *Lab) CompareReplicas(ctx context.Context) (differ []string, err error) {
+	if err := l.WaitHealthy(ctx, settledPatience); err != nil {
 		return nil, err
 	}
-	err = l.nodes[0].operate(ctx, checkPatience, http.MethodPost, "/cluster/v1/check", struct{}{}, func(lines *json.Decoder) error {
+	err = l.Nodes[0].CallAdmin(ctx, CheckTimeout, http.MethodPost, "/cluster/v1/check", struct{}{}, func(lines *json.Decoder) error {
 		for {
 			var c struct {
 				Shard  uint32   `json:"shard"`
@@ -256,8 +257,8 @@ func (l *lab) compareReplicas(ctx context.Context) (differ []string, err error) 
 // settledPatience is how long moves may take after everything is healed.
 const settledPatience = 60 * time.Second
 
-// prepare sends a set-up request and checks its status. It does not retry, so call it before injecting faults.
-func prepare(ctx context.Context, to string, header http.Header, body string, want int) error {
+// Prepare sends a set-up request and checks its status. It does not retry, so call it before injecting faults.
+func Prepare(ctx context.Context, to string, header http.Header, body string, want int) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader([]byte(body)))
 	if err != nil {
 		return err

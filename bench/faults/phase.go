@@ -20,11 +20,13 @@ type Latency struct {
 	Max   float64 `json:"max"`
 }
 
-func latencyOf(h measured.Histogram) Latency {
-	return Latency{Count: h.Count(), P50: milliseconds(h.At(50)), P99: milliseconds(h.At(99)), Max: milliseconds(h.Max())}
+// LatencyOf summarises a histogram.
+func LatencyOf(h measured.Histogram) Latency {
+	return Latency{Count: h.Count(), P50: Milliseconds(h.At(50)), P99: Milliseconds(h.At(99)), Max: Milliseconds(h.Max())}
 }
 
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+// Milliseconds converts d to fractional milliseconds.
+func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // Phase holds the clients' statistics for one phase of a scenario. Latencies include retries.
 type Phase struct {
@@ -39,20 +41,21 @@ type Phase struct {
 }
 
 // Retries returns the total number of retries.
-func (p Phase) Retries() int64 { return sum(p.Retried) }
+func (p Phase) Retries() int64 { return Sum(p.Retried) }
 
 // Failures returns the total number of failed requests.
-func (p Phase) Failures() int64 { return sum(p.Failed) }
+func (p Phase) Failures() int64 { return Sum(p.Failed) }
 
-func sum(counts map[string]int64) (total int64) {
+// Sum returns the total of counts.
+func Sum(counts map[string]int64) (total int64) {
 	for _, n := range counts {
 		total += n
 	}
 	return total
 }
 
-// phase collects the statistics of a [Phase]. It is safe for concurrent use.
-type phase struct {
+// PhaseRecorder collects the statistics of a [Phase]. It is safe for concurrent use.
+type PhaseRecorder struct {
 	name  string
 	began time.Time
 
@@ -62,12 +65,14 @@ type phase struct {
 	ended                   time.Time
 }
 
-func newPhase(name string) *phase {
-	return &phase{name: name, began: time.Now(), retried: map[string]int64{}, failed: map[string]int64{},
+// NewPhaseRecorder starts recording a phase.
+func NewPhaseRecorder(name string) *PhaseRecorder {
+	return &PhaseRecorder{name: name, began: time.Now(), retried: map[string]int64{}, failed: map[string]int64{},
 		reads: measured.NewHistogram(), writes: measured.NewHistogram(), searches: measured.NewHistogram()}
 }
 
-func (p *phase) took(k kind, d time.Duration) {
+// Record records the latency of a successful request.
+func (p *PhaseRecorder) Record(k kind, d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch k {
@@ -80,31 +85,33 @@ func (p *phase) took(k kind, d time.Duration) {
 	}
 }
 
-func (p *phase) retry(reason string) {
+func (p *PhaseRecorder) retry(reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.retried[reason]++
 }
 
-func (p *phase) fail(reason string) {
+// Fail counts a failed request.
+func (p *PhaseRecorder) Fail(reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failed[reason]++
 }
 
-func (p *phase) end() {
+// End marks the end of the phase.
+func (p *PhaseRecorder) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = time.Now()
 }
 
-// seen returns the statistics of a phase that has ended.
-func (p *phase) seen() Phase {
+// Summary returns the statistics of a phase that has ended.
+func (p *PhaseRecorder) Summary() Phase {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return Phase{
 		Name: p.name, Seconds: p.ended.Sub(p.began).Seconds(), Retried: maps.Clone(p.retried), Failed: maps.Clone(p.failed),
-		Reads: latencyOf(p.reads), Writes: latencyOf(p.writes), Searches: latencyOf(p.searches),
+		Reads: LatencyOf(p.reads), Writes: LatencyOf(p.writes), Searches: LatencyOf(p.searches),
 	}
 }
 
@@ -132,22 +139,23 @@ func (phases Phases) WriteText(w io.Writer) error {
 	for _, p := range phases {
 		fmt.Fprintf(&b, "%-32s %7.1f | %7d %7.1f %7.1f %8.1f | %7d %7.1f %7.1f %8.1f | %8d %7.1f %7.1f | %7d %6d %7.1fx\n", p.Name, p.Seconds,
 			p.Reads.Count, p.Reads.P50, p.Reads.P99, p.Reads.Max, p.Writes.Count, p.Writes.P50, p.Writes.P99, p.Writes.Max,
-			p.Searches.Count, p.Searches.P50, p.Searches.P99, p.Retries(), p.Failures(), ratio(p.Reads.P99, phases[0].Reads.P99))
-		writeReasons(&b, "  retried", p.Retried)
-		writeReasons(&b, "  FAILED", p.Failed)
+			p.Searches.Count, p.Searches.P50, p.Searches.P99, p.Retries(), p.Failures(), Ratio(p.Reads.P99, phases[0].Reads.P99))
+		WriteReasons(&b, "  retried", p.Retried)
+		WriteReasons(&b, "  FAILED", p.Failed)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func writeReasons(b *strings.Builder, what string, counts map[string]int64) {
+// WriteReasons writes one line per reason, with its count.
+func WriteReasons(b *strings.Builder, what string, counts map[string]int64) {
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {
 		fmt.Fprintf(b, "%s %d: %s\n", what, counts[reason], reason)
 	}
 }
 
-// ratio returns a/b, or 0 if b is 0.
-func ratio(a, b float64) float64 {
+// Ratio returns a/b, or 0 if b is 0.
+func Ratio(a, b float64) float64 {
 	if b == 0 {
 		return 0
 	}

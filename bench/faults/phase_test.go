@@ -7,17 +7,17 @@ import (
 )
 
 func TestPhaseKeepsKindsApart(t *testing.T) {
-	p := newPhase("moving")
+	p := NewPhaseRecorder("moving")
 	for i := 1; i <= 100; i++ {
-		p.took(kindRead, time.Duration(i)*time.Millisecond)
+		p.Record(KindRead, time.Duration(i)*time.Millisecond)
 	}
-	p.took(kindWrite, 7*time.Millisecond)
-	p.took(kindSearch, 2*time.Minute) // beyond the histogram's range
+	p.Record(kindWrite, 7*time.Millisecond)
+	p.Record(kindSearch, 2*time.Minute) // beyond the histogram's range
 	p.retry("read: status 503")
-	p.fail("write: status 500")
-	p.fail("write: status 500")
-	p.end()
-	seen := p.seen()
+	p.Fail("write: status 500")
+	p.Fail("write: status 500")
+	p.End()
+	seen := p.Summary()
 	about := func(name string, got, want float64) {
 		t.Helper()
 		if got < want*0.99 || got > want*1.01 {
@@ -56,9 +56,9 @@ func TestPhasesAreComparedWithTheFirst(t *testing.T) {
 }
 
 func TestNothingSeenIsNoLatency(t *testing.T) {
-	p := newPhase("idle")
-	p.end()
-	if got := p.seen().Reads; got != (Latency{}) {
+	p := NewPhaseRecorder("idle")
+	p.End()
+	if got := p.Summary().Reads; got != (Latency{}) {
 		t.Errorf("%+v", got)
 	}
 }

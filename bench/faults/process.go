@@ -17,19 +17,19 @@ import (
 	"vertebra/lab/labdisk"
 )
 
-// readyPatience is how long a node may take to be ready on a busy machine.
-const readyPatience = 90 * time.Second
+// ReadyTimeout is how long a node may take to be ready on a busy machine.
+const ReadyTimeout = 90 * time.Second
 
-// node manages the successive processes that share a directory and addresses. It is safe for concurrent use.
-type node struct {
-	// id is the member ID of the first process. It stays the same when the member is replaced.
-	id, dataCentre                  string
-	http, grpc, admin, peer, gossip string
+// Node manages the successive processes that share a directory and addresses. It is safe for concurrent use.
+type Node struct {
+	// ID is the member ID of the first process. It stays the same when the member is replaced.
+	ID, DataCentre                  string
+	HTTP, GRPC, Admin, Peer, Gossip string
 	// ports reserves the original addresses, and moved those of a replacement at different addresses.
 	ports, moved *freeport.Row
-	// dir holds the node's data and log. disk is the file that the process polls for disk faults.
-	dir, disk string
-	binary    string
+	// Dir holds the node's data and log. disk is the file that the process polls for disk faults.
+	Dir, disk string
+	Binary    string
 	// If set, words carries the process's log so that log faults can be injected. Otherwise the process writes to the
 	// file directly.
 	words *words
@@ -69,10 +69,11 @@ func (e *EndedError) Error() string {
 // Unwrap returns the exit error.
 func (e *EndedError) Unwrap() error { return e.Err }
 
-func (n *node) dataPath() string { return filepath.Join(n.dir, "data") }
+// DataPath returns the node's data directory.
+func (n *Node) DataPath() string { return filepath.Join(n.Dir, "data") }
 
-// now returns the current member ID.
-func (n *node) now() string {
+// MemberID returns the current member ID.
+func (n *Node) MemberID() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.member
@@ -80,15 +81,15 @@ func (n *node) now() string {
 
 // become sets the member ID and arguments for the next start, and deletes the data directory. No process may be
 // running.
-func (n *node) become(member string, arguments []string) error {
+func (n *Node) become(member string, arguments []string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.member, n.arguments = member, arguments
-	return os.RemoveAll(n.dataPath())
+	return os.RemoveAll(n.DataPath())
 }
 
-// release frees the node's ports and log pipe. Call it after the last process has exited.
-func (n *node) release() error {
+// Release frees the node's ports and log pipe. Call it after the last process has exited.
+func (n *Node) Release() error {
 	err := n.ports.Close()
 	if n.words != nil {
 		err = errors.Join(err, n.words.settle(), n.words.leave())
@@ -99,8 +100,8 @@ func (n *node) release() error {
 	return err
 }
 
-// setDisk atomically replaces the node's disk faults.
-func (n *node) setDisk(f labdisk.Faults) error {
+// SetDisk atomically replaces the node's disk faults.
+func (n *Node) SetDisk(f labdisk.Faults) error {
 	text, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -112,8 +113,8 @@ func (n *node) setDisk(f labdisk.Faults) error {
 	return os.Rename(draft, n.disk)
 }
 
-// processID returns the process ID, or 0 if the node is not running.
-func (n *node) processID() int {
+// ProcessID returns the process ID, or 0 if the node is not running.
+func (n *Node) ProcessID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.running() {
@@ -122,10 +123,10 @@ func (n *node) processID() int {
 	return n.process.command.Process.Pid
 }
 
-func (n *node) logPath() string { return filepath.Join(n.dir, "log") }
+func (n *Node) logPath() string { return filepath.Join(n.Dir, "log") }
 
-// start starts a process unless one is running.
-func (n *node) start() error {
+// Start starts a process unless one is running.
+func (n *Node) Start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.running() {
@@ -136,7 +137,7 @@ func (n *node) start() error {
 	if err != nil {
 		return err
 	}
-	p := &process{command: exec.Command(n.binary, n.arguments...), log: log, done: make(chan struct{})}
+	p := &process{command: exec.Command(n.Binary, n.arguments...), log: log, done: make(chan struct{})}
 	p.command.Stdout, p.command.Stderr = log, log
 	if err := p.command.Start(); err != nil {
 		return errors.Join(err, log.Close())
@@ -151,7 +152,7 @@ func (n *node) start() error {
 }
 
 // openLog opens the destination of the process's output.
-func (n *node) openLog() (*os.File, error) {
+func (n *Node) openLog() (*os.File, error) {
 	if n.words != nil {
 		return n.words.open()
 	}
@@ -159,7 +160,7 @@ func (n *node) openLog() (*os.File, error) {
 }
 
 // running reports whether the process is alive. The caller holds n.mu.
-func (n *node) running() bool {
+func (n *Node) running() bool {
 	if n.process == nil {
 		return false
 	}
@@ -171,8 +172,8 @@ func (n *node) running() bool {
 	}
 }
 
-// kill sends SIGKILL and waits for the process to exit.
-func (n *node) kill() {
+// Kill sends SIGKILL and waits for the process to exit.
+func (n *Node) Kill() {
 	n.mu.Lock()
 	p := n.process
 	if n.running() {
@@ -186,7 +187,7 @@ func (n *node) kill() {
 }
 
 // excuse allows the current process to exit without causing a finding.
-func (n *node) excuse() {
+func (n *Node) excuse() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.running() {
@@ -194,11 +195,13 @@ func (n *node) excuse() {
 	}
 }
 
-// pause suspends the process with SIGSTOP.
-func (n *node) pause() error  { return n.signal(syscall.SIGSTOP, true) }
-func (n *node) resume() error { return n.signal(syscall.SIGCONT, false) }
+// Pause suspends the process with SIGSTOP.
+func (n *Node) Pause() error { return n.signal(syscall.SIGSTOP, true) }
 
-func (n *node) signal(s syscall.Signal, paused bool) error {
+// Resume continues a paused process.
+func (n *Node) Resume() error { return n.signal(syscall.SIGCONT, false) }
+
+func (n *Node) signal(s syscall.Signal, paused bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.running() {
@@ -209,29 +212,29 @@ func (n *node) signal(s syscall.Signal, paused bool) error {
 }
 
 // answers reports whether the process is running and not paused.
-func (n *node) answers() bool {
+func (n *Node) answers() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.running() && !n.paused
 }
 
 // ended returns an EndedError if the last process exited unexpectedly.
-func (n *node) ended() error {
+func (n *Node) ended() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.crash()
 }
 
-// crash is like [node.ended], but the caller holds n.mu.
-func (n *node) crash() error {
+// crash is like ended, but the caller holds n.mu.
+func (n *Node) crash() error {
 	if n.process == nil || n.running() || n.process.killed {
 		return nil
 	}
-	return &EndedError{Node: n.id, Log: n.logPath(), Err: n.process.err}
+	return &EndedError{Node: n.ID, Log: n.logPath(), Err: n.process.err}
 }
 
 // noteCrash records an unexpected exit before the process is replaced. The caller holds n.mu.
-func (n *node) noteCrash() {
+func (n *Node) noteCrash() {
 	if err := n.crash(); err != nil {
 		n.crashes = append(n.crashes, err)
 		n.process = nil
@@ -239,7 +242,7 @@ func (n *node) noteCrash() {
 }
 
 // allCrashes returns all unexpected exits of the node.
-func (n *node) allCrashes() []error {
+func (n *Node) allCrashes() []error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.noteCrash()
@@ -249,8 +252,8 @@ func (n *node) allCrashes() []error {
 // stopPatience bounds a graceful shutdown.
 const stopPatience = 15 * time.Second
 
-// stop sends SIGTERM, and kills the process if it does not exit in time.
-func (n *node) stop() error {
+// Stop sends SIGTERM, and kills the process if it does not exit in time.
+func (n *Node) Stop() error {
 	n.mu.Lock()
 	p := n.process
 	if p == nil || !n.running() {
@@ -266,32 +269,33 @@ func (n *node) stop() error {
 	case <-p.done:
 		return err
 	case <-limit.C:
-		n.kill()
-		return fmt.Errorf("faults: node %s did not stop within %v of SIGTERM", n.id, stopPatience)
+		n.Kill()
+		return fmt.Errorf("faults: node %s did not stop within %v of SIGTERM", n.ID, stopPatience)
 	}
 }
 
-// waitReady waits until /readyz returns 200.
-func (n *node) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyPatience)
+// WaitReady waits until /readyz returns 200.
+func (n *Node) WaitReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, ReadyTimeout)
 	defer cancel()
 	for {
-		if n.ready(ctx) {
+		if n.Ready(ctx) {
 			return nil
 		}
 		if err := n.ended(); err != nil {
 			return err
 		}
-		if err := wait(ctx, 20*time.Millisecond); err != nil {
-			return fmt.Errorf("faults: node %s is not ready: %w; see %s", n.id, err, n.logPath())
+		if err := Sleep(ctx, 20*time.Millisecond); err != nil {
+			return fmt.Errorf("faults: node %s is not ready: %w; see %s", n.ID, err, n.logPath())
 		}
 	}
 }
 
-func (n *node) ready(ctx context.Context) bool {
+// Ready reports whether /readyz returns 200.
+func (n *Node) Ready(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.http+"/readyz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/readyz", nil)
 	if err != nil {
 		return false
 	}
@@ -304,8 +308,8 @@ func (n *node) ready(ctx context.Context) bool {
 	return response.StatusCode == http.StatusOK
 }
 
-// wait sleeps for d, or returns the context's error if it is done first.
-func wait(ctx context.Context, d time.Duration) error {
+// Sleep sleeps for d, or returns the context's error if it is done first.
+func Sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

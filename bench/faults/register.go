@@ -20,7 +20,7 @@ type register struct {
 // write that never took effect is linearized after its version has passed, or at the very end.
 func (r register) step(o operation) (bool, register) {
 	switch o.Kind {
-	case kindRead:
+	case KindRead:
 		return r == register{o.Version, o.Got}, r
 	case kindSearch:
 		if o.Version == 0 {
@@ -67,7 +67,7 @@ func model(first register) porcupine.Model {
 // String describes the operation for findings and visualisations.
 func (o operation) String() string {
 	switch o.Kind {
-	case kindRead:
+	case KindRead:
 		return fmt.Sprintf("%s: read -> %d %s", o.Node, o.Version, o.Got)
 	case kindSearch:
 		if o.Version == 0 {
@@ -86,14 +86,14 @@ func (o operation) String() string {
 const judgePatience = 20 * time.Second
 
 // linearizable checks the patient's history with Porcupine.
-func (s *subject) linearizable() porcupine.CheckResult {
-	return porcupine.CheckOperationsTimeout(model(register{1, s.first}), s.porcupine(), judgePatience)
+func (s *Subject) linearizable() porcupine.CheckResult {
+	return porcupine.CheckOperationsTimeout(model(register{1, s.FirstValue}), s.porcupine(), judgePatience)
 }
 
 // firstWrong returns the first operation whose response made the history non-linearizable.
-func (s *subject) firstWrong() operation {
+func (s *Subject) firstWrong() operation {
 	answered := slices.DeleteFunc(byReturn(s.history()), func(o operation) bool { return !o.linearizable() })
-	m := model(register{1, s.first})
+	m := model(register{1, s.FirstValue})
 	at := sort.Search(len(answered)-1, func(last int) bool {
 		return porcupine.CheckOperationsTimeout(m, porcupineOf(until(answered, last)), judgePatience) == porcupine.Illegal
 	})
@@ -105,7 +105,7 @@ func until(answered []operation, last int) (known []operation) {
 	for i, o := range answered {
 		switch {
 		case i <= last:
-		case o.Kind == kindRead || o.Kind == kindSearch || o.Call > answered[last].Return:
+		case o.Kind == KindRead || o.Kind == kindSearch || o.Call > answered[last].Return:
 			continue
 		default:
 			o.Outcome, o.Return = ambiguous, forever
@@ -115,7 +115,7 @@ func until(answered []operation, last int) (known []operation) {
 	return known
 }
 
-func (s *subject) porcupine() []porcupine.Operation { return porcupineOf(s.history()) }
+func (s *Subject) porcupine() []porcupine.Operation { return porcupineOf(s.history()) }
 
 func porcupineOf(history []operation) (operations []porcupine.Operation) {
 	for _, o := range history {

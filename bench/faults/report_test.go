@@ -1,32 +1,9 @@
 package faults
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
-
-// p99 is the maximum of twenty outages, but not of a hundred.
-func TestOutages(t *testing.T) {
-	for _, test := range []struct {
-		count int
-		want  string
-	}{
-		{1, "1 times: median 1s, p99 1s, longest 1s\n"},
-		{4, "4 times: median 2s, p99 4s, longest 4s\n"},
-		{100, "100 times: median 50s, p99 1m39s, longest 1m40s\n"},
-		{0, ""},
-	} {
-		var outages Outages
-		for i := range test.count {
-			outages = append(outages, Outage{Took: time.Duration(test.count-i) * time.Second})
-		}
-		var text strings.Builder
-		if err := outages.WriteText(&text); err != nil || text.String() != test.want {
-			t.Errorf("%d: %q %v", test.count, text.String(), err)
-		}
-	}
-}
 
 // Findings take precedence, and an inconclusive run does not pass.
 func TestVerdict(t *testing.T) {
@@ -44,7 +21,7 @@ func TestVerdict(t *testing.T) {
 		{"found", Result{Answered: 40, Minimum: 50}, []Finding{{wentBack, 1, "x"}}, Failed, "FAILED: 1 findings"},
 	} {
 		test.result.Duration = time.Second
-		l := newLoad(&lab{}, Default(""))
+		l := NewWorkload(&Lab{}, Default(""))
 		l.add(test.findings...)
 		test.result.finish(l)
 		if test.result.Verdict != test.want || test.result.verdictWords() != test.words {

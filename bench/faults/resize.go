@@ -14,8 +14,8 @@ import (
 // them again.
 const mixResize = "resize"
 
-// neighbours returns the pairs of adjacent data shards, in slot order.
-func neighbours(s placement.Status) (pairs [][2]placement.ShardID) {
+// Neighbours returns the pairs of adjacent data shards, in slot order.
+func Neighbours(s placement.Status) (pairs [][2]placement.ShardID) {
 	shards := slices.SortedFunc(slices.Values(s.Shards[1:]), func(a, b placement.ShardStatus) int { return cmp.Compare(a.Low, b.Low) })
 	for i := 1; i < len(shards); i++ {
 		pairs = append(pairs, [2]placement.ShardID{shards[i-1].ID, shards[i].ID})
@@ -23,8 +23,9 @@ func neighbours(s placement.Status) (pairs [][2]placement.ShardID) {
 	return pairs
 }
 
-func (l *lab) merge(ctx context.Context, pair [2]placement.ShardID) error {
-	return l.order(ctx, fmt.Sprintf("shards/%d/merge", pair[0]), map[string]any{"with": pair[1]})
+// Merge starts a merge of two adjacent shards.
+func (l *Lab) Merge(ctx context.Context, pair [2]placement.ShardID) error {
+	return l.Command(ctx, fmt.Sprintf("shards/%d/merge", pair[0]), map[string]any{"with": pair[1]})
 }
 
 // merge starts a merge of two adjacent shards, if possible. If by is set, that fault is injected during the merge.
@@ -41,12 +42,12 @@ func (f *merge) String() string {
 	return "merge and " + f.by.String()
 }
 
-func (f *merge) do(ctx context.Context, l *lab) error {
-	status, err := l.status(ctx)
+func (f *merge) do(ctx context.Context, l *Lab) error {
+	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) < 3 {
 		return errNobody
 	}
-	if pairs := neighbours(status); l.merge(ctx, pairs[f.draw%len(pairs)]) != nil || wait(ctx, f.after) != nil {
+	if pairs := Neighbours(status); l.Merge(ctx, pairs[f.draw%len(pairs)]) != nil || Sleep(ctx, f.after) != nil {
 		return errNobody
 	}
 	if f.by == nil {
@@ -55,7 +56,7 @@ func (f *merge) do(ctx context.Context, l *lab) error {
 	return f.by.do(ctx, l)
 }
 
-func (f *merge) heal(ctx context.Context, l *lab) error {
+func (f *merge) heal(ctx context.Context, l *Lab) error {
 	if f.by == nil {
 		return nil
 	}
@@ -67,16 +68,16 @@ type resize struct{}
 
 func (resize) String() string { return mixResize }
 
-func (resize) heal(context.Context, *lab) error { return nil }
+func (resize) heal(context.Context, *Lab) error { return nil }
 
 // do follows the runbook: it splits the widest shard or merges the narrowest neighbours, and waits for a healthy
 // cluster before the next step. The steps are spread over four fifths of the run.
-func (resize) do(ctx context.Context, l *lab) error {
-	first := l.config.Shards
+func (resize) do(ctx context.Context, l *Lab) error {
+	first := l.Config.Shards
 	steps := 2 * (splitFactor - 1) * first
-	pace := time.Tick(max(l.config.Duration*4/5/time.Duration(steps), time.Millisecond))
+	pace := time.Tick(max(l.Config.Duration*4/5/time.Duration(steps), time.Millisecond))
 	for step := range steps {
-		status, err := l.status(ctx)
+		status, err := l.Status(ctx)
 		count := len(status.Shards) - 1
 		if err == nil {
 			width := map[placement.ShardID]int{}
@@ -85,15 +86,15 @@ func (resize) do(ctx context.Context, l *lab) error {
 			}
 			if step < steps/2 {
 				widest := slices.MaxFunc(status.Shards[1:], func(a, b placement.ShardStatus) int { return cmp.Compare(width[a.ID], width[b.ID]) })
-				count, err = count+1, l.order(ctx, fmt.Sprintf("shards/%d/split", widest.ID), struct{}{})
+				count, err = count+1, l.Command(ctx, fmt.Sprintf("shards/%d/split", widest.ID), struct{}{})
 			} else {
-				count, err = count-1, l.merge(ctx, slices.MinFunc(neighbours(status), func(a, b [2]placement.ShardID) int {
+				count, err = count-1, l.Merge(ctx, slices.MinFunc(Neighbours(status), func(a, b [2]placement.ShardID) int {
 					return cmp.Compare(width[a[0]]+width[a[1]], width[b[0]]+width[b[1]])
 				}))
 			}
 		}
 		if err == nil {
-			err = l.waitUntil(ctx, l.config.Duration, fmt.Sprint("there are ", count, " shards"), func(s placement.Status) bool {
+			err = l.WaitUntil(ctx, l.Config.Duration, fmt.Sprint("there are ", count, " shards"), func(s placement.Status) bool {
 				return len(s.Shards)-1 == count && s.Healthy && s.Settled
 			})
 		}
@@ -102,7 +103,7 @@ func (resize) do(ctx context.Context, l *lab) error {
 		} else if err != nil {
 			return err
 		}
-		if l.config.say("%d shards", count); step < steps-1 {
+		if l.Config.Logf("%d shards", count); step < steps-1 {
 			<-pace
 		}
 	}
@@ -127,21 +128,21 @@ type Resizing struct {
 // String is a line of the report.
 func (r Resizing) String() string {
 	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %.1f ms before, %.1f ms during (%.1f times), the longest %.0f ms",
-		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed, milliseconds(r.ReadsBefore), milliseconds(r.ReadsDuring),
-		ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), milliseconds(r.Longest))
+		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed, Milliseconds(r.ReadsBefore), Milliseconds(r.ReadsDuring),
+		Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), Milliseconds(r.Longest))
 }
 
 // resizing sums up the histories around the time of a resize.
-func (l *load) resizing(during Fault) *Resizing {
+func (l *Workload) resizing(during Fault) *Resizing {
 	var before, meanwhile []time.Duration
 	writes := 0
 	for _, s := range l.subjects.everybody() {
 		for _, o := range s.history() {
 			switch {
 			case o.Call > during.To || o.Outcome != succeeded:
-			case o.Kind == kindRead && o.Return < during.From:
+			case o.Kind == KindRead && o.Return < during.From:
 				before = append(before, o.Return-o.Call)
-			case o.Kind == kindRead:
+			case o.Kind == KindRead:
 				meanwhile = append(meanwhile, o.Return-o.Call)
 			case o.Kind == kindWrite && o.Return >= during.From:
 				writes++

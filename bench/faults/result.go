@@ -52,7 +52,7 @@ type Result struct {
 }
 
 // finish computes the statistics and the verdict.
-func (r *Result) finish(l *load) {
+func (r *Result) finish(l *Workload) {
 	r.Operations = map[string]map[string]int64{}
 	for k := range kinds {
 		counts := map[string]int64{}
@@ -68,8 +68,8 @@ func (r *Result) finish(l *load) {
 	for i, f := range r.Faults {
 		r.Faults[i].LongestGap = longestGap(everybody, span{f.From, min(f.To+recovery, r.Duration)}, span.length)
 	}
-	voters := l.config.Replicas
-	outages := l.lab.victims.many(voters-voters/2, l.began)
+	voters := l.Config.Replicas
+	outages := l.Lab.victims.many(voters-voters/2, l.Began)
 	r.LongestGap = longestGap(everybody, span{0, r.Duration}, span.length)
 	r.ServedGap = longestGap(everybody, span{0, r.Duration}, func(gap span) time.Duration {
 		// Subtract the outages, which do not overlap each other.
@@ -79,7 +79,7 @@ func (r *Result) finish(l *load) {
 		}
 		return left
 	})
-	r.Findings = l.findings
+	r.Findings = l.Findings
 	switch {
 	case len(r.Findings) > 0:
 		r.Verdict = Failed
@@ -110,7 +110,7 @@ type span struct{ from, to time.Duration }
 func (s span) length() time.Duration { return s.to - s.from }
 
 // longestGap returns the longest time within a span, as measured by length, in which a patient in use was not written.
-func longestGap(everybody []*subject, within span, length func(span) time.Duration) (longest time.Duration) {
+func longestGap(everybody []*Subject, within span, length func(span) time.Duration) (longest time.Duration) {
 	for _, s := range everybody {
 		s.mu.Lock()
 		used := span{max(within.from, s.born), within.to}
@@ -151,7 +151,7 @@ func byReturn(history []operation) []operation {
 }
 
 // keep saves the patient's history as NDJSON and as a Porcupine visualisation.
-func (s *subject) keep(dir string) (err error) {
+func (s *Subject) keep(dir string) (err error) {
 	name := filepath.Join(dir, "subject-"+strconv.Itoa(s.ordinal))
 	file, err := os.Create(name + ".ndjson")
 	if err != nil {
@@ -168,7 +168,7 @@ func (s *subject) keep(dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	m := model(register{1, s.first})
+	m := model(register{1, s.FirstValue})
 	_, info := porcupine.CheckOperationsVerbose(m, s.porcupine(), judgePatience)
 	return errors.Join(porcupine.Visualize(m, info, picture), picture.Close())
 }

@@ -85,8 +85,8 @@ func (c Config) overtime() time.Duration {
 	return maxOvertime
 }
 
-// say reports a progress message.
-func (c Config) say(format string, arguments ...any) {
+// Logf reports a progress message.
+func (c Config) Logf(format string, arguments ...any) {
 	if c.Progress != nil {
 		c.Progress(fmt.Sprintf(format, arguments...))
 	}
@@ -103,46 +103,46 @@ func Default(binary string) Config {
 // Run runs a cluster under faults and checks the clients' histories. An error means that the run could not be
 // completed. Violations are reported in the result.
 func Run(ctx context.Context, c Config) (r Result, err error) {
-	mix, err := mixOf(c.Mix)
+	mix, err := MixOf(c.Mix)
 	if err != nil {
 		return r, err
 	}
 	first := c
 	first.Binary, first.Bare = cmp.Or(c.Upgraded, c.Binary), c.Bare || c.Mix == mixResize
-	err = inLab(ctx, first, "faults", func(l *lab) error {
-		mix, err := l.able(mix, c.Mix)
+	err = WithLab(ctx, first, "faults", func(l *Lab) error {
+		mix, err := l.SupportedFaults(mix, c.Mix)
 		if err != nil {
 			return err
 		}
-		load := newLoad(l, c)
-		faults, err := load.suffer(ctx, plan(mix, c.Duration+c.overtime(), c.Seed))
+		load := NewWorkload(l, c)
+		faults, err := load.suffer(ctx, Plan(mix, c.Duration+c.overtime(), c.Seed))
 		if err != nil {
 			return err
 		}
 		r = load.result(faults)
 		if c.Mix == mixResize && len(faults) > 0 {
 			if r.Resizing = load.resizing(faults[0]); r.Resizing.Failed > 0 {
-				load.find(requestsFailed, nil, "%d, although nothing was broken; %s", r.Resizing.Failed, strings.Join(load.failures, "; "))
+				load.AddFinding(requestsFailed, nil, "%d, although nothing was broken; %s", r.Resizing.Failed, strings.Join(load.failures, "; "))
 			}
 		}
-		load.audit(ctx)
-		load.judge(&r)
+		load.Audit(ctx)
+		load.CheckHistories(&r)
 		r.finish(load)
-		l.suspect = len(r.Findings) > 0
-		return load.keep(l.dir, &r)
+		l.KeepData = len(r.Findings) > 0
+		return load.keep(l.Dir, &r)
 	})
 	return r, err
 }
 
 // result returns the figures known when the clients stop. The duration excludes any healing after that.
-func (l *load) result(faults []Fault) Result {
-	c := l.config
+func (l *Workload) result(faults []Fault) Result {
+	c := l.Config
 	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration + l.overtime, Answered: l.answered(), Faults: faults}
 }
 
-// able removes from a mix the faults that the binary does not support. It returns ErrUnable if such a fault was
-// requested by name.
-func (l *lab) able(mix []string, name string) (able []string, err error) {
+// SupportedFaults removes from a mix the faults that the binary does not support. It returns ErrUnable if such a fault
+// was requested by name.
+func (l *Lab) SupportedFaults(mix []string, name string) (able []string, err error) {
 	for _, sort := range mix {
 		lacks := l.can.unable(sort)
 		if lacks == "" {
@@ -155,68 +155,68 @@ func (l *lab) able(mix []string, name string) (able []string, err error) {
 }
 
 // suffer runs the clients and the fault schedule concurrently until the run is over.
-func (l *load) suffer(ctx context.Context, lanes [2][]planned) (faults []Fault, err error) {
-	if err := l.begin(ctx); err != nil {
+func (l *Workload) suffer(ctx context.Context, lanes [2][]PlannedFault) (faults []Fault, err error) {
+	if err := l.CreateSubjects(ctx); err != nil {
 		return nil, err
 	}
-	if l.config.Upgraded != "" {
-		if err := l.lab.upgrade(ctx, l.config.Binary); err != nil {
+	if l.Config.Upgraded != "" {
+		if err := l.Lab.upgrade(ctx, l.Config.Binary); err != nil {
 			return nil, err
 		}
 	}
-	l.began = time.Now()
-	bounded, cancel := context.WithTimeout(ctx, l.config.Duration+l.config.overtime())
+	l.Began = time.Now()
+	bounded, cancel := context.WithTimeout(ctx, l.Config.Duration+l.Config.overtime())
 	defer cancel()
 	var watching errgroup.Group
-	if l.config.MinimumOperations > 0 {
+	if l.Config.MinimumOperations > 0 {
 		watching.Go(func() error {
 			defer cancel()
 			return l.awaitProgress(bounded)
 		})
 	}
-	faults, err = l.lab.beside(bounded, lanes, l.began, func() { l.work(bounded) })
+	faults, err = l.Lab.RunWithFaults(bounded, lanes, l.Began, func() { l.Work(bounded) })
 	return faults, errors.Join(err, watching.Wait(), ctx.Err())
 }
 
 // awaitProgress returns when the run's Duration is over and it has reached MinimumOperations. It records the overtime.
-func (l *load) awaitProgress(ctx context.Context) error {
+func (l *Workload) awaitProgress(ctx context.Context) error {
 	var beforeFault int64
-	for wait(ctx, 50*time.Millisecond) == nil {
-		if l.config.Mix != mixNone && l.lab.injected.Load() == 0 {
+	for Sleep(ctx, 50*time.Millisecond) == nil {
+		if l.Config.Mix != mixNone && l.Lab.injected.Load() == 0 {
 			beforeFault = l.answered()
-		} else if l.answered()-beforeFault >= l.config.MinimumOperations && l.now() >= l.config.Duration {
-			l.overtime = l.now() - l.config.Duration
+		} else if l.answered()-beforeFault >= l.Config.MinimumOperations && l.now() >= l.Config.Duration {
+			l.overtime = l.now() - l.Config.Duration
 			return nil
 		}
 	}
 	return fmt.Errorf("faults: only %d faults began, and %d operations were answered after the first",
-		l.lab.injected.Load(), l.answered()-beforeFault)
+		l.Lab.injected.Load(), l.answered()-beforeFault)
 }
 
-// begin creates the first patients.
-func (l *load) begin(ctx context.Context) error {
-	w := l.newWorker(0)
+// CreateSubjects creates the first patients.
+func (l *Workload) CreateSubjects(ctx context.Context) error {
+	w := l.NewWorker(0)
 	defer w.Close()
-	for range l.config.Subjects {
-		s, ok := w.create(ctx)
+	for range l.Config.Subjects {
+		s, ok := w.Create(ctx)
 		if !ok {
 			return errors.New("faults: the cluster is ready and creates nobody")
 		}
-		l.subjects.add(s, l.config.Subjects, 0)
+		l.subjects.add(s, l.Config.Subjects, 0)
 	}
 	return nil
 }
 
-// work runs the clients and reports progress until ctx is done.
-func (l *load) work(ctx context.Context) {
+// Work runs the clients and reports progress until ctx is done.
+func (l *Workload) Work(ctx context.Context) {
 	var working sync.WaitGroup
-	count := l.config.Clients * len(l.lab.nodes)
+	count := l.Config.Clients * len(l.Lab.Nodes)
 	for number := range count {
 		working.Go(func() {
-			w := l.newWorker(number)
+			w := l.NewWorker(number)
 			defer w.Close()
-			for wait(ctx, w.load.config.Think) == nil {
-				if rest := w.load.config.Rest; rest != nil {
+			for Sleep(ctx, w.load.Config.Think) == nil {
+				if rest := w.load.Config.Rest; rest != nil {
 					rest(w.dice)
 				}
 				if s := w.load.subjects.pick(w.dice); s != nil {
@@ -225,27 +225,27 @@ func (l *load) work(ctx context.Context) {
 			}
 		})
 	}
-	working.Go(func() { l.newWorker(count).renew(ctx) })
-	if l.config.Writes > 0 {
+	working.Go(func() { l.NewWorker(count).renew(ctx) })
+	if l.Config.Writes > 0 {
 		working.Go(func() { l.writeSteadily(ctx, count+1) })
 	}
-	for before := int64(0); wait(ctx, reportEvery) == nil; {
+	for before := int64(0); Sleep(ctx, ProgressInterval) == nil; {
 		answered := l.answered()
-		l.config.say("%v: %d operations answered, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
-			float64(answered-before)/reportEvery.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.everybody()))
+		l.Config.Logf("%v: %d operations answered, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
+			float64(answered-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.everybody()))
 		before = answered
 	}
 	working.Wait()
 }
 
-// reportEvery is the interval between progress messages.
-const reportEvery = 5 * time.Second
+// ProgressInterval is the interval between progress messages.
+const ProgressInterval = 5 * time.Second
 
 // judges is the number of histories checked concurrently.
 const judges = 2
 
-// judge checks every patient's history.
-func (l *load) judge(r *Result) {
+// CheckHistories checks every patient's history.
+func (l *Workload) CheckHistories(r *Result) {
 	var mu sync.Mutex
 	var judging errgroup.Group
 	judging.SetLimit(judges)
@@ -270,11 +270,11 @@ func (l *load) judge(r *Result) {
 }
 
 // keep saves the nodes' logs and the histories that have findings.
-func (l *load) keep(dir string, r *Result) error {
-	if len(r.Findings) == 0 || l.config.Out == "" {
+func (l *Workload) keep(dir string, r *Result) error {
+	if len(r.Findings) == 0 || l.Config.Out == "" {
 		return nil
 	}
-	out := filepath.Join(l.config.Out, fmt.Sprintf("%s-%d-nodes-seed-%d", r.Mix, r.Nodes, r.Seed))
+	out := filepath.Join(l.Config.Out, fmt.Sprintf("%s-%d-nodes-seed-%d", r.Mix, r.Nodes, r.Seed))
 	if err := os.MkdirAll(out, 0o700); err != nil {
 		return err
 	}
@@ -287,12 +287,12 @@ func (l *load) keep(dir string, r *Result) error {
 		fmt.Fprintf(&lines, "%v to %v %s\n", f.From, f.To, f.Name)
 	}
 	kept := []error{os.WriteFile(filepath.Join(out, "findings"), []byte(lines.String()), 0o600)}
-	for _, n := range l.lab.nodes {
+	for _, n := range l.Lab.Nodes {
 		if n.words != nil {
 			kept = append(kept, n.words.settle())
 		}
 		text, err := os.ReadFile(n.logPath())
-		kept = append(kept, err, os.WriteFile(filepath.Join(out, n.id+".log"), text, 0o600))
+		kept = append(kept, err, os.WriteFile(filepath.Join(out, n.ID+".log"), text, 0o600))
 	}
 	everybody := l.subjects.everybody()
 	named := map[int]bool{}

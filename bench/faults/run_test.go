@@ -66,30 +66,30 @@ func TestANodeStartsBesideADeadShard(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	clients := newLoad(l, c)
-	if err := clients.begin(t.Context()); err != nil {
+	clients := NewWorkload(l, c)
+	if err := clients.CreateSubjects(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	status, err := l.status(t.Context())
+	status, err := l.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	leads := func(shard int) int {
-		return slices.IndexFunc(l.nodes, func(n *node) bool { return n.id == status.Shards[shard].Leader })
+		return slices.IndexFunc(l.Nodes, func(n *Node) bool { return n.ID == status.Shards[shard].Leader })
 	}
 	control, dead, again := leads(0), leads(1), leads(2)
 	if control == dead || control == again || dead == again {
 		t.Fatalf("the three shards are led by nodes %d, %d and %d", control, dead, again)
 	}
-	l.nodes[dead].kill()
-	l.nodes[again].kill()
-	if err := l.nodes[again].start(); err != nil {
+	l.Nodes[dead].Kill()
+	l.Nodes[again].Kill()
+	if err := l.Nodes[again].Start(); err != nil {
 		t.Fatal(err)
 	}
-	w := clients.newWorker(again)
+	w := clients.NewWorker(again)
 	defer w.Close()
 	testenv.Eventually(t, "the restarted node answers a read", func() bool {
-		return slices.ContainsFunc(clients.subjects.everybody(), func(s *subject) bool {
+		return slices.ContainsFunc(clients.subjects.everybody(), func(s *Subject) bool {
 			_, ok := w.read(t.Context(), s)
 			return ok
 		})
@@ -102,17 +102,17 @@ func TestCloseEndsEveryProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.binary, n.arguments = "sleep", []string{"600"}
-	if err := n.start(); err != nil {
+	n.Binary, n.arguments = "sleep", []string{"600"}
+	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{dir: filepath.Join(n.dir, "not there"), nodes: []*node{n}}
+	l := &Lab{Dir: filepath.Join(n.Dir, "not there"), Nodes: []*Node{n}}
 	if err := l.close(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("healed nothing: %v", err)
 	}
 	if n.answers() {
 		t.Error("the process goes on")
-		n.kill()
+		n.Kill()
 	}
 }
 
@@ -122,13 +122,13 @@ func TestKeepHasTheLogs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = n.release() }() // the ports were never used
+	defer func() { _ = n.Release() }() // the ports were never used
 	if err := os.WriteFile(n.logPath(), []byte("last words"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out := t.TempDir()
-	l := newLoad(&lab{nodes: []*node{n}}, Config{Out: out})
-	if err := l.keep(n.dir, &Result{Mix: "all", Nodes: 1, Findings: []Finding{{Kind: nodeEnded, Subject: -1}}}); err != nil {
+	l := NewWorkload(&Lab{Nodes: []*Node{n}}, Config{Out: out})
+	if err := l.keep(n.Dir, &Result{Mix: "all", Nodes: 1, Findings: []Finding{{Kind: nodeEnded, Subject: -1}}}); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(filepath.Join(out, "all-1-nodes-seed-0", "n1.log")); err != nil || string(text) != "last words" {
@@ -138,15 +138,15 @@ func TestKeepHasTheLogs(t *testing.T) {
 
 // The seed determines the schedule, which covers the whole run.
 func TestPlanIsOfTheSeed(t *testing.T) {
-	mix, err := mixOf("all")
+	mix, err := MixOf("all")
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, again, other := told(plan(mix, time.Minute, 1)), told(plan(mix, time.Minute, 1)), told(plan(mix, time.Minute, 2))
+	first, again, other := told(Plan(mix, time.Minute, 1)), told(Plan(mix, time.Minute, 1)), told(Plan(mix, time.Minute, 2))
 	if !slices.Equal(first, again) || slices.Equal(first, other) {
 		t.Errorf("\n%v\n%v\n%v", first, again, other)
 	}
-	for _, lane := range plan(mix, time.Minute, 3) {
+	for _, lane := range Plan(mix, time.Minute, 3) {
 		var covered time.Duration
 		for _, p := range lane {
 			covered += p.after + p.hold
@@ -157,7 +157,7 @@ func TestPlanIsOfTheSeed(t *testing.T) {
 	}
 }
 
-func told(lanes [2][]planned) (lines []string) {
+func told(lanes [2][]PlannedFault) (lines []string) {
 	for _, lane := range lanes {
 		for _, p := range lane {
 			lines = append(lines, p.after.String()+" "+p.fault.String()+" "+p.hold.String())
@@ -169,23 +169,31 @@ func told(lanes [2][]planned) (lines []string) {
 // Every mix listed in the help text exists.
 func TestMixes(t *testing.T) {
 	for _, name := range Mixes() {
-		if _, err := mixOf(name); err != nil {
+		if _, err := MixOf(name); err != nil {
 			t.Error(err)
 		}
 	}
-	if _, err := mixOf("kil"); err == nil || !strings.Contains(err.Error(), `"kil"`) {
+	if _, err := MixOf("kil"); err == nil || !strings.Contains(err.Error(), `"kil"`) {
 		t.Errorf("an unknown mix: %v", err)
 	}
 }
 
 // Generated names are unique, and long enough for a wildcard.
 func TestNamesDiffer(t *testing.T) {
-	c, seen := newCoiner(1), map[string]bool{}
+	c, seen := NewNameGenerator(1), map[string]bool{}
 	for range 50_000 {
-		name := c.name()
+		name := c.Name()
 		if seen[name] || !fits(name, withWildcard(name)) {
 			t.Fatalf("%s: seen %v", name, seen[name])
 		}
 		seen[name] = true
+	}
+}
+
+func TestAnOlderBuildIsNotGivenNewerFlags(t *testing.T) {
+	can := capabilities{help: "      --node-id string   name\n      --peer string      address\n"}
+	got := strings.Join(can.known([]string{"--node-id", "n1", "--peer-window", "3", "--peer", "127.0.0.1:1"}), " ")
+	if got != "--node-id n1 --peer 127.0.0.1:1" {
+		t.Error(got)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"vertebra/lab/wan"
 )
 
-// planned is a scheduled fault, with the delay before it and its duration.
-type planned struct {
+// PlannedFault is a scheduled fault, with the delay before it and its duration.
+type PlannedFault struct {
 	after, hold time.Duration
 	fault       fault
 }
@@ -103,15 +103,12 @@ func makers() []maker {
 	}
 }
 
-// roughMix returns the default faults for scenarios that test a single service.
-func roughMix() []string { return []string{"kill", "pause", "cut"} }
-
 // mixNone is the mix without faults.
 const mixNone = "none"
 
-// mixOf returns the kinds of faults in a mix, repeated according to their weights. kill-all has a low weight, because
+// MixOf returns the kinds of faults in a mix, repeated according to their weights. kill-all has a low weight, because
 // it stops all load.
-func mixOf(name string) ([]string, error) {
+func MixOf(name string) ([]string, error) {
 	switch name {
 	case mixNone:
 		return nil, nil
@@ -168,19 +165,19 @@ func (c capabilities) unable(sort string) string {
 // allCalm is the extra quiet time before all nodes are killed, so that there are recent writes to lose.
 const allCalm = 2 * time.Second
 
-// plan generates a schedule that covers duration. Its two lanes run concurrently, each with one fault at a time.
-func plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]planned) {
+// Plan generates a schedule that covers duration. Its two lanes run concurrently, each with one fault at a time.
+func Plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]PlannedFault) {
 	if len(mix) == 0 {
 		return lanes
 	}
 	if mix[0] == mixResize {
-		return [2][]planned{{{after: duration / 8, fault: resize{}}}}
+		return [2][]PlannedFault{{{after: duration / 8, fault: resize{}}}}
 	}
 	dice := rand.New(rand.NewPCG(seed, 2))
 	quiet := [...]time.Duration{time.Second, 5 * time.Second}
 	for lane := range lanes {
 		for covered := time.Duration(0); covered < duration; {
-			p := planned{after: quiet[lane]/2 + time.Duration(dice.Int64N(int64(quiet[lane])))}
+			p := PlannedFault{after: quiet[lane]/2 + time.Duration(dice.Int64N(int64(quiet[lane])))}
 			sort := mix[dice.IntN(len(mix))]
 			made := makers()[slices.IndexFunc(makers(), func(m maker) bool { return m.sort == sort })]
 			p.fault, p.hold = made.draw(dice)
@@ -206,9 +203,9 @@ type Fault struct {
 	LongestGap time.Duration `json:"longestGap"`
 }
 
-// beside runs work while it injects a schedule of faults, until work returns or ctx is done. It returns the injected
-// faults.
-func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, work func()) ([]Fault, error) {
+// RunWithFaults runs work while it injects a schedule of faults, until work returns or ctx is done. It returns the
+// injected faults.
+func (l *Lab) RunWithFaults(ctx context.Context, lanes [2][]PlannedFault, began time.Time, work func()) ([]Fault, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var working sync.WaitGroup
 	working.Go(func() {
@@ -244,8 +241,8 @@ func (l *lab) beside(ctx context.Context, lanes [2][]planned, began time.Time, w
 
 // suffer injects a fault after a delay, holds it and heals it. It returns the fault's interval, which is zero if there
 // was no target or ctx was done first.
-func (l *lab) suffer(ctx context.Context, f fault, after, hold time.Duration, began time.Time) (was span, err error) {
-	if wait(ctx, after) != nil {
+func (l *Lab) suffer(ctx context.Context, f fault, after, hold time.Duration, began time.Time) (was span, err error) {
+	if Sleep(ctx, after) != nil {
 		return span{}, nil
 	}
 	was.from = time.Since(began)
@@ -257,7 +254,7 @@ func (l *lab) suffer(ctx context.Context, f fault, after, hold time.Duration, be
 		return span{}, fmt.Errorf("%v: %w", f, err)
 	}
 	l.injected.Add(1)
-	_ = wait(ctx, hold) // cancellation only shortens the fault
+	_ = Sleep(ctx, hold) // cancellation only shortens the fault
 	// Heal even if the run is over.
 	if err := f.heal(context.WithoutCancel(ctx), l); err != nil {
 		return span{}, fmt.Errorf("heal %v: %w", f, err)

@@ -13,12 +13,12 @@ const maxOpen = 4
 // subjects holds all patients of a run. Only the few in hot are in use.
 type subjects struct {
 	mu  sync.Mutex
-	all []*subject
-	hot []*subject
+	all []*Subject
+	hot []*Subject
 }
 
 // add brings a patient into use, and retires the oldest if there are then more than wanted.
-func (p *subjects) add(s *subject, wanted int, now time.Duration) {
+func (p *subjects) add(s *Subject, wanted int, now time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.ordinal, s.born = len(p.all), now
@@ -32,7 +32,7 @@ func (p *subjects) add(s *subject, wanted int, now time.Duration) {
 }
 
 // pick returns a random patient in use, or nil.
-func (p *subjects) pick(dice *rand.Rand) *subject {
+func (p *subjects) pick(dice *rand.Rand) *Subject {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.hot) == 0 {
@@ -42,7 +42,7 @@ func (p *subjects) pick(dice *rand.Rand) *subject {
 }
 
 // everybody returns all patients of the run. The caller must not modify the slice.
-func (p *subjects) everybody() []*subject {
+func (p *subjects) everybody() []*Subject {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.all
@@ -52,7 +52,7 @@ func (p *subjects) everybody() []*subject {
 func (p *subjects) dropExhausted(now time.Duration) (dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.hot = slices.DeleteFunc(slices.Clone(p.hot), func(s *subject) bool {
+	p.hot = slices.DeleteFunc(slices.Clone(p.hot), func(s *Subject) bool {
 		tired := s.exhausted()
 		if tired {
 			s.retire(now)
@@ -63,32 +63,33 @@ func (p *subjects) dropExhausted(now time.Duration) (dropped int) {
 	return dropped
 }
 
-func (s *subject) exhausted() bool {
+func (s *Subject) exhausted() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open >= maxOpen
 }
 
-func (s *subject) retire(now time.Duration) {
+func (s *Subject) retire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = now
 }
 
-// coiner generates unique names. It is safe for concurrent use.
-type coiner struct {
+// NameGenerator generates unique names. It is safe for concurrent use.
+type NameGenerator struct {
 	mu    sync.Mutex
 	dice  *rand.Rand
 	count uint64
 }
 
-func newCoiner(seed uint64) *coiner {
-	return &coiner{dice: rand.New(rand.NewPCG(seed, 1))}
+// NewNameGenerator returns a generator whose names are determined by seed.
+func NewNameGenerator(seed uint64) *NameGenerator {
+	return &NameGenerator{dice: rand.New(rand.NewPCG(seed, 1))}
 }
 
-// name returns six random letters, which separate runs against one cluster, followed by a counter in letters, which
+// Name returns six random letters, which separate runs against one cluster, followed by a counter in letters, which
 // makes the name unique within the run.
-func (c *coiner) name() string {
+func (c *NameGenerator) Name() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.count++
@@ -103,8 +104,11 @@ func (c *coiner) name() string {
 	return string(name)
 }
 
-func (c *coiner) birthDate() string {
+func (c *NameGenerator) birthDate() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Date(1950, 1, 1+c.dice.IntN(20_000), 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
 }
+
+// Subjects returns all patients of the workload. The caller must not modify the slice.
+func (l *Workload) Subjects() []*Subject { return l.subjects.everybody() }

@@ -22,48 +22,49 @@ const (
 	trafficPatience = 5 * time.Second
 	// trafficPause is the delay between retries.
 	trafficPause = 25 * time.Millisecond
-	// readyEvery is the interval between readiness probes, which imitate a load balancer.
-	readyEvery = 100 * time.Millisecond
+	// ReadyInterval is the interval between readiness probes, which imitate a load balancer.
+	ReadyInterval = 100 * time.Millisecond
 	// The number of clients of each kind.
 	steadyReaders, steadyWriters, steadySearchers = 4, 2, 1
-	// creators is the number of clients that create patients concurrently.
-	creators = 8
+	// Creators is the number of clients that create patients concurrently.
+	Creators = 8
 )
 
-// traffic runs steady clients and collects their statistics by phase. Each request goes to a random ready node, and is
+// Traffic runs steady clients and collects their statistics by phase. Each request goes to a random ready node, and is
 // retried for a limited time.
-type traffic struct {
+type Traffic struct {
 	// Writers rename the patients in written. Searches use the other patients, which never change and so must always be
 	// found. Readers use both.
-	written, sought []*subject
-	// queries holds the search parameters of patients that were loaded from a file.
-	queries map[*subject]url.Values
-	coiner  *coiner
+	written, Searched []*Subject
+	// Queries holds the search parameters of patients that were loaded from a file.
+	Queries map[*Subject]url.Values
+	coiner  *NameGenerator
 	think   time.Duration
 	seed    uint64
 	working sync.WaitGroup
 
 	mu     sync.Mutex
-	ready  []*node
-	phases []*phase
+	ready  []*Node
+	phases []*PhaseRecorder
 }
 
-func newTraffic(seed uint64, think time.Duration) *traffic {
-	return &traffic{coiner: newCoiner(seed), think: think, seed: seed}
+// NewTraffic returns clients that pause for think between requests.
+func NewTraffic(seed uint64, think time.Duration) *Traffic {
+	return &Traffic{coiner: NewNameGenerator(seed), think: think, seed: seed}
 }
 
-// makePeople creates patients, half for writes and half for searches.
-func (t *traffic) makePeople(ctx context.Context, l *lab, count int) error {
-	through := newLoad(l, l.config)
-	through.coiner = t.coiner
-	people := make([]*subject, count)
+// CreatePatients creates patients, half for writes and half for searches.
+func (t *Traffic) CreatePatients(ctx context.Context, l *Lab, count int) error {
+	through := NewWorkload(l, l.Config)
+	through.Names = t.coiner
+	people := make([]*Subject, count)
 	making, ctx := errgroup.WithContext(ctx)
-	for maker := range creators {
+	for maker := range Creators {
 		making.Go(func() error {
-			w := through.newWorker(maker)
+			w := through.NewWorker(maker)
 			defer w.Close()
-			for i := maker; i < count; i += creators {
-				s, ok := w.create(ctx)
+			for i := maker; i < count; i += Creators {
+				s, ok := w.Create(ctx)
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
@@ -78,24 +79,24 @@ func (t *traffic) makePeople(ctx context.Context, l *lab, count int) error {
 	if err := making.Wait(); err != nil {
 		return err
 	}
-	t.written, t.sought = people[:count/2], people[count/2:]
+	t.written, t.Searched = people[:count/2], people[count/2:]
 	return nil
 }
 
-// begin starts the first phase and the clients, which run until ctx is done.
-func (t *traffic) begin(ctx context.Context, first string, nodes []*node) {
-	t.phases = []*phase{newPhase(first)}
+// Start starts the first phase and the clients, which run until ctx is done.
+func (t *Traffic) Start(ctx context.Context, first string, nodes []*Node) {
+	t.phases = []*PhaseRecorder{NewPhaseRecorder(first)}
 	for _, n := range nodes {
-		t.reach(ctx, n)
+		t.AddNode(ctx, n)
 	}
 	count := 0
 	start := func(clients int, operate func(*caller, context.Context)) {
 		for own := range clients {
-			c := &caller{client: newClient(callPatience), traffic: t, own: own, unsure: map[*subject]bool{}, dice: rand.New(rand.NewPCG(t.seed, 200+uint64(count)))}
+			c := &caller{Client: NewClient(RequestTimeout), traffic: t, own: own, unsure: map[*Subject]bool{}, dice: rand.New(rand.NewPCG(t.seed, 200+uint64(count)))}
 			count++
 			t.working.Go(func() {
 				defer c.Close()
-				for wait(ctx, c.traffic.think) == nil {
+				for Sleep(ctx, c.traffic.think) == nil {
 					operate(c, context.WithoutCancel(ctx))
 				}
 			})
@@ -106,27 +107,27 @@ func (t *traffic) begin(ctx context.Context, first string, nodes []*node) {
 	start(steadySearchers, (*caller).search)
 }
 
-// reach makes the clients use a node whenever it is ready.
-func (t *traffic) reach(ctx context.Context, n *node) {
-	t.set(n, n.ready(ctx))
+// AddNode makes the clients use a node whenever it is ready.
+func (t *Traffic) AddNode(ctx context.Context, n *Node) {
+	t.set(n, n.Ready(ctx))
 	t.working.Go(func() {
-		for wait(ctx, readyEvery) == nil {
-			t.set(n, n.ready(ctx))
+		for Sleep(ctx, ReadyInterval) == nil {
+			t.set(n, n.Ready(ctx))
 		}
 	})
 }
 
-func (t *traffic) set(n *node, ready bool) {
+func (t *Traffic) set(n *Node, ready bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ready = slices.DeleteFunc(t.ready, func(other *node) bool { return other == n })
+	t.ready = slices.DeleteFunc(t.ready, func(other *Node) bool { return other == n })
 	if ready {
 		t.ready = append(t.ready, n)
 	}
 }
 
 // anyone returns a random ready node, or nil.
-func (t *traffic) anyone(dice *rand.Rand) *node {
+func (t *Traffic) anyone(dice *rand.Rand) *Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.ready) == 0 {
@@ -135,52 +136,52 @@ func (t *traffic) anyone(dice *rand.Rand) *node {
 	return t.ready[dice.IntN(len(t.ready))]
 }
 
-// enter starts a new phase and returns the statistics of the previous one. A request counts in the phase in which it
-// started.
-func (t *traffic) enter(name string) Phase {
+// StartPhase starts a new phase and returns the statistics of the previous one. A request counts in the phase in which
+// it started.
+func (t *Traffic) StartPhase(name string) Phase {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.phases[len(t.phases)-1]
-	last.end()
-	t.phases = append(t.phases, newPhase(name))
-	return last.seen()
+	last.End()
+	t.phases = append(t.phases, NewPhaseRecorder(name))
+	return last.Summary()
 }
 
-func (t *traffic) phase() *phase {
+func (t *Traffic) phase() *PhaseRecorder {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.phases[len(t.phases)-1]
 }
 
-// end waits for the clients and returns all phases. Their context must be done.
-func (t *traffic) end() (seen []Phase) {
+// Wait waits for the clients and returns all phases. Their context must be done.
+func (t *Traffic) Wait() (seen []Phase) {
 	t.working.Wait()
-	t.phase().end()
+	t.phase().End()
 	for _, p := range t.phases {
-		seen = append(seen, p.seen())
+		seen = append(seen, p.Summary())
 	}
 	return seen
 }
 
 // caller is one client.
 type caller struct {
-	client
-	traffic *traffic
+	Client
+	traffic *Traffic
 	// own is the client's index among those of its kind. Writers use it to partition the patients.
 	own  int
 	dice *rand.Rand
 	// unsure marks the patients whose last write failed, so that the version must be read first.
-	unsure map[*subject]bool
+	unsure map[*Subject]bool
 }
 
 func (c *caller) read(ctx context.Context) {
 	people := c.traffic.written
 	if c.dice.IntN(2) == 0 {
-		people = c.traffic.sought
+		people = c.traffic.Searched
 	}
 	s := people[c.dice.IntN(len(people))]
-	known := s.newest().version
-	c.call(ctx, kindRead, readRequest(s), func(a call.Answer) string {
+	known := s.Newest().Version
+	c.call(ctx, KindRead, ReadRequest(s), func(a call.Answer) string {
 		if a.Version() < known {
 			return "a read that goes back"
 		}
@@ -189,13 +190,13 @@ func (c *caller) read(ctx context.Context) {
 }
 
 func (c *caller) search(ctx context.Context) {
-	s := c.traffic.sought[c.dice.IntN(len(c.traffic.sought))]
-	r := searchRequest(s, s.first)
-	if query, other := c.traffic.queries[s]; other {
-		r = traceRequest(query)
+	s := c.traffic.Searched[c.dice.IntN(len(c.traffic.Searched))]
+	r := SearchRequest(s, s.FirstValue)
+	if query, other := c.traffic.Queries[s]; other {
+		r = TraceRequest(query)
 	}
 	c.call(ctx, kindSearch, r, func(a call.Answer) string {
-		if _, found := call.Found(a.Body, s.number); !found {
+		if _, found := call.Found(a.Body, s.Number); !found {
 			return "a search that does not find"
 		}
 		return ""
@@ -206,14 +207,14 @@ func (c *caller) write(ctx context.Context) {
 	mine := (len(c.traffic.written) - c.own + steadyWriters - 1) / steadyWriters
 	s := c.traffic.written[c.own+steadyWriters*c.dice.IntN(mine)]
 	if c.unsure[s] {
-		a, ok := c.call(ctx, kindRead, readRequest(s), func(call.Answer) string { return "" })
+		a, ok := c.call(ctx, KindRead, ReadRequest(s), func(call.Answer) string { return "" })
 		if !ok {
 			return
 		}
-		s.learn(knowledge{version: a.Version()})
+		s.Observe(State{Version: a.Version()})
 	}
-	expect := s.newest().version
-	a, ok := c.call(ctx, kindWrite, writeRequest(s, expect, c.traffic.coiner.name()), func(a call.Answer) string {
+	expect := s.Newest().Version
+	a, ok := c.call(ctx, kindWrite, WriteRequest(s, expect, c.traffic.coiner.Name()), func(a call.Answer) string {
 		if a.Version() != expect+1 {
 			return "a write that makes a wrong version"
 		}
@@ -221,7 +222,7 @@ func (c *caller) write(ctx context.Context) {
 	})
 	c.unsure[s] = !ok
 	if ok {
-		s.learn(knowledge{version: a.Version()})
+		s.Observe(State{Version: a.Version()})
 	}
 }
 
@@ -235,15 +236,15 @@ func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(ca
 			reason = judge(a)
 		}
 		if reason == "" {
-			now.took(k, time.Since(began))
+			now.Record(k, time.Since(began))
 			return a, true
 		}
 		if !again || time.Since(began) > trafficPatience {
-			now.fail(k.String() + ": " + reason)
+			now.Fail(k.String() + ": " + reason)
 			return a, false
 		}
 		now.retry(k.String() + ": " + reason)
-		_ = wait(ctx, trafficPause) // an operation's context is never cancelled
+		_ = Sleep(ctx, trafficPause) // an operation's context is never cancelled
 	}
 }
 
@@ -253,18 +254,18 @@ func (c *caller) try(ctx context.Context, r call.Request) (a call.Answer, reason
 	if n == nil {
 		return a, "no node is ready", true
 	}
-	a, err := c.send(ctx, n, r)
+	a, err := c.SendTo(ctx, n, r)
 	switch {
 	case err != nil:
-		return a, fmt.Sprintf("at %s: %v", n.id, withoutAddress(err)), true
+		return a, fmt.Sprintf("at %s: %v", n.ID, WithoutAddress(err)), true
 	case a.Status == http.StatusOK:
 		return a, "", false
 	}
-	return a, fmt.Sprintf("at %s: status %d %s", n.id, a.Status, a.Code()), !a.Settled()
+	return a, fmt.Sprintf("at %s: status %d %s", n.ID, a.Status, a.Code()), !a.Settled()
 }
 
-// withoutAddress strips the addresses from a network error, so that equal errors are counted together.
-func withoutAddress(err error) error {
+// WithoutAddress strips the addresses from a network error, so that equal errors are counted together.
+func WithoutAddress(err error) error {
 	var failed *net.OpError
 	if errors.As(err, &failed) {
 		return failed.Err

@@ -10,11 +10,12 @@ import (
 	"github.com/spf13/pflag"
 
 	faultlab "vertebra/bench/faults"
+	"vertebra/bench/faults/scenarios"
 )
 
 // isolationScenario returns the command bench isolation. The checks validate the flags that it shares with others.
 func isolationScenario(checks ...func(*scenarioSettings, *settingErrors)) scenario {
-	kinds := faultlab.IsolationKinds()
+	kinds := scenarios.IsolationKinds()
 	return scenario{
 		name: "isolation", short: "Measure read latency beside background work and beside a write overload", nodes: 1, voters: 1,
 		long: `Every measurement starts a new cluster on loopback and loads --people while no requests
@@ -55,7 +56,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 			// The kernel divides the cores by thread. With too few threads, requests queue here instead of at the nodes.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
-			return faultlab.Isolation(ctx, c, faultlab.IsolationRun{
+			return scenarios.Isolation(ctx, c, scenarios.IsolationRun{
 				Kinds: s.Beside, OldBinary: s.OldBinary, Turns: s.Runs, People: s.People, ReadRate: float64(s.Rate),
 				For: s.For, Baseline: s.Each, Settle: s.Steady,
 			})

@@ -17,6 +17,7 @@ import (
 
 	"vertebra/bench"
 	faultlab "vertebra/bench/faults"
+	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/harness"
 	"vertebra/bench/outcome"
 	"vertebra/bench/page"
@@ -177,7 +178,7 @@ func (s *runSettings) plan(p *program) (plan harness.Plan, err error) {
 	}
 	if s.Apart {
 		f.check(s.Running() || s.centres() == 3, "apart", "requires three data centres")
-		plan.Links = faultlab.ThreeCentres()
+		plan.Links = scenarios.ThreeCentres()
 	}
 	for _, text := range s.Links {
 		both, err := faultlab.ParseLink(text)

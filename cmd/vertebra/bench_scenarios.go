@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	faultlab "vertebra/bench/faults"
+	"vertebra/bench/faults/scenarios"
 )
 
 // scenarios returns the bench subcommands that start their own cluster.
@@ -86,7 +87,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			defaults: map[string]string{"nodes": "4", "shards": "2"},
 			numbers:  []numberFlag{{"times", 100, 1, 10_000, "number of backups"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Restores(ctx, c, s.Times)
+				return scenarios.Restores(ctx, c, s.Times)
 			},
 		},
 		{
@@ -104,7 +105,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			},
 			check: atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Extracts(ctx, c, faultlab.ExtractRun{People: s.People, Writes: s.Writes, Steady: s.For})
+				return scenarios.Extracts(ctx, c, scenarios.ExtractRun{People: s.People, Writes: s.Writes, Steady: s.For})
 			},
 		},
 		isolationScenario(atLeastASecond, oldBinary),
@@ -120,7 +121,7 @@ result is the time from the failure until every shard has acknowledged a write.`
 				f.check(slices.Contains([]string{"kill", "stop", "hang"}, s.How), "how", "%q is not kill, stop or hang", s.How)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Failover(ctx, c, s.How, s.Times, func(o faultlab.Outage) { fmt.Fprintln(p.stdout, o) })
+				return scenarios.Failover(ctx, c, s.How, s.Times, func(o scenarios.Outage) { fmt.Fprintln(p.stdout, o) })
 			},
 			file: func(s scenarioSettings) string { return "failover-" + s.How },
 		},
@@ -146,7 +147,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				oldBinary(s, f)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Scale(ctx, c, faultlab.Growth{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Patience: s.Patience})
+				return scenarios.Scale(ctx, c, scenarios.Growth{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Patience: s.Patience})
 			},
 		},
 		{
@@ -168,7 +169,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				f.check(s.File != "", "file", "is required: create one with vertebra generate")
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.WipeNode(ctx, c, faultlab.Wipe{File: s.File, Sample: s.Sample, Think: s.Think, Steady: s.Steady, Patience: s.Patience})
+				return scenarios.WipeNode(ctx, c, scenarios.Wipe{File: s.File, Sample: s.Sample, Think: s.Think, Steady: s.Steady, Patience: s.Patience})
 			},
 		},
 		{
@@ -190,7 +191,7 @@ Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.
 			},
 			check: times,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.MeasureDistance(ctx, c, faultlab.Distance{Each: s.Each, Cut: s.Cut, Patience: s.Patience})
+				return scenarios.MeasureDistance(ctx, c, scenarios.Distance{Each: s.Each, Cut: s.Cut, Patience: s.Patience})
 			},
 		},
 		{
@@ -205,7 +206,7 @@ only the flags that it supports.`,
 			},
 			check: times,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.MeasureIdle(ctx, c, s.For)
+				return scenarios.MeasureIdle(ctx, c, s.For)
 			},
 		},
 		{
@@ -227,7 +228,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 the download differs.`,
 				f.check(s.MiB >= 1 && s.MiB <= 100<<10, "mib", "%d is not between 1 and 102400", s.MiB)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Mailbox(ctx, c, faultlab.MailboxRun{Bytes: s.MiB << 20, ChunkBytes: s.Chunk << 20, Kill: s.Kill})
+				return scenarios.Mailbox(ctx, c, scenarios.MailboxRun{Bytes: s.MiB << 20, ChunkBytes: s.Chunk << 20, Kill: s.Kill})
 			},
 		},
 		{
@@ -257,7 +258,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 lost, duplicated or reordere
 				f.check(s.Refusing >= 0 && s.Refusing < 1, "refusing", "%v is not between 0 and 1", s.Refusing)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Events(ctx, c, faultlab.EventRun{Changes: s.Changes, People: s.People, Personal: s.Personal,
+				return scenarios.Events(ctx, c, scenarios.EventRun{Changes: s.Changes, People: s.People, Personal: s.Personal,
 					Organisations: s.Organisations, Rate: s.Rate, Faults: s.Faults, Webhooks: s.Webhooks, Refusing: s.Refusing})
 			},
 			file: func(s scenarioSettings) string { return fmt.Sprintf("events-%d", s.Seed) },
@@ -284,7 +285,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			check: atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
 				c.Duration, c.Mix = s.For, s.Mix
-				return faultlab.Release(ctx, c, faultlab.HighStreet{Pharmacies: s.Pharmacies, Tills: s.Tills, Patients: s.People})
+				return scenarios.Release(ctx, c, scenarios.HighStreet{Pharmacies: s.Pharmacies, Tills: s.Tills, Patients: s.People})
 			},
 		},
 		{
@@ -298,7 +299,7 @@ patients.
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Aliases(ctx, c, s.Times)
+				return scenarios.Aliases(ctx, c, s.Times)
 			},
 		},
 		{
@@ -314,7 +315,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			flags:   func(f *pflag.FlagSet) { f.Duration("for", time.Minute, "minimum duration of the referrals and faults") },
 			check:   atLeastASecond,
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Bookings(ctx, c, faultlab.BookingRun{Slots: s.Times, Clients: s.Clients, For: s.For})
+				return scenarios.Bookings(ctx, c, scenarios.BookingRun{Slots: s.Times, Clients: s.Clients, For: s.For})
 			},
 		},
 		{
@@ -339,7 +340,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 				f.check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.Submit(ctx, c, faultlab.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill, Steady: s.Steady})
+				return scenarios.Submit(ctx, c, scenarios.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill, Steady: s.Steady})
 			},
 		},
 		{
@@ -351,7 +352,7 @@ every node.
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a pointer was not found.`,
 			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return faultlab.FreshPointers(ctx, c, s.Times)
+				return scenarios.FreshPointers(ctx, c, s.Times)
 			},
 		},
 	}

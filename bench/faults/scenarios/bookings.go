@@ -1,0 +1,354 @@
+package scenarios
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/bench/care"
+	"vertebra/bench/faults"
+	"vertebra/bench/people"
+)
+
+// BookingRun configures [Bookings].
+type BookingRun struct {
+	// Slots are offered a few at a time, and Clients clients compete for each.
+	Slots, Clients int
+	// For is the minimum duration of the referrals and faults.
+	For time.Duration
+}
+
+// BookingResult is the result of [Bookings].
+type BookingResult struct {
+	Nodes   int    `json:"nodes"`
+	Seed    uint64 `json:"seed"`
+	Clients int    `json:"clients"`
+	// Slots counts the booked slots, and Rebooked those that were cancelled and booked again.
+	Slots    int `json:"slots"`
+	Rebooked int `json:"rebooked"`
+	// Referrals counts the referrals that were sent and revoked.
+	Referrals int `json:"referrals"`
+	// Requests counts all requests, and Disturbed those that needed a retry.
+	Requests  int `json:"requests"`
+	Disturbed int `json:"disturbed"`
+	// Mailed counts the messages in the receiver's mailbox.
+	Mailed   int            `json:"mailed"`
+	Faults   []faults.Fault `json:"faults"`
+	Took     time.Duration  `json:"took"`
+	Findings []string       `json:"findings"`
+}
+
+const (
+	// referrers is the number of clients that send and revoke referrals, each for its own patient.
+	referrers    = 4
+	referralRest = 500 * time.Millisecond
+	// desks is the number of slots contested at a time, each by its own patients. A single slot would stall during
+	// every fault.
+	desks = 5
+	// One slot in rebookedOneIn is cancelled and booked again.
+	rebookedOneIn = 4
+	// bookingPatience is longer than an interrupted request can hold a slot.
+	bookingPatience = 2 * time.Minute
+	// bookingsEach is the approximate maximum of bookings per patient, well below the service's limit.
+	bookingsEach = 10
+)
+
+// Bookings makes clients compete for slots through all nodes, while others send referrals and nodes are killed, paused
+// and partitioned. Exactly one client must win each slot. At the end, the slots must be busy, patients must have
+// exactly their acknowledged bookings, and the receiver's mailbox must hold each change once, in order for each
+// patient.
+func Bookings(ctx context.Context, c faults.Config, run BookingRun) (BookingResult, error) {
+	b := &bookingBench{
+		config: c, run: run, people: people.New(c.Seed), result: BookingResult{Nodes: c.Nodes, Seed: c.Seed, Clients: run.Clients},
+		from: care.Service{Number: "helpline", Mailbox: "HELPLINE"}, to: care.Service{Number: "clinic", Mailbox: "CLINIC"},
+		first: time.Now().Truncate(time.Hour).AddDate(0, 0, 7),
+	}
+	err := faults.WithLab(ctx, c, "bookings", func(l *faults.Lab) (err error) {
+		b.lab = l
+		if err := b.prepare(ctx); err != nil {
+			return err
+		}
+		began := time.Now()
+		b.result.Faults, err = l.RunWithFaults(ctx, bookingFaults(c.Seed), began, func() {
+			referring, stop := context.WithCancel(ctx)
+			var others sync.WaitGroup
+			for k := range referrers {
+				others.Go(func() { b.refer(ctx, referring, k) })
+			}
+			var booking sync.WaitGroup
+			for desk := range desks {
+				booking.Go(func() { b.bookAt(ctx, desk) })
+			}
+			booking.Wait()
+			_ = faults.Sleep(ctx, run.For-time.Since(began))
+			stop()
+			others.Wait()
+		})
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+		b.result.Took = time.Since(began)
+		b.audit(ctx)
+		l.KeepData = len(b.list()) > 0
+		return ctx.Err()
+	})
+	b.result.Findings = b.list()
+	return b.result, err
+}
+
+// bookingFaults returns a schedule of one fault at a time, mostly kills. With overlapping faults, a majority would
+// rarely last long enough to respond to all clients that compete for a slot.
+func bookingFaults(seed uint64) [2][]faults.PlannedFault {
+	return [2][]faults.PlannedFault{faults.Plan([]string{"kill", "kill", "kill", "pause", "cut"}, 10*pairFaults, seed)[0]}
+}
+
+// bookingBench is the state of one run of [Bookings]. The first patients are referred, and the others book slots.
+type bookingBench struct {
+	findings
+	lab      *faults.Lab
+	config   faults.Config
+	run      BookingRun
+	people   *people.Generator
+	from, to care.Service
+	// first is the start of the first slot. Every slot starts at a different time.
+	first time.Time
+
+	mu           sync.Mutex
+	slots        []care.Slot // booked slots
+	result       BookingResult
+	acknowledged []care.Change
+}
+
+// patients returns the number of patients that book slots, a multiple of desks.
+func (b *bookingBench) patients() int {
+	return desks * (b.run.Clients + b.run.Slots/desks/bookingsEach)
+}
+
+func (b *bookingBench) number(place int) string { return string(b.people.Number(place)) }
+
+// prepare loads the patients and registers the services.
+func (b *bookingBench) prepare(ctx context.Context) error {
+	var lines bytes.Buffer
+	for place := range referrers + b.patients() {
+		lines.WriteString(plainPerson(b.number(place), practiceOf(place)))
+	}
+	if _, err := b.lab.Nodes[0].Load(ctx, &lines, nil); err != nil {
+		return err
+	}
+	c := faults.NewClient(faults.RequestTimeout)
+	defer c.Close()
+	for _, s := range []care.Service{b.from, b.to} {
+		if err := b.lab.CreateMailbox(ctx, mailboxOf(s.Mailbox)); err != nil {
+			return err
+		}
+		for _, r := range s.Register() {
+			if a := b.ask(ctx, c, r); a.Status != http.StatusCreated {
+				return fmt.Errorf("faults: registering a service: status %d %s", a.Status, a.Code())
+			}
+		}
+	}
+	return nil
+}
+
+// ask retries a request through random nodes until its outcome is known.
+func (b *bookingBench) ask(ctx context.Context, c faults.Client, r call.Request) call.Answer {
+	a, again := c.Retry(ctx, r, bookingPatience, 100*time.Millisecond, func() *faults.Node { return b.lab.Nodes[rand.IntN(len(b.lab.Nodes))] })
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.result.Requests, b.result.Disturbed = b.result.Requests+1, b.result.Disturbed+min(again, 1)
+	return a
+}
+
+// expect sends a request that must succeed, and records a finding if it fails.
+func (b *bookingBench) expect(ctx context.Context, c faults.Client, what string, r call.Request) (answer gjson.Result, ok bool) {
+	a := b.ask(ctx, c, r)
+	if a.Status != http.StatusOK && ctx.Err() == nil {
+		b.find("%s was answered %d %s", what, a.Status, a.Code())
+	}
+	return gjson.ParseBytes(a.Body), a.Status == http.StatusOK
+}
+
+func (b *bookingBench) acknowledge(c care.Change) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.acknowledged = append(b.acknowledged, c); c.Status == "revoked" {
+		b.result.Referrals++
+	}
+}
+
+// bookingClient returns a client whose timeout outlasts a node's pause. Otherwise an abandoned request could later take
+// a slot that has become free again.
+func bookingClient() faults.Client { return faults.NewClient(15 * time.Second) }
+
+// refer sends and revokes referrals for one patient until going is done.
+func (b *bookingBench) refer(ctx, going context.Context, place int) {
+	c := bookingClient()
+	defer c.Close()
+	referral := care.Referral{Number: b.number(place), From: b.from, To: b.to}
+	for faults.Sleep(going, referralRest) == nil {
+		answer, ok := b.expect(ctx, c, "a referral", referral.Send())
+		id := answer.Get(care.FocusID).Str
+		if !ok {
+			return
+		}
+		b.acknowledge(care.Change{Number: referral.Number, ID: id, Status: "active"})
+		if _, ok := b.expect(ctx, c, "a revocation", referral.Revoke(id)); !ok {
+			return
+		}
+		b.acknowledge(care.Change{Number: referral.Number, ID: id, Status: "revoked"})
+	}
+}
+
+// bookAt offers and books the slots of one desk, stopping at the first failure.
+func (b *bookingBench) bookAt(ctx context.Context, desk int) {
+	clients := make([]faults.Client, b.run.Clients)
+	for i := range clients {
+		clients[i] = bookingClient()
+		defer clients[i].Close()
+	}
+	for n := desk; n < b.run.Slots; n += desks {
+		slot := care.Slot{Service: b.to, Start: b.first.Add(time.Duration(n) * time.Minute)}
+		offered, ok := b.expect(ctx, clients[0], "an offer", slot.Offer(1))
+		if slot.ID = offered.Get("entry.0.resource.id").Str; !ok {
+			return
+		}
+		booking, ok := b.contend(ctx, clients, slot, n)
+		rebooked := n%rebookedOneIn == 0
+		if ok && rebooked {
+			if _, ok = b.expect(ctx, clients[0], "a cancellation", slot.Cancel(booking.ID)); ok {
+				booking.Status = "cancelled"
+				b.acknowledge(booking)
+				if ok = b.awaitFree(ctx, clients[0], slot); ok {
+					_, ok = b.contend(ctx, clients, slot, n)
+				}
+			}
+		}
+		if !ok {
+			return
+		}
+		b.noteBooked(slot, rebooked)
+	}
+}
+
+func (b *bookingBench) noteBooked(slot care.Slot, rebooked bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.slots = append(b.slots, slot); rebooked {
+		b.result.Rebooked++
+	}
+	if b.result.Slots++; b.result.Slots%100 == 0 {
+		b.config.Logf("%d slots", b.result.Slots)
+	}
+}
+
+// contend makes all clients book the nth slot, each for a different patient, and returns the winning booking.
+func (b *bookingBench) contend(ctx context.Context, clients []faults.Client, slot care.Slot, n int) (booking care.Change, ok bool) {
+	won := make(chan care.Change, len(clients))
+	var all sync.WaitGroup
+	for i, c := range clients {
+		all.Go(func() {
+			number := b.number(referrers + (n+i*desks)%b.patients())
+			switch a := b.ask(ctx, c, slot.Book(number)); {
+			case a.Status == http.StatusOK:
+				won <- care.Change{Number: number, ID: gjson.GetBytes(a.Body, "id").Str, Status: "booked"}
+			case a.Status != http.StatusConflict && ctx.Err() == nil:
+				b.find("slot %d: a booking was answered %d %s", n, a.Status, a.Code())
+			}
+		})
+	}
+	all.Wait()
+	close(won)
+	if ok = len(won) == 1; !ok && ctx.Err() == nil {
+		b.find("slot %d: %d clients were told that they have it", n, len(won))
+	}
+	for booking = range won {
+		b.acknowledge(booking)
+	}
+	return booking, ok
+}
+
+// awaitFree waits until a slot whose booking was cancelled is shown as free.
+func (b *bookingBench) awaitFree(ctx context.Context, c faults.Client, slot care.Slot) bool {
+	for limit := time.Now().Add(bookingPatience); time.Now().Before(limit); {
+		found, ok := b.expect(ctx, c, "a search for slots", slot.Search("free"))
+		if !ok || found.Get("total").Int() == 1 || faults.Sleep(ctx, faults.RetryDelay) != nil {
+			return ok && ctx.Err() == nil
+		}
+	}
+	b.find("a slot is not free %v after its booking was cancelled", bookingPatience)
+	return false
+}
+
+// audit heals the cluster and compares its state with the acknowledged changes.
+func (b *bookingBench) audit(ctx context.Context) {
+	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
+	defer cancel()
+	if err := b.lab.Recover(settling); err != nil {
+		b.find("the nodes do not come back: %v", err)
+		return
+	}
+	c := bookingClient()
+	defer c.Close()
+	for _, slot := range b.slots {
+		if found, ok := b.expect(ctx, c, "a search for slots", slot.Search("busy")); ok && found.Get("total").Int() != 1 {
+			b.find("slot %s is booked and not busy", slot.ID)
+		}
+	}
+	standing := map[string][]string{}
+	for _, change := range b.acknowledged {
+		if standing[change.Number] = slices.DeleteFunc(standing[change.Number], func(id string) bool { return id == change.ID }); change.Status == "booked" {
+			standing[change.Number] = append(standing[change.Number], change.ID)
+		}
+	}
+	for place := referrers; place < referrers+b.patients(); place++ {
+		found, ok := b.expect(ctx, c, "a search for bookings", b.to.Of(b.number(place), "Appointment"))
+		var booked []string
+		for _, id := range found.Get(`entry.#(resource.status=="booked")#.resource.id`).Array() {
+			booked = append(booked, id.Str)
+		}
+		want := standing[b.number(place)]
+		if slices.Sort(booked); ok && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
+			b.find("a person has the bookings %v, and was told of %v", booked, want)
+		}
+	}
+	messages, err := inbox{b.lab, c, b.to.Mailbox}.await(ctx, len(b.acknowledged), time.Now().Add(drainPatience))
+	if err != nil {
+		b.find("the mailbox: %v", err)
+		return
+	}
+	var mailed []care.Change
+	for _, message := range messages {
+		mailed = append(mailed, care.ChangeIn(message))
+	}
+	b.result.Mailed = len(mailed)
+	for _, wrong := range care.Undelivered(b.acknowledged, mailed) {
+		b.find("%s", wrong)
+	}
+	for _, crash := range b.lab.Crashes() {
+		b.find("%v", crash)
+	}
+}
+
+// Wrong implements [faults.Seen].
+func (r BookingResult) Wrong() string { return countOf(r.Findings) }
+
+// WriteText implements [faults.Seen].
+func (r BookingResult) WriteText(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d slots wanted by %d clients each, %d of them cancelled and booked again; %d referrals\n"+
+		"%d requests, %d asked again; %d faults in %v; %d messages in the mailbox\n%d findings\n",
+		r.Nodes, r.Seed, r.Slots, r.Clients, r.Rebooked, r.Referrals, r.Requests, r.Disturbed, len(r.Faults), r.Took.Round(time.Second), r.Mailed, len(r.Findings))
+	for _, finding := range r.Findings {
+		fmt.Fprintln(w, "  "+finding)
+	}
+	return err
+}

@@ -1,0 +1,92 @@
+package scenarios
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/faults"
+)
+
+// hookPatience is how long webhook deliveries may take after the last change. Each rejection adds at least a second.
+const hookPatience = 4 * time.Minute
+
+// hookBench is a webhook receiver that rejects requests at random and records the rest.
+type hookBench struct {
+	bench  *eventBench
+	server *httptest.Server
+
+	mu   sync.Mutex
+	keys map[string][]byte // by path
+	last map[string]map[string]uint64
+}
+
+// take handles one delivery, checking its signature and order.
+func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err != nil || rand.Float64() < h.bench.run.Refusing {
+		h.bench.result.Refused++
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	mac := hmac.New(sha256.New, h.keys[r.URL.Path])
+	fmt.Fprintf(mac, "%s.%s.%s", r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp"), body)
+	if r.Header.Get("webhook-signature") != "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)) {
+		h.bench.find("a webhook was not signed as it should be")
+	}
+	version, _ := strconv.ParseUint(strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`), 10, 64)
+	last, number := h.last[r.URL.Path], gjson.GetBytes(body, "subject").Str
+	h.bench.result.Hooked++
+	switch before := max(last[number], 1); {
+	case version <= before:
+		h.bench.result.Repeated++ // delivery is at least once
+	case version != before+1:
+		h.bench.find("a webhook was told of version %d after version %d", version, before)
+		fallthrough
+	default:
+		last[number] = version
+	}
+}
+
+// judge waits until every webhook has received the last change of each of its patients.
+func (h *hookBench) judge(ctx context.Context) {
+	until := time.Now().Add(hookPatience)
+	for ctx.Err() == nil {
+		missing := h.missing()
+		if missing == 0 {
+			return
+		}
+		if time.Now().After(until) {
+			h.bench.find("%d people's last change did not reach a webhook", missing)
+			return
+		}
+		_ = faults.Sleep(ctx, 200*time.Millisecond)
+	}
+}
+
+func (h *hookBench) missing() (missing int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i, p := range h.bench.people {
+		for k := i % eventPractices; k < h.bench.run.Webhooks; k += eventPractices {
+			if max(h.last["/"+strconv.Itoa(k)][p.number], 1) < p.version {
+				missing++
+			}
+		}
+	}
+	return missing
+}

@@ -1,0 +1,345 @@
+package scenarios
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tidwall/gjson"
+	"golang.org/x/sync/errgroup"
+
+	"vertebra/bench/call"
+	"vertebra/bench/faults"
+	"vertebra/bench/meter"
+	"vertebra/bench/people"
+)
+
+// ExtractRun configures [Extracts].
+type ExtractRun struct {
+	People, Writes int
+	// If set, Reads replaces the default number of reads per second.
+	Reads int
+	// Steady is how long reads are measured before the first export.
+	Steady time.Duration
+}
+
+// ExtractResult is the result of [Extracts].
+type ExtractResult struct {
+	Nodes  int `json:"nodes"`
+	People int `json:"people"`
+	// Resources and Took describe the first export, which runs without faults. WritesPerSecond is the concurrent write
+	// rate.
+	Resources       int           `json:"resources"`
+	Took            time.Duration `json:"took"`
+	WritesPerSecond float64       `json:"writesPerSecond"`
+	// These are the p99 read latency and the cores used by all nodes, before and during that export.
+	ReadsBefore time.Duration `json:"readsBefore"`
+	ReadsDuring time.Duration `json:"readsDuring"`
+	CoresBefore float64       `json:"coresBefore"`
+	CoresDuring float64       `json:"coresDuring"`
+	// Kills and TookKilled describe the other two exports. The pseudonymised one included Released patients and omitted
+	// OptedOut.
+	Kills      int           `json:"kills"`
+	TookKilled time.Duration `json:"tookKilled"`
+	Released   int           `json:"released"`
+	OptedOut   int           `json:"optedOut"`
+	Findings   []string      `json:"findings"`
+}
+
+// Wrong implements [faults.Seen].
+func (r ExtractResult) Wrong() string { return countOf(r.Findings) }
+
+// WriteText implements [faults.Seen].
+func (r ExtractResult) WriteText(w io.Writer) error {
+	_, err := fmt.Fprintf(w, "%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
+		"p99 of reads %.1f ms before, %.1f ms during (%.2f times); the nodes used %.2f cores before, %.2f during\n"+
+		"two extracts through %d kills in %v; without names %d people, %d opt-outs left out\n%d findings\n",
+		r.Nodes, r.People, r.Resources, r.Took.Round(100*time.Millisecond), faults.Ratio(float64(r.Resources), r.Took.Seconds()), r.WritesPerSecond,
+		faults.Milliseconds(r.ReadsBefore), faults.Milliseconds(r.ReadsDuring), faults.Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), r.CoresBefore, r.CoresDuring,
+		r.Kills, r.TookKilled.Round(100*time.Millisecond), r.Released, r.OptedOut, len(r.Findings))
+	for _, finding := range r.Findings {
+		fmt.Fprintln(w, "  "+finding)
+	}
+	return err
+}
+
+const (
+	bulkData      = "/bulk-data/FHIR/R4"
+	extractDomain = "bench"
+	// killEvery is the time between a node's restart and the next kill.
+	killEvery = 12 * time.Second
+)
+
+// extractBench is the state of one run of [Extracts].
+type extractBench struct {
+	*faults.Lab
+	findings
+	run    ExtractRun
+	began  time.Time
+	client *call.Client
+	// given maps the patients of an identifiable export to their first versions. plain lists the unrestricted ones.
+	given map[string]uint64
+	plain []string
+	clinic
+}
+
+// Extracts runs bulk exports while clients read, change and opt out patients. It measures one export, and then runs an
+// identifiable and a pseudonymised one while nodes are killed in rotation. Each must be a snapshot taken during its
+// kick-off request, with no patient duplicated or missing.
+func Extracts(ctx context.Context, c faults.Config, run ExtractRun) (r ExtractResult, err error) {
+	c.Bare = true
+	b := &extractBench{run: run, given: map[string]uint64{}, client: call.NewClient(http.Header{
+		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"warehouse"},
+		"Nhsd-Scopes": {"bulk:export bulk:export:" + extractDomain + " deid:pseudonymise:" + extractDomain},
+	}, 2*time.Minute)}
+	b.client.MaxAnswer = 1 << 30
+	defer b.client.Close()
+	r.Nodes, r.People = c.Nodes, run.People
+	err = faults.WithLab(ctx, c, "export", func(l *faults.Lab) error {
+		b.Lab = l
+		if err := b.loadPeople(ctx); err != nil {
+			return err
+		}
+		working, stop := context.WithCancel(ctx)
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		defer stop()
+		b.began = time.Now()
+		b.beginClinic(working, &clients)
+		measured, err := b.measure(ctx, &r)
+		if err != nil {
+			return err
+		}
+		named, anonymous, err := b.underKills(ctx, &r)
+		if err != nil {
+			return err
+		}
+		stop()
+		clients.Wait()
+		if r.Resources, err = b.judgeNamed(ctx, measured); err == nil {
+			_, err = b.judgeNamed(ctx, named)
+		}
+		if err == nil {
+			r.Released, r.OptedOut, err = b.judgeAnonymous(ctx, anonymous)
+		}
+		r.Findings = b.list()
+		l.KeepData = len(r.Findings) > 0
+		return errors.Join(err, errors.Join(l.Crashes()...))
+	})
+	return r, err
+}
+
+func (b *extractBench) now() time.Duration { return time.Since(b.began) }
+
+func (b *extractBench) loadPeople(ctx context.Context) error {
+	lines, to := io.Pipe()
+	var making sync.WaitGroup
+	making.Go(func() {
+		out, g := bufio.NewWriter(to), people.New(b.Config.Seed)
+		for i := range b.run.People {
+			p := g.Person(i)
+			meta := gjson.GetBytes(p.Resource, "meta")
+			if security := meta.Get("security.0.code").Str; p.Live && security != "V" {
+				if b.given[string(p.Number)] = max(meta.Get("versionId").Uint(), 1); security != "R" {
+					b.plain = append(b.plain, string(p.Number))
+				}
+			}
+			if _, err := out.Write(append(p.AppendLine(nil), '\n')); err != nil {
+				break
+			}
+		}
+		to.CloseWithError(out.Flush())
+	})
+	_, err := b.Nodes[0].Load(ctx, lines, nil)
+	lines.Close()
+	if making.Wait(); err != nil {
+		return err
+	}
+	b.Config.Logf("%d people are loaded", b.run.People)
+	return faults.Prepare(ctx, "http://"+b.Nodes[0].Admin+"/admin/v1/domains", http.Header{}, `{"domain":"`+extractDomain+`"}`, http.StatusOK)
+}
+
+// ask retries a request at each node in rotation until its outcome is known.
+func (b *extractBench) ask(ctx context.Context, r call.Request) (call.Answer, error) {
+	for try, late := 0, time.Now().Add(2*time.Minute); ; try++ {
+		a, err := b.client.Send(ctx, b.Nodes[try%len(b.Nodes)].HTTP, r)
+		if err == nil && a.Settled() {
+			return a, nil
+		}
+		if a.Status == http.StatusInternalServerError || time.Now().After(late) || faults.Sleep(ctx, 100*time.Millisecond) != nil {
+			return a, errors.Join(fmt.Errorf("status %d: %.300s", a.Status, a.Body), err, ctx.Err())
+		}
+	}
+}
+
+// bulkJob is a completed export, with the times at which it was requested, accepted and finished.
+type bulkJob struct {
+	asked, begun, done time.Duration
+	manifest           gjson.Result
+}
+
+// pathOf strips the host from a URL of the service, since every node serves the path.
+func pathOf(address string) string { return address[max(strings.Index(address, bulkData), 0):] }
+
+func (b *extractBench) extract(ctx context.Context, query string) (j bulkJob, err error) {
+	j.asked = b.now()
+	a, err := b.ask(ctx, call.New(http.MethodGet, bulkData+"/Patient/$export?_type=Patient"+query))
+	j.begun = b.now()
+	for status := pathOf(a.Header.Get("Content-Location")); err == nil && a.Status == http.StatusAccepted && faults.Sleep(ctx, 250*time.Millisecond) == nil; {
+		a, err = b.ask(ctx, call.New(http.MethodGet, status))
+	}
+	if err == nil && a.Status != http.StatusOK {
+		err = fmt.Errorf("an extract: status %d: %.300s", a.Status, a.Body)
+	}
+	j.done, j.manifest = b.now(), gjson.ParseBytes(a.Body)
+	return j, err
+}
+
+// measure runs one export under client load, without faults.
+func (b *extractBench) measure(ctx context.Context, r *ExtractResult) (bulkJob, error) {
+	used := func() (cpu time.Duration) {
+		for _, n := range b.Nodes {
+			one, _ := meter.Server{Process: n.ProcessID()}.CPU()
+			cpu += one
+		}
+		return cpu
+	}
+	_ = faults.Sleep(ctx, b.run.Steady/2) // to warm up
+	from, idle := b.now(), used()
+	_ = faults.Sleep(ctx, b.run.Steady)
+	// The comparison needs at least one successful read.
+	for limit := b.now() + faults.CheckTimeout; b.readsP99(from, never) == 0 && b.now() < limit && ctx.Err() == nil; {
+		_ = faults.Sleep(ctx, 100*time.Millisecond)
+	}
+	before := used()
+	j, err := b.extract(ctx, "")
+	r.Took = j.done - j.asked
+	r.CoresBefore, r.CoresDuring = faults.Ratio(float64(before-idle), float64(j.asked-from)), faults.Ratio(float64(used()-before), float64(r.Took))
+	r.ReadsBefore, r.ReadsDuring, r.WritesPerSecond = b.readsP99(from, j.asked), b.readsP99(j.asked, j.done), faults.Ratio(float64(b.written(j.asked, j.done)), r.Took.Seconds())
+	b.Config.Logf("the first extract took %v", r.Took.Round(time.Second))
+	return j, err
+}
+
+func (b *extractBench) underKills(ctx context.Context, r *ExtractResult) (named, anonymous bulkJob, err error) {
+	var jobs, killing errgroup.Group
+	jobs.Go(func() (err error) { named, err = b.extract(ctx, ""); return err })
+	jobs.Go(func() (err error) { anonymous, err = b.extract(ctx, "&_purpose=research"); return err })
+	running, done := context.WithCancel(ctx)
+	killing.Go(func() error {
+		for pause := time.Second / 4; faults.Sleep(running, pause) == nil; pause = killEvery {
+			n := b.Nodes[r.Kills%len(b.Nodes)]
+			n.Kill()
+			r.Kills++
+			_ = faults.Sleep(ctx, 2*time.Second)
+			if err := errors.Join(n.Start(), n.WaitReady(ctx)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	err = jobs.Wait()
+	done()
+	r.TookKilled = max(named.done, anonymous.done) - named.asked
+	return named, anonymous, errors.Join(err, killing.Wait())
+}
+
+// lines visits all resources of a job.
+func (b *extractBench) lines(ctx context.Context, j bulkJob, visit func(line []byte)) error {
+	for _, file := range j.manifest.Get("output").Array() {
+		a, err := b.ask(ctx, call.New(http.MethodGet, pathOf(file.Get("url").Str)))
+		if err != nil {
+			return err
+		}
+		if count := bytes.Count(a.Body, []byte("\n")); a.Status != http.StatusOK || int64(count) != file.Get("count").Int() {
+			b.find("a file has status %d and %d lines, not %d", a.Status, count, file.Get("count").Int())
+		}
+		for line := range bytes.Lines(a.Body) {
+			visit(line)
+		}
+	}
+	return nil
+}
+
+// instant bounds the time of an export's snapshot: after every included change was sent, and before any omitted change
+// was acknowledged.
+type instant struct{ after, before time.Duration }
+
+func (c *instant) heed(change change, has bool) {
+	if has {
+		c.after = max(c.after, change.sent)
+	} else {
+		c.before = min(c.before, change.acknowledged)
+	}
+}
+
+func (b *extractBench) judgeInstant(c instant) {
+	if c.after > c.before {
+		b.find("an extract is of no moment within its kick-off: it must be after %v and before %v", c.after, c.before)
+	}
+}
+
+func (b *extractBench) judgeNamed(ctx context.Context, j bulkJob) (resources int, err error) {
+	seen, moment := map[string]bool{}, instant{j.asked, j.begun}
+	err = b.lines(ctx, j, func(line []byte) {
+		number, version := gjson.GetBytes(line, "id").Str, gjson.GetBytes(line, "meta.versionId").Uint()
+		first, given := b.given[number]
+		changes := b.changes[number]
+		if !given || seen[number] || version < first || version > first+uint64(len(changes)) {
+			b.find("an extract has a person twice, or one that it must not have, or a version that nobody wrote")
+		}
+		seen[strings.Clone(number)] = true
+		for i, change := range changes {
+			moment.heed(change, first+uint64(i) < version)
+		}
+	})
+	if b.judgeInstant(moment); len(seen) != len(b.given) {
+		b.find("an extract has %d of %d people", len(seen), len(b.given))
+	}
+	return len(seen), err
+}
+
+func (b *extractBench) judgeAnonymous(ctx context.Context, j bulkJob) (released, optedOut int, err error) {
+	seen, moment := map[string]bool{}, instant{j.asked, j.begun}
+	err = b.lines(ctx, j, func(line []byte) {
+		pseudonym := gjson.GetBytes(line, "identifier.0.value").Str
+		if seen[pseudonym] || bytes.Contains(line, []byte(`"name"`)) {
+			b.find("an extract without names has a person twice, or a name")
+		}
+		seen[strings.Clone(pseudonym)] = true
+	})
+	for some := range slices.Chunk(b.optOuts, 1000) {
+		var numbers []string
+		for _, o := range some {
+			numbers = append(numbers, o.number)
+		}
+		r := call.New(http.MethodPost, "/de-id/v1/pseudonymise")
+		r.Header.Set("Content-Type", "application/json")
+		r.Body = fmt.Appendf(nil, `{"domain":%q,"type":"nhs-number","values":["%s"]}`, extractDomain, strings.Join(numbers, `","`))
+		a, failed := b.ask(ctx, r)
+		pseudonyms := gjson.GetBytes(a.Body, "values").Array()
+		if len(pseudonyms) != len(some) {
+			return 0, 0, errors.Join(fmt.Errorf("pseudonyms: status %d: %.300s", a.Status, a.Body), failed)
+		}
+		for i, pseudonym := range pseudonyms {
+			if moment.heed(some[i].change, !seen[pseudonym.Str]); !seen[pseudonym.Str] {
+				optedOut++
+			}
+		}
+	}
+	if b.judgeInstant(moment); len(seen)+optedOut != len(b.plain) {
+		b.find("an extract without names has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
+	}
+	return len(seen), optedOut, err
+}
+
+// never is the acknowledgement time of an unacknowledged change.
+const never = time.Duration(math.MaxInt64)

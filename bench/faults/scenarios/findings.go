@@ -1,0 +1,38 @@
+package scenarios
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+)
+
+// findings collects descriptions of violations. They must not contain patient data.
+type findings struct {
+	mu  sync.Mutex
+	all []string
+}
+
+// mostFindings limits the findings kept. Later ones rarely add information.
+const mostFindings = 100
+
+func (f *findings) find(format string, values ...any) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.all) < mostFindings {
+		f.all = append(f.all, fmt.Sprintf(format, values...))
+	}
+}
+
+// countOf describes the number of findings, or returns "" if there are none.
+func countOf[T any](all []T) string {
+	if len(all) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d findings", len(all))
+}
+
+func (f *findings) list() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.all)
+}

@@ -1,0 +1,178 @@
+package scenarios
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/bench/faults"
+	"vertebra/bench/meter"
+	"vertebra/bench/people"
+	"vertebra/cluster/placement"
+)
+
+// IsolationRun configures Isolation.
+type IsolationRun struct {
+	// Kinds selects from IsolationKinds.
+	Kinds []string
+	// If set, OldBinary takes turns with Config.Binary.
+	OldBinary     string
+	Turns, People int
+	ReadRate      float64
+	// For is the minimum duration of the work, Baseline how long the capacity and reads alone are measured, and Settle
+	// the wait after the first load.
+	For, Baseline, Settle time.Duration
+}
+
+// Isolation measures read latency with and without each kind of background work. Every measurement uses a new cluster,
+// so that leftover work does not affect the next.
+func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns IsolationTurns, err error) {
+	c.Bare, c.Centres = true, 1
+	binaries := []string{c.Binary}
+	if run.OldBinary != "" {
+		binaries = append(binaries, run.OldBinary)
+	}
+	works := slices.DeleteFunc(isolationWorks(), func(w isolationWork) bool { return !slices.Contains(run.Kinds, w.kind) })
+	for turn := range run.Turns {
+		for _, work := range works {
+			for i := range binaries {
+				which := (i + turn) % len(binaries)
+				c.Binary = binaries[which]
+				b := &isolationBench{run: run, result: IsolationTurn{Kind: work.kind, Unit: work.unit, Old: which == 1}}
+				if err := faults.WithLab(ctx, c, "isolation", func(l *faults.Lab) error { return b.measure(ctx, l, work) }); err != nil {
+					return turns, fmt.Errorf("%s: %w", work.kind, err)
+				}
+				turns = append(turns, b.result)
+				c.Logf("turn %d, %s, %s: p99 of reads %.1f ms beside %.1f %s/s", turn+1, work.kind, b.result.build(),
+					faults.Milliseconds(b.result.Beside.P99), b.result.Rate, work.unit)
+			}
+		}
+	}
+	return turns, nil
+}
+
+// isolationBench is one measurement on one cluster.
+type isolationBench struct {
+	lab     *faults.Lab
+	run     IsolationRun
+	clients *isolationClients
+	// loaded counts the generated patients so far, and living are those of the first load that can be read.
+	loaded int
+	living []people.Person
+	result IsolationTurn
+}
+
+func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolationWork) error {
+	b.lab = l
+	if err := b.furnish(ctx); err != nil {
+		return err
+	}
+	defer b.clients.close()
+	if work.kind != kindQuality { // which measures the very work that the wait is for
+		_ = faults.Sleep(ctx, b.run.Settle)
+	}
+	if work.kind == kindOverload {
+		b.clients.capacity(ctx, b.run.Baseline/3) // to warm up
+		before, began := b.cpu(), time.Now()
+		if b.result.Capacity = b.clients.capacity(ctx, b.run.Baseline); b.result.Capacity == 0 {
+			return errors.Join(errors.New("no write succeeded"), ctx.Err())
+		}
+		b.result.WriteCPU = time.Duration(float64(b.cpu()-before) / b.result.Capacity / time.Since(began).Seconds())
+	}
+	b.result.Alone = b.readsBeside(ctx, func() { _ = faults.Sleep(ctx, b.run.Baseline) })
+	if work.prepare != nil {
+		if err := work.prepare(b, ctx); err != nil {
+			return err
+		}
+	}
+	var err error
+	b.result.Beside = b.readsBeside(ctx, func() {
+		began, total := time.Now(), 0
+		for err == nil && time.Since(began) < b.run.For {
+			var done int
+			done, err = work.step(b, ctx)
+			total += done
+		}
+		b.result.Rate = float64(total) / time.Since(began).Seconds()
+	})
+	if err == nil && work.kind == kindOverload {
+		span := min(b.run.Baseline, 3*time.Second) // with the warm-up, five seconds at most
+		b.clients.capacity(ctx, span*2/3)
+		b.result.CapacityAfter = b.clients.capacity(ctx, span)
+	}
+	return errors.Join(err, ctx.Err(), errors.Join(l.Crashes()...))
+}
+
+// furnish loads the patients while no requests arrive.
+func (b *isolationBench) furnish(ctx context.Context) error {
+	if err := b.lab.WaitHealthy(ctx, faults.ReadyTimeout); err != nil {
+		return err
+	}
+	before, began := b.cpu(), time.Now()
+	count, err := b.load(ctx)
+	if err != nil {
+		return err
+	}
+	b.result.IdleLoadRate = float64(count) / time.Since(began).Seconds()
+	b.result.LoadCPU = (b.cpu() - before) / time.Duration(max(count, 1))
+	generator := people.New(b.lab.Config.Seed)
+	for i := range b.run.People {
+		if p := generator.Person(i); p.Live {
+			b.living = append(b.living, p)
+		}
+	}
+	b.clients = newIsolationClients(b.lab.Nodes, b.living)
+	return nil
+}
+
+// cpu returns the CPU time that all nodes have used.
+func (b *isolationBench) cpu() (total time.Duration) {
+	for _, n := range b.lab.Nodes {
+		used, _ := meter.Server{Process: n.ProcessID()}.CPU()
+		total += used
+	}
+	return total
+}
+
+// readsBeside sends reads for as long as work runs.
+func (b *isolationBench) readsBeside(ctx context.Context, work func()) (reads RequestSummary) {
+	during(ctx, work, func(running context.Context) {
+		reads = offer(running, b.run.ReadRate, b.lab.Config.Seed, func(i int) int { return b.clients.read(ctx, i) })
+	})
+	return reads
+}
+
+// during runs observe with a context that ends when work returns, and waits for both.
+func during(ctx context.Context, work func(), observe func(context.Context)) {
+	running, stop := context.WithCancel(ctx)
+	var observer sync.WaitGroup
+	observer.Go(func() { observe(running) })
+	work()
+	stop()
+	observer.Wait()
+}
+
+// overload offers writes at twice the capacity.
+func (b *isolationBench) overload(ctx context.Context) (int, error) {
+	during(ctx, func() {
+		offering, stop := context.WithTimeout(ctx, b.run.For)
+		defer stop()
+		b.result.Writes = offer(offering, 2*b.result.Capacity, b.lab.Config.Seed+1, func(i int) int { return b.clients.write(ctx, i) })
+	}, func(running context.Context) {
+		leaders := map[placement.ShardID]string{}
+		for last := false; !last; _ = faults.Sleep(running, 250*time.Millisecond) {
+			last = running.Err() != nil
+			status, _ := b.lab.Status(ctx) // the next status shows a change that this one misses
+			for _, shard := range status.Shards {
+				if was := leaders[shard.ID]; was != "" && was != shard.Leader {
+					b.result.LeaderChanges++
+				}
+				leaders[shard.ID] = shard.Leader
+			}
+		}
+	})
+	return b.result.Writes.Succeeded, ctx.Err()
+}

@@ -1,0 +1,176 @@
+package scenarios
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/bench/call"
+	"vertebra/bench/drive"
+	"vertebra/bench/faults"
+	measured "vertebra/bench/outcome"
+	"vertebra/bench/people"
+)
+
+const (
+	// capacityClients is the number of closed-loop clients that measure the capacity.
+	capacityClients = 64
+	// maxOffered bounds the requests that an open loop has in progress. Further arrivals count as failed.
+	maxOffered = 8192
+)
+
+// RequestSummary describes the requests of one open loop. The percentiles are of those that succeeded.
+type RequestSummary struct {
+	Succeeded int `json:"succeeded"`
+	// Rejected requests got 429 with Retry-After. Failed ones got another error, or could not be sent.
+	Rejected int           `json:"rejected"`
+	Failed   int           `json:"failed"`
+	P50      time.Duration `json:"p50"`
+	P99      time.Duration `json:"p99"`
+}
+
+// offer calls send at a rate until ctx ends, however long earlier calls take, and waits for them. send receives the
+// number of the request, and returns its HTTP status. Latency counts from when the request was due.
+func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) (s RequestSummary) {
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	var inProgress atomic.Int64
+	latencies, began := measured.NewHistogram(), time.Now()
+	arrivals := drive.NewSchedule(drive.Paced{Rate: drive.Steady(rate), Seed: seed}, 24*time.Hour)
+	for i := 0; ctx.Err() == nil; i++ {
+		due, more := arrivals.Next()
+		if early := due - time.Since(began); !more || early > 0 && faults.Sleep(ctx, early) != nil {
+			break
+		}
+		requests.Go(func() {
+			status := 0
+			if inProgress.Add(1) <= maxOffered {
+				status = send(i)
+			}
+			inProgress.Add(-1)
+			mu.Lock()
+			defer mu.Unlock()
+			switch status {
+			case http.StatusOK:
+				s.Succeeded++
+				latencies.Record(time.Since(began) - due)
+			case http.StatusTooManyRequests:
+				s.Rejected++
+			default:
+				s.Failed++
+			}
+		})
+	}
+	requests.Wait()
+	s.P50, s.P99 = latencies.At(50), latencies.At(99)
+	return s
+}
+
+// isolationClients reads and changes unrestricted patients through all nodes. It is safe for concurrent use.
+type isolationClients struct {
+	nodes   []*faults.Node
+	numbers []string
+	// writable holds the patients that no write is in progress for.
+	writable chan patientVersion
+
+	mu   sync.Mutex
+	idle map[*faults.Node][]faults.Client
+}
+
+// patientVersion is a patient's current version, or 0 after a write whose outcome is unknown.
+type patientVersion struct {
+	number  string
+	version uint64
+}
+
+func newIsolationClients(nodes []*faults.Node, living []people.Person) *isolationClients {
+	c := &isolationClients{nodes: nodes, writable: make(chan patientVersion, len(living)), idle: map[*faults.Node][]faults.Client{}}
+	for _, p := range living {
+		if meta := gjson.GetBytes(p.Resource, "meta"); meta.Get("security.0.code").Str == "U" {
+			c.numbers = append(c.numbers, string(p.Number))
+			c.writable <- patientVersion{string(p.Number), meta.Get("versionId").Uint()}
+		}
+	}
+	return c
+}
+
+func (c *isolationClients) close() {
+	for _, clients := range c.idle {
+		for _, one := range clients {
+			one.Close()
+		}
+	}
+}
+
+// send sends the i-th request over an idle connection, or a new one. The status is 0 if there is no valid response.
+func (c *isolationClients) send(ctx context.Context, i int, r call.Request) (status int, version uint64) {
+	n := c.nodes[i%len(c.nodes)]
+	c.mu.Lock()
+	if len(c.idle[n]) == 0 {
+		c.idle[n] = append(c.idle[n], faults.NewClient(15*time.Second))
+	}
+	last := len(c.idle[n]) - 1
+	one := c.idle[n][last]
+	c.idle[n] = c.idle[n][:last]
+	c.mu.Unlock()
+	one.Reuse = true
+	a, err := one.SendTo(ctx, n, r)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle[n] = append(c.idle[n], one)
+	if err != nil || a.Status == http.StatusTooManyRequests && a.Header.Get("Retry-After") == "" {
+		return 0, 0
+	}
+	return a.Status, a.Version()
+}
+
+func (c *isolationClients) get(ctx context.Context, i int, number string) (status int, version uint64) {
+	return c.send(ctx, i, call.New(http.MethodGet, call.Demographics+"/Patient/"+number))
+}
+
+func (c *isolationClients) read(ctx context.Context, i int) (status int) {
+	const stride = 7919 // a prime, so that reads do not follow the order of the writes
+	status, _ = c.get(ctx, i, c.numbers[i*stride%len(c.numbers)])
+	return status
+}
+
+// write sends a PATCH that changes no searchable field.
+func (c *isolationClients) write(ctx context.Context, i int) (status int) {
+	p := <-c.writable
+	defer func() { c.writable <- p }()
+	if p.version == 0 {
+		if status, p.version = c.get(ctx, i, p.number); status != http.StatusOK {
+			return status
+		}
+	}
+	body := fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 4+p.version%5)
+	status, version := c.send(ctx, i, call.Patch(p.number, strconv.FormatUint(p.version, 10), body))
+	if status != http.StatusTooManyRequests {
+		p.version = version
+	}
+	return status
+}
+
+// capacity returns the writes per second that closed-loop clients achieve.
+func (c *isolationClients) capacity(ctx context.Context, span time.Duration) float64 {
+	var clients sync.WaitGroup
+	var succeeded atomic.Int64
+	began := time.Now()
+	for i := range capacityClients {
+		clients.Go(func() {
+			for more := true; more; more = time.Since(began) < span && ctx.Err() == nil {
+				if c.write(ctx, i) == http.StatusOK {
+					succeeded.Add(1)
+				}
+			}
+		})
+	}
+	clients.Wait()
+	return float64(succeeded.Load()) / time.Since(began).Seconds()
+}

@@ -1,0 +1,153 @@
+package scenarios
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"vertebra/bench/faults"
+)
+
+// IsolationTurn is one measurement of one kind of work.
+type IsolationTurn struct {
+	Kind string `json:"kind"`
+	// Old is set for a turn of IsolationRun.OldBinary.
+	Old bool `json:"old"`
+	// IdleLoadRate is the patients per second of the first load, and LoadCPU the nodes' CPU time per patient meanwhile.
+	IdleLoadRate float64       `json:"idleLoadRate"`
+	LoadCPU      time.Duration `json:"loadCPU"`
+	// Alone and Beside are the reads without and with the work, which completed Rate units per second.
+	Alone  RequestSummary `json:"alone"`
+	Beside RequestSummary `json:"beside"`
+	Rate   float64        `json:"rate"`
+	Unit   string         `json:"unit"`
+
+	// The remaining fields are set for an overload. Capacities are writes per second, and WriteCPU is the nodes' CPU
+	// time per write at capacity.
+	Capacity      float64        `json:"capacity,omitzero"`
+	CapacityAfter float64        `json:"capacityAfter,omitzero"`
+	WriteCPU      time.Duration  `json:"writeCPU,omitzero"`
+	Writes        RequestSummary `json:"writes,omitzero"`
+	LeaderChanges int            `json:"leaderChanges"`
+}
+
+func (t IsolationTurn) build() string {
+	if t.Old {
+		return "old"
+	}
+	return "new"
+}
+
+func (t IsolationTurn) failedReads() int {
+	return t.Alone.Failed + t.Alone.Rejected + t.Beside.Failed + t.Beside.Rejected
+}
+
+// isolationFigure is a row of the report. Counts are added up over the turns; of other figures the median is shown.
+type isolationFigure struct {
+	name    string
+	value   float64
+	isCount bool
+}
+
+func (t IsolationTurn) figures() []isolationFigure {
+	all := []isolationFigure{
+		{"reads alone, p99 ms", faults.Milliseconds(t.Alone.P99), false},
+		{"reads beside, p50 ms", faults.Milliseconds(t.Beside.P50), false},
+		{"reads beside, p99 ms", faults.Milliseconds(t.Beside.P99), false},
+		{"failed reads", float64(t.failedReads()), true},
+		{t.Unit + "/s beside reads", t.Rate, false},
+	}
+	switch t.Kind {
+	case kindLoad:
+		return append(all, []isolationFigure{
+			{"patients/s without requests", t.IdleLoadRate, false},
+			{"rate beside reads / without", faults.Ratio(t.Rate, t.IdleLoadRate), false},
+			{"CPU per patient, ms", faults.Milliseconds(t.LoadCPU), false},
+		}...)
+	case kindOverload:
+		return append(all, []isolationFigure{
+			{"capacity, writes/s", t.Capacity, false},
+			{"CPU per write, ms", faults.Milliseconds(t.WriteCPU), false},
+			{"goodput / capacity", faults.Ratio(t.Rate, t.Capacity), false},
+			{"capacity afterwards / before", faults.Ratio(t.CapacityAfter, t.Capacity), false},
+			{"accepted writes, p99 ms", faults.Milliseconds(t.Writes.P99), false},
+			{"rejected writes", float64(t.Writes.Rejected), true},
+			{"failed writes", float64(t.Writes.Failed), true},
+			{"leader changes", float64(t.LeaderChanges), true},
+		}...)
+	}
+	return all
+}
+
+// IsolationTurns is the result of Isolation.
+type IsolationTurns []IsolationTurn
+
+// summary combines the turns of one kind and binary. It returns nil if there are none.
+func (all IsolationTurns) summary(kind string, old bool) (figures []isolationFigure) {
+	values := map[string][]float64{}
+	for _, t := range all {
+		if t.Kind == kind && t.Old == old {
+			figures = t.figures()
+			for _, f := range figures {
+				values[f.name] = append(values[f.name], f.value)
+			}
+		}
+	}
+	for i, f := range figures {
+		sorted := slices.Sorted(slices.Values(values[f.name]))
+		figures[i].value = (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+		if f.isCount {
+			figures[i].value = 0
+			for _, count := range sorted {
+				figures[i].value += count
+			}
+		}
+	}
+	return figures
+}
+
+func (f isolationFigure) text() string {
+	if f.isCount || f.value >= 100 {
+		return fmt.Sprintf("%.0f", f.value)
+	}
+	return fmt.Sprintf("%.2f", f.value)
+}
+
+// WriteText implements [faults.Seen].
+func (all IsolationTurns) WriteText(w io.Writer) error {
+	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, kind := range IsolationKinds() {
+		figures, old := all.summary(kind, false), all.summary(kind, true)
+		if figures == nil {
+			continue
+		}
+		if fmt.Fprint(out, kind); old != nil {
+			fmt.Fprint(out, "\tnew\told\tnew / old")
+		}
+		for i, f := range figures {
+			if fmt.Fprintf(out, "\n  %s\t%s", f.name, f.text()); old != nil {
+				if fmt.Fprintf(out, "\t%s\t", old[i].text()); !f.isCount {
+					fmt.Fprintf(out, "%.3f", faults.Ratio(f.value, old[i].value))
+				}
+			}
+		}
+		fmt.Fprintln(out)
+	}
+	return out.Flush()
+}
+
+// Wrong implements [faults.Seen]. The old binary is only compared with, so its failures do not count.
+func (all IsolationTurns) Wrong() string {
+	reads, changes := 0, 0
+	for _, t := range all {
+		if !t.Old {
+			reads, changes = reads+t.failedReads(), changes+t.LeaderChanges
+		}
+	}
+	if reads+changes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d reads failed, and leadership changed %d times", reads, changes)
+}

@@ -1,0 +1,41 @@
+package scenarios
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOfferKeepsItsRateWhileResponsesAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		s := offer(ctx, 1000, 1, func(i int) int {
+			time.Sleep(2 * time.Second)
+			return []int{http.StatusOK, http.StatusTooManyRequests, http.StatusServiceUnavailable}[i%3]
+		})
+		if min(s.Succeeded, s.Rejected, s.Failed) < 900 || s.Succeeded > 1100 || s.P99.Round(time.Second) != 2*time.Second {
+			t.Errorf("got %+v, want about 1000 of each outcome and a latency of 2s", s)
+		}
+	})
+}
+
+func TestIsolationReport(t *testing.T) {
+	turn := func(old bool, p99 time.Duration, rejected int) IsolationTurn {
+		return IsolationTurn{Kind: kindLoad, Old: old, Beside: RequestSummary{P99: p99 * time.Millisecond, Rejected: rejected}}
+	}
+	turns := IsolationTurns{turn(true, 200, 7), turn(false, 90, 0), turn(false, 5, 0), turn(false, 4, 1)}
+	var text strings.Builder
+	if err := turns.WriteText(&text); err != nil {
+		t.Fatal(err)
+	}
+	if want := "p99 ms 5.00 200 0.025 failed reads 1 7"; !strings.Contains(strings.Join(strings.Fields(text.String()), " "), want) {
+		t.Errorf("the report lacks %q:\n%s", want, &text)
+	}
+	if turns[:3].Wrong() != "" || turns.Wrong() == "" {
+		t.Errorf("only the new binary's rejected read is a finding: %q, %q", turns[:3].Wrong(), turns.Wrong())
+	}
+}
