@@ -6,8 +6,7 @@ import "time"
 
 // Usage of other processes is available only on Linux.
 func processCPU(int) (time.Duration, bool) { return 0, false }
-func residentMemory(int) int64             { return 0 }
-func writtenBytes(int) int64               { return 0 }
+func procNumber(int, string, string) int64 { return 0 }
 
 // PeakMemory returns 0, because the peak resident size is available only on Linux.
 func PeakMemory(int) int64 { return 0 }
