@@ -39,7 +39,8 @@ type exampleRequest struct {
 }
 
 // examples returns the requests to send. It omits templates, responses, prescriptions (whose messages depend on each
-// other), forbidden updates such as removing a gender, and an alert and an opt-out with invalid NHS numbers.
+// other), forbidden updates such as removing a gender, an alert with an empty string, and an alert and an opt-out with
+// invalid NHS numbers.
 func (s exampleSandbox) examples(t *testing.T) (all []exampleRequest) {
 	add := func(files, path, as, form string, status int, header ...string) *exampleRequest {
 		all = append(all, exampleRequest{files: files, path: path, as: as, form: form, status: status, header: header})
@@ -66,7 +67,7 @@ func (s exampleSandbox) examples(t *testing.T) (all []exampleRequest) {
 	for files, operation := range map[string]string{
 		"spec/UploadScrBundle.json": "Bundle", "uat/upload_scr/success/*.json": "Bundle", "gp_summary/*.json": "Bundle",
 		"spec/SetPermission.json": "$setPermission", "uat/set_acs/success/*.json": "$setPermission",
-		"spec/AuditEvent.json": "AuditEvent", "alert/success.json": "AuditEvent", "alert/free_text*.json": "AuditEvent",
+		"spec/AuditEvent.json": "AuditEvent", "alert/success.json": "AuditEvent", "alert/free_text.json": "AuditEvent",
 	} {
 		add("services/scr/"+files, "/summary-care-record/FHIR/R4/"+operation, "user:clinician", "", 201)
 	}
