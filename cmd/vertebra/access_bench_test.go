@@ -19,6 +19,10 @@ import (
 	"vertebra/api"
 	"vertebra/api/framework/access"
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/loadcmd"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // BenchmarkAccess measures the cost of tokens, audit logging and TLS against a node that uses none of them. 64 clients
@@ -26,8 +30,8 @@ import (
 // result is the median CPU time per read, including the client's.
 func BenchmarkAccess(b *testing.B) {
 	readers := []*benchReader{
-		{name: "off", access: accessGateway}, {name: "tokens", access: accessStrict}, {name: "audit", access: accessGateway, audit: true},
-		{name: "tokens+audit", access: accessStrict, audit: true}, {name: "tokens+audit+TLS", access: accessStrict, audit: true, tls: true},
+		{name: "off", access: node.AccessGateway}, {name: "tokens", access: node.AccessStrict}, {name: "audit", access: node.AccessGateway, audit: true},
+		{name: "tokens+audit", access: node.AccessStrict, audit: true}, {name: "tokens+audit+TLS", access: node.AccessStrict, audit: true, tls: true},
 	}
 	for _, r := range readers {
 		r.start(b)
@@ -50,7 +54,7 @@ type benchReader struct {
 	name, access string
 	audit, tls   bool
 
-	node      *runningNode
+	node      *node.Running
 	base      string
 	transport http.Transport
 	headers   http.Header
@@ -59,38 +63,38 @@ type benchReader struct {
 
 // start starts the node and loads patients.
 func (r *benchReader) start(b *testing.B) {
-	s := settings{NodeID: "n1", DataCentre: "dc1", Data: b.TempDir(), HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
+	s := node.Settings{NodeID: "n1", DataCentre: "dc1", Data: b.TempDir(), HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Peer: "127.0.0.1:0", Gossip: "127.0.0.1:0",
 		Shards: 2, Replicas: 1, BootstrapExpect: 1, ElectionTimeout: 600 * time.Millisecond,
 		Access: r.access, Audit: r.audit, AuditRetention: time.Hour, AuditLocal: time.Hour}
-	into, log, scheme := loadSettings{Batch: 256, InFlight: 8, Application: "bench"}, slog.New(slog.DiscardHandler), "http://"
+	into, log, scheme := loadcmd.Settings{Batch: 256, InFlight: 8, Application: "bench"}, slog.New(slog.DiscardHandler), "http://"
 	if r.tls {
 		scheme, into.Certs = "https://", filepath.Join(b.TempDir(), "certs")
-		s.certs = r.trust(b, into.Certs, s.NodeID, log)
+		s.CertDirectory = r.trust(b, into.Certs, s.NodeID, log)
 	}
-	node, err := startNode(b.Context(), s, nodeDeps{log: log, registry: newRegistry(), ready: func() error { return nil }, attach: func(clusterOperator) {}, setWaitReason: func(string) {}})
+	running, err := node.Start(b.Context(), s, node.Deps{Log: log, Registry: node.NewRegistry(), Ready: func() error { return nil }, Attach: func(node.ClusterOperator) {}, SetWaitReason: func(string) {}})
 	if err != nil {
 		b.Fatal(err)
 	}
-	r.node = node
-	b.Cleanup(func() { r.transport.CloseIdleConnections(); _ = node.stop(context.Background()) })
+	r.node = running
+	b.Cleanup(func() { r.transport.CloseIdleConnections(); _ = running.Stop(context.Background()) })
 	r.headers = http.Header{"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {into.Application}}
-	if r.access == accessStrict {
+	if r.access == node.AccessStrict {
 		into.Token = "a-token-of-the-bench"
 		r.headers = http.Header{"Authorization": {"Bearer " + into.Token}}
 		caller := access.Caller{Mode: access.Application, Application: into.Application, Scopes: append(api.ServiceScopes(), access.LoadScope)}
-		if err := node.tokens.PutToken(b.Context(), access.TokenID(into.Token), caller); err != nil {
+		if err := running.Tokens.PutToken(b.Context(), access.TokenID(into.Token), caller); err != nil {
 			b.Fatal(err)
 		}
 	}
 	r.headers.Set("X-Request-ID", uuid.NewString())
-	r.base, into.GRPC = scheme+node.httpAddress+demographicsPath+"/Patient/", node.grpcAddress
+	r.base, into.GRPC = scheme+running.HTTPAddress+servecmd.DemographicsPath+"/Patient/", running.GRPCAddress
 	const people = 2000
-	p := &program{people: syntheticPatients, stderr: io.Discard}
-	if err := p.loadSynthetic(b.Context(), settings{Seed: 1, Patients: people, temporaryData: true}, into); err != nil {
+	p := &node.Runner{Program: cli.Program{People: cli.SyntheticPatients, Stderr: io.Discard}}
+	if err := servecmd.LoadSynthetic(b.Context(), p, node.Settings{Seed: 1, Patients: people, TemporaryData: true}, into); err != nil {
 		b.Fatal(err)
 	}
 	for i := range people {
-		r.numbers = append(r.numbers, numberOf(p.people(1)(i, nil)))
+		r.numbers = append(r.numbers, servecmd.NumberOf(p.People(1)(i, nil)))
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/node"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -32,7 +34,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	right, wrong := keyFile("right"), keyFile("wrong")
 	writeLog := func(fs storage.FS) string {
 		data := t.TempDir()
-		l, err := audit.Open(audit.Options{FS: auditFS{fs}, Dir: filepath.Join(data, auditDir), Name: "n1@ab",
+		l, err := audit.Open(audit.Options{FS: node.AuditFS{FS: fs}, Dir: filepath.Join(data, node.AuditDir), Name: "n1@ab",
 			Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +52,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	encrypted, plain, emptied := writeLog(sealed.New(storage.OSFS(), keys, sealed.Options{})), writeLog(storage.OSFS()), writeLog(storage.OSFS())
-	segments, _ := filepath.Glob(filepath.Join(emptied, auditDir, "*.audit"))
+	segments, _ := filepath.Glob(filepath.Join(emptied, node.AuditDir, "*.audit"))
 	for _, name := range segments {
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)
@@ -61,12 +63,12 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		status    int
 		says      string
 	}{
-		{encrypted, "", exitUsage, "the data directory is encrypted: give --encryption-key-file"},
-		{encrypted, wrong, exitUsage, "wrong encryption key"},
+		{encrypted, "", cli.ExitUsage, "the data directory is encrypted: give --encryption-key-file"},
+		{encrypted, wrong, cli.ExitUsage, "wrong encryption key"},
 		{encrypted, right, 0, "0 findings"},
 		{plain, "", 0, "0 findings"},
 		{plain, right, 0, "0 findings"},
-		{emptied, "", exitFindings, "all of the log was removed"},
+		{emptied, "", cli.ExitFindings, "all of the log was removed"},
 	} {
 		p := newTestProgram()
 		arguments := []string{"audit", "verify", "--data", c.data}
@@ -96,7 +98,7 @@ func TestAuditRejectsUnexpectedResponse(t *testing.T) {
 		node := httptest.NewServer(answer)
 		defer node.Close()
 		p := newTestProgram()
-		p.stdin = strings.NewReader("9000000009\n")
+		p.Stdin = strings.NewReader("9000000009\n")
 		status := p.run(t.Context(), []string{"audit", "person", "--application", "a", "--admin", node.Listener.Addr().String()})
 		if status == 0 || strings.Contains(p.out.String(), "OperationOutcome") || p.err.String() == "" {
 			t.Errorf("%s: status %d: %s%s", name, status, p.out.String(), p.err.String())

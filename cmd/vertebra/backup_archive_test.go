@@ -14,12 +14,15 @@ import (
 	"time"
 
 	"vertebra/cluster/backup"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/datacmd"
 	"vertebra/lab/labbucket"
 )
 
 func TestBackupScheduleChangesOnlyWhatIsGiven(t *testing.T) {
 	t.Parallel()
-	current := backup.Schedule{Archive: "/backups", Every: 2 * day, Keep: 365 * day, Rate: 1 << 20, VerifyEvery: 7 * day}
+	current := backup.Schedule{Archive: "/backups", Every: 2 * datacmd.Day, Keep: 365 * datacmd.Day, Rate: 1 << 20, VerifyEvery: 7 * datacmd.Day}
 	var posted atomic.Pointer[backup.Schedule]
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var s backup.Schedule
@@ -27,7 +30,7 @@ func TestBackupScheduleChangesOnlyWhatIsGiven(t *testing.T) {
 		var response any = backup.Report{Plan: backup.Plan{Schedule: &current}}
 		switch path.Base(r.URL.Path) {
 		case "expired":
-			response = expiredBackups{int((current.Keep - s.Keep) / current.Every)}
+			response = adminapi.ExpiredBackups{Count: int((current.Keep - s.Keep) / current.Every)}
 		case "schedule":
 			posted.Store(&s)
 		}
@@ -42,14 +45,14 @@ func TestBackupScheduleChangesOnlyWhatIsGiven(t *testing.T) {
 		{"--every 6h", "last 365d", func(s *backup.Schedule) { s.Every = 6 * time.Hour }},
 		{"--rate off --verify-every off", "is off", func(s *backup.Schedule) { s.Rate, s.VerifyEvery = 0, -1 }},
 		{"--append-only", "backup prune", func(s *backup.Schedule) { s.AppendOnly = true }},
-		{"--keep 361d", "deletes 2 ", func(s *backup.Schedule) { s.Keep = 361 * day }},
+		{"--keep 361d", "deletes 2 ", func(s *backup.Schedule) { s.Keep = 361 * datacmd.Day }},
 		{"--keep 6m", "would delete 182 backups", nil},
 		{"--keep 6m --yes", "deletes 182 ", func(s *backup.Schedule) { s.Keep = 6 * time.Minute }},
 		{"--verify-every daily", "such as 6h", nil},
 	} {
 		status, out := w.run("", strings.Fields("backup schedule /backups "+c.flags)...)
 		got, want := posted.Swap(nil), current
-		ok := status == exitUsage && got == nil
+		ok := status == cli.ExitUsage && got == nil
 		if c.change != nil {
 			c.change(&want)
 			ok = status == 0 && *got == want

@@ -21,6 +21,9 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
 	"vertebra/lab/labbucket"
 )
 
@@ -34,8 +37,8 @@ type pageWalk struct {
 }
 
 func (w *pageWalk) run(stdin string, arguments ...string) (status int, out string) {
-	var said lockedBuffer
-	p := program{stdout: &said, stderr: &said, stdin: strings.NewReader(stdin), environ: []string{"VERTEBRA_ADMIN=" + w.admin}}
+	var said cmdtest.LockedBuffer
+	p := &application{Runner: node.Runner{Program: cli.Program{Stdout: &said, Stderr: &said, Stdin: strings.NewReader(stdin), Environ: []string{"VERTEBRA_ADMIN=" + w.admin}}}}
 	ctx, cancel := context.WithTimeout(w.t.Context(), 3*time.Minute) // --wait has no timeout
 	defer cancel()
 	return p.run(ctx, arguments), said.String()
@@ -197,16 +200,16 @@ func TestBackupPages(t *testing.T) {
 		status    int
 		want      string
 	}{
-		{[]string{"backup", "verify", folder}, exitFindings, "part-000000: it is damaged"},
-		{append(restore[:9:9], "--at", strings.Replace(strings.Replace(w.names[pageTime], "T", " ", 1), "Z", " utc", 1)), exitFindings, "part-000000: it is damaged"},
-		{append(restore[:9:9], "--at", "2020-01-01T00:00:00+01:00"), exitFailed, "its oldest moment is"},
-		{append(restore[:9:9], "--at", "2026-12-24 06:00"), exitUsage, "with seconds and a zone"},
-		{[]string{"backup", "list", dir}, exitFailed, "there is no backup in"},
-		{[]string{"backup", "create", people}, exitFailed, "not a directory"},
-		{[]string{"backup", "create", folder, "--rate", "fast"}, exitUsage, "such as 20MiB"},
-		{[]string{"backup", "schedule", folder, "--every", "1s"}, exitUsage, "apart at least"},
-		{[]string{"backup", "schedule", folder, "--keep", "two weeks"}, exitUsage, "such as 30m, 6h or 14d"},
-		{[]string{"backup", "person", folder}, exitUsage, "no NHS number"},
+		{[]string{"backup", "verify", folder}, cli.ExitFindings, "part-000000: it is damaged"},
+		{append(restore[:9:9], "--at", strings.Replace(strings.Replace(w.names[pageTime], "T", " ", 1), "Z", " utc", 1)), cli.ExitFindings, "part-000000: it is damaged"},
+		{append(restore[:9:9], "--at", "2020-01-01T00:00:00+01:00"), cli.ExitFailed, "its oldest moment is"},
+		{append(restore[:9:9], "--at", "2026-12-24 06:00"), cli.ExitUsage, "with seconds and a zone"},
+		{[]string{"backup", "list", dir}, cli.ExitFailed, "there is no backup in"},
+		{[]string{"backup", "create", people}, cli.ExitFailed, "not a directory"},
+		{[]string{"backup", "create", folder, "--rate", "fast"}, cli.ExitUsage, "such as 20MiB"},
+		{[]string{"backup", "schedule", folder, "--every", "1s"}, cli.ExitUsage, "apart at least"},
+		{[]string{"backup", "schedule", folder, "--keep", "two weeks"}, cli.ExitUsage, "such as 30m, 6h or 14d"},
+		{[]string{"backup", "person", folder}, cli.ExitUsage, "no NHS number"},
 	} {
 		if status, out := w.run("", c.arguments...); status != c.status || !strings.Contains(out, c.want) {
 			t.Errorf("%v: status %d: %s", c.arguments, status, out)
@@ -214,7 +217,7 @@ func TestBackupPages(t *testing.T) {
 	}
 }
 
-// syntheticPatients returns synthetic patients in the format that `load` reads.
+// SyntheticPatients returns synthetic patients in the format that `load` reads.
 func (w *pageWalk) syntheticPatients(count int) string {
 	out, err := exec.Command(w.binary, "generate", "--patients", fmt.Sprint(count)).Output()
 	if err != nil {

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
 )
 
 // Invalid flags are reported by name before any process starts.
@@ -23,7 +25,7 @@ func TestBenchFaultsUsageErrors(t *testing.T) {
 	} {
 		p := newTestProgram()
 		status := p.run(t.Context(), append([]string{"bench"}, strings.Fields(test.arguments)...))
-		if status != exitUsage || !strings.Contains(p.err.String(), test.flag+": ") {
+		if status != cli.ExitUsage || !strings.Contains(p.err.String(), test.flag+": ") {
 			t.Errorf("%s: status %d: %s", test.arguments, status, p.err.String())
 		}
 	}

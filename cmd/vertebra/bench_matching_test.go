@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
 )
 
 // On a node loaded as documented, the care workload gets correct responses before and after deaths are registered.
@@ -18,7 +20,7 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 	run := func(args ...string) string {
 		t.Helper()
 		p := newTestProgram()
-		p.people = syntheticPatients
+		p.People = cli.SyntheticPatients
 		if status := p.run(t.Context(), args); status != 0 {
 			t.Fatalf("%v: status %d: %s%s", args, status, p.out.String(), p.err.String())
 		}
@@ -31,7 +33,7 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 	if report := run(append(recall, "--writes", "50", "--seconds", "1")...); strings.Count(report, " 0 differ from the scan") != 3 {
 		t.Error(report)
 	}
-	if p := newTestProgram(); p.run(t.Context(), append(recall, "--writes", "0", "--vaccinations", "100")) != exitFindings { // the node lacks most of them
+	if p := newTestProgram(); p.run(t.Context(), append(recall, "--writes", "0", "--vaccinations", "100")) != cli.ExitFindings { // the node lacks most of them
 		t.Error(p.out.String(), p.err.String())
 	}
 	care := []string{"bench", "run", "--workload", "care", "--http", node.http, "--grpc", node.grpc, "--admin", node.admin,

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
 )
 
 func TestScenarioUsageErrors(t *testing.T) {
@@ -21,7 +23,7 @@ func TestScenarioUsageErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()
-			if status := p.run(t.Context(), append([]string{"bench"}, c.args...)); status != exitUsage || !strings.Contains(p.err.String(), c.want) {
+			if status := p.run(t.Context(), append([]string{"bench"}, c.args...)); status != cli.ExitUsage || !strings.Contains(p.err.String(), c.want) {
 				t.Errorf("status %d, %s", status, p.err.String())
 			}
 		})

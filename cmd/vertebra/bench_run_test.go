@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"vertebra/bench/outcome"
+	"vertebra/cmd/vertebra/benchcmd"
+	"vertebra/cmd/vertebra/cli"
 )
 
 // Invalid flags are reported by name before any process starts.
@@ -39,7 +41,7 @@ func TestBenchRunUsageErrors(t *testing.T) {
 	} {
 		p := newTestProgram()
 		status := p.run(t.Context(), append([]string{"bench"}, strings.Fields(test.arguments)...))
-		if status != exitUsage || !strings.Contains(p.err.String(), test.flag) {
+		if status != cli.ExitUsage || !strings.Contains(p.err.String(), test.flag) {
 			t.Errorf("%s: status %d: %s", test.arguments, status, p.err.String())
 		}
 	}
@@ -83,10 +85,10 @@ func TestBenchFiles(t *testing.T) {
 		says      string
 	}{
 		{[]string{"compare", same, same}, 0, "cannot tell"},
-		{[]string{"compare", same, slower}, exitFindings, "slower"},
+		{[]string{"compare", same, slower}, cli.ExitFindings, "slower"},
 		{[]string{"compare", slower, same, "--paired"}, 0, "faster"},
 		{[]string{"gate", "--limits", limits, same}, 0, ""},
-		{[]string{"gate", "--limits", limits, same, slower}, exitFindings, ""},
+		{[]string{"gate", "--limits", limits, same, slower}, cli.ExitFindings, ""},
 		{[]string{"report", "--html", page, same, slower}, 0, "patient-read"},
 	} {
 		p := newTestProgram()
@@ -117,9 +119,9 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 		{run(0, 7, ""), false, "7 operations could not be sent"},
 		{run(0, 7, ""), true, ""},
 	} {
-		err := runError(test.run, test.rates)
-		var status *statusError
-		if test.says == "" && err != nil || test.says != "" && (!errors.As(err, &status) || status.status != exitFindings || !strings.Contains(err.Error(), test.says)) {
+		err := benchcmd.RunError(test.run, test.rates)
+		var status *cli.StatusError
+		if test.says == "" && err != nil || test.says != "" && (!errors.As(err, &status) || status.Status != cli.ExitFindings || !strings.Contains(err.Error(), test.says)) {
 			t.Errorf("%+v: %v, want %q", test.run.Phases, err, test.says)
 		}
 	}
@@ -127,7 +129,7 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 	p := newTestProgram()
 	status := p.run(t.Context(), []string{"bench", "run", "--http", address, "--grpc", address, "--people", "40", "--clients", "1", "--warm-up", "0s",
 		"--turns", "1", "--measure", "100ms", "--rate", "1000000"})
-	if status != exitFindings || !strings.Contains(p.err.String(), "the rate was not sustained") {
+	if status != cli.ExitFindings || !strings.Contains(p.err.String(), "the rate was not sustained") {
 		t.Errorf("a rate that nobody holds: status %d, %s%s", status, p.out.String(), p.err.String())
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"vertebra/bench"
 	"vertebra/bench/people"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 func TestBenchUsageErrors(t *testing.T) {
@@ -30,7 +32,7 @@ func TestBenchUsageErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()
-			if status := p.run(t.Context(), append([]string{"bench"}, c.args...)); status != exitUsage || !strings.Contains(p.err.String(), c.want) {
+			if status := p.run(t.Context(), append([]string{"bench"}, c.args...)); status != cli.ExitUsage || !strings.Contains(p.err.String(), c.want) {
 				t.Errorf("status %d, %s", status, p.err.String())
 			}
 		})
@@ -43,7 +45,7 @@ func startReads(t *testing.T, patients int) (address string) {
 	bodies := map[string][]byte{}
 	for i := range patients {
 		if p := people.New(1).Person(i); p.Live {
-			bodies[demographicsPath+"/Patient/"+string(p.Number)] = p.Resource
+			bodies[servecmd.DemographicsPath+"/Patient/"+string(p.Number)] = p.Resource
 		}
 	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -86,12 +88,12 @@ func TestBenchReportsErrors(t *testing.T) {
 	args := []string{"bench", "--http", address, "--admin", "", "--seconds", "1", "--warm-up", "0"}
 	p := newTestProgram()
 	status := p.run(t.Context(), append(args, "--patients", "40", "--workload", "trace-exact"))
-	if status != exitFindings || !strings.Contains(p.out.String(), "HTTP 404") || !strings.Contains(p.err.String(), "incorrect response") {
+	if status != cli.ExitFindings || !strings.Contains(p.out.String(), "HTTP 404") || !strings.Contains(p.err.String(), "incorrect response") {
 		t.Errorf("no search: status %d, %s%s", status, p.out.String(), p.err.String())
 	}
 	p = newTestProgram()
 	status = p.run(t.Context(), append(args, "--patients", "40", "--seed", "2", "--workload", "none"))
-	if status != exitFailed || !strings.Contains(p.err.String(), "--seed") {
+	if status != cli.ExitFailed || !strings.Contains(p.err.String(), "--seed") {
 		t.Errorf("other people: status %d, %s", status, p.err.String())
 	}
 }
@@ -99,7 +101,7 @@ func TestBenchReportsErrors(t *testing.T) {
 // bench records ignores VERTEBRA_LOAD, which is a file name for dev.
 func TestBenchRecordsIgnoresLoadVariable(t *testing.T) {
 	p := newTestProgram("VERTEBRA_LOAD=people.ndjson")
-	if status := p.run(t.Context(), []string{"bench", "records", "--http", "127.0.0.1:1"}); status != exitFailed {
+	if status := p.run(t.Context(), []string{"bench", "records", "--http", "127.0.0.1:1"}); status != cli.ExitFailed {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 }

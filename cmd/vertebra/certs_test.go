@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/certscmd"
+	"vertebra/cmd/vertebra/node"
 )
 
 // A node picks up new gossip keys, even if they changed during startup or were world-readable at first.
@@ -28,7 +30,7 @@ func TestChangedGossipKeys(t *testing.T) {
 	seen := folder.GossipStamp()
 	add := func() {
 		t.Helper()
-		key, err := newKey("")
+		key, err := certscmd.NewKey("")
 		if err == nil {
 			_, err = certs.AddKey(dir, key)
 		}
@@ -40,10 +42,10 @@ func TestChangedGossipKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var taken atomic.Int32
-		go watchCerts(ctx, folder, seen, func() error { taken.Add(1); return nil }, log)
+		go node.WatchCerts(ctx, folder, seen, func() error { taken.Add(1); return nil }, log)
 		expect := func(want int32, when string) {
 			t.Helper()
-			time.Sleep(5 * watchEvery)
+			time.Sleep(5 * node.WatchEvery)
 			synctest.Wait()
 			if got := taken.Load(); got != want {
 				t.Errorf("%s: taken %d times, want %d", when, got, want)

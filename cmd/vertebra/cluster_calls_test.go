@@ -18,12 +18,15 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/clustercmd"
+	"vertebra/cmd/vertebra/node"
 )
 
 // post sends a request directly to the cluster API.
 func (s *clusterStage) post(t *testing.T, path, body string, header ...string) (*http.Response, string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.admin.address()+"/cluster/v1/"+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+s.admin.Address()+"/cluster/v1/"+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,10 +53,10 @@ func TestClusterCallsThatAreRefused(t *testing.T) {
 		status     int
 		code       string
 	}{
-		{"nodes/n9/drain", "{}", "", 404, codeNoNode},
-		{"nodes/n1/remove", `{"lost":true}`, "", 409, codeRefused},
-		{"shards/9/transfer", `{"to":"n1"}`, "", 404, codeNoShard},
-		{"shards/1/move", `{"from":"n2","to":"n3"}`, "fails cluster: no leader", 503, codeUnavailable},
+		{"nodes/n9/drain", "{}", "", 404, adminapi.CodeNoNode},
+		{"nodes/n1/remove", `{"lost":true}`, "", 409, adminapi.CodeRefused},
+		{"shards/9/transfer", `{"to":"n1"}`, "", 404, adminapi.CodeNoShard},
+		{"shards/1/move", `{"from":"n2","to":"n3"}`, "fails cluster: no leader", 503, adminapi.CodeUnavailable},
 	} {
 		stage := openStage(t, newFakeCluster(t, 3, "leeds", "london", "exeter", "leeds", "exeter"))
 		if test.event != "" {
@@ -87,10 +90,10 @@ func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
 		{"explain", `{"subject":"943 476 5918"}`},
 		{"explain", `{"subject":""}`},
 		{"explain", `{"subject":"control/` + strings.Repeat("x", 200) + `"}`},
-		{"nodes/n1/drain", `{` + strings.Repeat(" ", maxClusterBytes) + `}`},
+		{"nodes/n1/drain", `{` + strings.Repeat(" ", adminapi.MaxClusterBytes) + `}`},
 	} {
 		answer, text := stage.post(t, test[0], test[1])
-		if answer.StatusCode != http.StatusBadRequest || gjson.Get(text, "code").String() != codeBad {
+		if answer.StatusCode != http.StatusBadRequest || gjson.Get(text, "code").String() != adminapi.CodeBad {
 			t.Errorf("%s %.50s: %d %s", test[0], test[1], answer.StatusCode, text)
 		}
 	}
@@ -105,7 +108,7 @@ func TestClusterRemoveRequiresForce(t *testing.T) {
 	stage.cluster.happen(t, "down n2")
 	stage.cluster.happen(t, "down n3")
 	answer, text := stage.post(t, "nodes/n2/remove", `{"lost":true}`)
-	if answer.StatusCode != http.StatusConflict || gjson.Get(text, "code").String() != codeStopsShards || len(stage.cluster.asked) > 0 {
+	if answer.StatusCode != http.StatusConflict || gjson.Get(text, "code").String() != adminapi.CodeStopsShards || len(stage.cluster.asked) > 0 {
 		t.Errorf("%d %s, asked %q", answer.StatusCode, text, stage.cluster.asked)
 	}
 	answer, text = stage.post(t, "nodes/n2/remove", `{"lost":true,"force":true}`)
@@ -117,15 +120,15 @@ func TestClusterRemoveRequiresForce(t *testing.T) {
 // A cross-origin request from an operator's browser must not move shards or register applications.
 func TestClusterCallsOfOtherOrigins(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
-	stage.admin.mux.HandleFunc("/admin/v1/", func(http.ResponseWriter, *http.Request) { t.Error("a node's own call is made") })
+	stage.admin.Mux.HandleFunc("/admin/v1/", func(http.ResponseWriter, *http.Request) { t.Error("a node's own call is made") })
 	for _, header := range [][2]string{{"Origin", "https://example.org"}, {"Sec-Fetch-Site", "cross-site"}} {
 		if answer, _ := stage.post(t, "nodes/n1/drain", "{}", header[0], header[1]); answer.StatusCode != http.StatusForbidden {
 			t.Errorf("%v: %d", header, answer.StatusCode)
 		}
-		request := httptest.NewRequest(http.MethodPost, "http://"+stage.admin.address()+"/admin/v1/applications", strings.NewReader("{}"))
+		request := httptest.NewRequest(http.MethodPost, "http://"+stage.admin.Address()+"/admin/v1/applications", strings.NewReader("{}"))
 		request.Header.Set(header[0], header[1])
 		answer := httptest.NewRecorder()
-		if stage.admin.server.Handler.ServeHTTP(answer, request); answer.Code != http.StatusForbidden {
+		if stage.admin.Server.Handler.ServeHTTP(answer, request); answer.Code != http.StatusForbidden {
 			t.Errorf("of the node's own, %v: %d", header, answer.Code)
 		}
 	}
@@ -146,7 +149,7 @@ func TestAdminRejectsDNSRebinding(t *testing.T) {
 		request.Header.Set("Origin", "http://"+host)
 		request.Header.Set("Sec-Fetch-Site", "same-origin")
 		answer := httptest.NewRecorder()
-		if stage.admin.server.Handler.ServeHTTP(answer, request); answer.Code != want {
+		if stage.admin.Server.Handler.ServeHTTP(answer, request); answer.Code != want {
 			t.Errorf("%q: %d, want %d", host, answer.Code, want)
 		}
 	}
@@ -163,7 +166,7 @@ func TestClusterExplainOmitsSubject(t *testing.T) {
 		told.WriteString(text)
 	}
 	ask(`{"subject":"9434765919"}`)
-	admin.cluster.attach(stage.cluster)
+	admin.Cluster.Attach(stage.cluster)
 	for _, body := range []string{`{"subject":"9434765919"}`, `{"subject":"943 476 5918"}`, `{"subject":9434765919}`, `{"9434765919":1}`, `9434765919`} {
 		ask(body)
 	}
@@ -186,16 +189,16 @@ func TestClusterErrorResponses(t *testing.T) {
 		status int
 		code   string
 	}{
-		{fmt.Errorf("x: %w", cluster.ErrNoSuchNode), 404, codeNoNode},
-		{cluster.ErrNoSuchShard, 404, codeNoShard},
-		{fmt.Errorf("x: %w", &cluster.RefusedError{Reason: "no"}), 409, codeRefused},
-		{&cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}, 503, codeUnavailable},
-		{cluster.ErrOutcomeUnknown, 503, codeUnknown},
-		{context.DeadlineExceeded, 503, codeUnknown},
-		{cluster.ErrClosed, 503, codeUnavailable},
-		{errors.New("disk"), 503, codeUnavailable},
+		{fmt.Errorf("x: %w", cluster.ErrNoSuchNode), 404, adminapi.CodeNoNode},
+		{cluster.ErrNoSuchShard, 404, adminapi.CodeNoShard},
+		{fmt.Errorf("x: %w", &cluster.RefusedError{Reason: "no"}), 409, adminapi.CodeRefused},
+		{&cluster.RetryError{Err: cluster.ErrUnavailable, After: time.Second}, 503, adminapi.CodeUnavailable},
+		{cluster.ErrOutcomeUnknown, 503, adminapi.CodeUnknown},
+		{context.DeadlineExceeded, 503, adminapi.CodeUnknown},
+		{cluster.ErrClosed, 503, adminapi.CodeUnavailable},
+		{errors.New("disk"), 503, adminapi.CodeUnavailable},
 	} {
-		if got := toCallError(test.err); got.Status != test.status || got.Code != test.code {
+		if got := node.ToCallError(test.err); got.Status != test.status || got.Code != test.code {
 			t.Errorf("%v: %+v", test.err, got)
 		}
 	}
@@ -208,14 +211,14 @@ func TestClusterErrorResponses(t *testing.T) {
 
 // slowComparison is a comparison that runs until end is signalled or the client disconnects.
 type slowComparison struct {
-	clusterOperator
+	node.ClusterOperator
 	begun, end chan struct{}
 	ended      chan error
 }
 
 func (s slowComparison) CompareReplicas(ctx context.Context, report func(cluster.Comparison)) error {
 	close(s.begun)
-	report(cluster.Comparison{Shard: 1, Differ: slices.Repeat([]string{"x"}, 3*maxDiffer)})
+	report(cluster.Comparison{Shard: 1, Differ: slices.Repeat([]string{"x"}, 3*adminapi.MaxDiffer)})
 	select {
 	case <-s.end:
 	case <-ctx.Done():
@@ -228,14 +231,14 @@ func (s slowComparison) CompareReplicas(ctx context.Context, report func(cluster
 func TestClusterCheckStopsOnDisconnect(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds"))
 	slow := slowComparison{stage.cluster, make(chan struct{}), make(chan struct{}), make(chan error, 1)}
-	stage.admin.cluster.attach(slow)
+	stage.admin.Cluster.Attach(slow)
 	ctx, cancel := context.WithCancel(t.Context())
-	client := newOperatorClient([]string{stage.admin.address()}, clusterPrefix, nil)
-	defer client.close()
+	client := adminapi.NewClient([]string{stage.admin.Address()}, adminapi.ClusterPrefix, nil)
+	defer client.Close()
 	listened := make(chan error)
 	go func() {
-		listened <- client.compare(ctx, func(line comparisonLine) {
-			if len(line.Differ) != maxDiffer {
+		listened <- client.Compare(ctx, func(line adminapi.ComparisonLine) {
+			if len(line.Differ) != adminapi.MaxDiffer {
 				t.Errorf("%d disagreements in a line", len(line.Differ))
 			}
 		})
@@ -253,20 +256,6 @@ func TestClusterCheckStopsOnDisconnect(t *testing.T) {
 	}
 }
 
-// A comparison response without its final line is an error.
-func TestClusterCheckWithoutAnEnd(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintln(w, `{"shard":1,"slots":7}`)
-	}))
-	defer server.Close()
-	client := newOperatorClient([]string{server.Listener.Addr().String()}, clusterPrefix, nil)
-	defer client.close()
-	lines := 0
-	if err := client.compare(t.Context(), func(comparisonLine) { lines++ }); err == nil || lines != 1 {
-		t.Errorf("%d lines, %v", lines, err)
-	}
-}
-
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
@@ -275,27 +264,29 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 func TestClusterWait(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	onPrint := func() {}
-	wait := func(ctx context.Context, goal goal) (string, error) {
+	wait := func(ctx context.Context, goal clustercmd.Goal) (string, error) {
 		p := newTestProgram()
-		p.stderr = writerFunc(func(b []byte) (int, error) { onPrint(); return p.err.Write(b) })
-		c := &clusterCommand{operator: operator{program: &p.program}, every: time.Millisecond, timeout: time.Minute, client: newOperatorClient([]string{stage.admin.address()}, clusterPrefix, nil)}
-		defer c.client.close()
-		err := c.waitFor(ctx, goal)
+		p.Stderr = writerFunc(func(b []byte) (int, error) { onPrint(); return p.err.Write(b) })
+		c := &clustercmd.Session{Operator: adminapi.Operator{Program: &p.Program}, Every: time.Millisecond, Timeout: time.Minute, Client: adminapi.NewClient([]string{stage.admin.Address()}, adminapi.ClusterPrefix, nil)}
+		defer c.Client.Close()
+		err := c.WaitFor(ctx, goal)
 		return p.err.String(), err
 	}
 	looks := 0
-	text, err := wait(t.Context(), func(placement.Status) waitProgress {
+	text, err := wait(t.Context(), func(placement.Status) clustercmd.WaitProgress {
 		looks++
-		return waitProgress{text: "on its way", stuck: map[bool]string{true: "a stone"}[looks%blockedPolls != 0], done: looks == 5*blockedPolls}
+		return clustercmd.WaitProgress{Text: "on its way", Stuck: map[bool]string{true: "a stone"}[looks%clustercmd.BlockedPolls != 0], Done: looks == 5*clustercmd.BlockedPolls}
 	})
 	if err != nil || text != "on its way\n" {
 		t.Errorf("that it is stuck now and then ends it: %v, %q", err, text)
 	}
-	if _, err = wait(t.Context(), func(placement.Status) waitProgress { return waitProgress{text: "on its way", stuck: "a stone"} }); err == nil || err.Error() != "blocked: a stone" {
+	if _, err = wait(t.Context(), func(placement.Status) clustercmd.WaitProgress {
+		return clustercmd.WaitProgress{Text: "on its way", Stuck: "a stone"}
+	}); err == nil || err.Error() != "blocked: a stone" {
 		t.Errorf("stuck: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = wait(ctx, func(placement.Status) waitProgress { cancel(); return waitProgress{text: "half"} })
+	_, err = wait(ctx, func(placement.Status) clustercmd.WaitProgress { cancel(); return clustercmd.WaitProgress{Text: "half"} })
 	if err == nil || !strings.Contains(err.Error(), "interrupted; the operation continues in the background. Last seen: half") {
 		t.Errorf("interrupted: %v", err)
 	}
@@ -303,74 +294,8 @@ func TestClusterWait(t *testing.T) {
 	ctx, cancel = context.WithCancel(t.Context())
 	defer cancel()
 	onPrint = cancel
-	text, err = wait(ctx, func(placement.Status) waitProgress { return waitProgress{done: true} })
+	text, err = wait(ctx, func(placement.Status) clustercmd.WaitProgress { return clustercmd.WaitProgress{Done: true} })
 	if err == nil || text != "no response: restarting\n" {
 		t.Errorf("without an answer: %v, %q", err, text)
-	}
-}
-
-// --wait reports an obstacle that may clear by itself, and keeps waiting.
-func TestClusterWaitToleratesTemporaryBlocks(t *testing.T) {
-	for name, test := range map[string]struct {
-		change func(*placement.Status)
-		stuck  bool
-	}{
-		"nothing can change":        {func(*placement.Status) {}, true},
-		"the node itself is down":   {func(s *placement.Status) { s.Nodes[0].Up = false }, true},
-		"another is restarted":      {func(s *placement.Status) { s.Nodes[1].Up = false }, false},
-		"another is lost":           {func(s *placement.Status) { s.Nodes[1].State, s.Nodes[1].Up = placement.Lost, false }, false},
-		"another was removed":       {func(s *placement.Status) { s.Nodes[1].State, s.Nodes[1].Up = placement.Removed, false }, true},
-		"another has a full disk":   {func(s *placement.Status) { s.Nodes[1].Busy.ReadOnly = true }, false},
-		"other shards are moved":    {func(s *placement.Status) { s.Settled = false }, false},
-		"another waits to be added": {func(s *placement.Status) { s.Nodes[1].State = placement.Joining }, true},
-	} {
-		s := placement.Status{
-			Settled:  true,
-			Shards:   []placement.ShardStatus{{Shard: placement.Shard{ID: 1}, Replicas: []placement.ReplicaStatus{{Node: "n1", Role: placement.Voter, Up: true}}}},
-			Problems: []placement.Problem{{Severity: placement.Risk, Node: "n1", Shards: []placement.ShardID{1}, Text: "a stone"}},
-		}
-		for _, id := range []string{"n1", "n2"} {
-			s.Nodes = append(s.Nodes, placement.NodeStatus{Node: placement.Node{ID: id, State: placement.Active}, Up: true})
-		}
-		for state, reached := range map[placement.State]goal{placement.Draining: drainGoal("n1"), placement.Removed: removeGoal("n1")} {
-			s.Nodes[0].State = state
-			changed := s
-			changed.Nodes = slices.Clone(s.Nodes)
-			test.change(&changed)
-			if now := reached(changed); now.done || (now.stuck != "") != test.stuck || !strings.Contains(now.text+now.stuck, "a stone") {
-				t.Errorf("%s, %s: %+v", name, state, now)
-			}
-		}
-	}
-}
-
-// A move that is abandoned, or ends without the requested change, is a failure.
-func TestClusterMoveThatFails(t *testing.T) {
-	m := placement.Move{ID: 7, Shard: 1, Add: placement.Server{Node: "n3", Incarnation: "a"}, As: placement.Voter, Remove: placement.Server{Node: "n1", Incarnation: "a"}}
-	shard := func(nodes ...string) placement.Status {
-		s := placement.ShardStatus{Shard: placement.Shard{ID: 1}}
-		for _, node := range nodes {
-			s.Replicas = append(s.Replicas, placement.ReplicaStatus{Node: node, Role: placement.Voter, Up: true})
-		}
-		return placement.Status{Shards: []placement.ShardStatus{s}}
-	}
-	for _, test := range []struct {
-		status      placement.Status
-		done, stuck bool
-	}{
-		{shard("n2", "n3"), true, false},
-		{shard("n1", "n2", "n3"), false, true},
-		{shard("n1", "n2"), false, true},
-		{shard("n2"), false, true},
-	} {
-		if got := moveGoal(m)(test.status); got.done != test.done || (got.stuck != "") != test.stuck {
-			t.Errorf("%+v: %+v", test.status.Shards[0].Replicas, got)
-		}
-	}
-	underway := shard("n1", "n2")
-	m.Abandoned = true
-	underway.Moves = []placement.MoveStatus{{Move: m}}
-	if got := moveGoal(m)(underway); got.done || got.stuck == "" {
-		t.Errorf("given up: %+v", got)
 	}
 }

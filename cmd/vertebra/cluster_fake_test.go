@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// fakeCluster implements clusterOperator with the real planner and raft groups that complete each step instantly.
+// fakeCluster implements ClusterOperator with the real planner and raft groups that complete each step instantly.
 // Unless it is frozen, every status request advances time by ten seconds and performs one step.
 type fakeCluster struct {
 	mu        sync.Mutex

@@ -16,10 +16,10 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/spf13/pflag"
 
 	"vertebra/api/server/edge"
-	"vertebra/cluster/placement"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/node"
 )
 
 var rewriteTranscripts = flag.Bool("rewrite", false, "write what the cluster commands print into their transcripts")
@@ -100,23 +100,23 @@ func playCluster(t *testing.T, text string) string {
 // clusterStage is an admin port with a fake cluster behind it.
 type clusterStage struct {
 	cluster *fakeCluster
-	admin   *adminServer
+	admin   *node.AdminServer
 }
 
 func openStage(t *testing.T, cluster *fakeCluster) *clusterStage {
 	admin := openAdmin(t, slog.New(slog.DiscardHandler))
-	admin.cluster.attach(cluster)
+	admin.Cluster.Attach(cluster)
 	return &clusterStage{cluster, admin}
 }
 
-func openAdmin(t *testing.T, log *slog.Logger) *adminServer {
+func openAdmin(t *testing.T, log *slog.Logger) *node.AdminServer {
 	t.Helper()
-	admin, err := startAdmin("127.0.0.1:0", nil, prometheus.NewRegistry(), func() error { return nil }, log)
+	admin, err := node.StartAdmin("127.0.0.1:0", nil, prometheus.NewRegistry(), func() error { return nil }, log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := admin.stop(context.Background()); err != nil {
+		if err := admin.Stop(context.Background()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -128,10 +128,10 @@ func (s *clusterStage) run(t *testing.T, command string) string {
 	command, stdin, _ := strings.Cut(command, " < ")
 	args := append([]string{"cluster"}, strings.Fields(command)...)
 	var printed markedLines
-	p := newTestProgram("VERTEBRA_ADMIN="+s.admin.address(), "VERTEBRA_FORCE=true", "VERTEBRA_LOST=true")
-	p.stdin, p.stdout, p.stderr = strings.NewReader(stdin), printed.marked("|"), printed.marked("2|")
+	p := newTestProgram("VERTEBRA_ADMIN="+s.admin.Address(), "VERTEBRA_FORCE=true", "VERTEBRA_LOST=true")
+	p.Stdin, p.Stdout, p.Stderr = strings.NewReader(stdin), printed.marked("|"), printed.marked("2|")
 	status := p.run(t.Context(), args)
-	text := strings.ReplaceAll(printed.b.String(), s.admin.address(), "ADMIN")
+	text := strings.ReplaceAll(printed.b.String(), s.admin.Address(), "ADMIN")
 	if status != 0 {
 		text += fmt.Sprintf("= %d\n", status)
 	}
@@ -169,24 +169,6 @@ func (w *markedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A removed replica may be replaced on the same node between two polls. That must be distinguished from a stale status
-// that predates the move.
-func TestMoveGoalWithReplacedReplica(t *testing.T) {
-	reached := moveGoal(placement.Move{ID: 1, Shard: 1, Remove: placement.Server{Node: "n2", Incarnation: "a"}})
-	look := func(configured uint64) waitProgress {
-		return reached(placement.Status{Shards: []placement.ShardStatus{{
-			Shard:    placement.Shard{ID: 1, Configured: configured},
-			Replicas: []placement.ReplicaStatus{{Node: "n1", Role: placement.Voter}, {Node: "n2", Role: placement.Voter}},
-		}}})
-	}
-	if seen := look(0); seen.done {
-		t.Errorf("before it began: %+v", seen)
-	}
-	if seen := look(7); !seen.done {
-		t.Errorf("%+v", seen)
-	}
-}
-
 // The first healthy address is used, and the error for a wrong address explains the mistake.
 func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 	nobody := freeAddresses(t, 1)[0]
@@ -204,45 +186,19 @@ func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 		status int
 		want   string
 	}{
-		{nobody + "," + stage.admin.address(), 0, "healthy"},
-		{starting.address() + "," + stage.admin.address(), 0, "healthy"},
-		{nobody + "," + starting.address(), exitFailed, "the node is starting"},
-		{nobody, exitFailed, "refused): check that the node is up"},
-		{clients.Listener.Addr().String(), exitFailed, "is a node's port for clients"},
-		{deaf.Listener.Addr().String(), exitFailed, "did not answer as a node's admin port does (EOF)"},
-		{"nowhere", exitUsage, "is not host:port"},
-		{"", exitUsage, "--admin: names no address"},
+		{nobody + "," + stage.admin.Address(), 0, "healthy"},
+		{starting.Address() + "," + stage.admin.Address(), 0, "healthy"},
+		{nobody + "," + starting.Address(), cli.ExitFailed, "the node is starting"},
+		{nobody, cli.ExitFailed, "refused): check that the node is up"},
+		{clients.Listener.Addr().String(), cli.ExitFailed, "is a node's port for clients"},
+		{deaf.Listener.Addr().String(), cli.ExitFailed, "did not answer as a node's admin port does (EOF)"},
+		{"nowhere", cli.ExitUsage, "is not host:port"},
+		{"", cli.ExitUsage, "--admin: names no address"},
 	} {
 		p := newTestProgram()
 		status := p.run(t.Context(), []string{"cluster", "status", "--admin", test.admin})
 		if text := p.out.String() + p.err.String(); status != test.status || !strings.Contains(text, test.want) {
 			t.Errorf("%s: %d, %s", test.admin, status, text)
-		}
-	}
-}
-
-// The flag takes precedence over the variable, and unrelated variables are ignored.
-func TestClusterAdminAddress(t *testing.T) {
-	for _, test := range []struct {
-		flags   []string
-		environ []string
-		want    string
-	}{
-		{nil, nil, "127.0.0.1:7070"},
-		{nil, []string{"VERTEBRA_ADMINS=a:1", "VERTEBRA_ADMIN=", "ADMIN=b:1"}, "127.0.0.1:7070"},
-		{nil, []string{"VERTEBRA_ADMIN=c:1,d:1"}, "c:1 d:1"},
-		{nil, []string{"VERTEBRA_ADMIN=c:1", "VERTEBRA_OPERATOR_ADMIN=d:1,e:1"}, "d:1 e:1"},
-		{[]string{"--admin", "e:1"}, []string{"VERTEBRA_ADMIN=c:1"}, "e:1"},
-	} {
-		flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-		o := &operator{program: &program{environ: test.environ}}
-		o.flags(flags)
-		if err := flags.Parse(test.flags); err != nil {
-			t.Fatal(err)
-		}
-		client, err := o.dial(clusterPrefix)
-		if err != nil || strings.Join(client.addresses, " ") != test.want {
-			t.Errorf("%v %v: %v, %v", test.flags, test.environ, client, err)
 		}
 	}
 }
@@ -256,20 +212,20 @@ func TestClusterIsAskedBeforeTheNodeIsReady(t *testing.T) {
 		return operator.out.String() + operator.err.String()
 	}
 	p := newTestProgram()
-	p.startNode = func(_ context.Context, _ settings, with nodeDeps) (*runningNode, error) {
+	p.StartNode = func(_ context.Context, _ node.Settings, with node.Deps) (*node.Running, error) {
 		if text := ask("cluster", "status"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("before there is a node: %s", text)
 		}
 		if text := ask("mailbox", "list"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("a call to its services, before there is a node: %s", text)
 		}
-		with.attach(newFakeCluster(t, 1, "leeds"))
+		with.Attach(newFakeCluster(t, 1, "leeds"))
 		if text := ask("cluster", "status"); !strings.Contains(text, "as n1 sees it: healthy") {
 			t.Errorf("before it is ready: %s", text)
 		}
 		return nil, fmt.Errorf("no majority")
 	}
-	if status := p.run(t.Context(), []string{"dev", "--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", address}); status != exitFailed {
+	if status := p.run(t.Context(), []string{"dev", "--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", address}); status != cli.ExitFailed {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 }
@@ -288,8 +244,8 @@ func TestClusterDoesNotCallTwice(t *testing.T) {
 	}))
 	defer dying.Close()
 	p := newTestProgram()
-	status := p.run(t.Context(), []string{"cluster", "drain", "n1", "--admin", dying.Listener.Addr().String() + "," + stage.admin.address()})
-	if status != exitFailed || len(stage.cluster.asked) > 0 {
+	status := p.run(t.Context(), []string{"cluster", "drain", "n1", "--admin", dying.Listener.Addr().String() + "," + stage.admin.Address()})
+	if status != cli.ExitFailed || len(stage.cluster.asked) > 0 {
 		t.Errorf("status %d, asked %q: %s", status, stage.cluster.asked, p.err.String())
 	}
 }

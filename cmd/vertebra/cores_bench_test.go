@@ -13,24 +13,26 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // BenchmarkCores reads and updates patients directly through a node's HTTP handler, with tokens and audit logging.
 // There are no connections or clients, so -cpu 1,2 shows how the node scales, and -mutexprofile and -blockprofile show
 // contention.
 func BenchmarkCores(b *testing.B) {
-	r := &benchReader{access: accessStrict, audit: true}
+	r := &benchReader{access: node.AccessStrict, audit: true}
 	r.start(b)
 	const token = "a-token-of-a-clinician"
 	clinician := access.Caller{Mode: access.HealthcareWorker, Application: "bench", User: "555", RoleIDs: []string{"555254240100"}, Scopes: api.KnownScopes()}
-	if err := r.node.tokens.PutToken(b.Context(), access.TokenID(token), clinician); err != nil {
+	if err := r.node.Tokens.PutToken(b.Context(), access.TokenID(token), clinician); err != nil {
 		b.Fatal(err)
 	}
 	// Each goroutine has its own patients, to avoid conflicts. This concurrency is below the admission limit.
 	const callers = 48
 	shares, statuses := make([][]*benchPerson, callers), map[int]int{}
 	for i, number := range r.numbers[:10*callers] {
-		p := &benchPerson{handler: r.node.handler, request: httptest.NewRequest(http.MethodGet, demographicsPath+"/Patient/"+number, nil)}
+		p := &benchPerson{handler: r.node.Handler, request: httptest.NewRequest(http.MethodGet, servecmd.DemographicsPath+"/Patient/"+number, nil)}
 		p.request.Header = http.Header{"Authorization": {"Bearer " + token}, "Nhsd-Session-Urid": clinician.RoleIDs, "X-Request-Id": {uuid.NewString()}}
 		if p.read() == http.StatusOK && p.change() == http.StatusOK { // skip merged and restricted patients
 			shares[i%callers] = append(shares[i%callers], p)

@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
 )
 
 // The command follows every page, including empty ones, and prints how to continue if it stops early.
@@ -33,11 +35,11 @@ func TestDeathsReviewFollowsPages(t *testing.T) {
 		status         int
 		stdout, stderr string
 	}{
-		{"", exitFindings, line, "1 of 5 recorded deaths need review\n"},
-		{"--json", exitFindings, death + "\n", "1 of 5"},
+		{"", cli.ExitFindings, line, "1 of 5 recorded deaths need review\n"},
+		{"--json", cli.ExitFindings, death + "\n", "1 of 5"},
 		{"--limit 2", 0, "", "0 of 2 recorded deaths need review; more remain: continue with --after a\n"},
 		{"--after b", 0, "", "0 of 1 recorded deaths need review\n"},
-		{"--after before", exitFailed, line, "continue with --after broken"},
+		{"--after before", cli.ExitFailed, line, "continue with --after broken"},
 		{"--limit -1", 2, "", "must not be negative"},
 	} {
 		p := newTestProgram()

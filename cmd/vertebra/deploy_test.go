@@ -14,7 +14,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/machine"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // deployDir holds the sample deployment files, which these tests check against the program.
@@ -44,13 +47,13 @@ func parses(arguments []string) error {
 }
 
 // nodeSettingsOf returns the settings that serve would use.
-func nodeSettingsOf(environ []string, arguments ...string) (settings, error) {
+func nodeSettingsOf(environ []string, arguments ...string) (node.Settings, error) {
 	p := newTestProgram(environ...)
-	cmd := serveCommand(&p.program)
+	cmd := servecmd.ServeCommand(&p.Runner)
 	if err := cmd.ParseFlags(arguments); err != nil {
-		return settings{}, err
+		return node.Settings{}, err
 	}
-	s, err := p.nodeSettings(cmd.Flags(), false)
+	s, err := servecmd.NodeSettings(&p.Runner, cmd.Flags(), false)
 	if said := p.err.String(); err == nil && said != "" {
 		err = fmt.Errorf("serve warns: %s", said)
 	}
@@ -93,11 +96,11 @@ func TestDeployUnitFitsTheProgram(t *testing.T) {
 	if files, err := strconv.Atoi(one("LimitNOFILE")); err != nil || files < machine.RecommendedOpenFiles {
 		t.Errorf("%d files of %d wanted", files, machine.RecommendedOpenFiles)
 	}
-	if patience, err := strconv.Atoi(one("TimeoutStopSec")); err != nil || time.Duration(patience)*time.Second <= nodeStopTimeout+adminStopTimeout {
+	if patience, err := strconv.Atoi(one("TimeoutStopSec")); err != nil || time.Duration(patience)*time.Second <= node.StopTimeout+node.AdminStopTimeout {
 		t.Errorf("killed after %d s", patience)
 	}
-	if one("RestartPreventExitStatus") != strconv.Itoa(exitUsage) {
-		t.Errorf("wrong use is status %d", exitUsage)
+	if one("RestartPreventExitStatus") != strconv.Itoa(cli.ExitUsage) {
+		t.Errorf("wrong use is status %d", cli.ExitUsage)
 	}
 	if one("Environment") != "GOTRACEBACK=crash" { // otherwise a panic also exits with status 2
 		t.Error("a node that panics is not started again")
@@ -124,7 +127,7 @@ func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 		}
 	}
 	for _, s := range [][]string{{"--http", "8080"}, {"--grpc", "9090"}, {"--peer", "7080"}, {"--gossip", "7946"}} {
-		flag := serveCommand(&newTestProgram().program).Flags().Lookup(strings.TrimPrefix(s[0], "--"))
+		flag := servecmd.ServeCommand(&newTestProgram().Runner).Flags().Lookup(strings.TrimPrefix(s[0], "--"))
 		if !strings.HasSuffix(flag.DefValue, ":"+s[1]) || !regexp.MustCompile(`EXPOSE.*\b`+s[1]+`\b`).MatchString(file) {
 			t.Errorf("%s %s, and the file exposes another", s[0], flag.DefValue)
 		}
@@ -203,7 +206,7 @@ func TestDeployComposeIsThreeDataCentres(t *testing.T) {
 func TestDeployPackagedSettingsFitTheUnit(t *testing.T) {
 	unit := unitValues(deployFile(t, "vertebra.service"))
 	s, err := nodeSettingsOf(nil, "--config", filepath.Join(deployDir, "debian", "node.yaml"))
-	if err != nil || s.Access != accessStrict || s.Data != "/var/lib/"+unit["StateDirectory"][0] {
+	if err != nil || s.Access != node.AccessStrict || s.Data != "/var/lib/"+unit["StateDirectory"][0] {
 		t.Errorf("%+v, %v", s, err)
 	}
 	command := strings.Fields(unit["ExecStart"][0])

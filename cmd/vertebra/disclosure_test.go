@@ -11,6 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/tidwall/gjson"
+
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
 )
 
 // restrictedPerson is a restricted patient. Only the callers listed in docs/threat-model.md may see its hiddenDetails.
@@ -144,7 +148,7 @@ func TestAdminDisclosure(t *testing.T) {
 	}
 	write(people, restrictedPerson+"\n")
 	write(wrong, strings.Replace(restrictedPerson, `"female"`, `"Secret Street"`, 1)+"\n")
-	node := startProcess(t, binary, "dev", "--patients", "0", "--load", people, "--data", data, "--log-level", "debug")
+	running := startProcess(t, binary, "dev", "--patients", "0", "--load", people, "--data", data, "--log-level", "debug")
 	post := func(url, body string) string {
 		answer, err := http.Post(url, "application/json", strings.NewReader(body))
 		if err != nil {
@@ -157,8 +161,8 @@ func TestAdminDisclosure(t *testing.T) {
 		}
 		return string(text)
 	}
-	write(token, gjson.Get(post(node.base()+"/sandbox/v1/token", `{"persona":"app:auditor"}`), "access_token").String())
-	get(t, node.base()+"/personal-demographics/FHIR/R4/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")
+	write(token, gjson.Get(post(running.base()+"/sandbox/v1/token", `{"persona":"app:auditor"}`), "access_token").String())
+	get(t, running.base()+"/personal-demographics/FHIR/R4/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")
 
 	tried := commandsTried(data, token, wrong)
 	run := func(words string) {
@@ -168,9 +172,14 @@ func TestAdminDisclosure(t *testing.T) {
 			return
 		}
 		arguments, refused := strings.CutPrefix(arguments, "!")
-		var out lockedBuffer
-		p := program{stdout: &out, stderr: &out, stdin: strings.NewReader("9990000042\nkey\n"), environ: []string{"VERTEBRA_ADMIN=" + node.admin, "VERTEBRA_GRPC=" + node.grpc},
-			startNode: startNode, people: syntheticPatients, check: checkData}
+		var out cmdtest.LockedBuffer
+		p := application{
+			Runner: node.Runner{
+				Program:   cli.Program{Stdout: &out, Stderr: &out, Stdin: strings.NewReader("9990000042\nkey\n"), Environ: []string{"VERTEBRA_ADMIN=" + running.admin, "VERTEBRA_GRPC=" + running.grpc}, People: cli.SyntheticPatients},
+				StartNode: node.Start,
+			},
+			check: node.CheckData,
+		}
 		status := p.run(t.Context(), append(strings.Fields(words), strings.Fields(arguments)...))
 		if (status != 0) != refused {
 			t.Errorf("%s %s: status %d: %s", words, arguments, status, out.String())
@@ -182,18 +191,18 @@ func TestAdminDisclosure(t *testing.T) {
 			t.Errorf("%s tells %q: %.2000s", words, detail, out.String())
 		}
 	}
-	eachCommand((&program{}).rootCommand(), "", func(words string) {
+	eachCommand((&application{}).rootCommand(), "", func(words string) {
 		if words != "check" && words != "recover" { // these need a stopped node
 			run(words)
 		}
 	})
 
 	all := pages{"POST /admin/v1/audit", "GET /debug/pprof/goroutine?debug=2", "GET /debug/pprof/heap?debug=1"}
-	adminPages(&all, nil, nil)
-	(&clusterAPI{}).route(&all)
+	node.AdminPages(&all, nil, nil)
+	(&node.ClusterAPI{}).Route(&all)
 	for _, page := range all {
 		method, path, _ := strings.Cut(page, " ")
-		url := "http://" + node.admin + strings.ReplaceAll(path, "{id}", "n9")
+		url := "http://" + running.admin + strings.ReplaceAll(path, "{id}", "n9")
 		answer := ""
 		switch {
 		case method == http.MethodPost:
@@ -207,12 +216,12 @@ func TestAdminDisclosure(t *testing.T) {
 			t.Errorf("%s tells %q: %.2000s", page, detail, answer)
 		}
 	}
-	if _, err := node.stop(); err != nil {
+	if _, err := running.stop(); err != nil {
 		t.Error(err)
 	}
 	run("check")
 	run("recover")
-	for what, text := range map[string]string{"the log": node.log.String(), "the output": node.out.String(), "the command line": fmt.Sprint(node.command.Args)} {
+	for what, text := range map[string]string{"the log": running.log.String(), "the output": running.out.String(), "the command line": fmt.Sprint(running.command.Args)} {
 		if detail := hiddenDetail(text); detail != "" {
 			t.Errorf("%s tells %s: %s", what, detail, text)
 		}

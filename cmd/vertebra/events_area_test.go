@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/node"
 )
 
 // A subscription by local authority warns until a postcode file has been loaded, and then receives the events of
@@ -42,8 +45,8 @@ $ address address.0.id
 issue.0.diagnostics ~ No postcode is known to lie in E08000033`)
 
 	var out bytes.Buffer
-	p := program{stdout: &out, stderr: &out, environ: []string{"VERTEBRA_ADMIN=" + strings.TrimPrefix(player.admin, "http://")},
-		stdin: strings.NewReader("pcds;oslaua\r\nHX2 7JN;E08000033\r\nHX3;E08000032\r\nHX2 7JP;\r\n")}
+	p := &application{Runner: node.Runner{Program: cli.Program{Stdout: &out, Stderr: &out, Environ: []string{"VERTEBRA_ADMIN=" + strings.TrimPrefix(player.admin, "http://")},
+		Stdin: strings.NewReader("pcds;oslaua\r\nHX2 7JN;E08000033\r\nHX3;E08000032\r\nHX2 7JP;\r\n")}}}
 	status := p.run(t.Context(), []string{"events", "area", "-"})
 	if want := "loaded 1 postcodes and 1 other entries; skipped 1 rows without an area\n"; status != 0 || out.String() != want {
 		t.Fatalf("status %d, output %q, want %q", status, out.String(), want)

@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/logs"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/lab/wan"
 )
 
@@ -34,7 +37,7 @@ func fault(t *testing.T, base, body string) (int, string) {
 // readStatus reads a patient through a node and returns the HTTP status.
 func readStatus(t *testing.T, base string) int {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+demographicsPath+"/Patient/"+seedNumber, nil)
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+servecmd.DemographicsPath+"/Patient/"+servecmd.SeedNumber, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,49 +144,32 @@ func TestOneNodeHasNoFaults(t *testing.T) {
 	}
 }
 
-// The --wan file may refer only to the sandbox's own nodes.
-func TestFleetFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "wan.json")
-	for text, want := range map[string]time.Duration{
-		`{"links":[{"from":"dc1","to":"n2","delay":"7ms"}]}`:                                    7 * time.Millisecond,
-		`{"nodes":{"x":{"dc":"leeds"}},"links":[{"from":"*","to":"leeds","delay":"7ms"}]}`:      -1,
-		`{"links":[{"from":"dc1","to":"dc3","delay":"7ms"}]}`:                                   -1,
-		`{"links":[{"from":"*","to":"*","delay":"3ms"},{"from":"n2","to":"n1","delay":"4ms"}]}`: 3 * time.Millisecond,
-	} {
-		replaceFile(t, path, text)
-		f, err := fleetFile(settings{Nodes: 2, WAN: path, HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Admin: "127.0.0.1:0"})
-		if (err == nil) != (want >= 0) || err == nil && f.Conditions("n1", "n2").Delay != want {
-			t.Errorf("%s: %v, %v", text, f.Conditions("n1", "n2"), err)
-		}
-	}
-}
-
 // Changes to the --wan file apply at run time and do not heal an isolated node.
 func TestFleetFollowsItsFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wan.json")
-	replaceFile(t, path, `{}`)
+	cmdtest.ReplaceFile(t, path, `{}`)
 	p := newTestProgram()
 	log, err := logs.New(&p.err, "text", "info")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := settings{Nodes: 3, WAN: path, HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Admin: "127.0.0.1:0"}
-	f, err := newFleet(&p.program, s, log)
+	s := node.Settings{Nodes: 3, WAN: path, HTTP: "127.0.0.1:0", GRPC: "127.0.0.1:0", Admin: "127.0.0.1:0"}
+	f, err := servecmd.NewFleet(&p.Runner, s, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.isolate(f.nodes[1], true)
+	f.Isolate(f.Nodes[1], true)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- f.follow(ctx, s) }()
-	replaceFile(t, path, `{"links":[{"from":"*","to":"*","delay":"5ms"}]}`)
-	awaitLong(t, "the delay", func() bool { return f.network.Link("n1", "n3").Conditions().Delay == 5*time.Millisecond })
-	if c := f.network.Link("n1", "n2").Conditions(); c.Cut != wan.Stall {
+	go func() { done <- f.Follow(ctx, s) }()
+	cmdtest.ReplaceFile(t, path, `{"links":[{"from":"*","to":"*","delay":"5ms"}]}`)
+	awaitLong(t, "the delay", func() bool { return f.Network.Link("n1", "n3").Conditions().Delay == 5*time.Millisecond })
+	if c := f.Network.Link("n1", "n2").Conditions(); c.Cut != wan.Stall {
 		t.Errorf("n2 is no more isolated: %+v", c)
 	}
-	replaceFile(t, path, `{"links":1}`)
+	cmdtest.ReplaceFile(t, path, `{"links":1}`)
 	awaitLong(t, "the complaint", func() bool { return strings.Contains(p.err.String(), "cannot reload") })
-	if c := f.network.Link("n1", "n3").Conditions(); c.Delay != 5*time.Millisecond {
+	if c := f.Network.Link("n1", "n3").Conditions(); c.Delay != 5*time.Millisecond {
 		t.Errorf("a bad file changed something: %+v", c)
 	}
 	cancel()

@@ -21,6 +21,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/people"
+	"vertebra/cmd/vertebra/node"
 	"vertebra/lab/testenv"
 )
 
@@ -60,7 +61,7 @@ func TestAccessesOutliveKill9(t *testing.T) {
 		t.Errorf("SIGTERM: %v", err)
 	}
 	t.Log(verify(0, "--data", data))
-	segments, err := filepath.Glob(filepath.Join(data, auditDir, "*.audit"))
+	segments, err := filepath.Glob(filepath.Join(data, node.AuditDir, "*.audit"))
 	if err != nil || len(segments) == 0 {
 		t.Fatal(err, segments)
 	}

@@ -23,6 +23,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/people"
+	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/lab/testenv"
 )
 
@@ -202,7 +203,7 @@ func newKillClient(t *testing.T, p *process) *killClient {
 	t.Cleanup(func() { _ = conn.Close() })
 	transport := &http.Transport{MaxIdleConnsPerHost: 16}
 	t.Cleanup(transport.CloseIdleConnections)
-	c := &killClient{base: p.base() + demographicsPath, locator: vertebrav1.NewLocatorClient(conn), ctx: t.Context(),
+	c := &killClient{base: p.base() + servecmd.DemographicsPath, locator: vertebrav1.NewLocatorClient(conn), ctx: t.Context(),
 		http: &http.Client{Transport: transport, Timeout: 30 * time.Second}}
 	for name, value := range gatewayHeaders() {
 		c.ctx = metadata.AppendToOutgoingContext(c.ctx, strings.ToLower(name), value)

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
 )
 
 // A permanent connection error ends a load immediately, with advice, instead of being retried for minutes.
@@ -54,7 +56,7 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	people := writeFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n")
+	people := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n")
 	for name, test := range map[string]struct {
 		args []string
 		says string
@@ -69,7 +71,7 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 			p := newTestProgram()
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
-			if status := p.run(ctx, append([]string{"load", people}, test.args...)); status != exitFailed || !strings.Contains(p.err.String(), test.says) {
+			if status := p.run(ctx, append([]string{"load", people}, test.args...)); status != cli.ExitFailed || !strings.Contains(p.err.String(), test.says) {
 				t.Errorf("status %d: %s", status, p.err.String())
 			}
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/services/preferences"
+	"vertebra/cmd/vertebra/cli"
 )
 
 // A mailbox is registered with secrets from standard input or a file; the list has none.
@@ -48,15 +49,15 @@ func TestMailboxCommands(t *testing.T) {
 		{"", []string{"add", "A1", "--ods", "X26", "--secrets", file}, 0, "from file"},
 		{"\ufeffword \r\nkey\t\r\n", []string{"add", "A1", "--ods", "X26"}, 0, "word"},
 		{"\xff\xfew\x00\n\x00k\x00\n\x00", []string{"add", "A1", "--ods", "X26"}, 0, "w"},
-		{"w\xfcrd\nkey\n", []string{"add", "A1", "--ods", "X26"}, exitUsage, ""},
-		{"word\n", []string{"add", "A1", "--ods", "X26"}, exitUsage, ""},
-		{"word\nkey\n", []string{"add", "../A1", "--ods", "X26"}, exitUsage, ""},
-		{"word\nkey\n", []string{"add", "A1"}, exitUsage, ""},
-		{"", []string{"add", "A1", "--secrets", file + "x"}, exitUsage, ""},
+		{"w\xfcrd\nkey\n", []string{"add", "A1", "--ods", "X26"}, cli.ExitUsage, ""},
+		{"word\n", []string{"add", "A1", "--ods", "X26"}, cli.ExitUsage, ""},
+		{"word\nkey\n", []string{"add", "../A1", "--ods", "X26"}, cli.ExitUsage, ""},
+		{"word\nkey\n", []string{"add", "A1"}, cli.ExitUsage, ""},
+		{"", []string{"add", "A1", "--secrets", file + "x"}, cli.ExitUsage, ""},
 	} {
 		got = ""
 		p := newTestProgram()
-		p.stdin = strings.NewReader(c.stdin)
+		p.Stdin = strings.NewReader(c.stdin)
 		status := p.run(t.Context(), append([]string{"mailbox", admin}, c.args...))
 		if status != c.status || gjson.Get(got, "password").String() != c.password {
 			t.Errorf("%v: status %d, %s", c.args, status, p.err.String())

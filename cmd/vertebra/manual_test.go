@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"vertebra/cmd/vertebra/cli"
 )
 
 func TestManual(t *testing.T) {
@@ -24,7 +26,7 @@ func TestManual(t *testing.T) {
 			}
 		}
 	}
-	if got, want := roff(".a\n'b \\n\n.c"), "\\&.a\n\\(aqb \\en\n\\&.c"; got != want {
+	if got, want := cli.Roff(".a\n'b \\n\n.c"), "\\&.a\n\\(aqb \\en\n\\&.c"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -26,6 +26,10 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/storage/sealed"
 )
 
@@ -78,7 +82,7 @@ func get(t *testing.T, url string) (int, string) {
 func TestDevFillsPrintsServesAndEnds(t *testing.T) {
 	p := newTestProgram()
 	end := startDev(t, p, "--patients", "30")
-	if len(p.node.people) != 30 || !p.node.settings.Sandbox || p.node.settings.Shards != devShards {
+	if len(p.node.people) != 30 || !p.node.settings.Sandbox || p.node.settings.Shards != servecmd.DevShards {
 		t.Errorf("%d people, settings %+v", len(p.node.people), p.node.settings)
 	}
 	admin := adminURL(t, p)
@@ -120,12 +124,6 @@ curl -i -H 'X-Request-ID: UUID' -X PATCH -H 'If-Match: W/"3"' -H 'Content-Type: 
 	}
 }
 
-func TestQuote(t *testing.T) {
-	if got, want := quote("O'Hara; rm $x"), `'O'\''Hara; rm $x'`; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
 // Most services require a token, so dev prints how to get one. fleet_test.go uses that request.
 func TestDevSaysHowToGetAToken(t *testing.T) {
 	p := newTestProgram()
@@ -146,7 +144,7 @@ func TestDevWithoutPeopleSaysHowToMakeOne(t *testing.T) {
 func TestDevKeepsAFolderThatWasGiven(t *testing.T) {
 	p := newTestProgram()
 	dir := t.TempDir()
-	file := writeFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n"+`broken`+"\n")
+	file := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n"+`broken`+"\n")
 	startDev(t, p, "--patients", "0", "--data", dir, "--load", file)()
 	if _, err := os.Stat(dir); err != nil || p.node.settings.Data != dir {
 		t.Errorf("data %q: %v", p.node.settings.Data, err)
@@ -175,16 +173,16 @@ func TestDevLoadsSyntheticPatientsOnce(t *testing.T) {
 func TestANodeThatCannotStartOrFails(t *testing.T) {
 	p := newTestProgram()
 	p.node.refuse = errors.New("disk is read-only")
-	if status := p.run(t.Context(), devPorts()); status != exitFailed || !strings.Contains(p.err.String(), "disk is read-only") {
+	if status := p.run(t.Context(), devPorts()); status != cli.ExitFailed || !strings.Contains(p.err.String(), "disk is read-only") {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 	p = newTestProgram()
-	p.startNode = func(ctx context.Context, s settings, parts nodeDeps) (*runningNode, error) {
-		node, err := p.node.start(ctx, s, parts)
+	p.StartNode = func(ctx context.Context, s node.Settings, parts node.Deps) (*node.Running, error) {
+		running, err := p.node.start(ctx, s, parts)
 		p.node.failed <- errors.New("disk lost")
-		return node, err
+		return running, err
 	}
-	if status := p.run(t.Context(), devPorts("--patients", "0")); status != exitFailed || !strings.Contains(p.err.String(), "node failed: disk lost") || !p.node.stopped {
+	if status := p.run(t.Context(), devPorts("--patients", "0")); status != cli.ExitFailed || !strings.Contains(p.err.String(), "node failed: disk lost") || !p.node.stopped {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 }
@@ -193,11 +191,11 @@ func TestServeNeverOpensTheSandbox(t *testing.T) {
 	p := newTestProgram("VERTEBRA_SANDBOX=true")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	args := append([]string{"serve"}, serveArgs("--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0")...)
+	args := append([]string{"serve"}, cmdtest.ServeArgs("--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0")...)
 	if status := p.run(ctx, args); status != 0 {
 		t.Fatalf("status %d: %s", status, p.err.String())
 	}
-	if p.node.settings.Sandbox || p.node.settings.Access != accessGateway {
+	if p.node.settings.Sandbox || p.node.settings.Access != node.AccessGateway {
 		t.Errorf("settings %+v", p.node.settings)
 	}
 }
@@ -215,56 +213,41 @@ func TestPrescriberTrustSettings(t *testing.T) {
 	}{
 		"":                                    {0, false, "not checked against a CA"},
 		filepath.Join(made, "clients-ca.pem"): {0, true, "not checked for revocation"},
-		filepath.Join(made, "clients-ca.key"): {exitFailed, false, "--prescribers-ca: "},
-		filepath.Join(made, "another-ca.pem"): {exitFailed, false, "--prescribers-ca: "},
+		filepath.Join(made, "clients-ca.key"): {cli.ExitFailed, false, "--prescribers-ca: "},
+		filepath.Join(made, "another-ca.pem"): {cli.ExitFailed, false, "--prescribers-ca: "},
 	} {
 		p := newTestProgram()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		status := p.run(ctx, append([]string{"serve"}, serveArgs("--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--prescribers-ca", file)...))
+		status := p.run(ctx, append([]string{"serve"}, cmdtest.ServeArgs("--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--prescribers-ca", file)...))
 		said := p.err.String()
-		if status != want.status || (p.node.settings.prescribers != nil) != want.known || !strings.Contains(said, want.says) || want.known && strings.Contains(said, "anybody") {
+		if status != want.status || (p.node.settings.Prescribers != nil) != want.known || !strings.Contains(said, want.says) || want.known && strings.Contains(said, "anybody") {
 			t.Errorf("%q: status %d: %s", filepath.Base(file), status, said)
 		}
 	}
 }
 
-func TestReadiness(t *testing.T) {
-	r := &readiness{}
-	r.wait("a")
-	r.wait("b")
-	r.done("a")
-	r.done("unknown")
-	if err := r.ready(); err == nil || err.Error() != "b" {
-		t.Errorf("got %v", err)
-	}
-	r.done("b")
-	if err := r.ready(); err != nil {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestLoadCommand(t *testing.T) {
-	node := &fakeNode{people: map[string]string{}}
-	server, err := node.start(t.Context(), settings{GRPC: "127.0.0.1:0"}, nodeDeps{})
+	fake := &fakeNode{people: map[string]string{}}
+	server, err := fake.start(t.Context(), node.Settings{GRPC: "127.0.0.1:0"}, node.Deps{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = server.stop(context.Background()) }()
-	good, bad := writeFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n"), writeFile(t, `{"resourceType":"Patient","id":"9990000001"}`+"\nsecret\n")
+	defer func() { _ = server.Stop(context.Background()) }()
+	good, bad := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n"), cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000001"}`+"\nsecret\n")
 	for _, test := range []struct {
 		file, stdin   string
 		status        int
 		stdout, error string
 	}{
 		{file: good, status: 0, stdout: "loaded 1 people in "},
-		{file: bad, status: exitFindings, stdout: ", 1 lines left out", error: ":2: left out: not JSON"},
+		{file: bad, status: cli.ExitFindings, stdout: ", 1 lines left out", error: ":2: left out: not JSON"},
 		{file: "-", stdin: `{"resourceType":"Patient","id":"9990000002"}`, status: 0, stdout: "loaded 1 people in "},
-		{file: "missing.ndjson", status: exitFailed, error: "missing.ndjson"},
+		{file: "missing.ndjson", status: cli.ExitFailed, error: "missing.ndjson"},
 	} {
 		p := newTestProgram()
-		p.stdin = strings.NewReader(test.stdin)
-		status := p.run(t.Context(), []string{"load", test.file, "--grpc", server.grpcAddress})
+		p.Stdin = strings.NewReader(test.stdin)
+		status := p.run(t.Context(), []string{"load", test.file, "--grpc", server.GRPCAddress})
 		if status != test.status || !strings.Contains(p.out.String(), test.stdout) || !strings.Contains(p.err.String(), test.error) {
 			t.Errorf("%s: status %d\n%s\n%s", test.file, status, p.out.String(), p.err.String())
 		}
@@ -272,8 +255,8 @@ func TestLoadCommand(t *testing.T) {
 			t.Errorf("%s: a line's content is shown: %s", test.file, p.err.String())
 		}
 	}
-	if len(node.people) != 3 {
-		t.Errorf("%d people", len(node.people))
+	if len(fake.people) != 3 {
+		t.Errorf("%d people", len(fake.people))
 	}
 }
 
@@ -288,8 +271,8 @@ func TestLoadWithoutCredentials(t *testing.T) {
 		defer server.Stop()
 		go func() { _ = server.Serve(listener) }()
 		p := newTestProgram()
-		ended := p.run(t.Context(), []string{"load", writeFile(t, `{"resourceType":"Patient","id":"9990000000"}`), "--grpc", listener.Addr().String()})
-		if ended != exitFailed || !strings.Contains(p.err.String(), "--application") {
+		ended := p.run(t.Context(), []string{"load", cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`), "--grpc", listener.Addr().String()})
+		if ended != cli.ExitFailed || !strings.Contains(p.err.String(), "--application") {
 			t.Errorf("%v: status %d: %s", refusal, ended, p.err.String())
 		}
 	}
@@ -297,7 +280,7 @@ func TestLoadWithoutCredentials(t *testing.T) {
 
 func TestGenerateIsRepeatable(t *testing.T) {
 	first, second := newTestProgram(), newTestProgram()
-	first.people, second.people = syntheticPatients, syntheticPatients
+	first.People, second.People = cli.SyntheticPatients, cli.SyntheticPatients
 	path := filepath.Join(t.TempDir(), "people.ndjson")
 	if first.run(t.Context(), []string{"generate", "--patients", "20", "--seed", "7"}) != 0 {
 		t.Fatal(first.err.String())
@@ -310,7 +293,7 @@ func TestGenerateIsRepeatable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if number := numberOf([]byte(line)); len(number) != 10 {
+		if number := servecmd.NumberOf([]byte(line)); len(number) != 10 {
 			t.Errorf("a line about %q", number)
 		}
 	}
@@ -321,19 +304,19 @@ func TestGenerateIsRepeatable(t *testing.T) {
 
 func TestCheckCommand(t *testing.T) {
 	p := newTestProgram()
-	p.check = func(_ context.Context, data string, _ *sealed.Keyring) (checkReport, error) {
+	p.check = func(_ context.Context, data string, _ *sealed.Keyring) (node.CheckReport, error) {
 		if data != "dir" {
-			return checkReport{}, errors.New("not a data directory")
+			return node.CheckReport{}, errors.New("not a data directory")
 		}
-		return checkReport{Shards: 2, Records: 5, Postings: 7, Documents: 5, Findings: []string{"shard 1: a posting without a record"}}, nil
+		return node.CheckReport{Shards: 2, Records: 5, Postings: 7, Documents: 5, Findings: []string{"shard 1: a posting without a record"}}, nil
 	}
-	if status := p.run(t.Context(), []string{"check", "--data", "dir"}); status != exitFindings {
+	if status := p.run(t.Context(), []string{"check", "--data", "dir"}); status != cli.ExitFindings {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 	if want := "shard 1: a posting without a record\nchecked 2 shards, 5 records, 7 postings, 5 indexed documents: 1 findings\n"; p.out.String() != want {
 		t.Errorf("printed %q", p.out.String())
 	}
-	if status := p.run(t.Context(), []string{"check", "--data", "other"}); status != exitFailed {
+	if status := p.run(t.Context(), []string{"check", "--data", "other"}); status != cli.ExitFailed {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
 }
@@ -342,10 +325,10 @@ func TestVersion(t *testing.T) {
 	info := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: []debug.BuildSetting{
 		{Key: "vcs.revision", Value: "0123456789abcdef0123"}, {Key: "vcs.time", Value: "2026-11-20T12:00:00Z"}, {Key: "vcs.modified", Value: "true"},
 	}}
-	if got, want := buildVersion(info), "vertebra v1.2.3 0123456789ab (modified) 2026-11-20T12:00:00Z"; got != want {
+	if got, want := cli.BuildVersion(info), "vertebra v1.2.3 0123456789ab (modified) 2026-11-20T12:00:00Z"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if got := buildVersion(nil); got != "vertebra (unknown)" {
+	if got := cli.BuildVersion(nil); got != "vertebra (unknown)" {
 		t.Errorf("got %s", got)
 	}
 	p := newTestProgram()
@@ -390,7 +373,7 @@ func TestLoadOverTLS(t *testing.T) {
 	defer func() { server.Stop(); <-served }()
 
 	p := newTestProgram()
-	people := writeFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n")
+	people := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n")
 	status := p.run(t.Context(), []string{"load", people, "--grpc", listener.Addr().String(), "--certs", dir, "--application", "first-load"})
 	if status != 0 || len(node.people) != 1 {
 		t.Fatalf("status %d, %d people: %s", status, len(node.people), p.err.String())
@@ -402,7 +385,7 @@ func TestLoadOverTLS(t *testing.T) {
 		}
 	}
 	p = newTestProgram()
-	if status := p.run(t.Context(), []string{"load", people, "--grpc", listener.Addr().String(), "--certs", t.TempDir()}); status != exitUsage {
+	if status := p.run(t.Context(), []string{"load", people, "--grpc", listener.Addr().String(), "--certs", t.TempDir()}); status != cli.ExitUsage {
 		t.Errorf("without certificates: status %d, %s", status, p.err.String())
 	}
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,7 +19,11 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit/archive"
+	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
 )
 
 // --admin takes precedence over VERTEBRA_ADMIN, an unreachable address is skipped, proxies are bypassed, and the node's
@@ -46,20 +48,20 @@ func TestOperatorCalls(t *testing.T) {
 		{nil, []string{"VERTEBRA_ADMIN=127.0.0.1:1," + here}},
 	} {
 		p := newTestProgram()
-		p.environ = test.environ
+		p.Environ = test.environ
 		flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-		o := &operator{program: &p.program}
-		o.flags(flags)
+		o := &adminapi.Operator{Program: &p.Program}
+		o.Flags(flags)
 		if err := flags.Parse(test.flags); err != nil {
 			t.Fatal(err)
 		}
 		var answer struct{ Mailboxes []string }
-		if err := o.call(t.Context(), http.MethodGet, "mailboxes", nil, &answer); err != nil || len(answer.Mailboxes) != 1 {
+		if err := o.Call(t.Context(), http.MethodGet, "mailboxes", nil, &answer); err != nil || len(answer.Mailboxes) != 1 {
 			t.Errorf("%v %v: %v, %v", test.flags, test.environ, answer, err)
 		}
-		err := o.call(t.Context(), http.MethodPost, "events/stage", struct{}{}, &answer)
-		wrong, ok := errors.AsType[*statusError](err)
-		if !ok || wrong.status != exitUsage || wrong.Error() != "event is not known" {
+		err := o.Call(t.Context(), http.MethodPost, "events/stage", struct{}{}, &answer)
+		wrong, ok := errors.AsType[*cli.StatusError](err)
+		if !ok || wrong.Status != cli.ExitUsage || wrong.Error() != "event is not known" {
 			t.Errorf("%v: %v", test.flags, err)
 		}
 	}
@@ -89,68 +91,11 @@ func TestAuditQueryCredentials(t *testing.T) {
 	if status := ask("--application", "complaints"); status != 0 || authorization != "" || caller.Application != "complaints" || !slices.Contains(caller.Scopes, access.AuditScope) {
 		t.Errorf("as an application: %d, %q, %+v", status, authorization, caller)
 	}
-	if status := ask("--application", "complaints", "--token-file", token); status != exitUsage {
+	if status := ask("--application", "complaints", "--token-file", token); status != cli.ExitUsage {
 		t.Errorf("with both: %d", status)
 	}
-	if status := ask(); status != exitUsage {
+	if status := ask(); status != cli.ExitUsage {
 		t.Errorf("as nobody: %d", status)
-	}
-}
-
-// roundTripFunc is an http.RoundTripper that needs no network.
-type roundTripFunc func(*http.Request) (*http.Response, error)
-
-func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
-
-// TestAHungNodeIsPassedOver checks that each request goes once to a healthy node, without waiting for a hung one to time
-// out.
-func TestAHungNodeIsPassedOver(t *testing.T) {
-	for base, path := range map[string]string{clusterPrefix: "nodes/n1/remove", servicesPrefix: "mailboxes"} {
-		synctest.Test(t, func(t *testing.T) {
-			var posted lockedBuffer
-			client := newOperatorClient([]string{"hung", "starting", "healthy"}, base, nil)
-			client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
-				if r.Method == http.MethodPost {
-					fmt.Fprintln(&posted, r.URL.Host+r.URL.Path)
-				}
-				w := httptest.NewRecorder()
-				switch r.URL.Host {
-				case "hung":
-					<-r.Context().Done()
-					return nil, r.Context().Err()
-				case "starting":
-					w.WriteHeader(http.StatusServiceUnavailable)
-				default:
-					fmt.Fprint(w, `{"from":"n2"}`)
-				}
-				return w.Result(), nil
-			})
-			for _, want := range []time.Duration{client.probeTimeout / 5, 0} { // the second request tries the healthy node first
-				start := time.Now()
-				err := client.call(t.Context(), http.MethodPost, path, struct{}{}, &struct{}{})
-				if took := time.Since(start); err != nil || took != want {
-					t.Errorf("the request returned %v after %v, want success after %v", err, took, want)
-				}
-			}
-			if got, want := posted.String(), strings.Repeat("healthy"+base+path+"\n", 2); got != want {
-				t.Errorf("posted %q, want %q", got, want)
-			}
-		})
-	}
-}
-
-// If no node responds to its probe, the error names them and the request is not sent.
-func TestASilentNodeIsNamed(t *testing.T) {
-	release := make(chan struct{})
-	hung := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
-	defer hung.Close()
-	defer close(release)
-	address := hung.Listener.Addr().String()
-	client := newOperatorClient([]string{address}, clusterPrefix, nil)
-	defer client.close()
-	client.probeTimeout = 50 * time.Millisecond
-	if err := client.call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{}); !errors.Is(err, errProbeTimeout) || !strings.Contains(err.Error(), address) {
-		t.Error(err)
 	}
 }
 
@@ -160,17 +105,17 @@ func TestAdminOverTLS(t *testing.T) {
 	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Operators: true, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
 		t.Fatal(err)
 	}
-	var said lockedBuffer
+	var said cmdtest.LockedBuffer
 	log := slog.New(slog.NewTextHandler(&said, nil))
 	folder, err := certs.Open(dir, "n1", time.Now, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin, err := startAdmin("127.0.0.1:0", folder, prometheus.NewRegistry(), func() error { return nil }, log)
+	admin, err := node.StartAdmin("127.0.0.1:0", folder, prometheus.NewRegistry(), func() error { return nil }, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = admin.stop(t.Context()) }()
+	defer func() { _ = admin.Stop(t.Context()) }()
 	strange := filepath.Join(t.TempDir(), "strange") // a client certificate posing as an operator's
 	if err := os.CopyFS(strange, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
@@ -192,21 +137,21 @@ func TestAdminOverTLS(t *testing.T) {
 		"with the variable of nodes": {nil, []string{"VERTEBRA_CERTS=" + dir}, false},
 	} {
 		flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
-		o := &operator{program: &program{environ: test.environ, stderr: io.Discard}}
-		o.flags(flags)
-		if err := flags.Parse(append(test.flags, "--admin", admin.address())); err != nil {
+		o := &adminapi.Operator{Program: &cli.Program{Environ: test.environ, Stderr: io.Discard}}
+		o.Flags(flags)
+		if err := flags.Parse(append(test.flags, "--admin", admin.Address())); err != nil {
 			t.Fatal(err)
 		}
-		client, err := o.dial(clusterPrefix)
+		client, err := o.Dial(adminapi.ClusterPrefix)
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = client.call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{})
-		failed, ok := errors.AsType[*callError](err) // an authorised client gets 503, because no node is attached
+		err = client.Call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{})
+		failed, ok := errors.AsType[*adminapi.CallError](err) // an authorised client gets 503, because no node is attached
 		if answered := ok && failed.Status == http.StatusServiceUnavailable; answered != test.answered {
 			t.Errorf("%s: %v", name, err)
 		}
-		client.close()
+		client.Close()
 	}
 	if !strings.Contains(said.String(), "path=/cluster/v1/nodes/n1/drain by=operator") {
 		t.Error("who called is not logged:", said.String())

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/lab/freeport"
 	"vertebra/lab/testenv"
 )
@@ -30,7 +31,7 @@ type process struct {
 	command           *exec.Cmd
 	http, grpc, admin string
 	temp              string
-	out, log          lockedBuffer
+	out, log          cmdtest.LockedBuffer
 	done              chan struct{}
 	err               error
 }
@@ -150,4 +151,10 @@ func printedCommands(out string) []string {
 		}
 	}
 	return lines
+}
+
+// awaitLong waits until the condition holds.
+func awaitLong(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	testenv.Eventually(t, what, holds)
 }

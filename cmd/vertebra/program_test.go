@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +19,10 @@ import (
 	"google.golang.org/grpc"
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/lab/testenv"
 	"vertebra/storage/sealed"
 )
@@ -37,43 +40,31 @@ func TestMain(m *testing.M) {
 
 // testProgram is a program whose node is a fake and whose output is kept.
 type testProgram struct {
-	program
-	out, err lockedBuffer
+	application
+	out, err cmdtest.LockedBuffer
 	node     *fakeNode
 }
 
 func newTestProgram(environ ...string) *testProgram {
 	p := &testProgram{node: &fakeNode{people: map[string]string{}}}
-	p.program = program{
-		stdout: &p.out, stderr: &p.err, stdin: strings.NewReader(""),
-		environ:   environ,
-		startNode: p.node.start,
-		people:    numberedPeople,
-		check:     func(context.Context, string, *sealed.Keyring) (checkReport, error) { return checkReport{}, nil },
+	p.application = application{
+		Runner: node.Runner{
+			Program: cli.Program{
+				Stdout: &p.out, Stderr: &p.err, Stdin: strings.NewReader(""),
+				Environ: environ,
+				People:  numberedPeople,
+			},
+			StartNode: p.node.start,
+		},
+		check: func(context.Context, string, *sealed.Keyring) (node.CheckReport, error) {
+			return node.CheckReport{}, nil
+		},
 	}
 	return p
 }
 
-// lockedBuffer may be read while a command writes.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // numberedPeople returns a generator whose first patient is restricted and whose second is dead.
-func numberedPeople(seed uint64) patientGenerator {
+func numberedPeople(seed uint64) cli.PatientGenerator {
 	return func(i int, line []byte) []byte {
 		security, death := "U", ""
 		if i == 0 {
@@ -90,7 +81,7 @@ func numberedPeople(seed uint64) patientGenerator {
 // fakeNode serves HTTP and gRPC from a map of patients.
 type fakeNode struct {
 	vertebrav1.UnimplementedLocatorServer
-	settings settings
+	settings node.Settings
 	failed   chan error
 	stopped  bool
 	refuse   error
@@ -99,7 +90,7 @@ type fakeNode struct {
 	people map[string]string
 }
 
-func (f *fakeNode) start(_ context.Context, s settings, parts nodeDeps) (*runningNode, error) {
+func (f *fakeNode) start(_ context.Context, s node.Settings, parts node.Deps) (*node.Running, error) {
 	if f.refuse != nil {
 		return nil, f.refuse
 	}
@@ -114,13 +105,13 @@ func (f *fakeNode) start(_ context.Context, s settings, parts nodeDeps) (*runnin
 	served := make(chan struct{})
 	go func() { defer close(served); _ = server.Serve(listener) }()
 	web := httptest.NewServer(http.HandlerFunc(f.read))
-	return &runningNode{
-		httpAddress: strings.TrimPrefix(web.URL, "http://"),
-		grpcAddress: listener.Addr().String(),
-		shards:      func(context.Context) error { return nil },
-		operator:    http.NotFoundHandler(),
-		failed:      f.failed,
-		stop: func(context.Context) error {
+	return &node.Running{
+		HTTPAddress: strings.TrimPrefix(web.URL, "http://"),
+		GRPCAddress: listener.Addr().String(),
+		Shards:      func(context.Context) error { return nil },
+		Operator:    http.NotFoundHandler(),
+		Failed:      f.failed,
+		Stop: func(context.Context) error {
 			f.stopped = true
 			server.Stop()
 			<-served
@@ -136,7 +127,7 @@ func (f *fakeNode) read(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/sandbox/v1/seed" {
 		return
 	}
-	text, ok := f.people[strings.TrimPrefix(r.URL.Path, demographicsPath+"/Patient/")]
+	text, ok := f.people[strings.TrimPrefix(r.URL.Path, servecmd.DemographicsPath+"/Patient/")]
 	if !ok || r.Header.Get("X-Request-ID") == "" {
 		http.NotFound(w, r)
 		return
@@ -159,7 +150,7 @@ func (f *fakeNode) Stream(stream vertebrav1.Locator_StreamServer) error {
 		for _, o := range request.Operations {
 			text := string(o.GetPutPerson().Json)
 			f.mu.Lock()
-			f.people[numberOf([]byte(text))] = text
+			f.people[servecmd.NumberOf([]byte(text))] = text
 			f.mu.Unlock()
 			response.Results = append(response.Results, &vertebrav1.Result{Result: &vertebrav1.Result_Held{Held: &vertebrav1.Held{}}})
 		}

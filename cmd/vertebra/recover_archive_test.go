@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"vertebra/cluster/faultpoint"
+	"vertebra/cmd/vertebra/cli"
 )
 
 // A node is stopped, copied, and started again to take a second backup. So the archive grows under an interrupted
@@ -49,23 +50,23 @@ func TestCommandsWithAGrowingArchive(t *testing.T) {
 	defer interrupt()
 	newTestProgram().run(faultpoint.With(interrupted, func(faultpoint.Point) { interrupt() }), restore("resumed"))
 	second := backUp()
-	expect(ctx, exitFailed, "has a part of", append(restore("resumed"), "--backup", second)...)
+	expect(ctx, cli.ExitFailed, "has a part of", append(restore("resumed"), "--backup", second)...)
 	expect(ctx, 0, "from backup "+first, restore("resumed")...)
 
 	expect(ctx, 0, "has nothing newer", "recover", "--data", live)
 	expect(ctx, 0, location+" has newer entries", "recover", "--data", stale)
-	expect(ctx, exitFailed, location+" has newer entries", "recover", "--data", stale, "--yes")
+	expect(ctx, cli.ExitFailed, location+" has newer entries", "recover", "--data", stale, "--yes")
 	moved := filepath.Join(dir, "moved")
 	check(os.Rename(location, moved))
 	expect(ctx, 0, "cannot read the archive "+location, "recover", "--data", stale)
-	expect(ctx, exitFailed, moved+" has newer entries", "recover", "--data", stale, "--yes", "--archive", moved)
+	expect(ctx, cli.ExitFailed, moved+" has newer entries", "recover", "--data", stale, "--yes", "--archive", moved)
 	check(os.Rename(moved, location))
 	expect(ctx, 0, "is the whole cluster now", "recover", "--data", stale, "--yes", "--ignore-archive")
 
 	objects, err := filepath.Glob(filepath.Join(location, "*", "backups", second))
 	check(err)
 	check(os.Truncate(objects[0], 10))
-	expect(ctx, exitFindings, "--backup "+first, "backup", "verify", location)
-	expect(ctx, exitFindings, "--backup "+first, restore("damaged")...)
+	expect(ctx, cli.ExitFindings, "--backup "+first, "backup", "verify", location)
+	expect(ctx, cli.ExitFindings, "--backup "+first, restore("damaged")...)
 	expect(ctx, 0, "are not reapplied from cluster", append(restore("damaged"), "--backup", first)...)
 }

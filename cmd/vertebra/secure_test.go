@@ -30,7 +30,9 @@ import (
 
 	"vertebra/cluster/membership"
 	"vertebra/cmd/vertebra/certs"
-	"vertebra/cmd/vertebra/logs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/node"
 	"vertebra/consensus/transport"
 	"vertebra/lab/testenv"
 )
@@ -184,7 +186,7 @@ func callPeer(t *testing.T, n *secureNode, self string, show *transport.TLS) err
 	_, incarnation, _ := strings.Cut(serverOf(t, n), "@")
 	var dialer net.Dialer
 	caller, err := transport.Open(transport.Config{
-		Cluster: clusterName, Self: transport.Peer{Node: self, Incarnation: "test"}, Address: "127.0.0.1:1",
+		Cluster: node.ClusterName, Self: transport.Peer{Node: self, Incarnation: "test"}, Address: "127.0.0.1:1",
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", address)
 		},
@@ -273,7 +275,7 @@ func gossipNeedsTheKey(t *testing.T, n *secureNode) {
 	t.Helper()
 	for name, keys := range map[string][][]byte{"another key": {make([]byte, 32)}, "no key": nil} {
 		g, err := membership.Start(membership.Config{
-			Node: membership.Node{ID: "n9", Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Insecure: keys == nil, Cluster: clusterName,
+			Node: membership.Node{ID: "n9", Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Insecure: keys == nil, Cluster: node.ClusterName,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -297,7 +299,7 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 	}
 	second := base64.StdEncoding.EncodeToString(make([]byte, 32))
 	for round, keys := range []string{string(first) + second, second + "\n" + string(first), second} {
-		replaceFile(t, path, keys)
+		cmdtest.ReplaceFile(t, path, keys)
 		for _, n := range nodes {
 			if err := n.command.Process.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
@@ -316,7 +318,7 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 			t.Fatal(err)
 		}
 		g, err := membership.Start(membership.Config{
-			Node: membership.Node{ID: "n8-" + name, Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Cluster: clusterName,
+			Node: membership.Node{ID: "n8-" + name, Incarnation: "test"}, Bind: "127.0.0.1:0", Keys: keys, Cluster: node.ClusterName,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -468,7 +470,7 @@ func startRefuses(t *testing.T, binary, dir string) {
 		serveProcess(t, binary, n, "--certs", spoilt)
 		<-n.done
 		var status *exec.ExitError
-		if !errors.As(n.err, &status) || status.ExitCode() != exitFailed || !strings.Contains(n.log.String(), test.says) {
+		if !errors.As(n.err, &status) || status.ExitCode() != cli.ExitFailed || !strings.Contains(n.log.String(), test.says) {
 			t.Errorf("%s: %v\n%s", name, n.err, n.log.String())
 		}
 	}
@@ -483,46 +485,5 @@ func private(t *testing.T, dir string) {
 	}
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// A non-loopback port requires TLS and, in gateway mode, client certificates.
-func TestClientPortsNeedCertificates(t *testing.T) {
-	for name, test := range map[string]struct {
-		remove      []string
-		flag, value string
-		says        string
-	}{
-		"all there":             {nil, "--http", "10.0.0.1:1", ""},
-		"loopback":              {[]string{"operators-ca.pem", "n1-server.pem"}, "--http", "127.0.0.1:1", ""},
-		"no certificate":        {[]string{"operators-ca.pem", "n1-server.pem"}, "--http", "10.0.0.1:1", "--http"},
-		"nobody to ask from":    {[]string{"clients-ca.pem"}, "--http", "10.0.0.1:1", "--http"},
-		"operators asked":       {nil, "--admin", "10.0.0.1:1", ""},
-		"operators of nobody":   {[]string{"operators-ca.pem"}, "--admin", "10.0.0.1:1", "--admin"},
-		"operators on loopback": {[]string{"operators-ca.pem"}, "--admin", "127.0.0.1:1", ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := filepath.Join(t.TempDir(), "certs")
-			if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Operators: true, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
-				t.Fatal(err)
-			}
-			for _, name := range test.remove {
-				if err := os.Remove(filepath.Join(dir, name)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			p := newTestProgram()
-			s, err := p.serveSettings(t, serveArgs("--certs", dir, test.flag, test.value)...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			log, _ := logs.New(&p.err, "text", "info")
-			if s.certs, err = certs.Open(dir, "n1", time.Now, log); err != nil {
-				t.Fatal(err)
-			}
-			if err := s.checkClients(); (err == nil) != (test.says == "") || err != nil && !strings.Contains(err.Error(), test.says) {
-				t.Errorf("got %v", err)
-			}
-		})
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"net"
 	"net/http"
 	"os"
@@ -9,15 +8,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/servecmd"
 )
 
 // The commands that dev prints work when pasted, and SIGTERM leaves no files behind.
 func TestDevStarts(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
-	for access, lines := range map[string]int{accessSandbox: 3, accessStrict: 2} { // the third is not a curl command
+	for access, lines := range map[string]int{node.AccessSandbox: 3, node.AccessStrict: 2} { // the third is not a curl command
 		t.Run(access, func(t *testing.T) { devStarts(t, lines, binary, "dev", "--access", access) })
 	}
 }
@@ -107,7 +109,7 @@ func startServe(t *testing.T, binary, data string, more ...string) *process {
 
 func sandboxStatus(t *testing.T, base string) int {
 	t.Helper()
-	response, err := plainClient.Post(base+"/sandbox/v1/seed", "application/json", strings.NewReader(`{"seed":{"patients":["`+seedNumber+`"]}}`))
+	response, err := plainClient.Post(base+"/sandbox/v1/seed", "application/json", strings.NewReader(`{"seed":{"patients":["`+servecmd.SeedNumber+`"]}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,23 +127,9 @@ func TestNodeExitsWithoutDataDirectory(t *testing.T) {
 	}
 	p.awaitExit()
 	log := p.log.String()
-	if status := p.command.ProcessState.ExitCode(); status != exitUsage || !strings.Contains(log, "data folder was deleted") || len(log) > 64<<10 {
+	if status := p.command.ProcessState.ExitCode(); status != cli.ExitUsage || !strings.Contains(log, "data folder was deleted") || len(log) > 64<<10 {
 		t.Errorf("status %d, %d bytes logged, the last: %s", status, len(log), log[max(0, len(log)-1000):])
 	}
-}
-
-// A node must abandon a hung disk before systemd kills it, or its last log line is lost.
-func TestClosingIsAbandonedBeforeTheSupervisorKills(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const supervisorTimeout = 15 * time.Second
-		hang := make(chan struct{})
-		defer close(hang)
-		start := time.Now()
-		err := closeInTime(func() error { <-hang; return nil })
-		if took := time.Since(start); !errors.Is(err, errNotClosed) || nodeStopTimeout+took+adminStopTimeout >= supervisorTimeout {
-			t.Errorf("closeInTime returned %v after %v", err, took)
-		}
-	})
 }
 
 // A node exits even if its disk is hung.
@@ -160,7 +148,7 @@ func TestNodeExitsWithHungDisk(t *testing.T) {
 	if after, err := p.stop(); err == nil {
 		t.Errorf("ended after %v: %v", after, err)
 	}
-	if log := p.log.String(); !strings.Contains(log, errNotClosed.Error()) {
+	if log := p.log.String(); !strings.Contains(log, node.ErrNotClosed.Error()) {
 		t.Errorf("the last of its log: %s", log[max(0, len(log)-1000):])
 	}
 }

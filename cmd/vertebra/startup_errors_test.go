@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/node"
 )
 
 // A missing file, failing command or unset clock exits with a status that makes the service manager retry. An invalid
@@ -31,21 +33,21 @@ func TestTemporaryStartupErrorsAllowRestart(t *testing.T) {
 		status int
 		says   string
 	}{
-		"the settings":                    {[]string{"--config", later}, exitFailed, "no such file"},
-		"certificates":                    {[]string{"--certs", later}, exitFailed, "--certs: "},
-		"certificates that expired":       {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(-48 * time.Hour) })}, exitFailed, "valid from"},
-		"the time":                        {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(48 * time.Hour) })}, exitFailed, "valid from"},
-		"the operators' authority":        {[]string{"--certs", halfCopied, "--admin", "192.0.2.1:7070"}, exitFailed, "--admin: "},
-		"who certifies prescribers":       {[]string{"--prescribers-ca", later}, exitFailed, "--prescribers-ca: "},
-		"whom they revoked":               {[]string{"--prescribers-ca", filepath.Join(good, "clients-ca.pem"), "--prescribers-crl", later}, exitFailed, "--prescribers-ca: "},
-		"the key file":                    {[]string{"--encryption-key-file", later}, exitFailed, "--encryption-key-file: "},
-		"the key service":                 {[]string{"--encryption-key-command", "exit 1"}, exitFailed, "--encryption-key-command: "},
-		"nothing, a setting is wrong":     {[]string{"--replicas", "0"}, exitUsage, "--replicas: "},
-		"nothing, a setting lacks others": {[]string{"--prescribers-crl", later}, exitUsage, "--prescribers-crl: "},
+		"the settings":                    {[]string{"--config", later}, cli.ExitFailed, "no such file"},
+		"certificates":                    {[]string{"--certs", later}, cli.ExitFailed, "--certs: "},
+		"certificates that expired":       {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(-48 * time.Hour) })}, cli.ExitFailed, "valid from"},
+		"the time":                        {[]string{"--certs", folder(func(o *certs.Options) { o.Now = o.Now.Add(48 * time.Hour) })}, cli.ExitFailed, "valid from"},
+		"the operators' authority":        {[]string{"--certs", halfCopied, "--admin", "192.0.2.1:7070"}, cli.ExitFailed, "--admin: "},
+		"who certifies prescribers":       {[]string{"--prescribers-ca", later}, cli.ExitFailed, "--prescribers-ca: "},
+		"whom they revoked":               {[]string{"--prescribers-ca", filepath.Join(good, "clients-ca.pem"), "--prescribers-crl", later}, cli.ExitFailed, "--prescribers-ca: "},
+		"the key file":                    {[]string{"--encryption-key-file", later}, cli.ExitFailed, "--encryption-key-file: "},
+		"the key service":                 {[]string{"--encryption-key-command", "exit 1"}, cli.ExitFailed, "--encryption-key-command: "},
+		"nothing, a setting is wrong":     {[]string{"--replicas", "0"}, cli.ExitUsage, "--replicas: "},
+		"nothing, a setting lacks others": {[]string{"--prescribers-crl", later}, cli.ExitUsage, "--prescribers-crl: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()
-			p.startNode = startNode
+			p.StartNode = node.Start
 			args := []string{"serve", "--data", filepath.Join(t.TempDir(), "data"), "--node-id", "n1", "--dc", "leeds", "--access", "gateway",
 				"--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--gossip", "127.0.0.1:0"}
 			if status := p.run(t.Context(), append(args, test.args...)); status != test.status || !strings.Contains(p.err.String(), test.says) {

@@ -23,6 +23,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/cmd/vertebra/adminapi"
 )
 
 // strictProxy lets a client written for sandbox tokens use a strict node. It responds to a sandbox token request with a
@@ -91,7 +92,7 @@ func (p *strictProxy) serve(t *testing.T, to *process) {
 	if p.target, err = url.Parse(to.base()); err != nil {
 		t.Fatal(err)
 	}
-	p.admin = "http://" + to.admin + servicesPrefix
+	p.admin = "http://" + to.admin + adminapi.ServicesPrefix
 	for issuer, kind := range map[string]access.Provider{strictWorkers: access.CIS2, strictPatients: access.NHSLogin} {
 		if err := p.operate("issuers", access.Issuer{Issuer: issuer, Provider: kind, Keys: []json.RawMessage{p.jwk()}}); err != nil {
 			t.Fatal(err)

@@ -4,22 +4,16 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
-	"runtime"
-	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
 
-	"vertebra/cluster"
+	"vertebra/cmd/vertebra/node"
 )
 
 // spanCollector is a trace collector that stores the spans it receives.
@@ -86,7 +80,7 @@ func (c *spanCollector) String() string {
 // A sampled trace reaches the collector before shutdown, and an unsampled one does not.
 func TestTracing(t *testing.T) {
 	spans, address := startCollector(t)
-	tracer, shutdown, err := tracing(t.Context(), settings{OTLP: address, NodeID: "n1"}, slog.New(slog.DiscardHandler))
+	tracer, shutdown, err := node.Tracing(t.Context(), node.Settings{OTLP: address, NodeID: "n1"}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,48 +94,5 @@ func TestTracing(t *testing.T) {
 	}
 	if got := strings.Join(spans.names(), ","); got != "n1 wanted" {
 		t.Errorf("collected %q", got)
-	}
-}
-
-// Without --otlp, there is no tracer.
-func TestTracingIsOff(t *testing.T) {
-	tracer, shutdown, err := tracing(t.Context(), settings{}, slog.New(slog.DiscardHandler))
-	if tracer != nil || shutdown != nil || err != nil {
-		t.Error(tracer, err)
-	}
-}
-
-// A snapshot transfer is always traced. Other root spans follow the underlying sampler.
-func TestSampler(t *testing.T) {
-	provider := sdktrace.NewTracerProvider(sdktrace.WithSampler(sampler{sdktrace.NeverSample()}))
-	for name, want := range map[string]bool{cluster.SpanSnapshot: true, "demographics/ReadPatient": false} {
-		_, span := provider.Tracer("test").Start(t.Context(), name)
-		if span.SpanContext().IsSampled() != want {
-			t.Errorf("%s: sampled %t", name, !want)
-		}
-	}
-}
-
-// A failed start stops the span exporter.
-func TestANodeThatDoesNotStartEndsItsTracing(t *testing.T) {
-	data := filepath.Join(t.TempDir(), "data")
-	if err := os.WriteFile(data, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := settings{NodeID: "n1", DataCentre: "leeds", Data: data, OTLP: "127.0.0.1:1", Shards: 1, BootstrapExpect: 1}
-	if _, err := startNode(t.Context(), s, nodeDeps{log: slog.New(slog.DiscardHandler), setWaitReason: func(string) {}}); err == nil || !strings.Contains(err.Error(), data) {
-		t.Fatalf("started on a file: %v", err)
-	}
-	sends := func() bool {
-		var goroutines strings.Builder
-		if err := pprof.Lookup("goroutine").WriteTo(&goroutines, 1); err != nil {
-			t.Fatal(err)
-		}
-		return strings.Contains(goroutines.String(), "atchSpanProcessor")
-	}
-	for deadline := time.Now().Add(10 * time.Second); sends(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			t.Fatal("spans are still sent")
-		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/lab/testenv"
 )
 
@@ -245,7 +246,7 @@ func (p *transcriptPlayer) send(t *testing.T) {
 		p.seeded = p.seeded && (rejected || readsPatients)
 	}()
 	p.fill(t)
-	target := p.base + demographicsPath + p.request.path
+	target := p.base + servecmd.DemographicsPath + p.request.path
 	if rest, ok := strings.CutPrefix(p.request.path, "//"); ok {
 		target = p.base + "/" + rest
 		if strings.HasPrefix(rest, "admin/") {

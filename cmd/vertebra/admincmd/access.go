@@ -1,0 +1,298 @@
+package admincmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/quota"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/textfile"
+)
+
+// AccessCommand returns the commands that manage access control through the admin API (api.Edge.Operator).
+func AccessCommand(p *cli.Program) *cobra.Command {
+	o := &adminapi.Operator{Program: p}
+	cmd := cli.Group("access", "Manage applications, keys, permissions and rate limits",
+		accessAppCommand(o), showCommand(o, "show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
+		accessListCommand(o), removeCommand(o, "remove API-KEY", "Remove an application with its keys and pointer permissions; its tokens expire within ten minutes", applicationNames),
+		accessKeyCommand(o), accessTokenCommand(p), accessPermissionCommand(o), accessDomainCommand(o), accessIssuerCommand(o), accessSessionCommand(o),
+		accessOrganisationCommand(o), accessLimitCommand(o), accessLimitsCommand(o))
+	o.Flags(cmd.PersistentFlags())
+	cmd.PersistentFlags().Bool("force", false, "accept unknown names instead of treating them as misspellings")
+	return cmd
+}
+
+func accessAppCommand(o *adminapi.Operator) *cobra.Command {
+	var name, organisation, keysURL string
+	var scopes, attributes []string
+	var privileged, bound bool
+	var cmd *cobra.Command
+	cmd = cli.Command("app API-KEY", "Register or update an application", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		change, flags := access.ClientChange{APIKey: args[0]}, cmd.Flags()
+		if flags.Changed("name") {
+			change.Name = &name
+		}
+		if flags.Changed("organisation") {
+			change.Organisation = &organisation
+		}
+		if flags.Changed("scope") {
+			change.Scopes = &scopes
+		}
+		if flags.Changed("attribute") {
+			change.Attributes = &access.Attributes{}
+			for _, a := range attributes {
+				*change.Attributes = append(*change.Attributes, access.Attribute(a))
+			}
+		}
+		if flags.Changed("jwks-url") {
+			change.KeysURL = &keysURL
+		}
+		if flags.Changed("privileged") {
+			change.Privileged = &privileged
+		}
+		if flags.Changed("certificate-bound") {
+			change.CertificateBound = &bound
+		}
+		if err := checkNames(ctx, o, NameArgs{application: args[0], registers: true, organisation: organisation, Scopes: scopes}); err != nil {
+			return err
+		}
+		return show(ctx, o, http.MethodPost, "applications", change, &access.Client{})
+	})
+	flags := cmd.Flags()
+	flags.StringVar(&name, "name", "", "display name")
+	flags.StringVar(&organisation, "organisation", "", "ODS code of the organisation that owns the application")
+	flags.StringSliceVar(&scopes, "scope", nil, "scopes granted to the application's tokens; replaces the current list")
+	flags.StringSliceVar(&attributes, "attribute", nil, "attributes that let the application see additional data; replaces the current list")
+	flags.StringVar(&keysURL, "jwks-url", "", "HTTPS URL of the application's JSON Web Key Set, used instead of registered keys")
+	flags.BoolVar(&privileged, "privileged", false, "give the application privileged access")
+	flags.BoolVar(&bound, "certificate-bound", false, "bind each token to the client certificate that requested it")
+	return cmd
+}
+
+func accessKeyCommand(o *adminapi.Operator) *cobra.Command {
+	change := func(ctx context.Context, to access.ClientChange) error {
+		if err := checkNames(ctx, o, NameArgs{application: to.APIKey, keys: to.RemoveKeys}); err != nil {
+			return err
+		}
+		return show(ctx, o, http.MethodPost, "applications", to, &access.Client{})
+	}
+	return cli.Group("key", "Manage an application's signing keys; changes need no restart",
+		accessNewKeyCommand(o),
+		cli.Command("add API-KEY FILE", "Add the public keys in a JSON Web Key or JSON Web Key Set file", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+			keys, err := readKeys(args[1])
+			if err != nil {
+				return cli.UsageError(fmt.Errorf("access key add: %w", err))
+			}
+			return change(ctx, access.ClientChange{APIKey: args[0], AddKeys: keys})
+		}),
+		cli.Command("remove API-KEY KID", "Remove a key, so that the application can no longer sign in with it", cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+			return change(ctx, access.ClientChange{APIKey: args[0], RemoveKeys: []string{args[1]}})
+		}))
+}
+
+func accessPermissionCommand(o *adminapi.Operator) *cobra.Command {
+	var permission api.PointerPermission
+	cmd := cli.Command("permission API-KEY ORGANISATION", "Set the pointer types that an organisation may access through an application (none by default)",
+		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
+			permission.Application, permission.Organisation = args[0], args[1]
+			if err := checkNames(ctx, o, NameArgs{application: args[0], organisation: args[1], types: permission.Types, flags: permission.Flags}); err != nil {
+				return err
+			}
+			return o.Call(ctx, http.MethodPost, "permissions", permission, &struct{}{})
+		})
+	cmd.Flags().StringSliceVar(&permission.Types, "type", nil, "pointer type, as system|code; repeatable")
+	cmd.Flags().StringSliceVar(&permission.Flags, "flag", nil, "record locator permission, such as allow-all-pointer-types; repeatable")
+	return cmd
+}
+
+func accessDomainCommand(o *adminapi.Operator) *cobra.Command {
+	rotate := false
+	cmd := cli.Command("domain NAME", "Create a pseudonym domain, or rotate its key", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		return o.Call(ctx, http.MethodPost, "domains", map[string]any{"domain": args[0], "rotate": rotate}, &struct{}{})
+	})
+	cmd.Flags().BoolVar(&rotate, "rotate", false, "rotate the domain's key; existing pseudonyms can still be re-identified")
+	return cmd
+}
+
+// accessIssuerCommand returns the commands that manage trusted identity providers.
+func accessIssuerCommand(o *adminapi.Operator) *cobra.Command {
+	var issuer access.Issuer
+	var file string
+	add := cli.Command("add ISSUER", "Register or replace an identity provider; its keys default to OpenID Connect discovery",
+		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
+			issuer.Issuer = args[0]
+			if file != "" {
+				if issuer.Keys, err = readKeys(file); err != nil {
+					return cli.UsageError(fmt.Errorf("access issuer add: %w", err))
+				}
+				if len(issuer.Keys) == 0 {
+					return cli.UsageError(errors.New("access issuer add: the file has no key"))
+				}
+			}
+			return show(ctx, o, http.MethodPost, "issuers", issuer, &access.Issuer{})
+		})
+	add.Flags().StringVar((*string)(&issuer.Provider), "provider", string(access.CIS2), "token format: cis2 (healthcare workers) or nhs-login (patients)")
+	add.Flags().StringVar(&file, "jwks", "", "file with the provider's JSON Web Key Set")
+	add.Flags().StringVar(&issuer.KeysURL, "jwks-url", "", "HTTPS URL of the provider's JSON Web Key Set")
+	add.Flags().StringSliceVar(&issuer.Audiences, "audience", nil, "accepted values of an ID token's aud claim (default the application's API key)")
+	add.Flags().StringVar(&issuer.RolesURL, "roles-url", "", "HTTPS URL of a healthcare worker's current roles, with {user} for the ID; fetched on each token refresh")
+	return cli.Group("issuer", "Manage the identity providers whose ID tokens can be exchanged for user tokens", add,
+		showCommand(o, "show ISSUER", "Show a registered identity provider", issuerNames, &access.Issuer{}),
+		removeCommand(o, "remove ISSUER", "Stop trusting an identity provider; tokens already issued expire within ten minutes", issuerNames))
+}
+
+// accessOrganisationCommand returns the commands that manage organisations and their systems.
+func accessOrganisationCommand(o *adminapi.Operator) *cobra.Command {
+	var organisation access.Organisation
+	add := cli.Command("add ODS", "Register or replace an organisation and its systems", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		organisation.ODS = args[0]
+		return show(ctx, o, http.MethodPost, "organisations", organisation, &access.Organisation{})
+	})
+	add.Flags().StringVar(&organisation.Name, "name", "", "display name")
+	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "12-digit system ID; repeatable, and replaces the current list")
+	return cli.Group("org", "Manage organisations and their systems (ASIDs)", add,
+		showCommand(o, "show ODS", "Show a registered organisation", organisationNames, &access.Organisation{}),
+		removeCommand(o, "remove ODS", "Remove an organisation and unregister its systems", organisationNames))
+}
+
+func showCommand(o *adminapi.Operator, use, short string, of nameKind, into any) *cobra.Command {
+	return cli.Command(use, short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		return orNearest(ctx, o, of, args[0], show(ctx, o, http.MethodGet, of.path+url.QueryEscape(args[0]), nil, into))
+	})
+}
+
+func removeCommand(o *adminapi.Operator, use, short string, of nameKind) *cobra.Command {
+	return cli.Command(use, short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		return orNearest(ctx, o, of, args[0], o.Call(ctx, http.MethodDelete, of.path+url.QueryEscape(args[0]), nil, &struct{}{}))
+	})
+}
+
+// show sends an admin request and prints the response as indented JSON.
+func show(ctx context.Context, o *adminapi.Operator, method, path string, body, into any) error {
+	if err := o.Call(ctx, method, path, body, into); err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(into, "", "  ")
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(o.Stdout, "%s\n", text)
+	return err
+}
+
+// accessSessionCommand returns the command that ends a user's sessions.
+func accessSessionCommand(o *adminapi.Operator) *cobra.Command {
+	end := cli.Command("end USER", "End all of a user's sessions on all nodes within two seconds", cobra.ExactArgs(1),
+		func(ctx context.Context, args []string) (err error) {
+			user := args[0]
+			if user == "-" {
+				if user, err = o.ReadLine(1000); err != nil {
+					return err
+				}
+			}
+			return o.Call(ctx, http.MethodPost, "sessions/end", map[string]string{"user": user}, &struct{}{})
+		})
+	end.Long = "End all of a user's sessions. Refresh tokens are rejected at once, and access tokens within two seconds.\n" +
+		"The user can sign in again unless the identity provider prevents it.\n\n" +
+		"USER is a healthcare worker's ID (nhsid_useruid), or - to read the user from standard input.\n" +
+		"Use standard input for a patient, to keep the NHS number off the command line."
+	end.Example = "  vertebra access session end 555254239107\n  echo 9000000009 | vertebra access session end -"
+	return cli.Group("session", "Manage user sessions", end)
+}
+
+func accessLimitCommand(o *adminapi.Operator) *cobra.Command {
+	var rate string
+	var change struct {
+		Of   string                 `json:"of"`
+		Name string                 `json:"name,omitempty"`
+		To   quota.ApplicationLimit `json:"to"`
+	}
+	cmd := cli.Command("limit all|each|application|service|operation [NAME]",
+		"Set a rate limit for the cluster, an application, a service or an operation",
+		cobra.RangeArgs(1, 2), func(ctx context.Context, args []string) (err error) {
+			if change.To.Quota, err = quota.ParseRate(rate); err != nil {
+				return cli.UsageError(err)
+			}
+			change.Of = args[0]
+			if len(args) > 1 {
+				change.Name = args[1]
+			}
+			if change.Of == "application" && !change.To.IsZero() {
+				if err := checkNames(ctx, o, NameArgs{application: change.Name}); err != nil {
+					return err
+				}
+			}
+			return o.Call(ctx, http.MethodPost, "limits", change, &struct{}{})
+		})
+	cmd.Long = `Set a rate limit.
+
+  limit each --quota 300/1m --spike 15          default for every application
+  limit application my-system --quota 6000/1m   one application; unset values use the default
+  limit service summaries --quota 300/1m        each application within a service
+  limit operation demographics/CreatePatient --spike 3
+                                                one operation, across all applications
+  limit all --spike 1500                        all requests together
+
+Without flags, the limit is removed. Limits are cluster-wide and take effect within two seconds.
+--quota is requests/interval (s, m, h or d) in fixed windows: 300/1m allows 300 requests in each
+clock minute. --spike is requests per second.`
+	cmd.Flags().StringVar(&rate, "quota", "", "requests/interval, such as 300/1m")
+	cmd.Flags().IntVar(&change.To.Spike, "spike", 0, "maximum requests per second")
+	cmd.Flags().IntVar(&change.To.Weight, "weight", 0, "the application's relative share of an overloaded node, from 1 to 100")
+	return cmd
+}
+
+func accessLimitsCommand(o *adminapi.Operator) *cobra.Command {
+	return cli.Command("limits [APPLICATION]", "Show the rate limits", cobra.MaximumNArgs(1), func(ctx context.Context, args []string) error {
+		call := "limits"
+		if len(args) > 0 {
+			call += "?application=" + url.QueryEscape(args[0])
+		}
+		var limits any
+		return show(ctx, o, http.MethodGet, call, nil, &limits)
+	})
+}
+
+// readKeys reads a JSON Web Key or key set. Its errors identify common mistakes, such as a PEM file.
+func readKeys(file string) ([]json.RawMessage, error) {
+	text, err := textfile.Read(file)
+	if err != nil {
+		return nil, err
+	}
+	text = bytes.TrimSpace(text)
+	var value json.RawMessage
+	switch err := json.Unmarshal(text, &value); {
+	case len(text) == 0:
+		return nil, fmt.Errorf("%s is empty", file)
+	case bytes.Contains(text, []byte("-----BEGIN ")):
+		return nil, fmt.Errorf("%s is a PEM file: convert its public key to a JSON Web Key with a kid", file)
+	case err != nil:
+		return nil, fmt.Errorf("%s is not valid JSON: %w", file, textfile.Explain(text, err))
+	case text[0] == '[':
+		return nil, fmt.Errorf(`%s is a list of keys without the set around it: make it {"keys": [...]}`, file)
+	case text[0] != '{':
+		return nil, fmt.Errorf("%s is neither a JSON Web Key nor a set of them", file)
+	}
+	var set struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	switch err := json.Unmarshal(text, &set); {
+	case err != nil:
+		return nil, fmt.Errorf("%s has a keys field that is not an array", file)
+	case set.Keys == nil:
+		return []json.RawMessage{text}, nil
+	case len(set.Keys) == 0:
+		return nil, fmt.Errorf("%s is a set without keys", file)
+	}
+	return set.Keys, nil
+}

@@ -1,0 +1,93 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/areafile"
+	"vertebra/cmd/vertebra/cli"
+)
+
+const areaHelp = `Set the areas in which postcodes and practices lie. Subscriptions by local authority or commissioning group
+receive events only for the postcodes and practices that are set here.
+
+With FILE, or - for standard input, the command loads a CSV table: the ONS or NHS Postcode Directory, or a table with
+the column "postcode" or "practice" and any of "authority", "ccg" and "country". Postcodes that the file does not list
+keep their areas. If a row is malformed, nothing is loaded.
+
+Without FILE, the command sets one postcode or practice, or removes its entry if no area is given.`
+
+func areaCommand(o *adminapi.Operator) *cobra.Command {
+	var r api.EventsRequest
+	cmd := cli.Command("area [FILE]", "Load a postcode file, or set the area of one postcode or practice", cobra.MaximumNArgs(1),
+		func(ctx context.Context, args []string) error {
+			if len(args) == 0 {
+				return o.Call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{})
+			}
+			if r.Postcode != "" || r.Practice != "" || r.Area != (api.Area{}) {
+				return cli.UsageError(errors.New("events area: give either a file or flags for one postcode or practice"))
+			}
+			return loadAreas(ctx, o, args[0])
+		})
+	cmd.Long = areaHelp
+	flags := cmd.Flags()
+	flags.StringVar(&r.Postcode, "postcode", "", "postcode, district or sector (\"LS1 6\", with its space)")
+	flags.StringVar(&r.Practice, "practice", "", "code of a practice")
+	flags.StringVar(&r.Authority, "authority", "", "code of the local authority")
+	flags.StringVar(&r.CCG, "ccg", "", "code of the commissioning group")
+	flags.StringVar(&r.Country, "country", "", "code of the country")
+	return cmd
+}
+
+// loadAreas reads a whole file and then sends it in parts. Each part is idempotent, so a load that was interrupted is
+// completed by running the command again.
+func loadAreas(ctx context.Context, o *adminapi.Operator, path string) error {
+	file, err := readAreas(path, o.Stdin)
+	if err != nil {
+		return err
+	}
+	client, err := o.Dial(adminapi.ServicesPrefix)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var requests []api.EventsRequest
+	for sectors := range slices.Chunk(file.Sectors, api.MaxPostcodeSectors) {
+		requests = append(requests, api.EventsRequest{Sectors: sectors})
+	}
+	requests = append(requests, file.Entries...)
+	for i, r := range requests {
+		if err := client.Call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{}); err != nil {
+			return fmt.Errorf("%s: %d of %d parts were loaded; it is safe to load the file again: %w", path, i, len(requests), err)
+		}
+	}
+	_, err = fmt.Fprintf(o.Stdout, "loaded %d postcodes and %d other entries; skipped %d rows without an area\n",
+		file.Postcodes, len(file.Entries), file.Skipped)
+	return err
+}
+
+func readAreas(path string, stdin io.Reader) (*areafile.File, error) {
+	in := stdin
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	file, err := areafile.Read(in)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return file, nil
+}

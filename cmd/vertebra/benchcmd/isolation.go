@@ -1,0 +1,66 @@
+package benchcmd
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	faultlab "vertebra/bench/faults"
+	"vertebra/bench/faults/scenarios"
+	"vertebra/cmd/vertebra/cli"
+)
+
+// isolationScenario returns the command bench isolation. The checks validate the flags that it shares with others.
+func isolationScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) scenario {
+	kinds := scenarios.IsolationKinds()
+	return scenario{
+		name: "isolation", short: "Measure read latency beside background work and beside a write overload", nodes: 1, voters: 1,
+		long: `Every measurement starts a new cluster on loopback and loads --people while no requests
+arrive. It then sends linearizable reads to all nodes at --rate, first alone and then beside
+one kind of work, which is repeated for at least --for. Latency counts from when a read was due.
+
+For an overload it first measures the capacity for PATCH requests, offers twice as many, and
+measures the capacity again within five seconds. A write that gets 429 counts as rejected, not
+as failed. With --old-binary the two programs take turns. The report shows medians of --runs
+turns, and the totals of failures and leader changes.
+
+Duplicate checks begin 15 seconds after the load. Use --steady 2m to keep them out of long runs.
+
+Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload moved a leader.`,
+		numbers: []numberFlag{
+			{"runs", 3, 1, 100, "number of turns"},
+			{"people", 10_000, 200, 1_000_000, "patients to load first, and the size of each load, submission and batch trace"},
+			{"rate", 700, 1, 100_000, "reads per second"},
+		},
+		flags: func(f *pflag.FlagSet) {
+			f.StringSlice("beside", kinds, "kinds of work to measure")
+			f.Duration("for", 30*time.Second, "minimum duration of each kind of work")
+			f.Duration("each", 3*time.Second, "how long the capacity and reads alone are measured")
+			f.Duration("steady", 0, "how long to wait after the first load")
+			f.String("old-binary", "", "another vertebra to compare with")
+		},
+		check: func(s *scenarioSettings, f *cli.SettingErrors) {
+			for _, check := range checks {
+				check(s, f)
+			}
+			f.Check(s.Each > 0, "each", "%v is not above 0", s.Each)
+			f.Check(s.Steady >= 0, "steady", "%v is below 0", s.Steady)
+			f.Check(len(s.Beside) > 0, "beside", "name at least one kind of work")
+			for _, kind := range s.Beside {
+				f.Check(slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
+			}
+		},
+		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			// The kernel divides the cores by thread. With too few threads, requests queue here instead of at the nodes.
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
+			return scenarios.Isolation(ctx, c, scenarios.IsolationRun{
+				Kinds: s.Beside, OldBinary: s.OldBinary, Turns: s.Runs, People: s.People, ReadRate: float64(s.Rate),
+				For: s.For, Baseline: s.Each, Settle: s.Steady,
+			})
+		},
+	}
+}

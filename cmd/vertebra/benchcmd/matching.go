@@ -1,0 +1,100 @@
+package benchcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/bench"
+	"vertebra/bench/matches"
+	"vertebra/bench/people"
+	"vertebra/cmd/vertebra/cli"
+)
+
+// matchingSettings holds the settings of bench matching.
+type matchingSettings struct {
+	HTTP          string `koanf:"http"`
+	GRPC          string `koanf:"grpc"`
+	Admin         string `koanf:"admin"`
+	Patients      int    `koanf:"patients"`
+	Seed          uint64 `koanf:"seed"`
+	Clients       int    `koanf:"clients"`
+	Registrations int    `koanf:"registrations"`
+	Rows          int    `koanf:"rows"`
+}
+
+const defaultMatchingHTTP = "127.0.0.1:8080"
+
+// maxTracedRows is the maximum number of rows in a batch trace file.
+const maxTracedRows = 500_000
+
+func (p *benchProgram) benchMatchingCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "matching",
+		Short: "Measure the accuracy and speed of batch traces and death registrations on a running node",
+		Long: `Measure the accuracy and speed of batch traces and death registrations on a running node.
+
+The node must run 'vertebra serve --access gateway' and hold the patients given by --patients
+and --seed. It receives two files of --rows rows, one with NHS numbers and one with misspelt
+names, while a client reads patients. Then it receives --registrations deaths with typical
+mistakes. A fifth of them are hard cases: twins, spouses, a parent and child with one name,
+namesakes and swapped NHS numbers. The command loads these relatives itself. The deaths stay
+recorded, so they can be measured only once on a node.
+
+Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked dead.`,
+		Args: cobra.NoArgs,
+	}
+	flags := cmd.Flags()
+	flags.String("http", defaultMatchingHTTP, "FHIR address of the node")
+	flags.String("grpc", "", "gRPC address of the node, for loading relatives; 127.0.0.1:9090 if --http has its default")
+	flags.String("admin", "127.0.0.1:7070", "admin address of the node")
+	flags.Int("patients", 1000, "number of synthetic patients that the node holds")
+	flags.Uint64("seed", 1, "random seed for the patients and the injected mistakes")
+	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
+	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
+	flags.Int("rows", 2000, "rows per batch trace file; 0 skips batch traces")
+	cmd.RunE = cli.WithSettings(p.Program, (*matchingSettings).validate, p.runMatching)
+	return cmd
+}
+
+func (s *matchingSettings) validate() (matches.Node, error) {
+	var f cli.SettingErrors
+	for _, a := range []cli.NamedAddress{{Name: "http", Value: s.HTTP}, {Name: "admin", Value: s.Admin}} {
+		f.CheckLoopback(a)
+	}
+	if s.GRPC == "" && s.HTTP == defaultMatchingHTTP { // with a different --http, this port may belong to another node
+		s.GRPC = "127.0.0.1:9090"
+	}
+	if s.GRPC != "" {
+		f.CheckLoopback(cli.NamedAddress{Name: "grpc", Value: s.GRPC})
+	}
+	f.Check(s.Patients >= 1 && s.Patients <= cli.MaxPatients, "patients", "%d is not between 1 and %d", s.Patients, cli.MaxPatients)
+	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
+	f.Check(s.Registrations >= 0 && s.Registrations <= s.Patients/5, "registrations", "%d is not between 0 and a fifth of the people", s.Registrations)
+	f.Check(s.Rows >= 0 && s.Rows <= maxTracedRows, "rows", "%d is not between 0 and %d", s.Rows, maxTracedRows)
+	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed), People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
+}
+
+func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node matches.Node) error {
+	err := bench.Check(ctx, bench.Target{HTTP: s.HTTP}.BehindGateway(), bench.Settings{Patients: s.Patients, Seed: s.Seed})
+	if err == nil && s.Rows > 0 {
+		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.Traced) { fmt.Fprintln(p.Stdout, t) })
+	}
+	if err != nil || s.Registrations == 0 {
+		return err
+	}
+	if node.GRPC == "" {
+		fmt.Fprintln(p.Stderr, "vertebra: skipping the hard cases that load a relative; name the node's gRPC address with --grpc")
+	}
+	totals, err := matches.Deaths(ctx, node, s.Registrations, s.Clients, func(r matches.Registered) { fmt.Fprintln(p.Stdout, r) })
+	if err != nil {
+		return err
+	}
+	if fmt.Fprintln(p.Stdout, totals); totals.All.Wrong > 0 {
+		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d living people were marked dead", totals.All.Wrong)}
+	}
+	return nil
+}

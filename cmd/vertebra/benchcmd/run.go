@@ -1,0 +1,323 @@
+package benchcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"vertebra/bench"
+	faultlab "vertebra/bench/faults"
+	"vertebra/bench/faults/scenarios"
+	"vertebra/bench/harness"
+	"vertebra/bench/outcome"
+	"vertebra/bench/page"
+	"vertebra/cmd/vertebra/cli"
+)
+
+// runSettings holds the settings of bench run. bench compare embeds them.
+type runSettings struct {
+	Workload string        `koanf:"workload"`
+	Client   string        `koanf:"client"`
+	Clients  int           `koanf:"clients"`
+	Rate     float64       `koanf:"rate"`
+	Steps    []string      `koanf:"steps"`
+	Search   bool          `koanf:"search"`
+	Reads    time.Duration `koanf:"p99-reads"`
+	Writes   time.Duration `koanf:"p99-writes"`
+	Flat     bool          `koanf:"flat"`
+	Batch    int           `koanf:"batch"`
+	Uniform  bool          `koanf:"uniform"`
+	MaxAge   time.Duration `koanf:"max-age"`
+	People   int           `koanf:"people"`
+	Seed     uint64        `koanf:"seed"`
+	WarmUp   time.Duration `koanf:"warm-up"`
+	Settle   time.Duration `koanf:"settle"`
+	Measure  time.Duration `koanf:"measure"`
+	Turns    int           `koanf:"turns"`
+	Nodes    int           `koanf:"nodes"`
+	Centres  int           `koanf:"data-centres"`
+	Apart    bool          `koanf:"apart"`
+	Links    []string      `koanf:"link"`
+	Break    []string      `koanf:"break"`
+	Shards   int           `koanf:"shards"`
+	Voters   int           `koanf:"replicas"`
+	Binary   string        `koanf:"binary"`
+	HTTP     []string      `koanf:"http"`
+	GRPC     []string      `koanf:"grpc"`
+	Admin    []string      `koanf:"admin"`
+	Token    string        `koanf:"token"`
+	JSON     string        `koanf:"json"`
+	HTML     string        `koanf:"html"`
+	// markdown is set only by bench report.
+	markdown bool
+}
+
+func (p *benchProgram) benchRunCommand() *cobra.Command {
+	var mixes strings.Builder
+	for _, m := range bench.Mixes() {
+		fmt.Fprintf(&mixes, "  %-16s %s\n", m.Name, m.Says)
+	}
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run a workload against a cluster and report the results",
+		Long: `Run a workload against a cluster and report the results.
+
+The command starts a local cluster of 'vertebra serve' processes and loads --people patients,
+with any pointers and summaries that the workload needs. Alternatively, --http, --grpc and
+--admin name running nodes that hold the patients given by --people and --seed.
+
+Without --rate, the load is a closed loop: each client sends its next request when it receives a
+response. With --rate, operations arrive on schedule even if all clients are busy, and latency
+includes the wait. --steps runs several rates. --search finds the highest rate that meets
+--p99-reads and --p99-writes.
+
+Workloads:
+` + mixes.String() + `
+A single operation or trace can also be run by name, such as trace-exact.
+
+A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s.
+
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses or a rate that could not
+be sustained.`,
+		Args: cobra.NoArgs,
+	}
+	flags := cmd.Flags()
+	addRunFlags(flags)
+	flags.StringSlice("steps", nil, "rates to run in sequence")
+	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
+	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
+	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
+	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
+	flags.StringSlice("break", nil, "faults to inject; the report shows errors, downtime and recovery time")
+	flags.StringSlice("http", nil, "FHIR addresses of running nodes to use instead of a new cluster")
+	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order")
+	flags.StringSlice("admin", nil, "admin addresses of the --http nodes, in the same order")
+	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN; if empty, requests carry gateway headers")
+	flags.String("binary", "", "vertebra binary to run (default this one)")
+	flags.String("json", "", "write the results to this file")
+	flags.String("html", "", "write an HTML report to this file")
+	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
+	return cmd
+}
+
+// addRunFlags adds the flags shared by bench run and bench compare.
+func addRunFlags(flags *pflag.FlagSet) {
+	flags.String("workload", "reads", "workload to run")
+	flags.String("client", "http", "protocol: http, grpc, unary or stream; unsupported operations use HTTP")
+	flags.Int("clients", 16, "number of concurrent clients, up to 1024")
+	flags.Float64("rate", 0, "operations per second; 0 runs a closed loop")
+	flags.Bool("flat", false, "keep the rate constant, even if the workload has a daily pattern")
+	flags.Int("batch", 1, "operations per stream request")
+	flags.Bool("uniform", false, "choose patients uniformly instead of from a Zipf distribution")
+	flags.Duration("max-age", 0, "maximum staleness of reads; 0 means linearizable")
+	flags.Int("people", 2000, "number of patients")
+	flags.Uint64("seed", 1, "random seed for patients, operations and arrival times")
+	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
+	flags.Duration("warm-up", 2*time.Second, "how long to run before measuring")
+	flags.Duration("measure", 10*time.Second, "how long to measure each step, or all turns together")
+	flags.Int("turns", 10, "number of samples to divide the run into, for bench compare; ignored with a daily pattern")
+	flags.Int("nodes", 3, "number of nodes")
+	flags.Int("data-centres", 0, "number of data centres; 0 means one per node")
+	flags.Int("shards", 4, "number of data shards")
+	flags.Int("replicas", 3, "voters per shard, limited to the number of nodes")
+}
+
+// plan validates the settings and converts them to a benchmark plan.
+func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
+	var f cli.SettingErrors
+	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
+	f.Check(s.Rate >= 0 && s.Rate <= maxRate, "rate", "%v is not between 0 and %d", s.Rate, maxRate)
+	for _, text := range s.Steps {
+		_, err := parseRate(text)
+		f.Check(err == nil, "steps", "%v", err)
+	}
+	f.Check(s.People >= 16 && s.People <= cli.MaxPatients, "people", "%d is not between 16 and %d", s.People, cli.MaxPatients)
+	f.Check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
+	f.Check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
+	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
+	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
+	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
+	f.Check(s.Turns >= 1 && s.Turns <= 60, "turns", "%d is not between 1 and 60", s.Turns)
+	f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
+	f.Check(s.Centres >= 0 && s.Centres <= s.Nodes, "data-centres", "%d is not between 0 and the number of nodes", s.Centres)
+	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
+	f.Check(s.Voters >= 1 && s.Voters <= cli.MaxNodes, "replicas", "%d is not between 1 and %d", s.Voters, cli.MaxNodes)
+	f.Check(!s.Search || s.Rate > 0, "search", "requires a starting --rate")
+	mix, err := bench.MixOf(s.Workload)
+	f.Check(err == nil, "workload", "%v", err)
+	protocol, err := bench.ProtocolOf(s.Client)
+	f.Check(err == nil, "client", "%v", err)
+	config, err := labConfig(s.Binary)
+	f.Check(err == nil, "binary", "%v", err)
+	config.Nodes, config.Shards, config.Replicas, config.Seed, config.Centres = s.Nodes, s.Shards, min(s.Voters, s.Nodes), s.Seed, s.Centres
+	plan = harness.Plan{
+		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
+		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
+		Crowd: bench.CrowdSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
+			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform},
+		Said: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
+	}
+	f.Check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
+	for i := range min(len(s.HTTP), len(s.GRPC)) {
+		n := harness.Node{HTTP: s.HTTP[i], GRPC: s.GRPC[i]}
+		if i < len(s.Admin) {
+			n.Admin = s.Admin[i]
+		}
+		f.Check(cli.IsLoopback(n.HTTP) && cli.IsLoopback(n.GRPC), "http", "%q is not loopback: this command does not support TLS, so it runs only against local nodes", n.HTTP)
+		plan.Running = append(plan.Running, n)
+	}
+	if s.Apart {
+		f.Check(s.Running() || s.centres() == 3, "apart", "requires three data centres")
+		plan.Links = scenarios.ThreeCentres()
+	}
+	for _, text := range s.Links {
+		both, err := faultlab.ParseLink(text)
+		f.Check(err == nil, "link", "%v", err)
+		plan.Links = append(plan.Links, both...)
+	}
+	for _, text := range s.Break {
+		b, err := faultlab.ParseBreakage(text)
+		f.Check(err == nil, "break", "%v", err)
+		plan.Breakages = append(plan.Breakages, b)
+	}
+	f.Check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Breakages) == 0, "break", "faults and simulated links cannot be used with --http")
+	return plan, errors.Join(f...)
+}
+
+// Running reports whether the benchmark targets existing nodes.
+func (s *runSettings) Running() bool { return len(s.HTTP) > 0 }
+
+// centres returns the number of data centres in the cluster that the benchmark starts.
+func (s *runSettings) centres() int {
+	if s.Centres == 0 {
+		return s.Nodes
+	}
+	return s.Centres
+}
+
+func runEnvironment() outcome.Environment {
+	info, _ := debug.ReadBuildInfo()
+	return outcome.Environment{
+		Started: time.Now().UTC(), Version: cli.BuildVersion(info), Go: runtime.Version(),
+		System: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
+	}
+}
+
+// runWorkload runs the benchmark. It reports the completed phases even if a later one fails.
+func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harness.Plan) error {
+	stage, err := harness.Prepare(ctx, plan)
+	if err != nil {
+		return err
+	}
+	err = p.runPhases(ctx, s, stage, plan)
+	seen := stage.Run()
+	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 {
+		return err
+	}
+	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
+		return err
+	}
+	return RunError(seen, s.Search || len(s.Steps) > 0)
+}
+
+// runPhases runs a rate search, a series of rates or a single rate, depending on the settings.
+func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
+	switch {
+	case s.Search:
+		aim := harness.Aim{Reads: s.Reads, Writes: s.Writes}
+		highest, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
+			phase, err := stage.Play(ctx, fmt.Sprintf("%.0f/s", rate), rate)
+			if err != nil {
+				return false, err
+			}
+			held, why := aim.Held(phase)
+			result := "held"
+			if !held {
+				result = "not held: " + why
+			}
+			reads, writes := harness.Latencies(phase)
+			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), result)
+			return held, nil
+		})
+		if err != nil {
+			return err
+		}
+		if highest == 0 {
+			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate holds a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
+		}
+		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that holds a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
+		return nil
+	case len(s.Steps) > 0:
+		for _, text := range s.Steps {
+			rate, err := parseRate(text)
+			if err != nil {
+				return err
+			}
+			if _, err := stage.Play(ctx, text+"/s", rate); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	turns := s.Turns
+	if plan.Crowd.Mix.Day && !s.Flat && s.Rate > 0 || len(s.Break) > 0 {
+		turns = 1
+	}
+	return stage.PlayTurns(ctx, turns)
+}
+
+// maxRate is the upper limit of --rate. One machine cannot generate more.
+const maxRate = 1_000_000
+
+func parseRate(text string) (rate float64, err error) {
+	if rate, err = strconv.ParseFloat(text, 64); err != nil || !(rate > 0 && rate <= maxRate) {
+		return 0, fmt.Errorf("%q is not a rate between 0 and %d", text, maxRate)
+	}
+	return rate, nil
+}
+
+// saveRuns prints the runs and writes the requested report files.
+func (p *benchProgram) saveRuns(s runSettings, runs []outcome.Run) error {
+	var failed []error
+	if s.markdown {
+		failed = append(failed, page.WriteMarkdown(p.Stdout, runs))
+	} else {
+		for _, r := range runs {
+			failed = append(failed, page.WriteText(p.Stdout, r), outcome.WriteRecoveries(p.Stdout, r))
+		}
+	}
+	if s.JSON != "" {
+		failed = append(failed, p.WriteOutput(s.JSON, runs[0].Write))
+	}
+	if s.HTML != "" {
+		failed = append(failed, p.WriteOutput(s.HTML, func(w io.Writer) error { return page.Write(w, runs) }))
+	}
+	return errors.Join(failed...)
+}
+
+// RunError returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
+// highest sustainable rate, so unsent operations are expected.
+func RunError(r outcome.Run, rates bool) error {
+	wrong, unsent := int64(0), int64(0)
+	for _, phase := range r.Phases {
+		wrong, unsent = wrong+phase.Wrong(), unsent+phase.Unsent
+	}
+	switch {
+	case wrong > 0:
+		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d operations failed or returned an incorrect response", wrong)}
+	case unsent > 0 && !rates:
+		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d operations could not be sent: the rate was not sustained", unsent)}
+	}
+	return nil
+}

@@ -1,0 +1,20 @@
+package cli
+
+import (
+	"vertebra/bench/people"
+)
+
+// PatientGenerator appends the JSON of synthetic patient i, counting from 0, to line. It adds no newline.
+type PatientGenerator func(i int, line []byte) []byte
+
+// MaxPatients is the number of distinct NHS numbers that the generator can assign.
+const MaxPatients = people.MaxPeople
+
+// MaxVaccinations limits the vaccinations per synthetic patient.
+const MaxVaccinations = 100
+
+// SyntheticPatients returns the generator of synthetic patients for a seed.
+func SyntheticPatients(seed uint64) PatientGenerator {
+	generator := people.New(seed)
+	return func(i int, line []byte) []byte { return generator.Person(i).AppendLine(line) }
+}

@@ -1,0 +1,2 @@
+// Package clustercmd implements the cluster command, which inspects and changes a cluster's nodes and shards.
+package clustercmd

@@ -1,0 +1,312 @@
+package datacmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"vertebra/api"
+	"vertebra/cluster"
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/folder"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/storage/sealed"
+)
+
+// momentFlags select a point in time in an archive.
+type momentFlags struct{ at, backup, cluster string }
+
+func (f *momentFlags) flags(flags *pflag.FlagSet) {
+	flags.StringVar(&f.at, "at", "", "time such as 2026-12-24T06:00:00Z: use the newest point in time at or before it (default: the newest)")
+	flags.StringVar(&f.backup, "backup", "", "id of a backup whose point in time to use")
+	flags.StringVar(&f.cluster, "cluster", "", "id of the cluster, if the archive has several")
+}
+
+// choice parses the flags.
+func (f momentFlags) choice() (archive.Choice, error) {
+	want := archive.Choice{Backup: strings.TrimSpace(f.backup), Cluster: strings.ToLower(strings.TrimSpace(f.cluster))}
+	if f.at != "" && f.backup != "" {
+		return want, cli.UsageError(&cli.SettingError{Name: "at", Reason: "cannot be combined with --backup"})
+	}
+	if f.at != "" {
+		// Also accept the format of logs and status output. Require a zone, because a guess could be an hour off.
+		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
+		var err error
+		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
+			return want, cli.UsageError(&cli.SettingError{Name: "at", Reason: "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
+		}
+	}
+	return want, nil
+}
+
+func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Moment, error) {
+	want, err := f.choice()
+	if err != nil {
+		return archive.Moment{}, err
+	}
+	m, err := a.Find(ctx, want)
+	if errors.Is(err, archive.ErrSeveral) {
+		return m, cli.UsageError(fmt.Errorf("%w: choose one with --cluster; vertebra backup list shows them", err))
+	}
+	return m, err
+}
+
+// restoreOptions holds the options of `backup restore`.
+type restoreOptions struct {
+	*cli.Program
+	cluster.RestoreOptions
+	moment          momentFlags
+	newKeys         string
+	shard           uint16
+	exactly, dryRun bool
+	successors      []string
+}
+
+func restoreCommand(p *cli.Program) *cobra.Command {
+	r := &restoreOptions{Program: p}
+	var cmd *cobra.Command
+	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Restore a point in time into an empty data directory, as a new cluster",
+		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, _ []string) (err error) {
+			r.Archive, r.Keys = a, keys
+			ofShard := cmd.Flags().Changed("shard")
+			if err := r.check(ofShard); err != nil {
+				return cli.UsageError(err)
+			}
+			if r.newKeys != "" {
+				if r.Keys, err = sealed.OpenKeyring(ctx, sealed.FileSource{Path: r.newKeys}); err != nil {
+					return cli.UsageError(&cli.SettingError{Name: "new-encryption-key-file", Reason: err.Error()})
+				}
+			}
+			if ofShard {
+				return r.suggestIntact(ctx, r.oneShard(ctx), func(s archive.ShardCut) bool { return s.Shard == r.shard })
+			}
+			return r.suggestIntact(ctx, r.whole(ctx), nil)
+		})
+	flags := cmd.Flags()
+	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory; with --shard that of a node that is not running")
+	flags.StringVar(&r.NodeID, "node-id", "", "name of the node that will run on it")
+	flags.StringVar(&r.DataCentre, "dc", "", "data centre of that node")
+	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file of the keys that encrypt the data directory (default: those of the archive)")
+	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are reapplied. With --shard, discard newer local data")
+	flags.Uint16Var(&r.shard, "shard", 0, "restore only this shard, which has lost its majority, and keep the rest of the cluster")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "print the point in time and its size, and write nothing")
+	flags.StringSliceVar(&r.successors, "successor", nil, "id of a cluster that took over from this one, whose protections are reapplied too (default: detected)")
+	r.moment.flags(flags)
+	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
+	return cmd
+}
+
+func (r *restoreOptions) check(ofShard bool) error {
+	if r.Dir == "" {
+		return &cli.SettingError{Name: "data", Reason: "is required"}
+	}
+	if ofShard && r.moment.at+r.moment.backup != "" && !r.exactly {
+		return &cli.SettingError{Name: "shard", Reason: "with --at or --backup undoes the shard's later restrictions and opt-outs: add --exactly, or restore the newest point in time"}
+	}
+	if len(r.successors) > 0 && (ofShard || r.exactly) {
+		return &cli.SettingError{Name: "successor", Reason: "cannot be combined with --shard or --exactly"}
+	}
+	for i, id := range r.successors {
+		r.successors[i] = strings.ToLower(strings.TrimSpace(id))
+	}
+	for _, f := range [][2]string{{"node-id", r.NodeID}, {"dc", r.DataCentre}} {
+		switch flag, name := f[0], f[1]; {
+		case ofShard && name != "":
+			return &cli.SettingError{Name: flag, Reason: "cannot be combined with --shard: the directory keeps its identity"}
+		case !ofShard && name == "":
+			return &cli.SettingError{Name: flag, Reason: "is required"}
+		case !ofShard && !cli.ValidName(name):
+			return &cli.SettingError{Name: flag, Reason: fmt.Sprintf("%q is not a name: lower-case letters, digits and dashes, 63 at most", name)}
+		}
+	}
+	return nil
+}
+
+// selectMoment sets Moment. If the directory has an unfinished restore with the same options, it selects the point in
+// time that the restore began with, and returns its source.
+func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *folder.RestoreSource, err error) {
+	want, err := r.moment.choice()
+	if err != nil {
+		return nil, err
+	}
+	r.Request = fmt.Sprintf("%s %q %q %t", archive.Stamp(want.At), want.Backup, want.Cluster, r.exactly)
+	flags := r.moment
+	if begun, ok := folder.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
+		if resumed, flags.cluster = &begun, begun.Cluster; want.Backup == "" {
+			flags.at = archive.Stamp(begun.Time)
+		}
+		fmt.Fprintf(r.Stdout, "resuming the restore of %s; for a newer point in time, empty the directory\n", archive.Stamp(begun.Time))
+	}
+	r.Moment, err = flags.find(ctx, r.Archive)
+	return resumed, err
+}
+
+// suggestIntact extends an error about a missing or corrupt object with the newest point in time that can still be
+// restored. The choice is left to the operator, who may have another copy of the object.
+func (r *restoreOptions) suggestIntact(ctx context.Context, damage error, include func(archive.ShardCut) bool) error {
+	if !archive.IsDamage(damage) {
+		return damage
+	}
+	fmt.Fprintln(r.Stderr, "the archive is damaged; searching for the newest intact point in time")
+	want, _ := r.moment.choice() // validated before the archive was read
+	if !r.Moment.Cut.Time.IsZero() {
+		want.Cluster, want.At = r.Moment.Backup.Cluster, r.Moment.Cut.Time
+	}
+	return withNewestIntact(ctx, r.Archive, damage, want, include)
+}
+
+// withNewestIntact appends a line to damage for each chosen cluster, with its newest intact point in time.
+func withNewestIntact(ctx context.Context, a *archive.Archive, damage error, want archive.Choice, include func(archive.ShardCut) bool) error {
+	clusters, err := a.Clusters(ctx)
+	advice := []error{damage, err}
+	for _, c := range clusters {
+		if want.Cluster != "" && c.ID != want.Cluster {
+			continue
+		}
+		m, found, err := c.NewestIntact(ctx, want.At, include)
+		if found {
+			option := "--at " + archive.Stamp(m.Cut.Time)
+			if m.Cut.Time.Equal(m.Backup.Time) {
+				option += " (or --backup " + m.Backup.ID + ")"
+			}
+			err = fmt.Errorf("the newest intact point in time is --cluster %s %s", c.ID, option)
+		} else if err == nil {
+			err = fmt.Errorf("cluster %s has no intact point in time", c.ID)
+		}
+		advice = append(advice, err)
+	}
+	return errors.Join(advice...)
+}
+
+func (r *restoreOptions) whole(ctx context.Context) error {
+	resumed, err := r.selectMoment(ctx)
+	if err != nil {
+		return err
+	}
+	m := r.Moment
+	bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Stdout, "cluster %s as it was at %s, from backup %s: %d shards, up to %s to read\n",
+		m.Backup.Cluster, archive.Stamp(m.Cut.Time), m.Backup.ID, len(m.Cut.Shards), bytesText(bytes))
+	later, err := r.findLater(ctx, resumed)
+	if err != nil {
+		return fmt.Errorf("cannot read the later changes (--exactly restores without them): %w", err)
+	}
+	if r.dryRun {
+		printOmissions(r.Stdout, later)
+		_, err := fmt.Fprintln(r.Stdout, "Nothing was written.")
+		return err
+	}
+	var mu sync.Mutex
+	done, told := 0, time.Now()
+	r.OnShardLoaded = func(cluster.ShardID) {
+		mu.Lock()
+		defer mu.Unlock()
+		if done++; time.Since(told) > adminapi.ProbeTimeout {
+			told = time.Now()
+			fmt.Fprintf(r.Stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
+		}
+	}
+	r.Drop, r.Set = api.AfterRestore()
+	if err := cluster.Restore(ctx, r.RestoreOptions); err != nil {
+		return err
+	}
+	known := m.Cut.Time
+	if len(later.Sources) > 0 {
+		known = later.Sources[len(later.Sources)-1].Moment.Cut.Time
+		printUndone(r.Stdout, later.Tables)
+	}
+	printOmissions(r.Stdout, later)
+	_, err = fmt.Fprintf(r.Stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
+Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
+Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
+No backups are taken until: vertebra backup schedule
+`, r.NodeID, archive.Stamp(known))
+	return err
+}
+
+// findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
+// reapplies protections only if its first attempt did.
+func (r *restoreOptions) findLater(ctx context.Context, resumed *folder.RestoreSource) (*cluster.LaterChanges, error) {
+	if r.exactly {
+		return &cluster.LaterChanges{}, nil
+	}
+	later, err := cluster.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
+	if err != nil {
+		return nil, err
+	}
+	if resumed != nil && !resumed.Later && len(r.successors) == 0 {
+		later.Sources = nil
+	}
+	if len(later.Sources) > 0 || resumed != nil && resumed.Later {
+		r.Later, later.Tables = later, api.Comparisons(r.Moment.Cut.Version)
+	}
+	for _, source := range later.Sources {
+		m := source.Moment
+		bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+		size := "up to " + bytesText(bytes) + " more to read"
+		if archive.IsDamage(err) {
+			size = "only in part, because of " + err.Error()
+		} else if err != nil {
+			return nil, err
+		}
+		fmt.Fprintf(r.Stdout, "reapplying the restrictions, opt-outs and revocations of cluster %s up to %s: %s\n",
+			m.Backup.Cluster, archive.Stamp(m.Cut.Time), size)
+	}
+	return later, nil
+}
+
+func printOmissions(out io.Writer, later *cluster.LaterChanges) {
+	for _, omission := range later.Omissions {
+		fmt.Fprintln(out, "WARNING: restrictions, opt-outs and revocations are not reapplied from", omission)
+	}
+}
+
+// printUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
+func printUndone(out io.Writer, compared []cluster.TableComparison) {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tREAPPLIED")
+	for i, kind := range api.RestoredKinds() {
+		again := "-"
+		if kind.Reapplied != "" {
+			again = fmt.Sprintf("%s: %d", kind.Reapplied, compared[i].Reapplied)
+		}
+		if compared[i].Changed > 0 {
+			fmt.Fprintf(table, "%s\t%d\t%s\n", kind.Description, compared[i].Changed, again)
+		}
+	}
+	_ = table.Flush() // the caller's next write reports the error
+}
+
+func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
+	if r.Moment, err = r.moment.find(ctx, r.Archive); err != nil {
+		return err
+	}
+	m := r.Moment
+	fmt.Fprintf(r.Stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
+	err = cluster.RestoreShard(ctx, cluster.ShardRestoreOptions{
+		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
+		DryRun: r.dryRun, DiscardNewer: r.exactly,
+	})
+	if err != nil {
+		return err
+	}
+	done := "This node is the shard's only voter now. Start it: the cluster gives the shard further voters. Restore it on no other node.\n" +
+		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes."
+	if r.dryRun {
+		done = "Nothing was written."
+	}
+	_, err = fmt.Fprintln(r.Stdout, done)
+	return err
+}

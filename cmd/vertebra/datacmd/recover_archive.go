@@ -1,0 +1,66 @@
+package datacmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"vertebra/cluster"
+	"vertebra/cluster/backup/archive"
+	"vertebra/storage/sealed"
+)
+
+// archiveCheckTimeout bounds the comparison with one archive. The cluster is down meanwhile, and the archive may have
+// been lost with it.
+const archiveCheckTimeout = time.Minute
+
+// archiveCheck keeps `recover` from discarding writes that a restore would keep.
+type archiveCheck struct {
+	location string
+	ignore   bool
+}
+
+func (c *archiveCheck) flags(flags *pflag.FlagSet) {
+	flags.StringVar(&c.location, "archive", "", "archive to compare the directory with (default: those of the schedule and the last backup)")
+	flags.BoolVar(&c.ignore, "ignore-archive", false, "do not read the archive, and recover even if it has newer data")
+}
+
+// compare returns an error if an archive has entries that the data directory lacks. For every other archive it prints
+// the result, or a warning if the archive was not read.
+func (c archiveCheck) compare(ctx context.Context, out io.Writer, r cluster.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring) error {
+	locations := r.Archives
+	if c.location != "" {
+		locations = []string{c.location}
+	}
+	for _, location := range locations {
+		if c.ignore {
+			fmt.Fprintf(out, "WARNING: the archive %s is ignored, and may have newer data.\n", location)
+			continue
+		}
+		var newest archive.Moment
+		var behind []cluster.ShardID
+		a, err := archive.Open(location, keys)
+		if err == nil {
+			reading, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
+			newest, behind, err = r.BehindArchive(reading, a, only)
+			cancel()
+		}
+		switch end := archive.Stamp(newest.Cut.Time); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil && c.location != "":
+			return fmt.Errorf("cannot read the archive %s: %w", location, err)
+		case err != nil:
+			fmt.Fprintf(out, "WARNING: cannot read the archive %s, which may have newer data: %v\n", location, err)
+		case len(behind) > 0:
+			return fmt.Errorf("the archive %s has newer entries for shards %v, up to %s: keep them with "+
+				"`vertebra backup restore --cluster %s`, or discard them with --ignore-archive", location, behind, end, r.Cluster)
+		default:
+			fmt.Fprintf(out, "The archive %s ends at %s and has nothing newer than this directory.\n", location, end)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/server/audit"
+	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/edge"
+	"vertebra/cluster"
+	"vertebra/storage"
+	"vertebra/storage/sealed"
+)
+
+// AuditDir is the subdirectory of the data directory that holds the audit log.
+const AuditDir = "audit"
+
+// auditLogger holds a node's audit log and its shipper. A nil pointer means that audit logging is disabled.
+type auditLogger struct {
+	local   *audit.Log
+	shipper *archive.Shipper
+	stop    context.CancelFunc
+	work    sync.WaitGroup
+}
+
+// openAuditLog opens the audit log of a running node and starts shipping it to the cluster.
+func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps) (*auditLogger, error) {
+	if !s.Audit {
+		with.Log.Warn("audit logging is disabled; use --audit=false only for benchmarks")
+		return nil, nil
+	}
+	over := edge.NodeCluster{Node: node}
+	log, err := archive.OpenLog(ctx, over, audit.Options{
+		FS: AuditFS{node.Disk()}, Dir: filepath.Join(s.Data, AuditDir), Name: node.Identity().String(),
+		Random: rand.Reader, Now: time.Now, Logger: with.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := with.Registry.Register(auditMetrics{log}); err != nil {
+		return nil, err
+	}
+	a := &auditLogger{local: log}
+	shipping, stop := context.WithCancel(context.Background())
+	a.stop = stop
+	a.shipper = &archive.Shipper{
+		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
+		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
+	}
+	a.work.Go(func() { a.shipper.Run(shipping) })
+	return a, nil
+}
+
+// log returns the audit log, or nil if audit logging is disabled.
+func (a *auditLogger) log() edge.AuditLog {
+	if a == nil {
+		return nil // avoid a non-nil interface that holds a nil pointer
+	}
+	return a.local
+}
+
+// errAuditUnwritable is returned to health checks, which must not see the underlying error.
+var errAuditUnwritable = errors.New("cannot write the audit log")
+
+// checkWritable returns an error while the audit log is unwritable, which makes the node reject every request.
+func (a *auditLogger) checkWritable() error {
+	if a != nil && a.local.Ready() != nil {
+		return errAuditUnwritable
+	}
+	return nil
+}
+
+// close stops the shipper and closes the log. It must be called before the node stops. Unshipped entries are shipped
+// after the next start.
+func (a *auditLogger) close(context.Context) error {
+	if a == nil {
+		return nil
+	}
+	a.stop()
+	a.work.Wait()
+	return a.local.Close()
+}
+
+// auditMetrics exports the audit log's counters to Prometheus.
+type auditMetrics struct{ log *audit.Log }
+
+// Describe implements prometheus.Collector. It sends no descriptors, which makes the collector unchecked.
+func (auditMetrics) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (m auditMetrics) Collect(out chan<- prometheus.Metric) {
+	c := m.log.Counts()
+	counter := func(name, help string, v uint64) {
+		out <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, nil), prometheus.CounterValue, float64(v))
+	}
+	counter("vertebra_audit_accesses_total", "Audit entries written.", c.Accesses)
+	counter("vertebra_audit_writes_total", "Writes to the audit log, each with a batch of entries.", c.Writes)
+	counter("vertebra_audit_written_bytes_total", "Bytes written to the audit log.", c.Bytes)
+	counter("vertebra_audit_failures_total", "Failed writes and syncs of the audit log. Requests are rejected while it is unwritable.", c.Failures)
+	number, _ := m.log.End()
+	shipped, _ := m.log.ShippingProgress()
+	out <- prometheus.MustNewConstMetric(prometheus.NewDesc("vertebra_audit_unshipped_lines", "Audit log lines that have not been replicated from this node yet.", nil, nil),
+		prometheus.GaugeValue, float64(number-min(shipped, number)))
+}
+
+// AuditFS adapts pebble's file system to audit.FS.
+type AuditFS struct{ FS storage.FS }
+
+// MakeDir implements audit.FS. Only the node's user can access the directory.
+func (f AuditFS) MakeDir(path string) error { return f.FS.MkdirAll(path, 0o700) }
+
+// List implements audit.FS.
+func (f AuditFS) List(path string) ([]string, error) { return f.FS.List(path) }
+
+// Create implements audit.FS.
+func (f AuditFS) Create(path string) (audit.File, error) { return f.FS.Create(path, "audit") }
+
+// Open implements audit.FS.
+func (f AuditFS) Open(path string) (audit.FileReader, error) {
+	file, err := f.FS.Open(path)
+	if errors.Is(err, sealed.ErrHeader) {
+		return nil, fmt.Errorf("%w: %w", audit.ErrCorrupt, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readFile{file, func() (int64, error) {
+		info, err := file.Stat()
+		if err != nil {
+			return 0, err
+		}
+		return info.Size(), nil
+	}}, nil
+}
+
+// Remove implements audit.FS.
+func (f AuditFS) Remove(path string) error { return f.FS.Remove(path) }
+
+// Join implements audit.FS.
+func (f AuditFS) Join(elements ...string) string { return f.FS.PathJoin(elements...) }
+
+// SyncDir implements audit.FS.
+func (f AuditFS) SyncDir(path string) error {
+	dir, err := f.FS.OpenDir(path)
+	if err != nil {
+		return err
+	}
+	err = dir.Sync()
+	if failed := dir.Close(); err == nil {
+		err = failed
+	}
+	return err
+}
+
+// readFile is an audit log file that is open for reading.
+type readFile struct {
+	sizedFile
+	size func() (int64, error)
+}
+
+// sizedFile is the read-only subset of pebble's file interface.
+type sizedFile interface {
+	ReadAt(p []byte, off int64) (int, error)
+	Close() error
+}
+
+// Size implements audit.FileReader.
+func (f readFile) Size() (int64, error) { return f.size() }

@@ -1,0 +1,265 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/credentials"
+
+	"vertebra/api"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/edge"
+	"vertebra/api/server/edge/unary"
+	"vertebra/api/server/quota"
+	"vertebra/api/server/tokens"
+	"vertebra/cluster"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/storage/sealed"
+)
+
+// Start starts the cluster node, the services, and the HTTP and gRPC servers. It returns once the servers are
+// listening, which requires the control group but no data shard. serve, dev and the end-to-end tests all use it.
+func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
+	network, err := networkOf(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if network != nil {
+		network.OnWaiting = with.SetWaitReason
+	}
+	tracer, endTracing, err := Tracing(ctx, s, with.Log)
+	if err != nil {
+		return nil, err
+	}
+	ports := &ports{log: with.Log, services: api.NewNode(), tracer: tracer, endTracing: endTracing, served: make(chan error, 2)}
+	defer func() {
+		if err != nil {
+			stopWithTimeout(&err, StopTimeout, ports.stop) // ctx may be cancelled already
+		}
+	}()
+	if !s.Sandbox { // the sandbox has no rate limits
+		ports.quotas = quota.NewLedger(ports.now)
+	}
+	keys, err := s.openKeys(ctx, with)
+	if err != nil {
+		return nil, err
+	}
+	node, err := cluster.Start(ctx, ports.services.Configure(cluster.Config{
+		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.Lab.fs(), Shards: s.Shards,
+		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: cli.Revision(),
+		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network,
+		ReadLeases: s.ReadLeases == cli.LeasesAlways, AutoLeases: s.ReadLeases.Chosen() == "",
+		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
+		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
+		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
+		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.Certificates().notices,
+	}))
+	if err != nil {
+		return nil, err
+	}
+	ports.node = node
+	ports.services.Started(node)
+	if !s.Sandbox {
+		s.WarnBootstrapOnly(node.BootstrapInfo(), with.Log)
+	}
+	with.Attach(node)
+	if err := errors.Join(with.Registry.Register(node.Collector()), with.Registry.Register(s.Certificates())); err != nil {
+		return nil, err
+	}
+	failed := ports.failed(ctx)
+	err = unlessFailed(ctx, failed, func(ctx context.Context) (err error) {
+		defer with.reportWait("waiting for the control group: a majority of its nodes must be up and able to reach this node's advertised address")()
+		ports.accesses, err = openAuditLog(ctx, node, s, with)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	with.SetWaitReason("waiting until every shard has a leader; see vertebra cluster status")
+	if err := ports.open(s, with); err != nil {
+		return nil, err
+	}
+	ports.services.SetBaseURL(s.links(ports.http.Addr()))
+	return &Running{
+		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
+		Handler: ports.httpServer.Handler, Shards: node.Ready, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
+		ApplySettings: func(now Settings) {
+			node.Scheduler.SetShare(now.BulkShare)
+			node.SetCopyRate(int64(now.CopyRate) << 20)
+			if ports.accesses != nil {
+				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
+			}
+		},
+		CheckHealth: func() error {
+			return errors.Join(ports.accesses.checkWritable(), node.CheckStalled(), node.Rejoining())
+		},
+	}, nil
+}
+
+// openKeys reads the encryption keys. A key command may block on a remote service.
+func (s Settings) openKeys(ctx context.Context, with Deps) (*sealed.Keyring, error) {
+	defer with.reportWait("waiting for the encryption keys")()
+	return s.keySource().Open(ctx)
+}
+
+// startupWarnAfter is how long a startup step may take before a warning is logged.
+const startupWarnAfter = 5 * time.Second
+
+// reportWait reports the reason for a wait during startup until the returned function is called. The reason appears in
+// /readyz immediately, and in the log after startupWarnAfter.
+func (p Deps) reportWait(what string) (over func()) {
+	p.SetWaitReason(what)
+	late := time.AfterFunc(startupWarnAfter, func() { p.Log.Warn("the node is not ready yet", "waiting", what) })
+	return func() {
+		late.Stop()
+		p.SetWaitReason("")
+	}
+}
+
+// ports owns a node and its HTTP and gRPC servers.
+type ports struct {
+	log        *slog.Logger
+	node       *cluster.Node
+	services   *api.Node
+	quotas     *quota.Ledger // nil if there are no rate limits
+	http, grpc net.Listener
+	httpServer *http.Server
+	grpcServer *unary.Server
+	handshakes *handshakeListener // the listener of grpcServer
+	tokens     access.Tokens
+	operator   http.Handler
+	served     chan error
+	// calls holds the API metrics. It is nested in the node's registry.
+	calls *prometheus.Registry
+	// accesses is the audit log.
+	accesses *auditLogger
+	// tracer creates request spans, and endTracing flushes them. Both are nil if tracing is disabled.
+	tracer     trace.Tracer
+	endTracing func(context.Context) error
+}
+
+func (p *ports) open(s Settings, with Deps) error {
+	over := edge.NodeCluster{Node: p.node}
+	random := rand.Reader
+	tokens := tokens.Store{Cluster: over, Cache: &tokens.Cache{}}
+	var domains []string // pseudonym domains; outside the sandbox, operators create them
+	who, audiences := s.authenticator(tokens)
+	if s.Sandbox {
+		domains = access.SandboxDomains()
+	}
+	p.calls = prometheus.NewRegistry()
+	edge, err := p.services.Open(api.Config{
+		Cluster: over, Access: who, Random: random, Domains: domains,
+		Signatures: s.signatures(with.Registry),
+		Audiences:  audiences, Audit: p.accesses.log(), Quotas: p.quotas,
+		Public:  s.LinkURL != "" || len(s.PublicURLs) > 0,
+		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
+		Numbers: api.Numbers(random, s.Sandbox),
+		Metrics: p.calls, Log: with.Log, Tracer: p.tracer,
+	})
+	if err != nil {
+		return err
+	}
+	if err := with.Registry.Register(p.calls); err != nil {
+		return err
+	}
+	p.tokens = tokens
+	p.operator = withDataCheck(p.node, edge.Operator(backupCalls(p.node.Backups)...))
+	services, err := edge.Handler()
+	if err != nil {
+		return err
+	}
+	if s.Sandbox {
+		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, services)
+	}
+	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready), p.operator, with, p.node.Now))
+}
+
+// signatures returns the policy for verifying prescription signatures, and registers the metric for overdue CRLs.
+func (s *Settings) signatures(registry *prometheus.Registry) api.Signatures {
+	asked := api.Signatures{Verified: !s.Sandbox}
+	if s.Prescribers == nil {
+		return asked
+	}
+	asked.Authorities = s.Prescribers
+	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "vertebra_certs_revocations_overdue_seconds", Help: "Time since the prescriber CRL was due for renewal.",
+	}, func() float64 { return s.Prescribers.Overdue(time.Now()).Seconds() }))
+	return asked
+}
+
+// now returns the cluster time, or the zero time until the services are open. No request is counted before then.
+func (p *ports) now() time.Time {
+	if !p.services.Opened() {
+		return time.Time{}
+	}
+	return p.node.Now()
+}
+
+// quotaExchange returns the periodic exchange through which nodes share their quota counts.
+func quotaExchange(l *quota.Ledger) *cluster.PeriodicExchange {
+	if l == nil {
+		return nil
+	}
+	return &cluster.PeriodicExchange{Every: quota.SyncInterval, Payload: l.Report, Idle: l.Idle, OnReceive: l.Merge, AfterRound: l.ExpirePeers}
+}
+
+func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handler) (err error) {
+	if p.http, err = net.Listen("tcp", s.HTTP); err != nil {
+		return &cli.SettingError{Name: "http", Reason: err.Error()}
+	}
+	if p.grpc, err = net.Listen("tcp", s.GRPC); err != nil {
+		return &cli.SettingError{Name: "grpc", Reason: err.Error()}
+	}
+	if s.Audiences != nil {
+		s.Audiences.add(p.http.Addr(), s.CertDirectory != nil && s.CertDirectory.ServesTLS())
+	}
+	if s.Access == AccessGateway && (s.CertDirectory == nil || !s.CertDirectory.ServesTLS()) {
+		handler = checkHostHeader(handler, s.isAllowedHost)
+	}
+	p.httpServer = edge.Server(handler)
+	web, rpc := p.http, edge.Listener(p.grpc)
+	var secure credentials.TransportCredentials
+	if s.CertDirectory != nil && s.CertDirectory.ServesTLS() {
+		web, rpc = s.CertDirectory.Listener(web), s.CertDirectory.Listener(rpc)
+		p.httpServer.TLSConfig = s.CertDirectory.Server("h2", "http/1.1")
+		secure = credentials.NewTLS(s.CertDirectory.Server("h2"))
+	}
+	p.handshakes = &handshakeListener{Listener: rpc, pending: map[*handshakeConn]struct{}{}}
+	p.grpcServer = edge.GRPCServer(secure, with.Ready)
+	go func() {
+		if p.httpServer.TLSConfig == nil {
+			p.served <- p.httpServer.Serve(web)
+		} else {
+			p.served <- p.httpServer.ServeTLS(web, "", "")
+		}
+	}()
+	go func() { p.served <- p.grpcServer.Serve(p.handshakes) }()
+	return nil
+}
+
+// failed returns a channel that receives the first fatal error of the node or its servers, until ctx is done.
+func (p *ports) failed(ctx context.Context) <-chan error {
+	failed := make(chan error, 1)
+	go func() {
+		select {
+		case err := <-p.node.Failed():
+			failed <- err
+		case err := <-p.served:
+			if !errors.Is(err, http.ErrServerClosed) && err != nil {
+				failed <- fmt.Errorf("port: %w", err)
+			}
+		case <-ctx.Done():
+		}
+	}()
+	return failed
+}

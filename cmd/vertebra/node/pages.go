@@ -1,0 +1,49 @@
+package node
+
+import (
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/web"
+	"vertebra/api/web/console"
+	"vertebra/api/web/recordview"
+	"vertebra/cluster/placement"
+)
+
+// recordView puts the start page and the record view in front of a node's HTTP API.
+func (s Settings) recordView(api, operator http.Handler, with Deps, now func() time.Time) http.Handler {
+	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.Ready, Now: now}
+	if s.Sandbox { // a production node does not reveal its admin address to clients
+		c.Console = "http://" + with.admin
+		if _, port, _ := net.SplitHostPort(with.admin); placement.IsWildcardAddress(with.admin) {
+			c.Console = "http://localhost:" + port
+		}
+	}
+	if s.Sandbox && s.Access == AccessSandbox { // a user's token does not authorise admin requests
+		c.Operator = operator
+	}
+	return recordview.Handler(c)
+}
+
+// mountConsole adds the start page and the console to the admin port. During startup, they show why the node is not
+// ready.
+func (s Settings) mountConsole(admin *AdminServer, metrics prometheus.Gatherer) *console.Console {
+	c := console.New(console.Config{
+		Admin: admin.Mux, Metrics: metrics, Ready: admin.Cluster.ready,
+		Node: s.NodeID, Sandbox: s.Access == AccessSandbox, Gateway: s.Access == AccessGateway,
+		Preview: func(intent placement.Intent) (placement.Forecast, error) {
+			operator, err := admin.Cluster.attached()
+			if err != nil {
+				return placement.Forecast{}, err
+			}
+			return operator.Preview(intent)
+		},
+	})
+	for _, pattern := range []string{"GET /{$}", console.Path, web.AssetsPath} {
+		admin.Mux.Handle(pattern, c)
+	}
+	return c
+}

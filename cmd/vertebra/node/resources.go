@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"vertebra/api/server/edge"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/machine"
+)
+
+// resources describes what a node may use of its machine. The zero value selects the defaults of package cluster.
+type resources struct {
+	memory   machine.Budget
+	cores    int
+	coreWait func() time.Duration
+}
+
+// StartSole starts a node that has the process to itself, after configuring the Go runtime for it.
+func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
+	total, err := parseMemory(s.Memory)
+	if err != nil {
+		return nil, &cli.SettingError{Name: "memory", Reason: err.Error()}
+	}
+	budget := machine.NewBudget(total)
+	budget.LimitGarbage()
+	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait()}
+	if !s.Sandbox {
+		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
+			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
+	}
+	return Start(ctx, s, with)
+}
+
+// parseMemory returns the bytes of a --memory setting, or 0 if it is empty.
+func parseMemory(setting string) (int64, error) {
+	if setting == "" {
+		return 0, nil
+	}
+	bytes, err := humanize.ParseBytes(setting)
+	if err != nil || bytes < machine.MinMemory || bytes > 16<<40 {
+		return 0, fmt.Errorf("%q is not a size between 256MiB and 16TiB", setting)
+	}
+	return int64(bytes), nil
+}

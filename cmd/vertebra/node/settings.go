@@ -1,0 +1,315 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/api/server/sandbox"
+	"vertebra/cluster"
+	"vertebra/cluster/placement"
+	"vertebra/cmd/vertebra/certs"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/logs"
+)
+
+// The values of --access.
+const (
+	AccessSandbox = "sandbox"
+	AccessStrict  = "strict"
+	AccessGateway = "gateway"
+)
+
+// Settings configures one node. Each koanf tag is the name of the flag, the key in the configuration file and, in upper
+// case with underscores, the environment variable.
+type Settings struct {
+	NodeID     string `koanf:"node-id"`
+	DataCentre string `koanf:"dc"`
+	// Data is the data directory. If it is empty, dev uses a temporary one.
+	Data string `koanf:"data"`
+	// HTTP, GRPC, Peer, Gossip and Admin are listening addresses.
+	HTTP   string `koanf:"http"`
+	GRPC   string `koanf:"grpc"`
+	Peer   string `koanf:"peer"`
+	Gossip string `koanf:"gossip"`
+	Admin  string `koanf:"admin"`
+	// If set, AdvertisePeer and AdvertiseGossip are the addresses that other nodes connect to, for example through NAT.
+	// AdvertiseGRPC is the equivalent for clients.
+	AdvertisePeer   string `koanf:"advertise-peer"`
+	AdvertiseGossip string `koanf:"advertise-gossip"`
+	AdvertiseGRPC   string `koanf:"advertise-grpc"`
+	// BootstrapExpect is the number of nodes that bootstrap the cluster, or 0 to join an existing one. Join lists
+	// gossip addresses of other nodes.
+	BootstrapExpect int      `koanf:"bootstrap-expect"`
+	Join            []string `koanf:"join"`
+	// Shards is the number of data shards at bootstrap, excluding the control group.
+	Shards int `koanf:"shards"`
+	// Replicas is the number of voters per shard at bootstrap.
+	Replicas int `koanf:"replicas"`
+	// ReadingCentres are data centres that hold learners and no voters.
+	ReadingCentres []string `koanf:"reading-dc"`
+	Certs          string   `koanf:"certs"`
+	Access         string   `koanf:"access"`
+	PublicURLs     []string `koanf:"public-url"`
+	// LinkURL is the base URL for links in responses. It defaults to the first of PublicURLs, or the listening address.
+	LinkURL string `koanf:"link-url"`
+	// PrescribersCA is the CA file for prescriber certificates.
+	PrescribersCA string `koanf:"prescribers-ca"`
+	// PrescribersCRL is the CRL file for prescriber certificates.
+	PrescribersCRL string `koanf:"prescribers-crl"`
+	// ElectionTimeout is the raft election timeout. Slow shared disks need about two seconds.
+	ElectionTimeout time.Duration `koanf:"election-timeout"`
+	// BulkShare is cluster.Config.BulkShare.
+	BulkShare float64 `koanf:"bulk-share"`
+	// CopyRate is in MiB per second; see cluster.Config.CopyBytesPerSecond.
+	CopyRate int `koanf:"copy-rate"`
+	// Memory is the node's memory budget, such as 8GiB. If it is empty, the budget is detected.
+	Memory string `koanf:"memory"`
+	// ReadLeases should be the same on every node; see cluster.Config.
+	ReadLeases cli.LeaseMode `koanf:"read-leases"`
+	// EncryptionKeyFile and EncryptionKeyCommand name the source of the encryption keys. EncryptExisting allows an
+	// unencrypted data directory to be converted.
+	EncryptionKeyFile    string `koanf:"encryption-key-file"`
+	EncryptionKeyCommand string `koanf:"encryption-key-command"`
+	EncryptExisting      bool   `koanf:"encrypt-existing"`
+	// OTLP is host:port of an OpenTelemetry collector; empty for no traces.
+	OTLP string `koanf:"otlp"`
+	// Audit enables audit logging and is false only in benchmarks. AuditRetention is how long audit entries are kept,
+	// and AuditLocal is how long a node keeps its local copy after shipping them.
+	Audit          bool          `koanf:"audit"`
+	AuditRetention time.Duration `koanf:"audit-retention"`
+	AuditLocal     time.Duration `koanf:"audit-local"`
+	LogFormat      string        `koanf:"log-format"`
+	LogLevel       string        `koanf:"log-level"`
+
+	// Sandbox is true only in dev. It is not configurable, so no file or variable can enable the sandbox in production.
+	Sandbox bool `koanf:"-"`
+	// Explicit records which settings were set explicitly.
+	Explicit map[string]bool `koanf:"-"`
+	// ReadAgain rereads the settings. It is nil in dev, which has no configuration file.
+	ReadAgain func() (Settings, error) `koanf:"-"`
+	// LevelVar is the logger's current level. It is nil in tests that supply a logger.
+	LevelVar *slog.LevelVar `koanf:"-"`
+	// TemporaryData is true if Data is removed at exit.
+	TemporaryData bool `koanf:"-"`
+	// CertDirectory is loaded from Certs, if that is set.
+	CertDirectory *certs.Directory `koanf:"-"`
+	// Prescribers is loaded from PrescribersCA, if that is set.
+	Prescribers *certs.Signers `koanf:"-"`
+	// Lab holds the fault injectors configured by WAN and LabDisk.
+	Lab Lab `koanf:"-"`
+	// If set, OnPeers receives the bound peer and gossip addresses. dev uses them for joins and restarts.
+	OnPeers func(peer, gossip string) `koanf:"-"`
+	// If set, OnReady is called when the node is ready.
+	OnReady func() `koanf:"-"`
+	// audiences are the URLs of the token endpoint; the nodes of a sandbox share them.
+	Audiences *Audiences `koanf:"-"`
+	// Fault injects a fault into a sandbox node. It is nil in serve.
+	Fault func(ctx context.Context, f sandbox.Fault) error `koanf:"-"`
+	// WAN is a file of simulated network conditions. dev also accepts the name of a preset.
+	WAN string `koanf:"wan"`
+	// LabDisk is a file of simulated disk faults. Only serve uses it.
+	LabDisk string `koanf:"lab-disk"`
+	// Only dev uses Nodes, Patients, Seed and Load.
+	Nodes    int    `koanf:"nodes"`
+	Patients int    `koanf:"patients"`
+	Seed     uint64 `koanf:"seed"`
+	Load     string `koanf:"load"`
+	// resources is set by StartSole.
+	resources resources
+}
+
+// SetLogLevel applies LogLevel, which must have been validated.
+func (s *Settings) SetLogLevel() {
+	if level, err := logs.ParseLevel(s.LogLevel); err == nil && s.LevelVar != nil {
+		s.LevelVar.Set(level)
+	}
+}
+
+// UnsetExpect marks --bootstrap-expect as unset. It then defaults to 1, or to 0 with --join.
+const UnsetExpect = -1
+
+// Validate returns an error that lists every invalid setting.
+func (s *Settings) Validate() error {
+	var f cli.SettingErrors
+	s.checkCommon(&f)
+	if s.Sandbox {
+		f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
+		f.Check(s.WAN == "" || s.Nodes > 1, "wan", "requires more than one node: set --nodes")
+		f.Check(s.Access == AccessSandbox || s.Access == AccessStrict, "access", "%q is neither sandbox nor strict", s.Access)
+		f.Check(s.Patients >= 0 && s.Patients <= cli.MaxPatients, "patients", "%d is not between 0 and %d", s.Patients, cli.MaxPatients)
+	} else {
+		s.checkServe(&f)
+	}
+	return errors.Join(f...)
+}
+
+func (s *Settings) checkCommon(f *cli.SettingErrors) {
+	for _, a := range s.addresses() {
+		err := cli.CheckAddress(a.Value)
+		if a.Name == "admin" && strings.Contains(a.Value, ",") {
+			err = fmt.Errorf("%q is a list, but a node has one address: use VERTEBRA_OPERATOR_ADMIN for admin commands, and unset VERTEBRA_ADMIN", a.Value)
+		}
+		f.Check(err == nil, a.Name, "%v", err)
+	}
+	first := map[string]string{}
+	for _, a := range s.addresses() {
+		if strings.HasSuffix(a.Value, ":0") {
+			continue // any free port
+		}
+		// A duplicate address would otherwise fail later, with a system error that does not name the setting.
+		other, taken := first[a.Value]
+		f.Check(!taken, a.Name, "%q is the address of --%s already", a.Value, other)
+		first[a.Value] = a.Name
+	}
+	f.Check(s.Shards >= 1 && s.Shards <= 1023, "shards", "%d is not between 1 and 1023", s.Shards)
+	f.Check(s.ElectionTimeout >= 50*time.Millisecond && s.ElectionTimeout <= time.Minute,
+		"election-timeout", "%v is not between 50ms and 1m", s.ElectionTimeout)
+	f.Check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
+	f.Check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
+	f.Check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
+	_, badMemory := parseMemory(s.Memory)
+	f.Check(badMemory == nil, "memory", "%v", badMemory)
+	f.Check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
+	f.Check(s.OTLP == "" || cli.CheckAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)
+	f.Check(s.EncryptionKeyFile == "" || s.EncryptionKeyCommand == "", cli.KeyCommandFlag, "cannot be used together with --%s", cli.KeyFileFlag)
+	f.Check(!s.EncryptExisting || s.EncryptionKeyFile != "" || s.EncryptionKeyCommand != "", "encrypt-existing", "needs --%s or --%s", cli.KeyFileFlag, cli.KeyCommandFlag)
+	f.Check(s.LinkURL == "" || isWebURL(s.LinkURL), "link-url", "%q is not an http(s) URL", s.LinkURL)
+	f.Check(s.LogFormat == "text" || s.LogFormat == "json", "log-format", "%q is neither text nor json", s.LogFormat)
+	_, err := logs.ParseLevel(s.LogLevel)
+	f.Check(err == nil, "log-level", "%v", err)
+}
+
+func (s *Settings) checkServe(f *cli.SettingErrors) {
+	f.Check(cli.ValidName(s.NodeID), "node-id", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.NodeID)
+	f.Check(cli.ValidName(s.DataCentre), "dc", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.DataCentre)
+	f.Check(s.Data != "", "data", "is required")
+	f.Check(s.BootstrapExpect >= 0 && s.BootstrapExpect <= cli.MaxNodes, "bootstrap-expect", "%d is not between 0 and %d", s.BootstrapExpect, cli.MaxNodes)
+	f.Check(s.BootstrapExpect > 0 || len(s.Join) > 0, "join", "is required with --bootstrap-expect 0")
+	f.Check(s.Replicas >= 1 && s.Replicas <= cli.MaxNodes, "replicas", "%d is not between 1 and %d", s.Replicas, cli.MaxNodes)
+	for _, name := range s.ReadingCentres {
+		f.Check(cli.ValidName(name), "reading-dc", "%q is not a name", name)
+	}
+	for _, a := range s.Join {
+		f.Check(cli.CheckAddress(a) == nil, "join", "%q is not host:port", a)
+	}
+	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
+	s.checkReach(f)
+	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
+	for _, u := range s.PublicURLs {
+		f.Check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)
+	}
+}
+
+func isWebURL(s string) bool {
+	return strings.HasPrefix(s, "http://") || strings.HasPrefix(s, "https://")
+}
+
+// checkReach validates the advertised addresses, and requires loopback addresses unless there are certificates. That
+// also protects gateway mode, which trusts identity headers.
+func (s *Settings) checkReach(f *cli.SettingErrors) {
+	for _, a := range append(s.addresses(), s.advertised()...) {
+		f.Check(s.Certs != "" || cli.IsLoopback(a.Value), a.Name, "%q is not loopback, so --certs is required", a.Value)
+	}
+	for _, a := range s.advertised() {
+		err := cli.CheckAddress(a.Value)
+		f.Check(err == nil && !placement.IsWildcardAddress(a.Value), a.Name, "%q is not host:port of one host", a.Value)
+	}
+	f.Check(s.AdvertisePeer != "" || !placement.IsWildcardAddress(s.Peer), "advertise-peer", "is required: other nodes cannot connect to the wildcard address %q", s.Peer)
+	f.Check(s.AdvertiseGossip != "" || !placement.IsWildcardAddress(s.Gossip), "advertise-gossip", "is required: other nodes cannot connect to the wildcard address %q", s.Gossip)
+}
+
+// CheckClients checks that each non-loopback client or admin port has the certificates that protect it.
+func (s *Settings) CheckClients() error {
+	if s.CertDirectory == nil {
+		return nil
+	}
+	var f cli.SettingErrors
+	f.Check(cli.IsLoopback(s.Admin) || s.CertDirectory.RequiresOperatorCert(), "admin",
+		"%q is not loopback, so operators must present a certificate, but %s has no operators-ca.pem", s.Admin, s.Certs)
+	for _, a := range []cli.NamedAddress{{Name: "http", Value: s.HTTP}, {Name: "grpc", Value: s.GRPC}} {
+		if cli.IsLoopback(a.Value) {
+			continue
+		}
+		f.Check(s.CertDirectory.ServesTLS(), a.Name, "%q is not loopback, but %s has no server certificate for this node", a.Value, s.Certs)
+		// Gateway mode trusts identity headers, so the gateway must be authenticated.
+		f.Check(s.Access != AccessGateway || s.CertDirectory.RequiresClientCert(), a.Name,
+			"%q is not loopback, so --access gateway requires client certificates, but %s has no clients-ca.pem", a.Value, s.Certs)
+	}
+	return errors.Join(f...)
+}
+
+// addresses lists the listening addresses that this kind of node has.
+func (s *Settings) addresses() []cli.NamedAddress {
+	list := []cli.NamedAddress{{Name: "http", Value: s.HTTP}, {Name: "grpc", Value: s.GRPC}, {Name: "admin", Value: s.Admin}}
+	if !s.Sandbox {
+		list = append(list, cli.NamedAddress{Name: "peer", Value: s.Peer}, cli.NamedAddress{Name: "gossip", Value: s.Gossip})
+	}
+	return list
+}
+
+// advertised returns the --advertise-* addresses that are set.
+func (s *Settings) advertised() (list []cli.NamedAddress) {
+	for _, a := range []cli.NamedAddress{{Name: "advertise-peer", Value: s.AdvertisePeer}, {Name: "advertise-gossip", Value: s.AdvertiseGossip}, {Name: "advertise-grpc", Value: s.AdvertiseGRPC}} {
+		if a.Value != "" {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// WarnBootstrapOnly warns about bootstrap-only settings that differ from the cluster's values. On a bootstrap node, any
+// difference means that the setting has changed. On a node that joined later, only explicit settings are compared.
+func (s Settings) WarnBootstrapOnly(formed cluster.BootstrapInfo, log *slog.Logger) {
+	for _, setting := range []struct{ name, asks, has string }{
+		{"shards", fmt.Sprint(s.Shards), fmt.Sprint(formed.Shards)},
+		{"replicas", fmt.Sprint(s.Replicas), fmt.Sprint(formed.Voters)},
+		{"reading-dc", inOrder(s.ReadingCentres), inOrder(formed.ReadingCentres)},
+		{"bootstrap-expect", fmt.Sprint(s.BootstrapExpect), fmt.Sprint(formed.BootstrapNodes)},
+	} {
+		counts := s.Explicit[setting.name] || formed.BootstrapNodes > 0
+		if setting.name == "bootstrap-expect" { // 0 is valid on any node after bootstrap
+			counts = s.Explicit[setting.name] && s.BootstrapExpect > 0 && formed.BootstrapNodes > 0
+		}
+		if counts && setting.asks != setting.has {
+			log.Warn("a setting is ignored because it applies only at bootstrap", "setting", setting.name, "asked", setting.asks, "cluster", setting.has)
+		}
+	}
+}
+
+// inOrder formats a set of names in sorted order.
+func inOrder(names []string) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	sorted := slices.Clone(names)
+	slices.Sort(sorted)
+	return strings.Join(slices.Compact(sorted), ", ")
+}
+
+func (s *Settings) keySource() cli.KeySource {
+	return cli.KeySource{File: s.EncryptionKeyFile, Command: s.EncryptionKeyCommand}
+}
+
+// OpenPrescribers loads the prescriber CAs and CRLs. It returns nil if --prescribers-ca is not set.
+func (s *Settings) OpenPrescribers(log *slog.Logger) (*certs.Signers, error) {
+	switch {
+	case s.PrescribersCA == "":
+		log.Warn("prescriber certificates are not checked against a CA; set --prescribers-ca")
+		return nil, nil
+	case s.PrescribersCRL == "":
+		log.Warn("prescriber certificates are not checked for revocation; set --prescribers-crl")
+	}
+	prescribers, err := certs.OpenSigners(s.PrescribersCA, s.PrescribersCRL, log)
+	if err != nil {
+		return nil, &cli.SettingError{Name: "prescribers-ca", Reason: err.Error()}
+	}
+	if overdue := prescribers.Overdue(time.Now()); overdue > 0 {
+		log.Warn("the prescriber CRL is out of date; install a newer one", "file", s.PrescribersCRL, "overdue", overdue)
+	}
+	return prescribers, nil
+}

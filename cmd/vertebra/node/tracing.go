@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
+	"go.opentelemetry.io/otel/sdk/resource"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+
+	"vertebra/cluster"
+	"vertebra/cmd/vertebra/cli"
+)
+
+// tracedShare is the sampling rate for requests without a traceparent header. Tracing every request would cost more
+// than serving it.
+const tracedShare = 0.01
+
+// warnOfSpansEvery rate-limits the warning about dropped spans. Every batch fails while the collector is unreachable.
+const warnOfSpansEvery = 10 * time.Minute
+
+// Tracing returns a tracer that exports to the --otlp collector, and a function that flushes and stops it. Both are nil
+// without --otlp. If the collector is slow or unreachable, spans are dropped and requests are not delayed.
+func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, func(context.Context) error, error) {
+	if s.OTLP == "" {
+		return nil, nil, nil
+	}
+	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpoint(s.OTLP)}
+	if cli.IsLoopback(s.OTLP) {
+		options = append(options, otlptracegrpc.WithInsecure()) // other hosts use TLS with the system roots
+	}
+	exporter, err := otlptracegrpc.New(ctx, options...)
+	if err != nil {
+		return nil, nil, &cli.SettingError{Name: "otlp", Reason: err.Error()}
+	}
+	// OpenTelemetry reports problems, such as dropped spans, only through these process-wide hooks.
+	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
+	var warned atomic.Int64
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
+		now, last := time.Now().UnixNano(), warned.Load()
+		if now-last >= int64(warnOfSpansEvery) && warned.CompareAndSwap(last, now) {
+			log.Warn("cannot export trace spans; check the --otlp collector", "error", fmt.Sprintf("%T", err))
+		}
+	}))
+	provider := sdktrace.NewTracerProvider(
+		sdktrace.WithBatcher(exporter),
+		sdktrace.WithSampler(sdktrace.ParentBased(sampler{sdktrace.TraceIDRatioBased(tracedShare)})),
+		sdktrace.WithResource(resource.NewSchemaless(
+			attribute.String("service.name", "vertebra"), attribute.String("service.instance.id", s.NodeID),
+			attribute.String("service.version", cli.Revision()), attribute.String("vertebra.data_centre", s.DataCentre))),
+	)
+	return provider.Tracer("vertebra"), provider.Shutdown, nil
+}
+
+// sampler samples root spans. It keeps every snapshot transfer and delegates the rest.
+type sampler struct{ sdktrace.Sampler }
+
+// ShouldSample implements sdktrace.Sampler.
+func (s sampler) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
+	if p.Name == cluster.SpanSnapshot {
+		return sdktrace.AlwaysSample().ShouldSample(p)
+	}
+	return s.Sampler.ShouldSample(p)
+}

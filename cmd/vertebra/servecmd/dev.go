@@ -1,0 +1,193 @@
+package servecmd
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api/framework/access"
+	"vertebra/api/server/sandbox"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/loadcmd"
+	"vertebra/cmd/vertebra/node"
+	"vertebra/cmd/vertebra/peoplefile"
+)
+
+// DevShards is small because more raft groups mean smaller batches. One or two shards suit a couple of cores.
+const DevShards = 2
+
+// devVoters is the sandbox's replication factor, the same as in production. With more nodes than this, some requests
+// are forwarded.
+const devVoters = 3
+
+// DevCommand returns the dev command.
+func DevCommand(p *node.Runner) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a sandbox: a complete system in one process, with synthetic patients",
+		Args:  cobra.NoArgs,
+	}
+	flags := cmd.Flags()
+	flags.Int("nodes", 1, "nodes to run in this process")
+	flags.String("data", "", "data directory (default a temporary directory, removed at exit)")
+	flags.Int("patients", 1000, "number of synthetic patients to load")
+	flags.Uint64("seed", 1, "random seed for the synthetic patients")
+	flags.String("load", "", "patient file to load at startup; patients without an NHS number get a test number")
+	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
+	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
+	flags.Int("shards", DevShards, "number of data shards at the first start")
+	addNodeFlags(flags, node.AccessSandbox)
+	cmd.RunE = cli.WithExitStatus(func(cmd *cobra.Command, _ []string) (err error) {
+		s, err := NodeSettings(p, flags, true)
+		if err != nil {
+			return err
+		}
+		log := nodeLogger(p, &s)
+		s.BootstrapExpect, s.Replicas = s.Nodes, min(s.Nodes, devVoters)
+		if s.Data == "" {
+			if s.Data, err = os.MkdirTemp("", "vertebra-dev-"); err != nil {
+				return fmt.Errorf("temporary data: %w", err)
+			}
+			s.TemporaryData = true
+			defer func(dir string) { err = errors.Join(err, os.RemoveAll(dir)) }(s.Data)
+		}
+		f, err := NewFleet(p, s, log)
+		if err != nil {
+			return err
+		}
+		return f.run(cmd.Context(), s)
+	})
+	return cmd
+}
+
+// nodeOf returns the settings of sandbox node k, counting from 0, which listens on the configured ports plus k. If
+// there are several nodes, each uses a subdirectory of the data directory.
+func nodeOf(s node.Settings, k int) (node.Settings, error) {
+	s.NodeID, s.DataCentre = fmt.Sprintf("n%d", k+1), fmt.Sprintf("dc%d", k+1)
+	s.Peer, s.Gossip = "127.0.0.1:0", "127.0.0.1:0"
+	if s.Nodes > 1 {
+		s.Data = filepath.Join(s.Data, s.NodeID)
+	}
+	for _, address := range []*string{&s.HTTP, &s.GRPC, &s.Admin} {
+		host, text, err := net.SplitHostPort(*address)
+		if err != nil {
+			return s, err
+		}
+		if port, _ := strconv.Atoi(text); port != 0 {
+			*address = net.JoinHostPort(host, strconv.Itoa(port+k))
+		}
+	}
+	return s, nil
+}
+
+// fill loads the sandbox's patients through the node's gRPC port, as any other client would.
+func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running) error {
+	if s.Patients == 0 && s.Load == "" {
+		return nil
+	}
+	into := loadcmd.Settings{GRPC: running.GRPCAddress, Batch: 256, InFlight: 8}
+	if s.Access == node.AccessStrict {
+		// In strict mode the load uses a private token. It has no expiry, because a sandbox's clock can be moved.
+		token, err := access.NewToken(rand.Reader)
+		if err != nil {
+			return err
+		}
+		filler := access.Caller{Mode: access.Application, Application: "sandbox-filler", Scopes: []string{access.LoadScope}}
+		into.Token = token
+		if err := running.Tokens.PutToken(ctx, access.TokenID(token), filler); err != nil {
+			return err
+		}
+	}
+	if s.Patients > 0 {
+		if _, err := os.Stat(filepath.Join(s.Data, syntheticMarkerFile)); err != nil && s.Access == node.AccessSandbox {
+			if err := seedFixtures(ctx, running.HTTPAddress); err != nil {
+				return fmt.Errorf("example mailboxes and permissions: %w", err)
+			}
+		}
+		if err := LoadSynthetic(ctx, f.runner, s, into); err != nil {
+			return fmt.Errorf("synthetic patients: %w", err)
+		}
+	}
+	if s.Load == "" {
+		return nil
+	}
+	file, err := loadcmd.OpenPeople(&f.runner.Program, s.Load, peoplefile.Options{TestNumbers: true})
+	if err != nil {
+		return fmt.Errorf("--load: %w", err)
+	}
+	defer file.Close()
+	defer file.Note(f.runner.Stderr)
+	return fill(ctx, f.runner, file.Source, into)
+}
+
+// seedFixtures gives a new sandbox the mailboxes, systems and permissions that the examples use.
+func seedFixtures(ctx context.Context, address string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(`{"seed":{"mailboxes":"fixtures"}}`))
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	said, err := io.ReadAll(answer.Body)
+	if err == nil && answer.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", answer.Status, said)
+	}
+	return err
+}
+
+// syntheticMarkerFile records the count and seed of the synthetic patients in a persistent sandbox, so that a restart does not
+// overwrite later changes to them.
+const syntheticMarkerFile = "made-up"
+
+// LoadSynthetic generates and loads the synthetic patients that have not been loaded before.
+func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into loadcmd.Settings) error {
+	var had int
+	var of uint64
+	note := filepath.Join(s.Data, syntheticMarkerFile)
+	if text, err := os.ReadFile(note); err == nil {
+		if _, err := fmt.Sscan(string(text), &had, &of); err != nil || of != s.Seed {
+			had = 0
+		}
+	}
+	if had >= s.Patients {
+		return nil
+	}
+	// The writer stops when the reader is closed, so it cannot outlive this call.
+	people, out := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		all := p.People(s.Seed)
+		others := func(i int, line []byte) []byte { return all(had+i, line) }
+		_ = out.CloseWithError(loadcmd.WritePeople(ctx, out, others, s.Patients-had))
+	}()
+	err := fill(ctx, p, loadcmd.Source{Reader: people, Name: "synthetic patients", Size: -1}, into)
+	_ = people.Close()
+	<-done
+	if err != nil || s.TemporaryData {
+		return err
+	}
+	return os.WriteFile(note, fmt.Appendln(nil, s.Patients, s.Seed), 0o600)
+}
+
+func fill(ctx context.Context, p *node.Runner, from loadcmd.Source, into loadcmd.Settings) error {
+	summary, err := loadcmd.LoadPeople(ctx, &p.Program, from, into)
+	if err != nil {
+		return fmt.Errorf("%s: stopped after line %d: %w", from.Name, summary.Line, err)
+	}
+	fmt.Fprintf(p.Stderr, "%s: %s\n", from.Name, loadcmd.SummaryLine(summary))
+	return nil
+}
