@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"os"
 
+	bulk "vertebra/api/load"
 	"vertebra/bench/call"
-	bulk "vertebra/bench/load"
 )
 
 // Cluster is a cluster of real processes for benchmarks that bring their own clients. It is safe for concurrent use.

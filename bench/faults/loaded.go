@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"vertebra/api/framework/access"
+	bulk "vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
-	bulk "vertebra/bench/load"
 )
 
 // maxLineBytes is the loader's limit on the length of a line.

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/bench/load"
 )
 
 var errNoGRPC = errors.New("the node's gRPC address is unknown")

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/registry"
-	"vertebra/bench/load"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/admincmd"
 	"vertebra/cmd/vertebra/cli"

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	bulk "vertebra/api/load"
 	"vertebra/bench/call"
 	"vertebra/bench/faults"
-	bulk "vertebra/bench/load"
 	"vertebra/bench/meter"
 	"vertebra/cluster/placement"
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 	"google.golang.org/grpc/status"
 
-	"vertebra/bench/load"
+	"vertebra/api/load"
 	"vertebra/cmd/vertebra/cli"
 )
 

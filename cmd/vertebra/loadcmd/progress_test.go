@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"vertebra/bench/load"
+	"vertebra/api/load"
 )
 
 func TestProgressLine(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"vertebra/api"
-	"vertebra/bench/load"
+	"vertebra/api/load"
 	"vertebra/cmd/vertebra/textfile"
 )
 

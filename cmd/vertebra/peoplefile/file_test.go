@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/bench/load"
+	"vertebra/api/load"
 )
 
 // tester is the part of testing.T that rapid.T also implements.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/bench/load"
+	"vertebra/api/load"
 )
 
 // nhsNumberSystem is the FHIR identifier system for NHS numbers.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"vertebra/bench/load"
+	"vertebra/api/load"
 	"vertebra/cmd/vertebra/textfile"
 )
 
