@@ -42,39 +42,39 @@ var forbidden = []struct {
 	reason string
 	is     func(i imports) bool
 }{
-	{"arrows go cmd -> bench, api -> cluster -> {consensus, storage, index}: nothing imports a command", func(i imports) bool {
+	{"cmd is the top layer: nothing imports a command", func(i imports) bool {
 		return i.own && within(i.to, "cmd") && !within(i.from, "cmd")
 	}},
-	{"bench drives the system from outside: only cmd imports it, and tests its made-up people", func(i imports) bool {
+	{"bench drives the system from outside: only cmd imports it, except that tests may use its synthetic data", func(i imports) bool {
 		return i.own && within(i.to, "bench") && !within(i.from, "bench", "cmd", "lab/simulation") && !(i.test && i.to == "bench/people")
 	}},
-	{"lab makes networks and disks worse: the command wires it in for labs, everything else needs it in tests only", func(i imports) bool {
+	{"lab injects faults: the command wires it in, and the product imports it in tests only", func(i imports) bool {
 		return i.own && within(i.to, "lab") && !i.test && !within(i.from, "lab", "bench", "cmd")
 	}},
-	{"lab stands behind the disk and the sockets that a node uses: it knows storage's file system, and no node", func(i imports) bool {
+	{"lab wraps disks and sockets: it may import storage, but not the node", func(i imports) bool {
 		return i.own && within(i.from, "lab") && !i.test && !within(i.to, "lab", "storage")
 	}},
-	{"nothing below api knows FHIR or HTTP's callers", func(i imports) bool {
+	{"lower layers must not import api", func(i imports) bool {
 		return i.own && within(i.to, "api") && within(i.from, "cluster", "consensus", "storage", "index")
 	}},
-	{"cluster marries consensus, storage and index: they do not know it", func(i imports) bool {
+	{"consensus, storage and index must not import cluster", func(i imports) bool {
 		return i.own && within(i.to, "cluster") && within(i.from, "consensus", "storage", "index")
 	}},
-	{"consensus, storage and index do not know each other", func(i imports) bool {
+	{"consensus, storage and index must not import each other", func(i imports) bool {
 		return i.own && slices.ContainsFunc([]string{"consensus", "storage", "index"}, func(part string) bool {
 			return within(i.to, part) && within(i.from, "consensus", "storage", "index") && !within(i.from, part)
 		})
 	}},
-	{"api reaches what is stored through cluster; storage/record, the nouns, is all that it may name", func(i imports) bool {
+	{"api accesses data through cluster; of storage and consensus, it may import only storage/record", func(i imports) bool {
 		return i.own && within(i.from, "api") && (within(i.to, "consensus") || within(i.to, "storage") && !within(i.to, "storage/record"))
 	}},
-	{"storage/record/recordtest is a shard for tests", func(i imports) bool {
+	{"storage/record/recordtest is a fake shard for tests only", func(i imports) bool {
 		return i.to == "storage/record/recordtest" && !i.test && i.from != "api/server/apitest"
 	}},
-	{"storage/record is a leaf: nouns without a house", func(i imports) bool {
+	{"storage/record is a leaf: it holds shared types and must not import the layers that use them", func(i imports) bool {
 		return i.own && i.from == "storage/record"
 	}},
-	{"a service is rules over values: neither it nor the packages below it import cluster, net/http or gRPC", func(i imports) bool {
+	{"services and the packages below them must not import cluster, net/http or gRPC", func(i imports) bool {
 		// Package service declares routes in terms of gRPC and HTTP, and package access reads credentials from them.
 		transport := !i.own && within(i.to, "net/http", "google.golang.org/grpc") && !within(i.from, "api/framework/service", "api/framework/access")
 		node := i.own && within(i.to, "cluster") && i.to != scheduler
@@ -96,7 +96,7 @@ var forbidden = []struct {
 	{"the server knows the services only through the list that it is given", func(i imports) bool {
 		return i.own && !i.test && within(i.from, "api/server") && isService(i.to) && !deliversEvents(i.from, i.to)
 	}},
-	{"pages are clients of the HTTP interfaces, whose checks they cannot pass by: they know the nouns of callers, FHIR and placement", func(i imports) bool {
+	{"pages are clients of the HTTP interfaces: they may import only the types of callers, FHIR and placement", func(i imports) bool {
 		return i.own && within(i.from, "api/web") && !within(i.to, "api/web", "api/framework/access", "api/fhir", "cluster/placement")
 	}},
 	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
@@ -109,32 +109,32 @@ var forbidden = []struct {
 	{"only index imports bleve", func(i imports) bool {
 		return within(i.to, "github.com/blevesearch") && !within(i.from, "index")
 	}},
-	{"only consensus runs raft; cluster names its servers", func(i imports) bool {
+	{"only consensus runs raft; cluster may use its types", func(i imports) bool {
 		return within(i.to, "github.com/hashicorp/raft") && !within(i.from, "consensus", "cluster")
 	}},
 	{"only cluster gossips", func(i imports) bool {
 		// gossipwan and the simulated network are transports that memberlist sends over.
 		return within(i.to, "github.com/hashicorp/memberlist") && !within(i.from, "cluster", "lab/gossipwan", "lab/simnet")
 	}},
-	{"transfer carries a shard over a connection that it is given: of the house it knows storage, and in tests the lab", func(i imports) bool {
+	{"transfer is given its connection: it may import only storage, and lab in tests", func(i imports) bool {
 		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))
 	}},
-	{"a shard runs without a node: it knows its own kind, and placement's and transfer's nouns", func(i imports) bool {
+	{"a shard runs without a node: it must not import the cluster packages above it", func(i imports) bool {
 		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", scheduler)
 	}},
-	{"jobs are a shard's: they know nothing of the node", func(i imports) bool {
+	{"jobs belong to a shard and must not import the node", func(i imports) bool {
 		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
 	}},
-	{"control is a node's part in the control group: it knows shards, their jobs and the other nodes, and not its own", func(i imports) bool {
+	{"control must not import the node that runs it", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/folder")
 	}},
-	{"a data folder is below the node, and below the control group's part of it: it knows shards alone", func(i imports) bool {
+	{"cluster/folder is below the node and control, and must not import them", func(i imports) bool {
 		return i.own && within(i.from, "cluster/folder") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/folder", scheduler)
 	}},
 	{"nothing below cluster speaks HTTP", func(i imports) bool {
 		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
 	}},
-	{"log/slog is the log: redaction by type works nowhere else", func(i imports) bool {
+	{"log with log/slog: other loggers do not redact by type", func(i imports) bool {
 		return i.to == "log"
 	}},
 }
@@ -179,26 +179,26 @@ func TestImportDiagram(t *testing.T) {
 		{"lab in a test", importing("consensus/a_test.go", "vertebra/lab/wan"), ""},
 		{"lab in a command", importing("cmd/vertebra/a.go", "vertebra/lab/labdisk"), ""},
 		{"lab in the product", importing("consensus/a.go", "vertebra/lab/wan"), "in tests only"},
-		{"lab and a node", importing("lab/labdisk/a.go", "vertebra/cluster"), "and no node"},
-		{"up to api", importing("cluster/a.go", "vertebra/api/fhir"), "nothing below api knows FHIR"},
-		{"up to cluster", importing("index/a.go", "vertebra/cluster"), "they do not know it"},
-		{"across", importing("consensus/a.go", "vertebra/storage"), "do not know each other"},
-		{"across to the nouns", importing("index/a.go", "vertebra/storage/record"), "do not know each other"},
+		{"lab and a node", importing("lab/labdisk/a.go", "vertebra/cluster"), "but not the node"},
+		{"up to api", importing("cluster/a.go", "vertebra/api/fhir"), "must not import api"},
+		{"up to cluster", importing("index/a.go", "vertebra/cluster"), "must not import cluster"},
+		{"across", importing("consensus/a.go", "vertebra/storage"), "must not import each other"},
+		{"across to storage/record", importing("index/a.go", "vertebra/storage/record"), "must not import each other"},
 		{"past cluster", importing("api/a.go", "vertebra/storage"), "through cluster"},
 		{"a shard for a test", importing("api/services/pointers/a_test.go", "vertebra/storage/record/recordtest"), ""},
 		{"a shard for tests", importing("api/services/pointers/a.go", "vertebra/storage/record/recordtest"), "for tests"},
 		{"leaf", importing("storage/record/a.go", "vertebra/storage"), "is a leaf"},
-		{"service and cluster", importing("api/services/pointers/a.go", "vertebra/cluster"), "rules over values"},
-		{"service and HTTP", importing("api/services/pointers/a.go", "net/http"), "rules over values"},
+		{"service and cluster", importing("api/services/pointers/a.go", "vertebra/cluster"), "cluster, net/http or gRPC"},
+		{"service and HTTP", importing("api/services/pointers/a.go", "net/http"), "cluster, net/http or gRPC"},
 		{"parts of a service", importing("api/services/prescriptions/operations/a.go", "vertebra/api/services/prescriptions/message"), ""},
 		{"service and service", importing("api/services/pointers/a.go", "vertebra/api/services/demographics"), "does not import another"},
-		{"the form and a service", importing("api/framework/service/a.go", "vertebra/api/services/pointers"), "the framework is below"},
-		{"the form and cluster", importing("api/framework/service/a.go", "vertebra/cluster"), "rules over values"},
+		{"the framework and a service", importing("api/framework/service/a.go", "vertebra/api/services/pointers"), "the framework is below"},
+		{"the framework and cluster", importing("api/framework/service/a.go", "vertebra/cluster"), "cluster, net/http or gRPC"},
 		{"service and backend", importing("api/services/pointers/a.go", "vertebra/api/server/backend"), "does not import the server"},
 		{"tokens and a service", importing("api/server/tokens/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
 		{"a service and delivery", importing("api/services/events/operations/a.go", "vertebra/api/server/delivery"), "does not import the server"},
 		{"accesses and their archive", importing("api/server/audit/archive/a.go", "vertebra/api/server/audit"), ""},
-		{"the edge and what it writes down", importing("api/server/edge/a.go", "vertebra/api/server/audit"), ""},
+		{"the edge and the audit log", importing("api/server/edge/a.go", "vertebra/api/server/audit"), ""},
 		{"the edge and a service", importing("api/server/edge/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
 		{"a service and the edge", importing("api/services/pointers/a.go", "vertebra/api/server/edge"), "does not import the server"},
 		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/services/demographics"), "clients of the HTTP interfaces"},
@@ -209,11 +209,11 @@ func TestImportDiagram(t *testing.T) {
 		{"gossip", importing("cmd/vertebra/a.go", "github.com/hashicorp/memberlist"), "only cluster"},
 		{"HTTP far down", importing("storage/a.go", "net/http"), "speaks HTTP"},
 		{"transfer and its links", importing("cluster/transfer/a_test.go", "vertebra/lab/wan"), ""},
-		{"transfer and the transport", importing("cluster/transfer/a.go", "vertebra/consensus/transport"), "of the house it knows storage"},
-		{"jobs and node", importing("cluster/jobs/a.go", "vertebra/cluster"), "nothing of the node"},
+		{"transfer and the transport", importing("cluster/transfer/a.go", "vertebra/consensus/transport"), "may import only storage"},
+		{"jobs and node", importing("cluster/jobs/a.go", "vertebra/cluster"), "jobs belong to a shard"},
 		{"jobs and shard", importing("cluster/jobs/a.go", "vertebra/cluster/shard"), ""},
-		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "not its own"},
-		{"folder and node", importing("cluster/folder/a.go", "vertebra/cluster"), "knows shards alone"},
+		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "control must not import"},
+		{"folder and node", importing("cluster/folder/a.go", "vertebra/cluster"), "cluster/folder is below"},
 		{"folder and shard", importing("cluster/folder/a.go", "vertebra/cluster/shard"), ""},
 		{"shard and control", importing("cluster/shard/a.go", "vertebra/cluster/control"), "runs without a node"},
 		{"shard and node", importing("cluster/shard/a.go", "vertebra/cluster"), "runs without a node"},
@@ -268,7 +268,7 @@ func linkRule(t *tree) (violations []string) {
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if field, is := n.(*ast.SelectorExpr); is && (field.Sel.Name == "MergedInto" || field.Sel.Name == "MergedNumbers") {
-				violations = append(violations, fmt.Sprintf("%s reads how numbers are linked: ask package people", t.at(field)))
+				violations = append(violations, fmt.Sprintf("%s reads the links between merged numbers: use package people", t.at(field)))
 			}
 			return true
 		})
@@ -282,8 +282,8 @@ func TestOnePackageKnowsMergedNumbers(t *testing.T) {
 	}
 	hold(t, linkRule, []plant{
 		{"its package", reading("api/framework/people/numbers.go", "MergedNumbers"), ""},
-		{"a service", reading("api/services/pointers/a.go", "MergedNumbers"), "ask package people"},
-		{"the edge", reading("api/a.go", "MergedInto"), "ask package people"},
+		{"a service", reading("api/services/pointers/a.go", "MergedNumbers"), "use package people"},
+		{"the edge", reading("api/a.go", "MergedInto"), "use package people"},
 	})
 }
 

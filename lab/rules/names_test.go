@@ -134,13 +134,13 @@ func bannedIn(name string) string {
 func nameRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		if word := bannedIn(s.name); word != "" && !s.generated {
-			violations = append(violations, fmt.Sprintf("%s: %q is no name for a thing", s.name, word))
+			violations = append(violations, fmt.Sprintf("%s: %q is too vague for a name", s.name, word))
 		}
 	}
 	for _, s := range t.code() {
 		for _, id := range declared(s.file) {
 			if word := bannedIn(id.Name); id.IsExported() && word != "" {
-				violations = append(violations, fmt.Sprintf("%s: %s: %q is no name for a thing", t.at(id), id.Name, word))
+				violations = append(violations, fmt.Sprintf("%s: %s: %q is too vague for a name", t.at(id), id.Name, word))
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func initRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		for _, decl := range s.file.Decls {
 			if d, ok := decl.(*ast.FuncDecl); ok && !s.generated && d.Recv == nil && d.Name.Name == "init" {
-				violations = append(violations, t.at(d)+": init: say it where it is used")
+				violations = append(violations, t.at(d)+": init: initialise explicitly instead")
 			}
 		}
 	}

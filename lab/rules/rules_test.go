@@ -154,9 +154,9 @@ func hold(t *testing.T, check rule, plants []plant) {
 		}
 		switch found := check(planted); {
 		case p.want == "" && len(found) > 0:
-			t.Errorf("plant %q: found %q where nothing is wrong", p.name, found)
+			t.Errorf("case %q: got %q, want no violations", p.name, found)
 		case p.want != "" && (len(found) != 1 || !strings.Contains(found[0], p.want)):
-			t.Errorf("plant %q: found %q, want one that says %q", p.name, found, p.want)
+			t.Errorf("case %q: got %q, want one violation containing %q", p.name, found, p.want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func stateRule(t *tree) (violations []string) {
 // acceptedState lists the exceptions and their reasons.
 var acceptedState = map[string]string{
 	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
-	"index.folders":      "bleve's hooks are the process's: they ask here whose file they are given",
+	"index.folders":      "bleve's hooks are process-wide, and look up a file's index here",
 }
 
 // errNoImports is returned for every import, since local names resolve without them.
@@ -53,7 +53,7 @@ func stateOf(t *tree, sources []source) (violations []string) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			for _, target := range changedBy(n) {
 				if id := rootOf(target); id != nil && isPackageVariable(info.Uses[id], checked) {
-					violations = append(violations, fmt.Sprintf("%s: %s is a package's variable and is changed", t.at(id), id.Name))
+					violations = append(violations, fmt.Sprintf("%s: %s is a package variable and is changed", t.at(id), id.Name))
 				}
 			}
 			return true
@@ -118,7 +118,7 @@ func stateful(t *tree, file *ast.File) (violations []string) {
 				continue
 			}
 			if isState(s.Type) || len(s.Values) == 1 && isStateValue(s.Values[0]) {
-				violations = append(violations, fmt.Sprintf("%s: %s is a package's variable and is there to be changed", t.at(s), s.Names[0].Name))
+				violations = append(violations, fmt.Sprintf("%s: %s is a package variable that holds mutable state", t.at(s), s.Names[0].Name))
 			}
 		}
 	}
@@ -158,17 +158,17 @@ func TestPackagesHaveNoState(t *testing.T) {
 	hold(t, stateRule, []plant{
 		{"values", in("import (\"errors\"; \"regexp\")\n\nvar errX = errors.New(\"x\")\nvar p = regexp.MustCompile(\"x\")\nvar table = map[string]int{\"a\": 1}\nvar _ fmt.Stringer = T{}\n"), ""},
 		{"local of the same name", in("var table = []int{1}\n\nfunc f() { table := []int{}; table[0] = 1; _ = &table }\n"), ""},
-		{"assigned", in("var n = 1\n\nfunc f() { n = 2 }\n"), "n is a package's variable and is changed"},
+		{"assigned", in("var n = 1\n\nfunc f() { n = 2 }\n"), "n is a package variable and is changed"},
 		{"counted", in("var n int\n\nfunc f() { n++ }\n"), "is changed"},
 		{"element", in("var m = map[string]int{\"a\": 1}\n\nfunc f() { m[\"b\"] = 2 }\n"), "is changed"},
 		{"deleted", in("var m = map[string]int{\"a\": 1}\n\nfunc f() { delete(m, \"a\") }\n"), "is changed"},
 		{"address", in("var n int\n\nfunc f() *int { return &n }\n"), "is changed"},
 		{"in another file", map[string]string{"a/a.go": "package a\n\nvar n int\n", "a/b.go": "package a\n\nfunc f() { n = 2 }\n"}, "a/b.go"},
-		{"lock", in("var mu sync.Mutex\n"), "there to be changed"},
-		{"pool", in("var pool = sync.Pool{}\n"), "there to be changed"},
-		{"counter", in("var n atomic.Int64\n"), "there to be changed"},
-		{"typed pointer", in("var n atomic.Pointer[int]\n"), "there to be changed"},
-		{"map", in("var m = map[string]int{}\n"), "there to be changed"},
-		{"channel", in("var c = make(chan int)\n"), "there to be changed"},
+		{"lock", in("var mu sync.Mutex\n"), "mutable state"},
+		{"pool", in("var pool = sync.Pool{}\n"), "mutable state"},
+		{"counter", in("var n atomic.Int64\n"), "mutable state"},
+		{"typed pointer", in("var n atomic.Pointer[int]\n"), "mutable state"},
+		{"map", in("var m = map[string]int{}\n"), "mutable state"},
+		{"channel", in("var c = make(chan int)\n"), "mutable state"},
 	})
 }

@@ -25,7 +25,7 @@ func machineRule(t *tree) (violations []string) {
 		for n, line := range strings.Split(t.files[name], "\n") {
 			line = strings.ReplaceAll(line, smartCanonical, "")
 			if found := machinePattern.FindString(line); found != "" {
-				violations = append(violations, fmt.Sprintf("%s:%d: %q is of one machine", name, n+1, strings.TrimSpace(found)))
+				violations = append(violations, fmt.Sprintf("%s:%d: %q is machine-specific", name, n+1, strings.TrimSpace(found)))
 			}
 		}
 	}
@@ -35,10 +35,10 @@ func machineRule(t *tree) (violations []string) {
 func TestNothingNamesAMachine(t *testing.T) {
 	hold(t, machineRule, []plant{
 		{"URLs and FHIR paths", map[string]string{"a.md": "GET /personal-demographics/FHIR/R4, see https://digital.nhs.uk/home/page, /address/0/home\n"}, ""},
-		{"home", map[string]string{"a.md": "see /ho" + "me/alice/notes\n"}, "of one machine"},
-		{"work", map[string]string{"a.sh": "cd \"/wo" + "rk/main\"\n"}, "of one machine"},
-		{"proxy", map[string]string{"a.sh": "export GO" + "PROXY=x\n"}, "of one machine"},
-		{"registry", map[string]string{"a.yaml": "url: registry" + ".example.com\n"}, "of one machine"},
+		{"home", map[string]string{"a.md": "see /ho" + "me/alice/notes\n"}, "machine-specific"},
+		{"work", map[string]string{"a.sh": "cd \"/wo" + "rk/main\"\n"}, "machine-specific"},
+		{"proxy", map[string]string{"a.sh": "export GO" + "PROXY=x\n"}, "machine-specific"},
+		{"registry", map[string]string{"a.yaml": "url: registry" + ".example.com\n"}, "machine-specific"},
 	})
 }
 
@@ -86,7 +86,7 @@ func documentRule(t *tree) (violations []string) {
 		text := t.files[name]
 		for _, link := range linkPattern.FindAllStringSubmatch(text, -1) {
 			if !t.exists(path.Join(path.Dir(name), link[1])) {
-				violations = append(violations, fmt.Sprintf("%s: links to %s, which is not there", name, link[1]))
+				violations = append(violations, fmt.Sprintf("%s: links to %s, which does not exist", name, link[1]))
 			}
 		}
 		for _, code := range codeOf(text) {
@@ -159,7 +159,7 @@ func (k knownNames) wrongIn(t *tree, dir, code string) (wrong []string) {
 		}
 	}
 	if isPathHere(t, code) && !t.exists(code) && !t.exists(path.Join(dir, code)) && !k.files[code] {
-		wrong = append(wrong, code+" is not there")
+		wrong = append(wrong, code+" does not exist")
 	}
 	return wrong
 }
@@ -191,8 +191,8 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 	hold(t, documentRule, []plant{
 		{"what is there", with("`storage/`, `storage/doc.go`, every `doc.go`, [a](docs/a.md#top), `vertebra dev --nodes 1`, `FuzzKey`, `n/a`, `application/json`, `GET /a/b.go`\n"), ""},
 		{"a block", with("```sh\ngo run ./cmd/vertebra dev --nodes 1 & curl --fail x\n```\n"), ""},
-		{"file", with("see `storage/keys.go`\n"), "storage/keys.go is not there"},
-		{"bare file", with("see `keys.go`\n"), "keys.go is not there"},
+		{"file", with("see `storage/keys.go`\n"), "storage/keys.go does not exist"},
+		{"bare file", with("see `keys.go`\n"), "keys.go does not exist"},
 		{"link", with("see [b](docs/b.md)\n"), "links to docs/b.md"},
 		{"command", with("run `vertebra fly`\n"), `no command "vertebra fly"`},
 		{"command in a block", with("```sh\n./vertebra fly\n```\n"), `no command "vertebra fly"`},
@@ -209,7 +209,7 @@ func exampleRule(t *tree) (violations []string) {
 	for _, block := range goPattern.FindAllStringSubmatch(t.files[contributing], -1) {
 		if !strings.Contains(t.files["api/example_test.go"], block[1]) {
 			first, _, _ := strings.Cut(block[1], "\n")
-			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not that of api/example_test.go", contributing, first))
+			violations = append(violations, fmt.Sprintf("%s: the code that begins with %q is not in api/example_test.go", contributing, first))
 		}
 	}
 	return violations
@@ -221,6 +221,6 @@ func TestPageShowsTheExample(t *testing.T) {
 	}
 	hold(t, exampleRule, []plant{
 		{"the same", with("```go\ntype b int\n```\n"), ""},
-		{"changed", with("```go\ntype a int\n```\n\n```go\ntype b string\n```\n"), `"type b string" is not that`},
+		{"changed", with("```go\ntype a int\n```\n\n```go\ntype b string\n```\n"), `"type b string" is not in`},
 	})
 }
