@@ -394,10 +394,10 @@ func TestAHold(t *testing.T) {
 		}
 		began := time.Now()
 		r, visible := hold(1)
-		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Established() {
+		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Replica.Established() {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
-		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Visible.Load() > visible })
+		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Replica.Visible.Load() > visible })
 		if err := r.Release(1)(t.Context()); err == nil {
 			t.Error("a hold counts that had lapsed")
 		}
@@ -407,8 +407,8 @@ func TestAHold(t *testing.T) {
 			prove = r.Release(2)
 			return prove(t.Context()) == nil
 		})
-		term := r.Group().Term()
-		until(t, "another node leads", func() bool { return r.Group().Term() > term || r.Transfer(t.Context(), "") == nil })
+		term := r.Replica.Group().Term()
+		until(t, "another node leads", func() bool { return r.Replica.Group().Term() > term || r.Replica.Transfer(t.Context(), "") == nil })
 		if err := prove(t.Context()); err == nil {
 			t.Error("a hold counts whose leader was deposed")
 		}

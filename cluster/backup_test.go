@@ -250,7 +250,7 @@ func TestABackupTakesNewBases(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := n.ShardByID(1).Local.Load().Group().Snapshot(); err != nil {
+		if err := n.ShardByID(1).Local.Load().Group().Compactor.Snapshot(); err != nil {
 			t.Fatal(err)
 		}
 		bases("the log was compacted", 1)

@@ -59,7 +59,7 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if err != nil {
 		return report, err
 	}
-	if err := n.Indexer.Sync(ctx); err != nil {
+	if err := n.Workers.Indexer.Sync(ctx); err != nil {
 		return report, err
 	}
 	c := &indexCheck{options: o, report: &report, expected: map[indexedID]index.TermDigest{}}
@@ -183,13 +183,13 @@ func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 	defer view.Close()
 	low, high := r.State.Slots()
 	for slot := low; slot <= high && view.Bounds().MergeTarget == 0; slot++ {
-		updates, err := r.Host.Indexer.Documents(view, slot)
+		updates, err := r.Host.Workers.Indexer.Documents(view, slot)
 		if err != nil {
 			return err
 		}
 		for _, u := range updates {
 			key, _ := shard.DocumentKey(u.ID)
-			c.expected[indexedID{u.Slot, u.Profile, u.ID}] = r.Host.Indexer.Profile(key.Table).Digest(u.Document)
+			c.expected[indexedID{u.Slot, u.Profile, u.ID}] = r.Host.Workers.Indexer.Profile(key.Table).Digest(u.Document)
 		}
 	}
 	return nil

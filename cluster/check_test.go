@@ -63,7 +63,7 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 			n := startNode(t, testConfig(t.TempDir()))
 			defer closeNode(t, n)
 			decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-			if err := errors.Join(n.Indexer.Sync(t.Context()), plant(n, n.ShardOf("s1").Local.Load())); err != nil {
+			if err := errors.Join(n.Workers.Indexer.Sync(t.Context()), plant(n, n.ShardOf("s1").Local.Load())); err != nil {
 				t.Fatal(err)
 			}
 			report, lines := checked(t, n)
@@ -83,7 +83,7 @@ func TestARemovedIndexIsRebuilt(t *testing.T) {
 			subject := record.Subject(fmt.Sprint("s", i))
 			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
 		}
-		if err := n.Indexer.Sync(t.Context()); err != nil { // so that the store's queue is dropped
+		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // so that the store's queue is dropped
 			t.Fatal(err)
 		}
 		closeNode(t, n)

@@ -39,12 +39,12 @@ func TestCollectionIsInvisible(t *testing.T) {
 	for _, s := range n.Shards()[1:] {
 		r := jobs.Of(s.Local.Load())
 		for range 20 {
-			if err := r.Collect(t.Context(), r.Visible.Load()); err != nil {
+			if err := r.Collect(t.Context(), r.Replica.Visible.Load()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if r.State.Floor() == 0 {
-			t.Errorf("shard %d collected nothing", r.ID)
+		if r.Replica.State.Floor() == 0 {
+			t.Errorf("shard %d collected nothing", r.Replica.ID)
 		}
 	}
 	close(stop)
@@ -73,13 +73,13 @@ func TestACollectionGoesInSmallSteps(t *testing.T) {
 			decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
 		}
 		r := jobs.Of(n.ShardOf("s").Local.Load())
-		floor := r.Visible.Load()
+		floor := r.Replica.Visible.Load()
 		if err := r.Collect(t.Context(), floor); err != nil {
 			t.Fatal(err)
 		}
-		left, err := r.State.Collectable()
-		if steps := r.Visible.Load() - floor; steps < 3 || r.State.Floor() != floor || left || err != nil {
-			t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.State.Floor(), floor, left, err)
+		left, err := r.Replica.State.Collectable()
+		if steps := r.Replica.Visible.Load() - floor; steps < 3 || r.Replica.State.Floor() != floor || left || err != nil {
+			t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.Replica.State.Floor(), floor, left, err)
 		}
 	})
 }

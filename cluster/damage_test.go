@@ -139,7 +139,7 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 			populate(t, nodes[0], people)
 			for _, kind := range changed {
 				last := nodes[2]
-				if err := errors.Join(last.Store.RollLogs(), last.Indexer.Sync(t.Context()), last.Close()); err != nil {
+				if err := errors.Join(last.Store.RollLogs(), last.Workers.Indexer.Sync(t.Context()), last.Close()); err != nil {
 					t.Fatal(err)
 				}
 				flip(t, last.config.Dir, kinds[kind], r)
@@ -282,7 +282,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 			return func() bool { _, away := n.Searchers(); return len(away) == 0 }
 		}
 		until(t, "it is searched", searched(last))
-		if err := last.Indexer.Sync(t.Context()); err != nil {
+		if err := last.Workers.Indexer.Sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))
@@ -327,7 +327,7 @@ func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
 				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
-			if err := errors.Join(n.Store.RollLogs(), n.Indexer.Sync(t.Context())); err != nil {
+			if err := errors.Join(n.Store.RollLogs(), n.Workers.Indexer.Sync(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 20 { // put some in the current WAL as well as in sstables

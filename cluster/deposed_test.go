@@ -52,8 +52,8 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 		})
 		get(t, n, "s", Freshness{})
 		r := n.Shards()[1].Local.Load()
-		r.Stall.Lock() // nothing becomes visible here
-		resume := sync.OnceFunc(r.Stall.Unlock)
+		r.Feed.Stall.Lock() // nothing becomes visible here
+		resume := sync.OnceFunc(r.Feed.Stall.Unlock)
 		defer resume() // or a failing test would hang
 		run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 		until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
@@ -98,8 +98,8 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 			return err
 		})
 		get(t, n, "s", Freshness{})
-		r.Stall.Lock() // nothing becomes visible here
-		defer r.Stall.Unlock()
+		r.Feed.Stall.Lock() // nothing becomes visible here
+		defer r.Feed.Stall.Unlock()
 		before := leader.Shards()[1].Local.Load().Visible.Load()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -27,31 +27,31 @@ func (h *holder) notices() (notices []placement.Problem) {
 func (h *holder) onGroupFailure(r *shard.Replica, err error) {
 	var diverged *consensus.DivergedError
 	if !errors.As(err, &diverged) {
-		h.Fail(h.folder.WrapIfDamaged(err))
+		h.control.Fail(h.folder.WrapIfDamaged(err))
 		return
 	}
-	h.Run(func() { h.replaceDiverged(r, diverged) })
+	h.control.Host.Background.Run(func() { h.replaceDiverged(r, diverged) })
 }
 
 // replaceDiverged replaces a diverged replica with an empty one, retrying until it succeeds. The replica serves no
 // requests during that time.
 func (h *holder) replaceDiverged(r *shard.Replica, why *consensus.DivergedError) {
-	h.Log.Error("a replica has diverged from its shard and is being replaced; acknowledged writes may be lost; check whether other nodes' disks were rolled back",
+	h.control.Host.Log.Error("a replica has diverged from its shard and is being replaced; acknowledged writes may be lost; check whether other nodes' disks were rolled back",
 		"shard", r.ID, "committed", why.Committed, "copy", h.folder.CopyPath())
 	h.folder.CountDamage("replica")
-	r.Current.Store(false)
+	r.AsFollower.Current.Store(false)
 	for {
 		err := h.closeDiverged(r)
 		if err == nil {
 			err = h.replace(r)
 		}
-		if err == nil || h.Ctx.Err() != nil || r.Shard.IsRetired() {
+		if err == nil || h.control.Host.Background.Ctx.Err() != nil || r.Shard.IsRetired() {
 			return
 		}
-		h.Log.Error("cannot replace a diverged replica; will retry", "shard", r.ID, "error", err)
+		h.control.Host.Log.Error("cannot replace a diverged replica; will retry", "shard", r.ID, "error", err)
 		select {
-		case <-h.Clock.Base.After(restoreRetryDelay):
-		case <-h.Ctx.Done():
+		case <-h.control.Host.Clock.Base.After(restoreRetryDelay):
+		case <-h.control.Host.Background.Ctx.Done():
 			return
 		}
 	}
@@ -74,7 +74,7 @@ func (h *holder) closeDiverged(r *shard.Replica) error {
 
 // replace opens an empty replica in place of one closed by closeDiverged.
 func (h *holder) replace(r *shard.Replica) error {
-	leader, err := r.Shard.LeaderEnd(h.Ctx)
+	leader, err := r.Shard.LeaderEnd(h.control.Host.Background.Ctx)
 	if err != nil {
 		return err
 	}
@@ -88,13 +88,13 @@ func (h *holder) replace(r *shard.Replica) error {
 	if !held || r.Shard.Local.Load() != nil {
 		return nil // the replica has left the node, or a move has reopened it
 	}
-	fresh, err := h.resetReplica(h.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
+	fresh, err := h.resetReplica(h.control.Host.Background.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
 	if err != nil {
 		return err
 	}
-	h.Log.Warn("rebuilding the diverged replica from the shard's other replicas", "shard", r.ID)
+	h.control.Host.Log.Warn("rebuilding the diverged replica from the shard's other replicas", "shard", r.ID)
 	if r.ID == 0 {
-		h.Run(func() { h.reloadControl(fresh) })
+		h.control.Host.Background.Run(func() { h.reloadControl(fresh) })
 	}
 	return nil
 }
@@ -102,9 +102,9 @@ func (h *holder) replace(r *shard.Replica) error {
 // reloadControl rebuilds the in-memory view of the control group once the new replica has caught up. Otherwise, records
 // that only the diverged replica had would remain in it.
 func (h *holder) reloadControl(r *shard.Replica) {
-	for !r.Current.Load() {
+	for !r.AsFollower.Current.Load() {
 		select {
-		case <-h.Clock.Base.After(shard.RefreshInterval):
+		case <-h.control.Host.Clock.Base.After(shard.RefreshInterval):
 		case <-r.Ctx.Done():
 			return
 		}
@@ -112,10 +112,10 @@ func (h *holder) reloadControl(r *shard.Replica) {
 	r.ReloadPending.Store(true) // takes effect with the next entry; the marker below ensures that there is one
 	for r.ReloadPending.Load() && r.Ctx.Err() == nil {
 		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
-			h.Log.Info("cannot reload the control group's records; will retry", "error", err)
+			h.control.Host.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
 		select {
-		case <-h.Clock.Base.After(shard.RefreshInterval):
+		case <-h.control.Host.Clock.Base.After(shard.RefreshInterval):
 		case <-r.Ctx.Done():
 		}
 	}

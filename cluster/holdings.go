@@ -24,7 +24,7 @@ import (
 // holder manages the node's replicas. It opens, erases and replaces them, serves their snapshots, and dispatches
 // transport events to them.
 type holder struct {
-	*control.Control
+	control         *control.Control
 	folder          *folder.Folder
 	standalone      bool                       // the node is standalone
 	externalNotices func() []placement.Problem // Config.Notices; may be nil
@@ -65,7 +65,7 @@ const (
 const holdingsNote = "replicas"
 
 func (h *holder) holdings() (holdings, error) {
-	raw, err := h.Store.Log(0).Stable(holdingsNote)
+	raw, err := h.control.Host.Store.Log(0).Stable(holdingsNote)
 	if err != nil || raw == nil {
 		return nil, err
 	}
@@ -92,12 +92,12 @@ func (h *holder) saveHoldings(has holdings) error {
 		return err
 	}
 	notes := map[string][]byte{holdingsNote: raw}
-	if claims := h.Claims(); claims != nil {
+	if claims := h.control.Table.Claims(); claims != nil {
 		if notes[shard.ClaimsKey], err = json.Marshal(claims); err != nil {
 			return err
 		}
 	}
-	return h.Store.Log(0).SetStables(notes)
+	return h.control.Host.Store.Log(0).SetStables(notes)
 }
 
 // openReplicas opens the stored replicas or, on the first start, those in the initial placement. The control group
@@ -117,27 +117,27 @@ func (h *holder) openReplicas() error {
 		}
 	}
 	var claims []shard.Claim
-	if raw, err := h.Store.Log(0).Stable(shard.ClaimsKey); err != nil {
+	if raw, err := h.control.Host.Store.Log(0).Stable(shard.ClaimsKey); err != nil {
 		return err
 	} else if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &claims); err != nil {
 			return fmt.Errorf("cluster: the slots of the shards: %w", err)
 		}
 	}
-	h.ApplyClaims(claims...)
+	h.control.Table.ApplyClaims(claims...)
 	open, err := h.settleMerges(has)
 	if err != nil {
 		return err
 	}
 	opened := make([]*shard.Replica, 0, len(open))
 	for _, id := range open {
-		if h.ShardByID(id) == nil { // it was recovered before the node had opened it
-			stored, err := h.Store.OpenAllShards()
-			if h.ApplyClaims(shard.ClaimsOf(stored)...); err != nil {
+		if h.control.Table.ShardByID(id) == nil { // it was recovered before the node had opened it
+			stored, err := h.control.Host.Store.OpenAllShards()
+			if h.control.Table.ApplyClaims(shard.ClaimsOf(stored)...); err != nil {
 				return err
 			}
 		}
-		if h.ShardByID(id) == nil {
+		if h.control.Table.ShardByID(id) == nil {
 			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", folder.ErrDamaged, id)
 		}
 		if was := has[id]; was.How == erasing {
@@ -145,14 +145,14 @@ func (h *holder) openReplicas() error {
 			if was.Leader != nil {
 				next = holding{How: added, Move: was.Move, Leader: was.Leader}
 			}
-			if err := h.erase(h.Ctx, id, next); err != nil {
+			if err := h.erase(h.control.Host.Background.Ctx, id, next); err != nil {
 				return fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
 			if next.How == "" {
 				continue
 			}
 		}
-		r, err := h.openReplica(h.ShardByID(id))
+		r, err := h.openReplica(h.control.Table.ShardByID(id))
 		if err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", id, err)
 		}
@@ -163,7 +163,7 @@ func (h *holder) openReplicas() error {
 	}
 	h.markOpened()
 	for _, r := range opened {
-		if unfinished, err := consensus.RestorePending(h.Store.Log(uint32(r.ID)), shard.Machine{Replica: r}); err != nil {
+		if unfinished, err := consensus.RestorePending(h.control.Host.Store.Log(uint32(r.ID)), shard.Machine{Replica: r}); err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 		} else if unfinished && h.standalone {
 			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", folder.ErrDamaged, r.ID)
@@ -173,7 +173,7 @@ func (h *holder) openReplicas() error {
 		}
 		var first []raft.Server
 		if has[r.ID].How == bootstrapped {
-			first = h.FirstServers(r.ID)
+			first = h.control.FirstServers(r.ID)
 		}
 		if err := r.Join(first); err != nil {
 			if errors.Is(err, consensus.ErrLogLost) && !h.standalone { // the store mistook a corrupt record for a torn write
@@ -190,11 +190,11 @@ func (h *holder) openReplicas() error {
 // without an expected voter.
 func (h *holder) saveInitialHoldings() (holdings, error) {
 	has := holdings{0: {How: added}}
-	self, err := placement.ParseServer(h.Server)
+	self, err := placement.ParseServer(h.control.Host.Server)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range h.First.ReplicasOn(self) {
+	for _, r := range h.control.First.ReplicasOn(self) {
 		has[ShardID(r.Shard)] = holding{How: bootstrapped}
 	}
 	return has, h.saveHoldings(has)
@@ -203,9 +203,9 @@ func (h *holder) saveInitialHoldings() (holdings, error) {
 // openReplica opens the local replica of a shard.
 func (h *holder) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	if s.ID == 0 {
-		return s.OpenReplica(h.Begin, h.Control)
+		return s.OpenReplica(h.control.Jobs.Begin, h.control)
 	}
-	return s.OpenReplica(h.Begin, nil)
+	return s.OpenReplica(h.control.Jobs.Begin, nil)
 }
 
 // markOpened releases the goroutines that are waiting for the replicas to open.
@@ -227,13 +227,13 @@ func (h *holder) rejoin(r *shard.Replica) {
 		}
 		if !errors.Is(err, consensus.ErrNotRestored) {
 			if err != nil {
-				h.Fail(fmt.Errorf("cluster: shard %d: %w", r.ID, err))
+				h.control.Fail(fmt.Errorf("cluster: shard %d: %w", r.ID, err))
 			}
 			return
 		}
-		h.Log.Warn("cannot complete a shard's snapshot transfer; will retry", "shard", r.ID, "error", err)
+		h.control.Host.Log.Warn("cannot complete a shard's snapshot transfer; will retry", "shard", r.ID, "error", err)
 		select {
-		case <-h.Clock.Base.After(restoreRetryDelay):
+		case <-h.control.Host.Clock.Base.After(restoreRetryDelay):
 		case <-r.Ctx.Done():
 		}
 	}
@@ -257,7 +257,7 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	if err != nil {
 		return err
 	}
-	s := h.ShardByID(id)
+	s := h.control.Table.ShardByID(id)
 	if s == nil {
 		return shard.ErrPeerCodec
 	}
@@ -277,7 +277,7 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 // resetReplica erases the node's data for a shard and opens an empty replica. h.mu must be held.
 func (h *holder) resetReplica(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
 	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
-	if claim := s.Claim(); s.IsRetired() || h.awaitsMerge(s.ID) || h.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+	if claim := s.Claim(); s.IsRetired() || h.awaitsMerge(s.ID) || h.control.Host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 		return nil, shard.Retry(ErrUnavailable, time.Second)
 	}
 	if err := h.erase(ctx, s.ID, as); err != nil {
@@ -297,17 +297,17 @@ func (h *holder) resetReplica(ctx context.Context, s *shard.Shard, as holding) (
 
 // awaitPlacement waits until the local placement is at least the given version.
 func (h *holder) awaitPlacement(ctx context.Context, version uint64) error {
-	if e := h.Directory.Load(); e.Stored && e.Placement.Version >= version {
+	if e := h.control.Directory.Load(); e.Stored && e.Placement.Version >= version {
 		return nil
 	}
-	control := h.ShardByID(0).Local.Load()
+	control := h.control.Table.ShardByID(0).Local.Load()
 	if control == nil || control.Group() == nil {
 		return shard.Retry(ErrUnavailable, time.Second)
 	}
 	if err := control.ReadBarrier(ctx); err != nil {
 		return err
 	}
-	if e := h.Directory.Load(); !e.Stored || e.Placement.Version < version {
+	if e := h.control.Directory.Load(); !e.Stored || e.Placement.Version < version {
 		return shard.Retry(ErrUnavailable, time.Second)
 	}
 	return nil
@@ -319,7 +319,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if err := h.saveHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
-	if s := h.ShardByID(id); s != nil { // nil if it was merged away before the node started
+	if s := h.control.Table.ShardByID(id); s != nil { // nil if it was merged away before the node started
 		if r := s.Local.Swap(nil); r != nil {
 			if err := r.Close(); err != nil {
 				return err
@@ -330,15 +330,15 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if next.Leader != nil {
 		leader = *next.Leader
 	}
-	if err := consensus.LeaveDiverged(h.Store.Log(uint32(id)), leader); err != nil {
+	if err := consensus.LeaveDiverged(h.control.Host.Store.Log(uint32(id)), leader); err != nil {
 		return err
 	}
-	if state := h.Store.LookupShard(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
-		if err := h.Indexer.Erase(ctx, state); err != nil {
+	if state := h.control.Host.Store.LookupShard(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots
+		if err := h.control.Host.Workers.Indexer.Erase(ctx, state); err != nil {
 			return err
 		}
 	}
-	if err := h.Store.DropShard(storage.ShardID(id)); err != nil {
+	if err := h.control.Host.Store.DropShard(storage.ShardID(id)); err != nil {
 		return err
 	}
 	next.Leader = nil
@@ -353,12 +353,12 @@ func (h *holder) tidyLoop(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
 		case <-changed:
-		case <-h.Clock.Base.After(tidyEvery):
+		case <-h.control.Host.Clock.Base.After(tidyEvery):
 		case <-ctx.Done():
 			return
 		}
 		if err := h.tidy(ctx); err != nil && ctx.Err() == nil {
-			h.Log.Warn("cannot erase a replica that has left the node; will retry", "error", err)
+			h.control.Host.Log.Warn("cannot erase a replica that has left the node; will retry", "error", err)
 		}
 	}
 }
@@ -369,7 +369,7 @@ func (h *holder) tidy(ctx context.Context) error {
 	if len(h.surplus()) == 0 {
 		return nil
 	}
-	control := h.ShardByID(0).Local.Load()
+	control := h.control.Table.ShardByID(0).Local.Load()
 	if control == nil || control.Group() == nil {
 		return nil
 	}
@@ -392,14 +392,14 @@ func (h *holder) eraseSurplus(ctx context.Context, id ShardID) error {
 	if !slices.Contains(h.surplus(), id) {
 		return nil
 	}
-	h.Log.Info("erasing a replica that has left the node", "shard", id)
+	h.control.Host.Log.Info("erasing a replica that has left the node", "shard", id)
 	return h.erase(ctx, id, holding{})
 }
 
 // surplus returns the local replicas that the placement does not assign to this node.
 func (h *holder) surplus() (ids []ShardID) {
-	e := h.Directory.Load()
-	self, err := placement.ParseServer(h.Server)
+	e := h.control.Directory.Load()
+	self, err := placement.ParseServer(h.control.Host.Server)
 	if err != nil || !e.Stored {
 		return nil
 	}
@@ -407,7 +407,7 @@ func (h *holder) surplus() (ids []ShardID) {
 	if err != nil {
 		return nil
 	}
-	for _, s := range h.Shards()[1:] {
+	for _, s := range h.control.Table.Shards()[1:] {
 		of, known := e.Placement.Shard(placement.ShardID(s.ID))
 		if !known || of.Unobserved() {
 			continue // just created by a split
@@ -415,7 +415,7 @@ func (h *holder) surplus() (ids []ShardID) {
 		if r := s.Local.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
 			continue // the replica was restored, and the placement predates the restore
 		}
-		if r := s.Local.Load(); h.awaitsMerge(s.ID) || r != nil && !h.Store.Has(r.State.ID()) {
+		if r := s.Local.Load(); h.awaitsMerge(s.ID) || r != nil && !h.control.Host.Store.Has(r.State.ID()) {
 			continue // being merged away
 		}
 		half := has[s.ID].How == erasing // an interrupted erase

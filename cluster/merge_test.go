@@ -487,7 +487,7 @@ func TestMergesThatAreRefused(t *testing.T) {
 		config.Shards = 4
 		n := startNode(t, config)
 		defer closeNode(t, n)
-		replicaOf(n, 4).Searchable.Store(false) // stall the merge
+		replicaOf(n, 4).Indexing.Searchable.Store(false) // stall the merge
 		beginMerge(t, n, 3, 4)
 		for shards, want := range map[[2]placement.ShardID]string{
 			{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",

@@ -24,7 +24,7 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 		return err
 	}
 	ids := slices.Collect(maps.Keys(has))
-	for _, id := range h.Store.ShardIDs() { // a late split may have created a shard that is already absorbed
+	for _, id := range h.control.Host.Store.ShardIDs() { // a late split may have created a shard that is already absorbed
 		ids = append(ids, ShardID(id))
 	}
 	slices.Sort(ids)
@@ -41,17 +41,17 @@ func (h *holder) eraseAbsorbed(ctx context.Context) error {
 
 // wasAbsorbed reports whether the routing table shows that a current or former local shard has been absorbed.
 func (h *holder) wasAbsorbed(id ShardID) bool {
-	if state := h.Store.LookupShard(storage.ShardID(id)); state != nil {
-		return h.IsAbsorbed(shard.ClaimOf(id, state.Bounds()))
+	if state := h.control.Host.Store.LookupShard(storage.ShardID(id)); state != nil {
+		return h.control.Table.IsAbsorbed(shard.ClaimOf(id, state.Bounds()))
 	}
-	s := h.ShardByID(id)
-	return h.Claims() != nil && (s == nil || s.IsRetired())
+	s := h.control.Table.ShardByID(id)
+	return h.control.Table.Claims() != nil && (s == nil || s.IsRetired())
 }
 
 // awaitsMerge reports whether a local replica has yet to absorb the shard's frozen state. The merge may depend on this
 // node, so such a state must not be erased.
 func (h *holder) awaitsMerge(id ShardID) bool {
-	state := h.Store.LookupShard(storage.ShardID(id))
+	state := h.control.Host.Store.LookupShard(storage.ShardID(id))
 	if state == nil || state.Bounds().MergeTarget == 0 {
 		return false
 	}
@@ -62,10 +62,10 @@ func (h *holder) awaitsMerge(id ShardID) bool {
 // eraseEnded erases the remains of an absorbed shard. It flushes the merge first. Otherwise a crash would bring the
 // frozen state back, and it would be erased with records that the surviving shard has yet to absorb. h.mu must be held.
 func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
-	if err := h.Store.Flush(); err != nil {
+	if err := h.control.Host.Store.Flush(); err != nil {
 		return err
 	}
-	h.Log.Info("erasing the remains of a merged shard", "shard", id)
+	h.control.Host.Log.Info("erasing the remains of a merged shard", "shard", id)
 	defer faultpoint.Reach(ctx, faultpoint.MergeErased)
 	return h.erase(ctx, id, holding{})
 }
@@ -74,15 +74,15 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 // no state and whose slots another local shard owns; these were absorbed after the list was written. It also erases
 // shards known to be absorbed, except frozen ones, which eraseAbsorbed handles. h.mu must be held.
 func (h *holder) settleMerges(has holdings) (open []ShardID, err error) {
-	if _, err := h.Store.OpenAllShards(); err != nil {
+	if _, err := h.control.Host.Store.OpenAllShards(); err != nil {
 		return nil, err
 	}
 	for _, id := range slices.Sorted(maps.Keys(has)) {
-		state, s := h.Store.LookupShard(storage.ShardID(id)), h.ShardByID(id)
+		state, s := h.control.Host.Store.LookupShard(storage.ShardID(id)), h.control.Table.ShardByID(id)
 		switch ended := h.wasAbsorbed(id); {
 		case ended && state != nil && state.Bounds().MergeTarget != 0 && has[id].How != erasing:
-		case ended, state == nil && s != nil && h.Store.CheckSlotsFree(storage.ShardID(id), s.Claim().Low, s.Claim().High) != nil:
-			if err := h.eraseEnded(h.Ctx, id); err != nil {
+		case ended, state == nil && s != nil && h.control.Host.Store.CheckSlotsFree(storage.ShardID(id), s.Claim().Low, s.Claim().High) != nil:
+			if err := h.eraseEnded(h.control.Host.Background.Ctx, id); err != nil {
 				return nil, fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
 		default:

@@ -125,7 +125,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		if r.Established() {
 			leading++
 			if m.node.ReadLeases.Begun.Load() {
-				gauge(m.leases, float64(r.Grants.Count(m.node.config.Clock.Now())), shard)
+				gauge(m.leases, float64(r.AsLeader.Grants.Count(m.node.config.Clock.Now())), shard)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
 	gauge(m.indexRefused, 0)
-	gauge(m.indexRemaining, m.node.Indexer.Remaining().Seconds())
+	gauge(m.indexRemaining, m.node.Workers.Indexer.Remaining().Seconds())
 	s, err := m.node.Encryption()
 	if err != nil || !s.On {
 		return // omit the encryption metrics

@@ -37,13 +37,13 @@ func (m *backgroundMetrics) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *backgroundMetrics) Collect(to chan<- prometheus.Metric) {
-	for _, u := range m.node.Scheduler.Usage() {
+	for _, u := range m.node.Workers.Scheduler.Usage() {
 		to <- prometheus.MustNewConstMetric(m.charged, prometheus.CounterValue, u.Charged.Seconds(), u.Kind.String())
 		to <- prometheus.MustNewConstMetric(m.waited, prometheus.CounterValue, u.Waited.Seconds(), u.Kind.String())
 		to <- prometheus.MustNewConstMetric(m.backlog, prometheus.GaugeValue, u.Backlog.Seconds(), u.Kind.String())
 	}
 	pacing := 0.0
-	if m.node.Scheduler.Pacing() {
+	if m.node.Workers.Scheduler.Pacing() {
 		pacing = 1
 	}
 	to <- prometheus.MustNewConstMetric(m.pacing, prometheus.GaugeValue, pacing)

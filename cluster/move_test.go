@@ -124,7 +124,7 @@ func TestANewReplicaGetsTheState(t *testing.T) {
 		}
 		until(t, "the new node has the shard", func() bool {
 			r := n.Shards()[1].Local.Load()
-			return r != nil && r.Current.Load()
+			return r != nil && r.AsFollower.Current.Load()
 		})
 		if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
 			t.Errorf("its log begins at %d: %v", first, err)
@@ -368,7 +368,7 @@ func TestCrashDuringBootstrap(t *testing.T) {
 		if back.identity != nodes[2].identity {
 			t.Fatal("not the same server")
 		}
-		until(t, "it has the shard", func() bool { r := back.Shards()[1].Local.Load(); return r != nil && r.Current.Load() })
+		until(t, "it has the shard", func() bool { r := back.Shards()[1].Local.Load(); return r != nil && r.AsFollower.Current.Load() })
 		settle(t, nodes[0])
 	})
 }

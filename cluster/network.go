@@ -36,7 +36,7 @@ func (h *holder) replica(group uint32) *shard.Replica {
 	default:
 		return nil
 	}
-	if s := h.ShardByID(ShardID(min(group, maxShards+1))); s != nil {
+	if s := h.control.Table.ShardByID(ShardID(min(group, maxShards+1))); s != nil {
 		return s.Local.Load()
 	}
 	return nil
@@ -78,14 +78,14 @@ func (h *holder) checkVoteRequest(group uint32, request any) {
 		return
 	}
 	var tail func(string, uint64) (consensus.Tail, error)
-	if h.Directory.Load().Version >= shard.VersionHistory {
+	if h.control.Directory.Load().Version >= shard.VersionHistory {
 		tail = func(candidate string, upTo uint64) (consensus.Tail, error) {
 			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
 			defer cancel()
 			return r.Shard.FetchLogTail(ctx, candidate, shard.HistoryRequest{Shard: r.ID, UpTo: upTo, Candidate: true})
 		}
 	}
-	r.Group().ScreenVoteRequest(request, tail)
+	r.Group().History.ScreenVoteRequest(request, tail)
 }
 
 // onVisible applies the visible indexes that a leader announces, and notifies raft at once that they are committed.
@@ -112,16 +112,16 @@ func (h *holder) newSnapshotSource() *transfer.Source {
 			return nil, transfer.ErrNoShard
 		},
 		Pace: func(ctx context.Context, bytes int) error {
-			return h.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
+			return h.control.Host.Workers.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
 		},
-		BytesPerSecond: max(h.copyBytesPerSecond, 0), Clock: h.Clock.Base, Logger: h.Log,
+		BytesPerSecond: max(h.copyBytesPerSecond, 0), Clock: h.control.Host.Clock.Base, Logger: h.control.Host.Log,
 	})
 }
 
 // SetCopyRate changes Config.CopyBytesPerSecond, including for transfers in progress. The node must have been started
 // with a limit.
 func (h *holder) SetCopyRate(bytesPerSecond int64) {
-	h.Scheduler.SetCopyRate(bytesPerSecond)
+	h.control.Host.Workers.Scheduler.SetCopyRate(bytesPerSecond)
 	h.snapshots.SetRate(bytesPerSecond)
 }
 
@@ -136,7 +136,7 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 		return
 	}
 	if err := h.snapshots.Serve(ctx, string(from.ServerID()), head, conn); err != nil {
-		h.Log.Info("snapshot transfer was interrupted", "to", from.Node, "error", err)
+		h.control.Host.Log.Info("snapshot transfer was interrupted", "to", from.Node, "error", err)
 	}
 }
 
@@ -144,12 +144,12 @@ func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte
 func (h *holder) pullLoop(ctx context.Context) {
 	for {
 		select {
-		case <-shard.OnTick(h.Clock.Base, shard.RefreshInterval):
+		case <-shard.OnTick(h.control.Host.Clock.Base, shard.RefreshInterval):
 		case <-ctx.Done():
 			return
 		}
-		h.Connections.RefreshLiveness()
-		for _, s := range h.Shards() {
+		h.control.Connections.RefreshLiveness()
+		for _, s := range h.control.Table.Shards() {
 			if r := s.Local.Load(); r != nil && r.Group() != nil {
 				r.RefreshAsync()
 			}

@@ -25,6 +25,9 @@ type Node struct {
 	shard.Table
 	jobs.Manager
 	*control.Control
+	control.Operator
+	control.Sizing
+	control.Comparer
 	*holder
 	// Backups takes the cluster's backups while this node leads the control group.
 	Backups  *backup.Service
@@ -74,21 +77,21 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if err := n.openReplicas(); err != nil {
 		return nil, err
 	}
-	n.Run(func() { n.Indexer.Run(n.Ctx) })
-	n.Run(func() { n.CollectLoop(n.Ctx) })
-	n.Run(func() { n.ReindexLoop(n.Ctx) })
-	n.Run(func() { n.SplitLoop(n.Ctx, planned, merged) })
-	n.Run(func() { n.resizeLoop(n.Ctx, split, placed) })
-	n.Run(func() { n.watch.run(n.Ctx) })
+	n.Background.Run(func() { n.Workers.Indexer.Run(n.Background.Ctx) })
+	n.Background.Run(func() { n.CollectLoop(n.Background.Ctx) })
+	n.Background.Run(func() { n.ReindexLoop(n.Background.Ctx) })
+	n.Background.Run(func() { n.SplitLoop(n.Background.Ctx, planned, merged) })
+	n.Background.Run(func() { n.resizeLoop(n.Background.Ctx, split, placed) })
+	n.Background.Run(func() { n.watch.run(n.Background.Ctx) })
 	n.folder.StartTasks(formats, n.Places.Version)
 	n.StartLoops()
-	n.Run(func() {
+	n.Background.Run(func() {
 		_ = trialRestorer{config: &n.config}.clean() // the next trial restore reports a failure
-		n.Backups.Run(n.Ctx)
+		n.Backups.Run(n.Background.Ctx)
 	})
 	if config.Network != nil {
-		n.Run(func() { n.pullLoop(n.Ctx) })
-		n.Run(func() { n.tidyLoop(n.Ctx, follow) })
+		n.Background.Run(func() { n.pullLoop(n.Background.Ctx) })
+		n.Background.Run(func() { n.tidyLoop(n.Background.Ctx, follow) })
 	}
 	return n, nil
 }
@@ -99,11 +102,11 @@ func (n *Node) initHost() {
 	h.DataCentre, h.Started, h.Profiles, h.Queries, h.Log, h.Tracer = c.DataCentre, c.Clock.Now(), c.Profiles, c.Queries, c.Logger, c.Tracer
 	h.Clock.Base = c.Clock
 	h.Disk = &n.watch
-	h.Scheduler = background.New(c.Cores)
-	h.Scheduler.SetShare(c.BulkShare)
-	h.Scheduler.SetCopyRate(c.CopyBytesPerSecond)
-	h.Recalled = c.RecallIndex
-	h.Indexer.Begin(h)
+	h.Workers.Scheduler = background.New(c.Cores)
+	h.Workers.Scheduler.SetShare(c.BulkShare)
+	h.Workers.Scheduler.SetCopyRate(c.CopyBytesPerSecond)
+	h.Workers.Recalled = c.RecallIndex
+	h.Workers.Indexer.Begin(h)
 	h.Counts = shard.NewMetrics()
 	h.Rounds.Host, h.Hedge.Host = h, h
 	h.Rounds.Visible = n.visibleOf
@@ -112,7 +115,7 @@ func (n *Node) initHost() {
 		h.ReadLeases.Begun.Store(c.ReadLeases)
 	}
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
-	h.Ctx, h.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
+	h.Background.Ctx, h.Background.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
 	n.Manager = jobs.New(&n.Table, h, c.jobs())
 	n.folder = folder.New(h, folder.Config{
 		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.ExtraDirs, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
@@ -129,8 +132,9 @@ func (n *Node) initHost() {
 		Network:  c.Network, Exchange: c.Exchange, Follow: c.Follow,
 		Load: n.watch.latest, Notices: n.notices, ConfigureTransport: n.configureTransport, Open: n.openEmpty,
 	})
+	n.Operator, n.Sizing, n.Comparer = n.Control.Operator, n.Control.Sizing, n.Control.Comparer
 	h.Failed = n.onGroupFailure
-	n.holder.Control = n.Control
+	n.holder.control = n.Control
 	n.Backups = backup.New(n.Control, backup.Config{
 		Keys: c.Keys, Pace: c.backupPace, DataDir: c.Dir, WrapStore: c.WrapArchive,
 		TrialRestore: trialRestorer{&n.config, n.watch.awaitSpace}.restore,
@@ -143,7 +147,7 @@ func (n *Node) Failed() <-chan error { return n.Control.Failed() }
 
 // Status returns the cluster status, including the age of the last backup.
 func (n *Node) Status(ctx context.Context) (placement.Status, error) {
-	status, err := n.Control.Status(ctx)
+	status, err := n.Control.Operator.Status(ctx)
 	if report, unknown := n.Backups.Report(ctx); err == nil && unknown == nil {
 		report.Describe(&status)
 	}
@@ -236,13 +240,13 @@ func (n *Node) Close() error {
 	n.closing.Do(func() {
 		n.PrepareShutdown()
 		n.markOpened()
-		n.End()
+		n.Background.End()
 		closed := make(chan error, 1)
 		go func() {
 			if n.snapshots != nil {
 				_ = n.snapshots.Close() // before the groups, which may be waiting for a transfer
 			}
-			n.Work.Wait()
+			n.Background.Work.Wait()
 			var errs []error
 			for _, s := range append(n.Retired(), n.Shards()...) {
 				if r := s.Local.Load(); r != nil {

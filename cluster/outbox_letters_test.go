@@ -320,7 +320,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 		}
 		for _, s := range n.Shards() {
 			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Local.Load())}
-			v, err := run.Jobs.View(t.Context())
+			v, err := run.Jobs.Replica.View(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -328,7 +328,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 				t.Fatal(err)
 			}
 			v.Close()
-			v, err = run.Jobs.View(t.Context())
+			v, err = run.Jobs.Replica.View(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

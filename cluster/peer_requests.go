@@ -169,7 +169,7 @@ func (n *Node) handleHistory(q shard.HistoryRequest) (tail consensus.Tail, err e
 		return tail, shard.ErrPeerCodec
 	}
 	if r := s.Local.Load(); q.Candidate && r != nil && r.Group() != nil {
-		return r.Group().Tail(r.Group().Term(), q.UpTo)
+		return r.Group().History.Tail(r.Group().Term(), q.UpTo)
 	}
 	r := s.LocalLeader()
 	if r == nil {
@@ -179,5 +179,5 @@ func (n *Node) handleHistory(q shard.HistoryRequest) (tail consensus.Tail, err e
 	if !leading {
 		return tail, shard.ErrNotLeader
 	}
-	return r.Group().Tail(term, q.UpTo)
+	return r.Group().History.Tail(term, q.UpTo)
 }

@@ -21,7 +21,7 @@ func startLeasing(t *testing.T, changes ...func(*Config)) []*Node {
 	until(t, "all know that there are read leases", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
 			r := n.Shards()[1].Local.Load()
-			return !r.MayBeLeased(r.Group().Members())
+			return !r.MayBeLeased(r.Group().Membership.Members())
 		})
 	})
 	return nodes
@@ -153,11 +153,11 @@ func TestLeaseStartsAtRequest(t *testing.T) {
 // askStuck requests a lease from a leader whose response is delayed, and checks the expiry. It returns false if the
 // leader has changed.
 func askStuck(t *testing.T, asks, leader *Node) bool {
-	r, grants := asks.Shards()[1].Local.Load(), &leader.Shards()[1].Local.Load().Grants
+	r, grants := asks.Shards()[1].Local.Load(), &leader.Shards()[1].Local.Load().AsLeader.Grants
 	for _, s := range asks.Shards() { // another request could be mistaken for the lease request
 		held := s.Local.Load()
-		until(t, "nobody else asks", func() bool { return held.Pulling.CompareAndSwap(false, true) })
-		defer held.Pulling.Store(false)
+		until(t, "nobody else asks", func() bool { return held.AsFollower.Pulling.CompareAndSwap(false, true) })
+		defer held.AsFollower.Pulling.Store(false)
 	}
 	get(t, asks, "ann", Freshness{})
 	grants.Mu.Lock()
@@ -217,9 +217,9 @@ func TestLeaseWaiterIsWoken(t *testing.T) {
 		defer closeNode(t, n)
 		decide(t, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
 		r := n.ShardOf("s").Local.Load()
-		g, before := &r.Grants, r.Fed.Load()
+		g, before := &r.AsLeader.Grants, r.Feed.Fed.Load()
 		term, marker, _ := r.Tenure()
-		r.Matches.Note("away", term, before)
+		r.AsLeader.Matches.Note("away", term, before)
 		give := func(given map[raft.ServerID]*shard.LeaseGrant) {
 			g.Mu.Lock()
 			defer g.Mu.Unlock()
@@ -231,7 +231,7 @@ func TestLeaseWaiterIsWoken(t *testing.T) {
 			_, err := n.Update(t.Context(), "s", record.RequestID{}, put("s", "ann", "york"))
 			done <- err
 		}()
-		until(t, "it waits", func() bool { return r.Fed.Load() > before && g.Blocked.Load() })
+		until(t, "it waits", func() bool { return r.Feed.Fed.Load() > before && g.Blocked.Load() })
 		r.AdvanceAsLeader(term, marker, before)
 		if !g.Blocked.Load() {
 			t.Error("nobody looks when the holder has it")
@@ -278,7 +278,7 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 		until(t, "all know that there are read leases", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *Node) bool {
 				r := n.Shards()[1].Local.Load()
-				return !r.MayBeLeased(r.Group().Members())
+				return !r.MayBeLeased(r.Group().Membership.Members())
 			})
 		})
 		leader, _ := leading(t, nodes)
@@ -294,7 +294,7 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 			if body, _ := get(t, reader, "ann", Freshness{}); body != fmt.Sprint(written, "|york") {
 				t.Fatalf("%q was read after write %d", body, written)
 			}
-			return leader.Shards()[1].Local.Load().Grants.Count(time.Now()) == 0
+			return leader.Shards()[1].Local.Load().AsLeader.Grants.Count(time.Now()) == 0
 		})
 	})
 }

@@ -23,7 +23,7 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		t.Cleanup(func() { closeNode(t, n) })
 		populate(t, n, 100)
 		r := n.Shards()[1].Local.Load()
-		if err := n.Indexer.Discard(r); err != nil {
+		if err := n.Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
 		decide(t, n, "late", record.RequestID{}, put("late", "zoe", "leeds"))
@@ -34,8 +34,8 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		if found, _ := find(t, n, fieldName, "zoe", 5); len(found) != 1 {
 			t.Errorf("%d are found by a posting", len(found))
 		}
-		n.Indexer.Resume(r)
-		until(t, "rebuilt", r.Searchable.Load)
+		n.Workers.Indexer.Resume(r)
+		until(t, "rebuilt", r.Indexing.Searchable.Load)
 		if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
 			t.Errorf("finds %d of 101", len(found))
 		}
@@ -58,7 +58,7 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		n.UpdateAll(t.Context(), asks)
 		r := n.Shards()[1].Local.Load()
 		until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
-		if err := n.Indexer.Discard(r); err != nil {
+		if err := n.Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
 		if found, err := n.Search(t.Context(), inTown("smith", "town7"), Freshness{}); err != nil || len(found.Matches) != 1 {
@@ -110,7 +110,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 			}
 		}
 		settle := func() {
-			if err := n.Indexer.Sync(t.Context()); err != nil {
+			if err := n.Workers.Indexer.Sync(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}

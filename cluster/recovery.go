@@ -434,7 +434,7 @@ func changeControl(ctx context.Context, store *storage.Store, self folder.Identi
 		return err
 	}
 	defer func() { err = errors.Join(err, group.Close(context.WithoutCancel(ctx))) }()
-	if err := group.AwaitLeadership(ctx); err != nil {
+	if err := group.Leadership.AwaitLeadership(ctx); err != nil {
 		return err
 	}
 	view, err := state.View(state.AppliedIndex())

@@ -205,7 +205,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
 		one := startNode(t, config)
 		group := func() *consensus.Group { return one.ShardByID(1).Local.Load().Group() }
-		if err := group().AwaitLeadership(t.Context()); err != nil {
+		if err := group().Leadership.AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		// The planner notices the new history and sends the others its state. Until then their leader keeps contacting

@@ -70,7 +70,7 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 				t.Fatal(answer.Err)
 			}
 		}
-		if err := n.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
+		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
 		closeNode(t, n)

@@ -91,7 +91,7 @@ func awaitSplitCleanup(t testing.TB, nodes ...*Node) {
 					return false
 				}
 				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a snapshot may briefly be ahead of the log
-				return copied || r.State.Bounds().MigratingKeys() || !r.Searchable.Load()
+				return copied || r.State.Bounds().MigratingKeys() || !r.Indexing.Searchable.Load()
 			})
 		})
 		ready(t, n)
@@ -426,12 +426,12 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 		}
 		populate(t, n, people)
 		parent := n.ShardByID(1).Local.Load()
-		parent.Searchable.Store(false) // stall the split
+		parent.Indexing.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
 		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		crash("copied")
 		n.holder.mu.Lock() // keep the new shard from opening
-		parent.Searchable.Store(true)
+		parent.Indexing.Searchable.Store(true)
 		until(t, "the split is visible", func() bool { return n.ShardByID(2) != nil })
 		crash("split")
 		born, err := n.Store.Replica(2, n.ShardByID(2).Claim().Bounds())
@@ -470,14 +470,14 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		a := openArchive(t, job.Archive, nil)
 		takeBackup(t, n, job)
 		parent := n.ShardByID(1).Local.Load()
-		parent.Searchable.Store(false) // stall the split
+		parent.Indexing.Searchable.Store(false) // stall the split
 		planned := beginSplit(t, n, 1)
 		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		during := takeBackup(t, n, job)
 		retryUntilLeader(t, func() error {
 			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
-		parent.Searchable.Store(true)
+		parent.Indexing.Searchable.Store(true)
 		awaitSplit(t, n, planned)
 		until(t, "a backup has both halves", func() bool {
 			m, err := a.Find(t.Context(), archive.Choice{})

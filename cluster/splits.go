@@ -21,14 +21,14 @@ import (
 func (h *holder) resizeLoop(ctx context.Context, split, placed <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
-		if h.Claims() != nil {
+		if h.control.Table.Claims() != nil {
 			if err := h.eraseAbsorbed(ctx); err != nil && ctx.Err() == nil {
-				h.Log.Warn("cannot erase a merged shard; will retry", "error", err)
+				h.control.Host.Log.Warn("cannot erase a merged shard; will retry", "error", err)
 			}
 			if err := h.holdNewShards(ctx); err != nil && ctx.Err() == nil {
-				h.Log.Warn("cannot open a shard created by a split; will retry", "error", err)
+				h.control.Host.Log.Warn("cannot open a shard created by a split; will retry", "error", err)
 			}
-			again = h.Clock.Base.After(tidyEvery)
+			again = h.control.Host.Clock.Base.After(tidyEvery)
 		}
 		select {
 		case <-split:
@@ -48,7 +48,7 @@ func (h *holder) holdNewShards(ctx context.Context) error {
 	// Confirm that the placement is current. A stale one may list a replica that the node has since erased.
 	proving, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
 	defer cancel()
-	if h.AwaitControl(proving) != nil {
+	if h.control.Table.AwaitControl(proving) != nil {
 		return nil // resizeLoop will retry
 	}
 	_, err = h.openNewShards(ctx, true)
@@ -61,27 +61,27 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	has, err := h.holdings()
-	self, malformed := placement.ParseServer(h.Server)
+	self, malformed := placement.ParseServer(h.control.Host.Server)
 	if err := errors.Join(err, malformed); err != nil {
 		return false, err
 	}
-	for _, s := range h.Shards()[1:] {
+	for _, s := range h.control.Table.Shards()[1:] {
 		claim := s.Claim()
 		// A replica that still owns the slots may apply the split at any time, so check this before Store.Has.
-		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.control.Host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 			continue
 		}
 		named := func(r placement.Replica) bool { return r.Server == self }
 		switch {
-		case h.Store.Has(storage.ShardID(s.ID)):
+		case h.control.Host.Store.Has(storage.ShardID(s.ID)):
 			if err := h.inherit(s); err != nil {
 				err = fmt.Errorf("cluster: shard %d: %w", s.ID, err)
 				if ctx.Err() == nil {
-					h.Fail(err) // as for any replica that cannot be opened
+					h.control.Fail(err) // as for any replica that cannot be opened
 				}
 				return false, err
 			}
-		case !slices.ContainsFunc(h.Places.Replicas(s.ID), named):
+		case !slices.ContainsFunc(h.control.Host.Places.Replicas(s.ID), named):
 		case proved:
 			if _, err := h.resetReplica(ctx, s, holding{How: added}); err != nil {
 				return false, err
@@ -97,7 +97,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 // durable, and before it can vote. h.mu must be held.
 func (h *holder) inherit(s *shard.Shard) error {
 	var parent *shard.Replica
-	for _, other := range h.Shards() {
+	for _, other := range h.control.Table.Shards() {
 		if r := other.Local.Load(); r != nil && ShardID(r.State.Bounds().SplitChild) == s.ID {
 			parent = r
 		}
@@ -106,8 +106,8 @@ func (h *holder) inherit(s *shard.Shard) error {
 	if err != nil {
 		return err
 	}
-	if err = shard.SeedLog(h.Store, r.State); err == nil {
-		faultpoint.Reach(h.Ctx, faultpoint.SplitOpening)
+	if err = shard.SeedLog(h.control.Host.Store, r.State); err == nil {
+		faultpoint.Reach(h.control.Host.Background.Ctx, faultpoint.SplitOpening)
 		err = h.saveHolding(s.ID, holding{How: added})
 	}
 	if err == nil {
@@ -119,7 +119,7 @@ func (h *holder) inherit(s *shard.Shard) error {
 		return errors.Join(err, r.Close())
 	}
 	if parent != nil && parent.Established() {
-		h.Run(shard.Splitter{Replica: r}.Campaign)
+		h.control.Host.Background.Run(shard.Splitter{Replica: r}.Campaign)
 	}
 	return nil
 }

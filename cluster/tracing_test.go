@@ -123,7 +123,7 @@ func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holde
 			return false
 		}
 		s := leader.ShardOf(subject)
-		s.Local.Load().Origins.Count(leader.config.DataCentre, 1000, leader.config.Clock.Now())
+		s.Local.Load().AsLeader.Origins.Count(leader.config.DataCentre, 1000, leader.config.Clock.Now())
 		return leader.Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.config.NodeID
 	})
 	return subject, leader, holder, outside

@@ -14,19 +14,19 @@ func TestVisibilityWaitsForConsumers(t *testing.T) {
 		defer closeNode(t, n)
 		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
 		r := n.ShardOf("s1").Local.Load()
-		r.Stall.Lock()
+		r.Feed.Stall.Lock()
 		done := make(chan error, 1)
 		go func() {
 			_, err := n.Update(t.Context(), "s1", record.RequestID{}, put("s1", "ann", "hull"))
 			done <- err
 		}()
-		until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Fed.Load() })
+		until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
 		r.Announce(r.State.AppliedIndex())
 		r.AdvanceVisible()
-		visible, fed := r.Visible.Load(), r.Fed.Load()
+		visible, fed := r.Visible.Load(), r.Feed.Fed.Load()
 		body, _ := get(t, n, "s1", Freshness{})
 		found, _ := find(t, n, fieldTown, "leeds", 5)
-		r.Stall.Unlock()
+		r.Feed.Stall.Unlock()
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}

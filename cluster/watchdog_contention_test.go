@@ -25,7 +25,7 @@ func TestWatchdogTellsBusyCoresFromASlowDisk(t *testing.T) {
 			n.watch.begin(n)
 			var appending atomic.Int64
 			for range 10 {
-				n.NoteCoreWait(test.coreWait)
+				n.Contention.NoteCoreWait(test.coreWait)
 				began := n.watch.Starts(&appending)
 				time.Sleep(test.took)
 				n.watch.Ends(&appending, began, func(p *shard.SlowDetector) *shard.Latencies { return &p.Appends })

@@ -67,7 +67,7 @@ func TestStalledRaftLoop(t *testing.T) {
 	for _, s := range sick.Shards() {
 		if r := s.Local.Load(); r != nil && r.Established() {
 			asking, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-			_ = r.Group().Transfer(asking, string(r.Successor().ID)) // makes the raft loop log a message
+			_ = r.Group().Membership.Transfer(asking, string(r.Successor().ID)) // makes the raft loop log a message
 			cancel()
 		}
 	}

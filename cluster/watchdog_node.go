@@ -70,7 +70,7 @@ func (w *watchdog) run(ctx context.Context) {
 			counted := counters{at: n.config.Clock.Now(), reads: n.Counts.Views.Load(), processor: processorTime()}
 			for _, s := range n.Shards() {
 				if r := s.Local.Load(); r != nil {
-					counted.writes += r.Led.Load()
+					counted.writes += r.AsLeader.Led.Load()
 				}
 			}
 			rates = counted.load(before, n.config.Cores)
@@ -78,14 +78,14 @@ func (w *watchdog) run(ctx context.Context) {
 			w.measureSpace()
 		}
 		if n.config.CoreWait != nil {
-			n.NoteCoreWait(n.config.CoreWait())
+			n.Contention.NoteCoreWait(n.config.CoreWait())
 		}
 		why := w.check(now)
 		load := w.updateLoad(rates)
 		if n.Connections.Gossip != nil && teller.due(now, load) {
 			n.Connections.Gossip.SetLoad(load)
 		}
-		n.Scheduler.SetPeersServing(w.peersServing())
+		n.Workers.Scheduler.SetPeersServing(w.peersServing())
 		if why != "" {
 			n.shedLeaders(ctx, why, handing)
 		}
@@ -112,7 +112,7 @@ func (w *watchdog) updateLoad(rates membership.Load) membership.Load {
 	rates.DiskFreeBytes, rates.DiskUsedBytes = w.load.DiskFreeBytes, w.load.DiskUsedBytes
 	rates.ClockAhead, rates.ClockBehind = w.node.Clock.IsAhead(), w.node.Clock.IsBehind()
 	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind, w.readOnly.Load()
-	rates.Serving = w.node.Scheduler.Serving()
+	rates.Serving = w.node.Workers.Scheduler.Serving()
 	w.load = rates
 	return rates
 }
@@ -128,7 +128,7 @@ func (w *watchdog) latest() membership.Load {
 func (w *watchdog) check(now time.Time) shard.QuarantineCause {
 	appending, applying, silent := w.oldest(now)
 	w.mu.Lock()
-	delay := w.node.CPUDelay()
+	delay := w.node.Contention.CPUDelay()
 	w.pacer.Stall(appending-delay, applying-delay, silent-delay)
 	why, began := w.pacer.Check(now)
 	full := w.room.ReadOnly
@@ -151,7 +151,7 @@ func (w *watchdog) check(now time.Time) shard.QuarantineCause {
 func (w *watchdog) oldest(now time.Time) (appending, applying, silent time.Duration) {
 	w.mu.Lock()
 	rules := w.pacer.Rules
-	rules.Stalled += w.node.CPUDelay()
+	rules.Stalled += w.node.Contention.CPUDelay()
 	patience := rules.Stalled
 	if w.room.Full {
 		patience = 1 // on a full disk, any pending append is stuck
@@ -208,7 +208,7 @@ func (w *watchdog) Ends(under *atomic.Int64, began time.Duration, of func(*shard
 	under.Store(0)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	of(&w.pacer).Add(now, now.Sub(w.node.Started)-began-w.node.CPUDelay())
+	of(&w.pacer).Add(now, now.Sub(w.node.Started)-began-w.node.Contention.CPUDelay())
 }
 
 // usage queries the file system instead of the store, which blocks while opening on a full disk.
@@ -255,7 +255,7 @@ func (w *watchdog) awaitSpace() {
 			w.outOfSpace.Store(false)
 			return
 		}
-		if w.node.Ctx.Err() != nil {
+		if w.node.Background.Ctx.Err() != nil {
 			w.abandon()
 		}
 	}
@@ -300,7 +300,7 @@ func (n *Node) shedLeaders(ctx context.Context, why shard.QuarantineCause, handi
 			continue
 		}
 		handing[s.ID] = now
-		n.Run(func() { n.handOver(ctx, r, to, why) })
+		n.Background.Run(func() { n.handOver(ctx, r, to, why) })
 	}
 }
 
@@ -328,8 +328,8 @@ func (n *Node) handOver(ctx context.Context, r *shard.Replica, to raft.Server, w
 // failure with that voter forbids another raft transfer (see shard.Replica.Transfer). A full leader accepts no writes,
 // so it cannot wait; for the same reason, the voter soon has the whole log and wins.
 func (n *Node) transfer(ctx context.Context, r *shard.Replica, to raft.Server) error {
-	if r.Pace.IsStuck.Load() || n.watch.readOnly.Load() && !r.Transfers.May(string(to.ID), r.Clock.Base.Now()) {
-		return r.Group().TriggerElection(ctx, string(to.ID))
+	if r.Pace.IsStuck.Load() || n.watch.readOnly.Load() && !r.AsLeader.Transfers.May(string(to.ID), r.Clock.Base.Now()) {
+		return r.Group().Membership.TriggerElection(ctx, string(to.ID))
 	}
 	moving, done := r.Pace.UntilStuck(ctx) // the raft loop may stall during the transfer
 	defer done()

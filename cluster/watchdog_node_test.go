@@ -393,7 +393,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		sick, subject := leading(t, nodes)
 		for _, s := range sick.Shards() {
 			for _, other := range nodes {
-				s.Local.Load().Transfers.Note(other.Server, time.Now())
+				s.Local.Load().AsLeader.Transfers.Note(other.Server, time.Now())
 			}
 		}
 		end := writes(nodes, subject)

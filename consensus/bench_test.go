@@ -101,7 +101,7 @@ func BenchmarkProveLeaderAlone(b *testing.B) {
 	g := openLone(b, c)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := g.ConfirmLeadership(context.Background()); err != nil {
+		if _, err := g.Leadership.ConfirmLeadership(context.Background()); err != nil {
 			b.Fatal(err)
 		}
 	}

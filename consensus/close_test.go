@@ -58,9 +58,9 @@ func TestClosingDuringATransferLeavesNothing(t *testing.T) {
 			n.settle()
 			a.log.slow(50 * time.Millisecond)
 			var changing sync.WaitGroup
-			changing.Go(func() { _ = a.group.Demote(t.Context(), "c", 0) })
+			changing.Go(func() { _ = a.group.Membership.Demote(t.Context(), "c", 0) })
 			synctest.Wait()
-			changing.Go(func() { _ = a.group.Transfer(t.Context(), "b") })
+			changing.Go(func() { _ = a.group.Membership.Transfer(t.Context(), "b") })
 			synctest.Wait()
 			if err := a.group.Close(t.Context()); err != nil {
 				t.Error(err)

@@ -29,7 +29,7 @@ func crashRun(t *testing.T, seed uint64, plant func(*memoryLog, *ledger)) (found
 		if err != nil {
 			return err
 		}
-		err = errors.Join(g.AwaitLeadership(timeout(t)), checkLedger(machine, acknowledged))
+		err = errors.Join(g.Leadership.AwaitLeadership(timeout(t)), checkLedger(machine, acknowledged))
 		if err != nil {
 			closeGroup(t, g)
 			return err
@@ -136,7 +136,7 @@ func TestCrashBetweenSnapshotAndRestore(t *testing.T) {
 	log, machine := newMemoryLog(), &ledger{}
 	g := openLone(t, loneConfig(log, machine))
 	propose(t, g, "one")
-	must(t, g.Snapshot())
+	must(t, g.Compactor.Snapshot())
 	closeGroup(t, g)
 	behind := &ledger{} // as if the snapshot had come from elsewhere
 	g = openLone(t, loneConfig(log.crash(), behind))
@@ -212,7 +212,7 @@ func TestBootstrapDoesNotChangeAGroupThatExists(t *testing.T) {
 	c := loneConfig(log, machine)
 	c.Bootstrap = append(c.Bootstrap, raft.Server{ID: "b", Address: "b:1"})
 	g = openLone(t, c)
-	if got := g.Members().Servers; len(got) != 1 {
+	if got := g.Membership.Members().Servers; len(got) != 1 {
 		t.Errorf("servers are %v", got)
 	}
 }

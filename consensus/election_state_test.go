@@ -18,8 +18,8 @@ func returnRun(t *testing.T, forgetful bool) error {
 	b, a := n.lead("b"), n.nodes["a"]
 	propose(t, b.group, "begin")
 	n.setCut("c", true)
-	must(t, b.group.AddVoter(timeout(t), "d", "d", 0))
-	must(t, b.group.RemoveServer(timeout(t), "a", 0))
+	must(t, b.group.Membership.AddVoter(timeout(t), "d", "d", 0))
+	must(t, b.group.Membership.RemoveServer(timeout(t), "a", 0))
 	a.comeBack()
 	n.setCutAll(true, "b", "d")
 	n.setCut("c", false)
@@ -29,7 +29,7 @@ func returnRun(t *testing.T, forgetful bool) error {
 	}
 	n.setCutAll(false, "b", "d")
 	b = n.leader()
-	must(t, b.group.AddVoter(timeout(t), "a", "a", 0))
+	must(t, b.group.Membership.AddVoter(timeout(t), "a", "a", 0))
 	propose(t, b.group, "after")
 	a.until(b)
 	n.lead("a") // it can vote and be elected again

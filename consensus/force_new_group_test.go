@@ -43,14 +43,14 @@ func TestForceNewGroup(t *testing.T) {
 				must(t, refound(b))
 			}
 		})
-		must(t, b.group.AwaitLeadership(timeout(t)))
+		must(t, b.group.Leadership.AwaitLeadership(timeout(t)))
 		if got := b.machine.all(); !slices.Equal(got, want) || got[len(got)-1] != "the last" {
 			t.Errorf("it has %q, and had %q", got, want)
 		}
 		if at := propose(t, b.group, "after").Index; at <= newEra {
 			t.Errorf("the new history goes on at %d", at)
 		}
-		must(t, b.group.AddVoter(timeout(t), "d", "d", 0))
+		must(t, b.group.Membership.AddVoter(timeout(t), "d", "d", 0))
 		propose(t, b.group, "of two")
 		n.settleOf("b", "d")
 		if got := n.nodes["d"].machine.all(); !slices.Equal(got, append(want, "after", "of two")) {
@@ -87,7 +87,7 @@ func TestForceNewGroupSurvivesCrashes(t *testing.T) {
 			must(t, refound(try(i)))
 			g, err := Open(Config{Group: 1, ServerID: "b", Address: "b", Log: i.log, Machine: i.machine})
 			must(t, err)
-			must(t, g.AwaitLeadership(timeout(t)))
+			must(t, g.Leadership.AwaitLeadership(timeout(t)))
 			if got, want := i.machine.all(), b.machine.all(); !slices.Equal(got, want) || i.machine.order != nil {
 				t.Errorf("after write %d: %q, %v; want %q", at, got, i.machine.order, want)
 			}

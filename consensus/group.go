@@ -22,12 +22,12 @@ import (
 type Group struct {
 	*core
 	*proposer
-	leadership
-	membership
-	history
-	compactor
-	backlog backlog
-	term    persistedTerm
+	Leadership leadership
+	Membership membership
+	History    history
+	Compactor  compactor
+	backlog    backlog
+	term       persistedTerm
 }
 
 // Open starts a replica. It returns [ErrLogLost] if the log does not connect to the state, which means that
@@ -54,14 +54,14 @@ func newGroup(c Config) *Group {
 	g := &Group{
 		core:       shared,
 		proposer:   proposals,
-		leadership: leadership{proposer: proposals, notify: make(chan bool, 64)},
-		membership: membership{shared},
-		history:    history{core: shared},
-		compactor:  compactor{core: shared, due: make(chan struct{}, 1)},
+		Leadership: leadership{proposer: proposals, notify: make(chan bool, 64)},
+		Membership: membership{shared},
+		History:    history{core: shared},
+		Compactor:  compactor{core: shared, due: make(chan struct{}, 1)},
 		backlog:    backlog{core: shared, less: make(chan struct{}, 1)},
 		term:       persistedTerm{lock: make(chan struct{}, 1)},
 	}
-	g.tenure.set(0, 0, false)
+	g.Leadership.tenure.set(0, 0, false)
 	return g
 }
 
@@ -69,7 +69,7 @@ func (g *Group) start() error {
 	if err := g.openStores(); err != nil {
 		return err
 	}
-	if err := errors.Join(g.reconcile(), g.loadCommitIndex()); err != nil {
+	if err := errors.Join(g.reconcile(), g.History.loadCommitIndex()); err != nil {
 		return err
 	}
 	if tell := g.config.LogHooks.OnOpen; tell != nil {
@@ -88,7 +88,7 @@ func (g *Group) start() error {
 		transport = alone
 	}
 	conf := g.config.raftConfig()
-	conf.NotifyCh = g.notify
+	conf.NotifyCh = g.Leadership.notify
 	if err := g.bootstrap(conf, transport); err != nil {
 		return err
 	}
@@ -98,8 +98,8 @@ func (g *Group) start() error {
 	for range lanes {
 		g.lanes.Go(g.runLane)
 	}
-	g.lanes.Go(g.followLeadership)
-	g.tasks.Go(g.compactWhenDue)
+	g.lanes.Go(g.Leadership.followLeadership)
+	g.tasks.Go(g.Compactor.compactWhenDue)
 	if alone != nil {
 		g.tasks.Go(func() { g.campaignNow(alone) })
 	}
@@ -128,7 +128,7 @@ func (g *Group) openStores() (err error) {
 	}
 	g.feed.applied.raise(c.Machine.AppliedIndex(), c.Machine.AppliedTerm())
 	g.snapshots.logged = g.logs.has
-	g.logs.beforeAppend, g.logs.onDurable = g.saveCommitIndex, g.feed.note.reached
+	g.logs.beforeAppend, g.logs.onDurable = g.History.saveCommitIndex, g.feed.note.reached
 	g.logs.observe = func(last uint64, entries, bytes int) (done func()) {
 		began := c.Clock.Now()
 		return func() {
@@ -137,11 +137,11 @@ func (g *Group) openStores() (err error) {
 			if tell := c.Observers.Fsync; tell != nil {
 				tell(took, entries, bytes)
 			}
-			g.compactor.count(entries, bytes)
+			g.Compactor.count(entries, bytes)
 			g.watch.appended(last)
 		}
 	}
-	g.logs.compactionLimit, g.logs.committed = g.compactor.compactionLimit, g.history.committed
+	g.logs.compactionLimit, g.logs.committed = g.Compactor.compactionLimit, g.History.committed
 	g.logs.onRead, g.logs.onFailure = g.backlog.admit, g.fail
 	return nil
 }
@@ -195,7 +195,7 @@ func (g *Group) reconcile() error {
 	if g.logs.first > g.snapshots.index()+1 {
 		return fmt.Errorf("%w: the log begins at %d, the snapshot is at %d", ErrLogLost, g.logs.first, g.snapshots.index())
 	}
-	g.compactor.entries = end - g.snapshots.index()
+	g.Compactor.entries = end - g.snapshots.index()
 	return g.followSnapshot()
 }
 
@@ -235,7 +235,7 @@ func (g *Group) bootstrap(conf *raft.Config, transport raft.Transport) error {
 // campaignNow makes a sole voter start an election immediately, by sending itself TimeoutNow, instead of waiting for a
 // heartbeat timeout.
 func (g *Group) campaignNow(t *raft.InmemTransport) {
-	if !g.IsSoleVoter() {
+	if !g.Leadership.IsSoleVoter() {
 		return
 	}
 	id, address := raft.ServerID(g.config.ServerID), t.LocalAddr()
@@ -273,9 +273,9 @@ func (g *Group) Close(ctx context.Context) error {
 func (g *Group) shutDown(done chan struct{}) {
 	g.queue.close(ErrClosed)
 	g.cancel()
-	g.proofs.mu.Lock()
-	g.proofs.closed = true // only a round that already has waiters may still start
-	g.proofs.mu.Unlock()
+	g.Leadership.proofs.mu.Lock()
+	g.Leadership.proofs.closed = true // only a round that already has waiters may still start
+	g.Leadership.proofs.mu.Unlock()
 	landed := make(chan struct{})
 	go func() { g.lanes.Wait(); close(landed) }()
 	select {

@@ -30,7 +30,7 @@ func openLone(t testing.TB, c Config) *Group {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { closeGroup(t, g) })
-	if err := g.AwaitLeadership(timeout(t)); err != nil {
+	if err := g.Leadership.AwaitLeadership(timeout(t)); err != nil {
 		t.Fatal(err)
 	}
 	return g
@@ -74,11 +74,11 @@ func TestLoneVoterLeadsAtOnceAndApplies(t *testing.T) {
 		if g.AppliedIndex() != machine.AppliedIndex() || g.AppliedIndex() != b.Index {
 			t.Errorf("applied %d here, %d in the machine, proposed at %d", g.AppliedIndex(), machine.AppliedIndex(), b.Index)
 		}
-		term, err := g.ConfirmLeadership(timeout(t))
+		term, err := g.Leadership.ConfirmLeadership(timeout(t))
 		if err != nil || term != b.Term || term != g.Term() {
 			t.Errorf("proved term %d: %v; want %d", term, err, b.Term)
 		}
-		_, marker, ok := g.Tenure()
+		_, marker, ok := g.Leadership.Tenure()
 		if !ok || marker >= a.Index || machine.markers != 1 {
 			t.Errorf("marker at %d (%v), %d markers; want one before %d", marker, ok, machine.markers, a.Index)
 		}
@@ -134,7 +134,7 @@ func TestErrorsBeforeProposingAreDefinite(t *testing.T) {
 	if _, err := g.Propose(timeout(t), Proposal{}); !errors.Is(err, ErrClosed) {
 		t.Errorf("closed: %v", err)
 	}
-	if _, err := g.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrClosed) {
+	if _, err := g.Leadership.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrClosed) {
 		t.Errorf("proof when closed: %v", err)
 	}
 }

@@ -112,16 +112,16 @@ func (r *replica) supervise(over <-chan struct{}, blind bool) (replaced int) {
 		if blind || leader == nil || leader == r || met == fmt.Sprint(id, g.Term()) {
 			continue
 		}
-		own, err := g.Extent(met == "")
+		own, err := g.History.Extent(met == "")
 		must(r.net.t, err)
 		term := g.Term()
 		at, _ := leader.now()
-		if !at.Established() || at.Term() < term {
+		if !at.Leadership.Established() || at.Term() < term {
 			continue
 		}
-		tail, err := at.Tail(at.Term(), own.Last)
+		tail, err := at.History.Tail(at.Term(), own.Last)
 		must(r.net.t, err)
-		if g.CheckDivergence(own, tail) == nil {
+		if g.History.CheckDivergence(own, tail) == nil {
 			met = fmt.Sprint(id, term)
 		}
 	}

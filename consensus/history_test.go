@@ -97,7 +97,7 @@ func (r *replica) rebuild() {
 	r.close()
 	end := LogEnd{}
 	for _, other := range r.net.nodes {
-		if g, _ := other.now(); other != r && g.Established() && g.Term() > end.Term {
+		if g, _ := other.now(); other != r && g.Leadership.Established() && g.Term() > end.Term {
 			end = LogEnd{g.Term(), g.LastIndex()}
 		}
 	}
@@ -182,11 +182,11 @@ func TestCheckDivergence(t *testing.T) {
 			closeGroup(t, leader)
 			leader = open(log.crash(), c.leader[1:]...) // it stands for election again
 		}
-		own, err := follower.Extent(false)
+		own, err := follower.History.Extent(false)
 		must(t, err)
-		tail, err := leader.Tail(leader.Term(), own.Last)
+		tail, err := leader.History.Tail(leader.Term(), own.Last)
 		must(t, err)
-		if err := follower.CheckDivergence(own, tail); (err == nil) != c.sound {
+		if err := follower.History.CheckDivergence(own, tail); (err == nil) != c.sound {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if !c.sound {
@@ -207,7 +207,7 @@ func TestExtentAtStart(t *testing.T) {
 	for atStart, want := range map[bool]Extent{
 		true: {last.Index, last.Index, last.Term}, false: {since.Index, since.Index, since.Term},
 	} {
-		if e, err := g.Extent(atStart); err != nil || e != want {
+		if e, err := g.History.Extent(atStart); err != nil || e != want {
 			t.Errorf("at the start %v: %+v %v, want %+v", atStart, e, err, want)
 		}
 	}

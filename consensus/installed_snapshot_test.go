@@ -61,7 +61,7 @@ func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 		for i := range 300 {
 			propose(t, b.group, fmt.Sprint("acknowledged ", i))
 		}
-		must(t, b.group.Snapshot())
+		must(t, b.group.Compactor.Snapshot())
 		n.setCut("a", false)
 		n.settle()
 		n.lead("a")
@@ -99,7 +99,7 @@ func TestReplicationResumesAfterSnapshot(t *testing.T) {
 					propose(t, a.group, fmt.Sprint("missed ", i))
 				}
 				n.settle()
-				must(t, a.group.Snapshot())
+				must(t, a.group.Compactor.Snapshot())
 				n.setCut("c", false)
 				c.until(a)
 
@@ -129,7 +129,7 @@ func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 		for i := range 12 {
 			propose(t, a.group, fmt.Sprint("missed ", i))
 		}
-		must(t, a.group.Snapshot())
+		must(t, a.group.Compactor.Snapshot())
 		n.setCut("c", false)
 		c.until(a)
 		sent := a.group.snapshots.newest
@@ -141,7 +141,7 @@ func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 				Configuration: raft.EncodeConfiguration(sent.Meta.Configuration), ConfigurationIndex: sent.Meta.ConfigurationIndex,
 			}, &raft.InstallSnapshotResponse{}, bytes.NewReader(sent.Data))
 		}
-		must(t, a.group.Demote(timeout(t), "b", 0))
+		must(t, a.group.Membership.Demote(timeout(t), "b", 0))
 		n.agree("(b) a c", "a", "b", "c")
 		if again() == nil {
 			t.Error("a late snapshot was installed")
@@ -166,7 +166,7 @@ func TestReplicationResumesAfterUnneededSnapshot(t *testing.T) {
 			propose(t, a.group, fmt.Sprint("unanswered ", i))
 		}
 		must(t, c.hear(a, before))
-		must(t, a.group.Snapshot())
+		must(t, a.group.Compactor.Snapshot())
 		n.setCut("c", false)
 		propose(t, a.group, "after")
 		c.until(a)

@@ -34,7 +34,7 @@ func TestLogIsRetainedDuringSnapshotTransfer(t *testing.T) {
 			if c.ago > 0 {
 				from = g.LastIndex() - c.ago + 1
 			}
-			must(t, g.Snapshot())
+			must(t, g.Compactor.Snapshot())
 			first, last, _ := log.Bounds()
 			want := last - 5 + 1
 			if c.kept {

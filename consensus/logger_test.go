@@ -63,7 +63,7 @@ func TestNoPayloadIsLogged(t *testing.T) {
 	c.Logger = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	g := openLone(t, c)
 	propose(t, g, secret)
-	must(t, g.Snapshot())
+	must(t, g.Compactor.Snapshot())
 	closeGroup(t, g)
 	if out.Len() == 0 || strings.Contains(out.String(), secret) {
 		t.Errorf("logged: %s", &out)

@@ -61,7 +61,7 @@ func simulateMembers(t *testing.T, seed uint64, plant func(*network)) (changes i
 // servers returns the members according to the leader.
 func (s *memberSimulation) servers() (names []string) {
 	g, _ := s.net.leader().now()
-	for _, of := range g.Members().Servers {
+	for _, of := range g.Membership.Members().Servers {
 		names = append(names, string(of.ID))
 	}
 	return names
@@ -94,7 +94,7 @@ func (s *memberSimulation) aWhile() <-chan time.Time {
 func (s *memberSimulation) change(g *Group, leader string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	now := g.Members()
+	now := g.Membership.Members()
 	voters, role := 0, map[string]raft.ServerSuffrage{}
 	for _, of := range now.Servers {
 		role[string(of.ID)] = of.Suffrage
@@ -113,11 +113,11 @@ func (s *memberSimulation) change(g *Group, leader string) {
 	case suffrage == raft.Voter && voters <= founders:
 		return
 	case suffrage == raft.Voter && s.random.IntN(4) == 0:
-		err = g.Demote(ctx, id, now.Index)
+		err = g.Membership.Demote(ctx, id, now.Index)
 	case suffrage == raft.Voter || s.random.IntN(4) == 0:
-		err = g.RemoveServer(ctx, id, now.Index)
+		err = g.Membership.RemoveServer(ctx, id, now.Index)
 	case voters == founders && s.net.nodes[id].has(g, now.Index):
-		err = g.AddVoter(ctx, id, id, now.Index)
+		err = g.Membership.AddVoter(ctx, id, id, now.Index)
 	default:
 		return
 	}
@@ -128,12 +128,12 @@ func (s *memberSimulation) change(g *Group, leader string) {
 
 // add erases a server and adds it again, after confirming that it is not a member.
 func (s *memberSimulation) add(ctx context.Context, g *Group, id string, now Members) error {
-	if _, err := g.ConfirmLeadership(ctx); err != nil || !now.Committed || g.Members().Index != now.Index {
+	if _, err := g.Leadership.ConfirmLeadership(ctx); err != nil || !now.Committed || g.Membership.Members().Index != now.Index {
 		return ErrNotConfirmed
 	}
 	s.net.nodes[id].comeBack()
 	<-s.aWhile()
-	return g.AddNonvoter(ctx, id, id, now.Index)
+	return g.Membership.AddNonvoter(ctx, id, id, now.Index)
 }
 
 // audit runs after all faults are healed. It compares the members with each other and with the acknowledged writes, and
@@ -146,7 +146,7 @@ func (s *memberSimulation) audit() {
 		last, err = leader.group.Propose(timeout(s.net.t), Proposal{Payload: fmt.Append(nil, "last ", i)})
 	}
 	must(s.net.t, err)
-	for _, of := range leader.group.Members().Servers {
+	for _, of := range leader.group.Membership.Members().Servers {
 		if err := s.net.nodes[string(of.ID)].group.WaitApplied(timeout(s.net.t), last.Index); err != nil {
 			s.blame("%s does not get the log: %w", of.ID, err)
 		}

@@ -31,23 +31,23 @@ func show(m Members) string {
 // own view.
 func (n *network) agree(want string, names ...string) {
 	n.t.Helper()
-	leader := n.leader().group.Members()
+	leader := n.leader().group.Membership.Members()
 	for _, name := range names {
 		g, _ := n.nodes[name].now()
 		for range 200 {
-			if m := g.Members(); m.Committed && m.Index == leader.Index {
+			if m := g.Membership.Members(); m.Committed && m.Index == leader.Index {
 				break
 			}
 			<-time.After(20 * time.Millisecond)
 		}
-		m := g.Members()
+		m := g.Membership.Members()
 		if show(m) != want || !m.Committed || m.Index != leader.Index {
 			n.t.Errorf("%s has %q at %d, committed %v, want %q at %d", name, show(m), m.Index, m.Committed, want, leader.Index)
 		}
 		if theirs := g.raft.GetConfiguration().Configuration().Servers; !reflect.DeepEqual(theirs, m.Servers) {
 			n.t.Errorf("%s: raft has %v, Members %v", name, theirs, m.Servers)
 		}
-		ids, index := g.Voters()
+		ids, index := g.Membership.Voters()
 		if len(ids) != len(strings.Fields(want))-strings.Count(want, "(") || index != m.Index {
 			n.t.Errorf("%s: voters %v at %d of %q at %d", name, ids, index, want, m.Index)
 		}
@@ -59,7 +59,7 @@ func TestMembersFollowEveryChange(t *testing.T) {
 		n := newNetwork(t, Limits{SnapshotEntries: 10, TrailingEntries: 2}, "a", "b", "c")
 		defer n.close()
 		n.agree("a b c", "a", "b", "c")
-		must(t, n.lead("a").group.Demote(timeout(t), "c", 0))
+		must(t, n.lead("a").group.Membership.Demote(timeout(t), "c", 0))
 		n.agree("(c) a b", "a", "b", "c")
 		n.nodes["c"].crash()
 		n.nodes["b"].crash()
@@ -69,11 +69,11 @@ func TestMembersFollowEveryChange(t *testing.T) {
 		}
 		n.nodes["b"].crash()
 		n.agree("(c) a b", "a", "b", "c")
-		must(t, n.lead("a").group.AddVoter(timeout(t), "c", "c", 0))
+		must(t, n.lead("a").group.Membership.AddVoter(timeout(t), "c", "c", 0))
 		n.agree("a b c", "a", "b", "c")
-		must(t, n.lead("a").group.RemoveServer(timeout(t), "c", 0))
+		must(t, n.lead("a").group.Membership.RemoveServer(timeout(t), "c", 0))
 		n.agree("a b", "a", "b")
-		must(t, n.lead("a").group.Demote(timeout(t), "a", 0))
+		must(t, n.lead("a").group.Membership.Demote(timeout(t), "a", 0))
 		n.agree("(a) b", "a", "b")
 	})
 }
@@ -87,10 +87,10 @@ func TestUncommittedChangeIsDiscarded(t *testing.T) {
 		old := n.lead("a")
 		n.agree("a b c", "a", "b", "c")
 		n.setCut("a", true)
-		if err := old.group.RemoveServer(timeout(t), "c", 0); err == nil {
+		if err := old.group.Membership.RemoveServer(timeout(t), "c", 0); err == nil {
 			t.Error("a change without a majority was made")
 		}
-		if m := old.group.Members(); show(m) != "a b" || m.Committed {
+		if m := old.group.Membership.Members(); show(m) != "a b" || m.Committed {
 			t.Errorf("the cut off leader has %q, committed %v", show(m), m.Committed)
 		}
 		for i := range 5 {
@@ -234,7 +234,7 @@ func BenchmarkVoters(b *testing.B) {
 	b.Run("Voters", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if ids, _ := g.Voters(); len(ids) != 1 {
+			if ids, _ := g.Membership.Voters(); len(ids) != 1 {
 				b.Fatal(ids)
 			}
 		}
@@ -242,7 +242,7 @@ func BenchmarkVoters(b *testing.B) {
 	b.Run("Members", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if m := g.Members(); len(m.Servers) != 1 {
+			if m := g.Membership.Members(); len(m.Servers) != 1 {
 				b.Fatal(m)
 			}
 		}

@@ -123,7 +123,7 @@ func (n *network) vouch(voter raft.ServerID, request any) {
 	n.mu.Unlock()
 	if r := n.nodes[string(voter)]; r != nil && !distrusts {
 		if g, _ := r.now(); g != nil {
-			g.ScreenVoteRequest(request, n.tail)
+			g.History.ScreenVoteRequest(request, n.tail)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (n *network) tail(candidate string, upTo uint64) (Tail, error) {
 	if g == nil {
 		return Tail{}, ErrClosed
 	}
-	return g.Tail(g.Term(), upTo)
+	return g.History.Tail(g.Term(), upTo)
 }
 
 func (l link) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
@@ -330,7 +330,7 @@ func (p askPeers) CurrentTerm(ctx context.Context, group uint32, id, _ string) (
 func (n *network) leader() *replica {
 	for range 10_000 {
 		for _, name := range n.names {
-			if r := n.nodes[name]; n.linked(name, name) && r.group.IsLeader() && r.group.Established() {
+			if r := n.nodes[name]; n.linked(name, name) && r.group.IsLeader() && r.group.Leadership.Established() {
 				return r
 			}
 		}
@@ -339,7 +339,7 @@ func (n *network) leader() *replica {
 	for _, name := range n.names {
 		g, _ := n.nodes[name].now()
 		owed, _ := loadElectionState(n.nodes[name].log)
-		n.t.Logf("%s: servers %s; %v; owes %+v", name, show(g.Members()), g.Stats(), owed)
+		n.t.Logf("%s: servers %s; %v; owes %+v", name, show(g.Membership.Members()), g.Stats(), owed)
 	}
 	n.t.Fatal("no leader")
 	return nil
@@ -353,7 +353,7 @@ func (n *network) lead(name string) *replica {
 			return r
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		_ = r.group.Transfer(ctx, name)
+		_ = r.group.Membership.Transfer(ctx, name)
 		cancel()
 		<-time.After(50 * time.Millisecond)
 	}

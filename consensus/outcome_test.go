@@ -120,7 +120,7 @@ func TestAFailedApplyEndsTheGroup(t *testing.T) {
 		if _, err := g.Propose(timeout(t), Proposal{}); !errors.Is(err, ErrFailed) {
 			t.Errorf("the next got %v", err)
 		}
-		if err := g.Snapshot(); !errors.Is(err, ErrFailed) {
+		if err := g.Compactor.Snapshot(); !errors.Is(err, ErrFailed) {
 			t.Errorf("the log of a broken state was compacted: %v", err)
 		}
 		if g.AppliedIndex() != before.Index {
@@ -143,7 +143,7 @@ func TestAFailedAppendEndsTheGroup(t *testing.T) {
 			t.Errorf("its proposer got %v", err)
 		}
 		synctest.Wait()
-		if _, err := g.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrFailed) {
+		if _, err := g.Leadership.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrFailed) {
 			t.Errorf("a proof got %v", err)
 		}
 		closeGroup(t, g)
@@ -158,7 +158,7 @@ func TestATransferIsWaitedFor(t *testing.T) {
 		// The transfer target b is slow to persist its new term, and is then partitioned.
 		b.log.slow(time.Second)
 		moved := make(chan error, 1)
-		go func() { moved <- a.group.Transfer(context.Background(), "b") }()
+		go func() { moved <- a.group.Membership.Transfer(context.Background(), "b") }()
 		<-time.After(100 * time.Millisecond)
 		n.setCut("b", true)
 		start := time.Now()

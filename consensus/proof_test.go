@@ -18,7 +18,7 @@ func TestProofsAreShared(t *testing.T) {
 		n.mu.Unlock()
 		var readers sync.WaitGroup
 		prove := func() {
-			if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil {
+			if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -46,10 +46,10 @@ func TestRoundsOverlap(t *testing.T) {
 		n := newNetwork(t, Limits{ConfirmRounds: 2}, "a", "b", "c")
 		a := n.lead("a")
 		var first sync.WaitGroup
-		first.Go(func() { _, _ = a.group.ConfirmLeadership(timeout(t)) })
+		first.Go(func() { _, _ = a.group.Leadership.ConfirmLeadership(timeout(t)) })
 		<-time.After(5 * time.Millisecond)
 		start := time.Now()
-		if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil || time.Since(start) != 10*time.Millisecond {
+		if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); err != nil || time.Since(start) != 10*time.Millisecond {
 			t.Errorf("took %v: %v", time.Since(start), err)
 		}
 		first.Wait()
@@ -63,11 +63,11 @@ func TestOneOfTwoOthersIsEnough(t *testing.T) {
 		n := newNetwork(t, Limits{}, "a", "b", "c")
 		a := n.lead("a")
 		n.setCut("c", true)
-		if _, err := a.group.ConfirmLeadership(timeout(t)); err != nil {
+		if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); err != nil {
 			t.Error(err)
 		}
 		n.setCut("b", true)
-		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
+		if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("alone: %v", err)
 		}
 		n.close()
@@ -82,13 +82,13 @@ func TestAHigherTermEndsTheProof(t *testing.T) {
 		n.mu.Lock()
 		n.liar = func(string) uint64 { return a.group.Term() + 1 }
 		n.mu.Unlock()
-		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotLeader) {
+		if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("got %v", err)
 		}
 		n.mu.Lock()
 		n.liar = func(string) uint64 { return a.group.Term() - 1 }
 		n.mu.Unlock()
-		if _, err := a.group.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
+		if _, err := a.group.Leadership.ConfirmLeadership(timeout(t)); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("a majority in an earlier term: %v", err)
 		}
 		n.close()
@@ -104,7 +104,7 @@ func TestNoProofBeforeLeadershipIsAnnounced(t *testing.T) {
 		release := make(chan struct{})
 		c.OnLeadership = func(leader bool, _ uint64) {
 			<-opened
-			established <- g.Established()
+			established <- g.Leadership.Established()
 			if leader {
 				<-release
 			}
@@ -117,7 +117,7 @@ func TestNoProofBeforeLeadershipIsAnnounced(t *testing.T) {
 			t.Error("told of a leadership that is not established")
 		}
 		proved := make(chan error, 1)
-		go func() { _, err := g.ConfirmLeadership(timeout(t)); proved <- err }()
+		go func() { _, err := g.Leadership.ConfirmLeadership(timeout(t)); proved <- err }()
 		synctest.Wait()
 		select {
 		case err := <-proved:

@@ -26,7 +26,7 @@ func overshoot(n *network) (images []image, last uint64) {
 	for i := range 12 { // more than the trailing entries, so c needs a snapshot
 		propose(t, leader.group, fmt.Sprint("missed", i))
 	}
-	must(t, leader.group.Snapshot())
+	must(t, leader.group.Compactor.Snapshot())
 	for i := range 3 { // advance the state past the snapshot
 		last = propose(t, leader.group, fmt.Sprint("since", i)).Index
 	}
@@ -194,11 +194,11 @@ func TestAfterAFailedRestoreAnOlderSnapshotWillDo(t *testing.T) {
 			propose(t, leader.group, fmt.Sprint("missed", i))
 		}
 		n.settle()
-		must(t, n.nodes["b"].group.Snapshot())
+		must(t, n.nodes["b"].group.Compactor.Snapshot())
 		for i := range 6 {
 			propose(t, leader.group, fmt.Sprint("missed too", i))
 		}
-		must(t, leader.group.Snapshot())
+		must(t, leader.group.Compactor.Snapshot())
 		c.machine.setAlone(true)
 		n.setCut("c", false)
 		<-time.After(5 * time.Second)
@@ -225,7 +225,7 @@ func TestAReplicaStartsAgainAfterAFailedRestore(t *testing.T) {
 		for i := range 12 {
 			propose(t, leader.group, fmt.Sprint("missed", i))
 		}
-		must(t, leader.group.Snapshot())
+		must(t, leader.group.Compactor.Snapshot())
 		c.machine.setAlone(true)
 		n.setCut("c", false)
 		<-time.After(5 * time.Second)

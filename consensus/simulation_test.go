@@ -73,7 +73,7 @@ func (s *simulation) read(r *replica) {
 		s.mu.Unlock()
 		g, machine := r.now()
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-		_, err := g.ConfirmLeadership(ctx)
+		_, err := g.Leadership.ConfirmLeadership(ctx)
 		cancel()
 		if err != nil {
 			continue
@@ -109,7 +109,7 @@ func (s *simulation) disturb(random *rand.Rand, names []string) {
 	case 2:
 		g, _ := s.net.nodes[name].now()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		_ = g.Transfer(ctx, "")
+		_ = g.Membership.Transfer(ctx, "")
 		cancel()
 	case 3:
 		s.net.nodes[name].crash()

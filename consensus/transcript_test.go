@@ -63,7 +63,7 @@ func (s *transcript) ask(d *datadriven.TestData) string {
 	defer cancel()
 	g := s.net.nodes[at].group
 	if d.Cmd == "prove" {
-		term, err := g.ConfirmLeadership(ctx)
+		term, err := g.Leadership.ConfirmLeadership(ctx)
 		if err == nil && term != g.Term() {
 			return fmt.Sprintf("proved term %d while in %d", term, g.Term())
 		}
@@ -90,7 +90,7 @@ func (s *transcript) do(what, name string) string {
 	case "crash":
 		s.net.nodes[name].crash()
 	case "snapshot":
-		return errorName(s.net.nodes[name].group.Snapshot())
+		return errorName(s.net.nodes[name].group.Compactor.Snapshot())
 	case "hooks":
 		return strings.Join(s.net.nodes[name].heard(), "\n")
 	case "wait":
@@ -100,9 +100,9 @@ func (s *transcript) do(what, name string) string {
 		}
 		<-time.After(d)
 	case "add":
-		return errorName(s.net.leader().group.AddVoter(context.Background(), name, name, 0))
+		return errorName(s.net.leader().group.Membership.AddVoter(context.Background(), name, name, 0))
 	case "remove":
-		return errorName(s.net.leader().group.RemoveServer(context.Background(), name, 0))
+		return errorName(s.net.leader().group.Membership.RemoveServer(context.Background(), name, 0))
 	default:
 		s.t.Fatalf("unknown command %q", what)
 	}

@@ -17,13 +17,13 @@ func growRun(t *testing.T, seed uint64, plant func(*network)) (elected bool) {
 	plant(n)
 	a := n.lead("a")
 	propose(t, a.group, "begin")
-	must(t, a.group.AddNonvoter(timeout(t), "c", "c", 0))
+	must(t, a.group.Membership.AddNonvoter(timeout(t), "c", "c", 0))
 	n.nodes["c"].until(a)
 	cut := random.IntN(4) > 0
 	if cut {
 		n.setCut("b", true)
 	}
-	must(t, a.group.AddVoter(timeout(t), "c", "c", 0))
+	must(t, a.group.Membership.AddVoter(timeout(t), "c", "c", 0))
 	if random.IntN(2) == 0 {
 		propose(t, a.group, "three")
 	}
@@ -33,7 +33,7 @@ func growRun(t *testing.T, seed uint64, plant func(*network)) (elected bool) {
 	n.setCut("b", false)
 	for range 2000 {
 		for _, name := range []string{"b", "c"} {
-			if r := n.nodes[name]; r.group.Established() {
+			if r := n.nodes[name]; r.group.Leadership.Established() {
 				if err := checkLedger(r.machine, want); err != nil {
 					t.Errorf("seed %d: %s leads: %v", seed, name, err)
 				}

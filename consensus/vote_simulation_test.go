@@ -209,7 +209,7 @@ func (run *voteRun) urge(by, name string) {
 	g := run.nodes[by].group
 	run.mu.Unlock()
 	if g != nil {
-		_ = g.TriggerElection(context.Background(), name)
+		_ = g.Membership.TriggerElection(context.Background(), name)
 	}
 }
 
@@ -224,7 +224,7 @@ func (run *voteRun) leader(name string) (*votingNode, error) {
 			return nil, wrong
 		}
 		for _, n := range nodes {
-			if g := run.groupOf(n); g != nil && (name == "" || n.name == name) && g.Established() {
+			if g := run.groupOf(n); g != nil && (name == "" || n.name == name) && g.Leadership.Established() {
 				return n, nil
 			}
 		}
@@ -242,7 +242,7 @@ func (run *voteRun) lead(by, name string) error {
 			run.mu.Lock()
 			n := run.nodes[name]
 			run.mu.Unlock()
-			if n.group.Established() {
+			if n.group.Leadership.Established() {
 				return nil
 			}
 		}

@@ -114,9 +114,9 @@ const callTimeout = 20 * time.Second
 func (s *Service) send(ctx context.Context, server string, q request) (a response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if server == s.node.Server {
+	if server == s.node.Host.Server {
 		a = s.handle(ctx, q)
-	} else if s.node.CallJSON(ctx, server, shard.CallBackup, q, &a) != nil {
+	} else if s.node.Host.CallJSON(ctx, server, shard.CallBackup, q, &a) != nil {
 		return response{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
 	}
 	if a.Error != "" {
@@ -169,7 +169,7 @@ func nodeOf(server string) string {
 // replicas returns this node's open replicas.
 func (s *Service) replicas() map[uint16]shard.BackupSource {
 	held := map[uint16]shard.BackupSource{}
-	for _, of := range s.node.Shards() {
+	for _, of := range s.node.Table.Shards() {
 		if r := of.Local.Load(); r != nil && r.Group() != nil {
 			held[uint16(r.ID)] = shard.BackupSource{Replica: r}
 		}

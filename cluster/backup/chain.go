@@ -51,7 +51,7 @@ func (r *run) flush(ctx context.Context, c *chain) error {
 		return nil
 	}
 	bytes, err := r.at.Chain(c.Chain).PutSegment(ctx, c.journalled.After, c.journalled.entries)
-	r.metrics.written.WithLabelValues("log").Add(float64(bytes))
+	r.service.metrics.written.WithLabelValues("log").Add(float64(bytes))
 	if errors.Is(err, archive.ErrExists) {
 		c.ended = true
 		return fmt.Errorf("%w: %w", errGap, err)
@@ -92,12 +92,12 @@ func endOf(ctx context.Context, has archive.Contents) (archive.ShardCut, error) 
 // sources returns the servers from which a shard can be copied. Followers that are slow or short of disk space come
 // last among the followers.
 func (s *Service) sources(id uint16) (followers []string, leader string) {
-	for _, of := range s.node.Shards() {
+	for _, of := range s.node.Table.Shards() {
 		if uint16(of.ID) == id {
 			leader = of.Leader()
 		}
 	}
-	up, loads := s.up(), s.node.Peers.Loads()
+	up, loads := s.up(), s.node.Host.Peers.Loads()
 	for _, r := range s.node.Directory.Load().Placement.ReplicasOf(placement.ShardID(id)) {
 		if server := r.Server.String(); server != leader && slices.Contains(up, server) {
 			followers = append(followers, server)
@@ -119,7 +119,7 @@ func (s *Service) logSources(id uint16, preferred string) []string {
 	if leader != "" {
 		servers = append(servers, leader)
 	}
-	if at := slices.Index(servers, preferred); at > 0 && (preferred != leader || preferred == s.node.Server) {
+	if at := slices.Index(servers, preferred); at > 0 && (preferred != leader || preferred == s.node.Host.Server) {
 		servers[0], servers[at] = servers[at], servers[0]
 	}
 	return servers
@@ -139,11 +139,11 @@ func (r *run) extend(ctx context.Context, at address, c *chain, to archive.Shard
 		if err := r.flush(ctx, c); err != nil {
 			return err
 		}
-		servers := r.logSources(c.Shard, c.shipper)
+		servers := r.service.logSources(c.Shard, c.shipper)
 		var failed error
 		from, gap := c.Index, false
 		for i := 0; i < len(servers) && c.Index == from; i++ {
-			a, err := r.send(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.EntryID, to.EntryID}})
+			a, err := r.service.send(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.EntryID, to.EntryID}})
 			switch {
 			case err != nil || a.Shipped == nil:
 				failed = cmp.Or(failed, err)

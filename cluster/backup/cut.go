@@ -61,7 +61,7 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	if !s.wait(ctx, c.rested.Sub(s.now().Now())) {
 		return cut, ctx.Err()
 	}
-	q.ID, cut.Version = rand.Uint64()|1, s.node.Places.Version()
+	q.ID, cut.Version = rand.Uint64()|1, s.node.Host.Places.Version()
 	type held struct {
 		server string
 		shards []archive.ShardCut
@@ -71,8 +71,8 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	proofs := make(chan held, len(servers))
 	for _, server := range servers {
 		// A node is released only after it has responded, however late, so that a release cannot overtake its hold.
-		s.node.Run(func() {
-			ctx, cancel := context.WithTimeout(s.node.Ctx, shard.ConfirmTimeout)
+		s.node.Host.Background.Run(func() {
+			ctx, cancel := context.WithTimeout(s.node.Host.Background.Ctx, shard.ConfirmTimeout)
 			defer cancel()
 			a, _ := s.send(ctx, server, request{Hold: &q}) // an unreachable node contributes no shards
 			if answers <- (held{server, a.Held}); len(a.Held) > 0 {
@@ -165,11 +165,11 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 			continue
 		}
 		of := archive.ShardCut{Shard: id, EntryID: consensus.EntryID{Index: visible, Term: term}}
-		b := r.State.Bounds()
+		b := r.Replica.State.Bounds()
 		if of.Low, of.High = b.Low, b.High; visible < b.Since {
 			continue // it had different slots at that index
 		}
-		if entry, found, _ := consensus.ReadEntry(s.node.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
+		if entry, found, _ := consensus.ReadEntry(s.node.Host.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
 			of.Sum = entry.ID().Sum
 		}
 		held = append(held, of)

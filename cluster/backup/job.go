@@ -91,7 +91,7 @@ func (r *run) follow(requested *Job) {
 		r.pruneNow.Store(true)
 	}
 	if r.job == nil && requested != nil {
-		r.job = &job{Job: *requested, lastSuccess: r.now().Now(), readers: make(chan struct{}, maxReaders)}
+		r.job = &job{Job: *requested, lastSuccess: r.service.now().Now(), readers: make(chan struct{}, maxReaders)}
 		r.job.life, r.job.stop = context.WithCancel(r.life)
 	}
 }
@@ -156,7 +156,7 @@ func (r *run) prepare(ctx context.Context, j *job) error {
 	if err := r.at.CheckClaim(ctx, r.writer); err != nil {
 		return err
 	}
-	if err := r.probeAll(ctx, r.at, j.ID); err != nil {
+	if err := r.service.probeAll(ctx, r.at, j.ID); err != nil {
 		return err
 	}
 	j.tasks, j.ready = map[uint16]*task{}, false
@@ -191,7 +191,7 @@ func (r *run) prepare(ctx context.Context, j *job) error {
 		return nil
 	})
 	if err == nil {
-		j.prepared = r.now().Now()
+		j.prepared = r.service.now().Now()
 	}
 	return err
 }
@@ -205,8 +205,8 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 	}
 	if c.writer != "" {
 		q.Chain = c.Chain
-		a, err := r.send(ctx, c.writer, request{Base: &q})
-		if errors.Is(err, errUnreachable) && slices.Contains(r.up(), c.writer) {
+		a, err := r.service.send(ctx, c.writer, request{Base: &q})
+		if errors.Is(err, errUnreachable) && slices.Contains(r.service.up(), c.writer) {
 			return err
 		}
 		if a.Base != nil {
@@ -230,14 +230,14 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 }
 
 func (r *run) startBase(ctx context.Context, t *task, q baseRequest) (failed error) {
-	servers, leader := r.sources(q.Shard)
+	servers, leader := r.service.sources(q.Shard)
 	if leader != "" && len(servers) == 0 {
 		servers = append(servers, leader)
 	}
 	for _, server := range servers {
-		a, err := r.send(ctx, server, request{Base: &q})
+		a, err := r.service.send(ctx, server, request{Base: &q})
 		if failed = cmp.Or(failed, err); a.Base != nil {
-			t.chain, t.extended = &chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base}, r.now().Now()
+			t.chain, t.extended = &chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base}, r.service.now().Now()
 			return nil
 		}
 	}
@@ -276,13 +276,13 @@ func (r *run) readBackFailed(ctx context.Context, t *task, err error) error {
 // startReadBack reads a chain in the background, so that a large one delays neither shipping nor the other shards. It
 // then keeps reading new segments, which leaves few for commit.
 func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
-	ctx, from, check := j.life, r.paced(r.at, readBackCost).Chain(name), &readBack{}
-	r.node.Run(func() {
+	ctx, from, check := j.life, r.service.paced(r.at, readBackCost).Chain(name), &readBack{}
+	r.service.node.Host.Background.Run(func() {
 		j.readers <- struct{}{}
 		check.err = r.readWholeChain(ctx, from, reused, check)
 		<-j.readers
 		check.done.Store(true)
-		for check.err == nil && r.wait(ctx, extendPaces*r.pace) {
+		for check.err == nil && r.service.wait(ctx, extendPaces*r.service.pace) {
 			if has, err := from.Contents(ctx); err == nil {
 				_ = check.readRest(ctx, has) // commit meets the same error
 			}
@@ -298,7 +298,7 @@ func (r *run) readWholeChain(ctx context.Context, from archive.Chain, reused boo
 	}
 	// A restore reads at most one and a half times the state, and no chain keeps an old key in use.
 	if reused && (has.LogBytes > has.BaseBytes/2 || has.Segments() > maxSegments || has.Key != has.KeyVersion() ||
-		r.node.Now().Sub(has.Created()) > maxBaseAge) {
+		r.service.node.Now().Sub(has.Created()) > maxBaseAge) {
 		return errOutgrown
 	}
 	end, err := endOf(ctx, has)
@@ -318,14 +318,14 @@ func (b *readBack) readRest(ctx context.Context, has archive.Contents) error {
 
 // advanceLog extends a chain to a cut if this is the job's final step or the chain has fallen far behind.
 func (r *run) advanceLog(ctx context.Context, j *job, t *task, to archive.ShardCut, final bool) error {
-	c, now := t.chain, r.now().Now()
+	c, now := t.chain, r.service.now().Now()
 	if c.Index > to.Index && c.Sum == 0 && !t.reused {
 		return nil // a follower may have applied more than is visible
 	}
 	if t.extended.IsZero() {
 		t.extended = now
 	}
-	if !final && to.Index < c.Index+extendEntries && now.Sub(t.extended) < extendPaces*r.pace {
+	if !final && to.Index < c.Index+extendEntries && now.Sub(t.extended) < extendPaces*r.service.pace {
 		return nil
 	}
 	err := r.flush(ctx, c)
@@ -333,7 +333,7 @@ func (r *run) advanceLog(ctx context.Context, j *job, t *task, to archive.ShardC
 		err = r.extend(ctx, r.at.address(r.at.JobName(j.ID)), c, to)
 	}
 	if errors.Is(err, errGap) {
-		r.node.Log.Info("starting a new base: the shard's log no longer reaches back to the archive", "shard", to.Shard)
+		r.service.node.Host.Log.Info("starting a new base: the shard's log no longer reaches back to the archive", "shard", to.Shard)
 		return nil
 	} else if err == nil {
 		t.extended = now
@@ -390,8 +390,8 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 	}
 	faultpoint.Reach(ctx, faultpoint.BackupCommitted)
 	r.backup, r.chains, r.written, r.heard = &b, chains, b.Cut, b.Time
-	r.health.wrote(archive.Moment{Backup: b, Cut: b.Cut}, b.Time, r.now().Now())
-	r.health.trust(b.ID, r.now().Now(), trustPaces*r.pace)
+	r.health.wrote(archive.Moment{Backup: b, Cut: b.Cut}, b.Time, r.service.now().Now())
+	r.health.trust(b.ID, r.service.now().Now(), trustPaces*r.service.pace)
 	r.checkNow.Store(true)
 	r.forget(b.Time)
 	return nil
@@ -401,9 +401,9 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 func (r *run) conclude(ctx context.Context, p Plan) error {
 	b := r.backup
 	r.cleanUp(ctx, p)
-	r.node.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(),
+	r.service.node.Host.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(),
 		"bytes", b.Bytes, "added", b.Added)
-	return r.change(ctx, func(p *Plan) error {
+	return r.service.change(ctx, func(p *Plan) error {
 		p.Last = &Outcome{ID: b.ID, Archive: r.location, Time: b.Time, Kind: b.Kind(), Bytes: b.Bytes, Added: b.Added}
 		if p.Failed = nil; p.Job != nil && p.Job.ID == b.ID {
 			p.Job = nil
@@ -425,27 +425,27 @@ func (r *run) cleanUp(ctx context.Context, p Plan) {
 		err = r.prune(ctx, time.Time{}, 0)
 	}
 	if err != nil {
-		r.node.Log.Warn("unused objects remain in the archive; vertebra backup prune deletes them", "error", err)
+		r.service.node.Host.Log.Warn("unused objects remain in the archive; vertebra backup prune deletes them", "error", err)
 	}
 }
 
 // failIfHopeless ends the job if the error of its last step is permanent, or if its steps have failed for too long.
 func (r *run) failIfHopeless(p Plan, err error) {
-	j, now := r.job, r.now().Now()
+	j, now := r.job, r.service.now().Now()
 	if err == nil {
 		j.lastSuccess = now
 	}
 	permanent := errors.As(err, new(permanentError)) || j.prepared.IsZero() && errors.Is(err, archive.ErrRejected)
-	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.pace {
+	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.service.pace {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.node.Ctx, callTimeout) // the run may end with its job
+	ctx, cancel := context.WithTimeout(r.service.node.Host.Background.Ctx, callTimeout) // the run may end with its job
 	defer cancel()
-	r.node.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
-	r.metrics.failures.Inc()
-	unrecorded := r.change(ctx, func(p *Plan) error {
+	r.service.node.Host.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
+	r.service.metrics.failures.Inc()
+	unrecorded := r.service.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID == j.ID {
-			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.node.Now(), Error: err.Error()}
+			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.service.node.Now(), Error: err.Error()}
 		}
 		return nil
 	})

@@ -39,14 +39,14 @@ const (
 // paced returns a view of the archive whose reads yield to foreground work.
 func (s *Service) paced(at place, cost float64) archive.Cluster {
 	return at.archive.WithPace(func(ctx context.Context, bytes int) error {
-		return s.node.Scheduler.WaitBytes(ctx, background.Backup, int(cost*float64(bytes)), background.NoLimit)
+		return s.node.Host.Workers.Scheduler.WaitBytes(ctx, background.Backup, int(cost*float64(bytes)), background.NoLimit)
 	}).Cluster(at.ID)
 }
 
 // whileScheduled calls do once in each pace for as long as the run lives, if its archive is the schedule's.
 func (r *run) whileScheduled(do func(context.Context, Plan)) {
-	for r.wait(r.life, r.pace) {
-		if p, err := r.plan(); err == nil && p.schedules(r.location) {
+	for r.service.wait(r.life, r.service.pace) {
+		if p, err := r.service.plan(); err == nil && p.schedules(r.location) {
 			do(r.life, p)
 		}
 	}
@@ -57,7 +57,7 @@ func (r *run) monitorLoop() {
 	var monitor archive.Monitor
 	var next time.Time
 	r.whileScheduled(func(ctx context.Context, p Plan) {
-		began := r.now().Now()
+		began := r.service.now().Now()
 		if !r.checkNow.Swap(false) && began.Before(next) {
 			return
 		}
@@ -68,7 +68,7 @@ func (r *run) monitorLoop() {
 		}
 		damage, err := monitor.Check(ctx, r.at.Cluster, newest)
 		err = cmp.Or(err, r.reportDamage(ctx, newest.Backup.ID, damage))
-		now := r.now().Now()
+		now := r.service.now().Now()
 		if latest, _ := r.health.current(); latest.Backup.ID != newest.Backup.ID {
 			r.checkNow.Store(true) // the checked backup has been replaced, and may have expired
 			return
@@ -77,12 +77,12 @@ func (r *run) monitorLoop() {
 			r.health.update(func(h *health) {
 				h.trustedUntil, h.risks[riskUnchecked] = now, "cannot check that the archive is restorable: "+err.Error()
 			})
-			next = now.Add(shipEvery * r.pace)
+			next = now.Add(shipEvery * r.service.pace)
 			return
 		}
-		next = now.Add(checkPaces * r.pace)
+		next = now.Add(checkPaces * r.service.pace)
 		r.health.setRisk(riskUnchecked, "")
-		r.health.trust(newest.Backup.ID, now, trustPaces*r.pace+2*now.Sub(began))
+		r.health.trust(newest.Backup.ID, now, trustPaces*r.service.pace+2*now.Sub(began))
 		r.checkConflicts(ctx, p.Schedule.Since)
 	})
 }
@@ -96,9 +96,9 @@ func (r *run) reportDamage(ctx context.Context, backup string, damage archive.Da
 	if _, err := r.at.Backup(ctx, backup); err != nil {
 		return err
 	}
-	if r.health.addDamage(damage, r.now().Now()) {
-		r.metrics.damage.Inc()
-		r.node.Log.Error("the archive has lost or corrupted an object; writing the data again",
+	if r.health.addDamage(damage, r.service.now().Now()) {
+		r.service.metrics.damage.Inc()
+		r.service.node.Host.Log.Error("the archive has lost or corrupted an object; writing the data again",
 			"archive", r.location, "error", damage.Err())
 	}
 	return nil
@@ -125,7 +125,7 @@ func (r *run) verifyLoop() {
 		}
 		newest, damage := r.health.current()
 		shards := newest.Cut.Shards
-		if every == 0 || r.node.Now().Sub(last.Time) < every || p.Job != nil || len(shards) == 0 || len(damage) > 0 {
+		if every == 0 || r.service.node.Now().Sub(last.Time) < every || p.Job != nil || len(shards) == 0 || len(damage) > 0 {
 			return
 		}
 		// Shards take turns. A failed one is tried again, so that another shard's success cannot hide the failure.
@@ -136,27 +136,27 @@ func (r *run) verifyLoop() {
 		if now, _ := r.health.current(); ctx.Err() != nil || archive.IsDamage(err) && now.Backup.ID != newest.Backup.ID {
 			return // the backup may have expired meanwhile
 		}
-		result := Verification{Time: r.node.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.node.Now()}
+		result := Verification{Time: r.service.node.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.service.node.Now()}
 		if err != nil {
 			result.Error, result.Succeeded = err.Error(), last.Succeeded
-			r.node.Log.Error("backup verification failed", "backup", result.Backup, "shard", of.Shard, "error", err)
+			r.service.node.Host.Log.Error("backup verification failed", "backup", result.Backup, "shard", of.Shard, "error", err)
 		}
-		if r.change(ctx, func(p *Plan) error { p.Verified = &result; return nil }) != nil {
-			r.wait(ctx, retryAfter*r.pace)
+		if r.service.change(ctx, func(p *Plan) error { p.Verified = &result; return nil }) != nil {
+			r.service.wait(ctx, retryAfter*r.service.pace)
 		}
 	})
 }
 
 func (r *run) verify(ctx context.Context, m archive.Moment, trial archive.ShardCut) error {
-	damage, err := r.paced(r.at, readBackCost).ReadBack(ctx, m.Cut)
+	damage, err := r.service.paced(r.at, readBackCost).ReadBack(ctx, m.Cut)
 	if err = cmp.Or(err, r.reportDamage(ctx, m.Backup.ID, damage), damage.Err()); err != nil {
 		return err
 	}
-	r.trial.Lock()
-	defer r.trial.Unlock()
-	has, err := r.paced(r.at, restoreCost).Chain(trial.Chain).Contents(ctx)
+	r.service.trial.Lock()
+	defer r.service.trial.Unlock()
+	has, err := r.service.paced(r.at, restoreCost).Chain(trial.Chain).Contents(ctx)
 	if err == nil {
-		err = r.config.TrialRestore(ctx, has, trial)
+		err = r.service.config.TrialRestore(ctx, has, trial)
 	}
 	if err != nil {
 		return fmt.Errorf("trial restore of shard %d: %w", trial.Shard, err)
@@ -171,10 +171,10 @@ func (r *run) pruneLoop() {
 	var next, expiry time.Time
 	backoff := time.Duration(retryAfter)
 	r.whileScheduled(func(ctx context.Context, p Plan) {
-		since := r.node.Now().Add(-p.Schedule.Keep)
+		since := r.service.node.Now().Add(-p.Schedule.Keep)
 		changed := !p.Schedule.Since.Equal(schedule.Since) || p.Schedule.Keep != schedule.Keep
 		expired := !expiry.IsZero() && !expiry.After(since)
-		if !r.pruneNow.Swap(false) && !changed && !expired && r.now().Now().Before(next) {
+		if !r.pruneNow.Swap(false) && !changed && !expired && r.service.now().Now().Before(next) {
 			return
 		}
 		schedule = *p.Schedule
@@ -191,7 +191,7 @@ func (r *run) pruneLoop() {
 		if err == nil {
 			backoff = retryAfter
 		} else if ctx.Err() == nil {
-			r.node.Log.Warn("cannot prune the archive; will retry", "archive", r.location, "error", err)
+			r.service.node.Host.Log.Warn("cannot prune the archive; will retry", "archive", r.location, "error", err)
 			paces, backoff = backoff, min(2*backoff, 6*prunePaces) // each attempt may read a whole backup
 			if errors.Is(err, archive.ErrRejected) && len(survey.Expired) > 0 {
 				risk = "cannot delete expired backups from the archive: " + err.Error() +
@@ -199,7 +199,7 @@ func (r *run) pruneLoop() {
 			}
 		}
 		r.health.setRisk(riskRetention, risk)
-		next = r.now().Now().Add(paces * r.pace)
+		next = r.service.now().Now().Add(paces * r.service.pace)
 	})
 }
 
@@ -209,7 +209,7 @@ func (r *run) survey(ctx context.Context, schedule Schedule, since time.Time) (a
 	if err != nil {
 		return s, err
 	}
-	overdue := r.node.Now()
+	overdue := r.service.node.Now()
 	if len(s.Expired) > 0 && !s.Expiry.IsZero() && s.Expiry.Before(since) { // this survives a change of leader
 		overdue = slices.MaxFunc([]time.Time{s.Expiry.Add(schedule.Keep), schedule.Since}, time.Time.Compare)
 	}
@@ -228,21 +228,21 @@ func (r *run) survey(ctx context.Context, schedule Schedule, since time.Time) (a
 func (r *run) prune(ctx context.Context, since time.Time, keep time.Duration) error {
 	guard := func(ctx context.Context) error {
 		faultpoint.Reach(ctx, faultpoint.BackupPruning)
-		if _, err := r.checkOwner(ctx, r.at, false); err != nil || keep == 0 {
+		if _, err := r.service.checkOwner(ctx, r.at, false); err != nil || keep == 0 {
 			return err
 		}
-		p, err := r.plan()
+		p, err := r.service.plan()
 		if err == nil && (!p.schedules(r.location) || p.Schedule.Keep > keep || p.Schedule.AppendOnly) {
 			return errors.New("the schedule has changed")
 		}
 		return err
 	}
-	pruned, err := r.paced(r.at, readBackCost).Prune(ctx, archive.Retention{Since: since, Pause: r.pace, Guard: guard})
+	pruned, err := r.service.paced(r.at, readBackCost).Prune(ctx, archive.Retention{Since: since, Pause: r.service.pace, Guard: guard})
 	for _, id := range pruned.Backups {
-		r.node.Log.Info("deleted an expired backup", "backup", id)
+		r.service.node.Host.Log.Info("deleted an expired backup", "backup", id)
 	}
 	if warning := r.at.archive.VersioningWarning(); warning != "" && pruned.Bytes > 0 {
-		r.node.Log.Warn(warning, "archive", r.location)
+		r.service.node.Host.Log.Warn(warning, "archive", r.location)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func (s *Service) updateOwnership(ctx context.Context, change func(*ownership)) 
 func (s *Service) checkOwner(ctx context.Context, at place, scheduled bool) (archive.Writer, error) {
 	current, err := at.Writer(ctx)
 	if err != nil {
-		return current, fmt.Errorf("%s cannot read the archive: %w", nodeOf(s.node.Server), err)
+		return current, fmt.Errorf("%s cannot read the archive: %w", nodeOf(s.node.Host.Server), err)
 	}
 	o, err := s.updateOwnership(ctx, func(*ownership) {}) // read second: a token is recorded before it is written
 	switch {
@@ -106,7 +106,7 @@ func (r *run) claimArchive(ctx context.Context, current archive.Writer) error {
 	}
 	if r.writer.Epoch != current.Epoch+1 { // otherwise repeat the attempt that failed
 		token := rand.Text()[:16]
-		o, err := r.updateOwnership(ctx, func(o *ownership) {
+		o, err := r.service.updateOwnership(ctx, func(o *ownership) {
 			if o.Serial++; o.Tokens == nil {
 				o.Tokens = map[uint64]string{}
 			}

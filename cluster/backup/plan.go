@@ -111,7 +111,7 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 
 // plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
-	r := s.node.ShardByID(0).Local.Load()
+	r := s.node.Table.ShardByID(0).Local.Load()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
@@ -131,7 +131,7 @@ func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
 
 // updateRecord changes a JSON record of the control group. If the value stays the same, it is a linearizable read.
 func updateRecord[T any](ctx context.Context, node *control.Control, key record.Key, change func(*T) error) error {
-	_, err := node.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := node.Table.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		value, version, err := readRecord[T](v, key)
 		if err != nil {
 			return m, err
@@ -166,7 +166,7 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if rate != 0 && rate < minRate {
 		return reject("the rate must be at least %d KiB per second", minRate>>10)
 	}
-	if err := s.node.AwaitControl(ctx); err != nil {
+	if err := s.node.Table.AwaitControl(ctx); err != nil {
 		return err
 	}
 	if e := s.node.Directory.Load(); e.Version < shard.VersionBackups {
@@ -207,7 +207,7 @@ func (s *Service) checkDirectory(location string, mustExist bool) error {
 		case isInside(location, s.config.DataDir):
 			result <- reject("the archive must be outside the node's data directory, or it would be lost with the node")
 		case mustExist && errors.Is(err, fs.ErrNotExist):
-			result <- reject("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Server))
+			result <- reject("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Host.Server))
 		default:
 			result <- nil
 		}

@@ -50,7 +50,7 @@ type JobProgress struct {
 // progress returns the status of this node's runs, or nil if it does not lead the control group.
 func (s *Service) progress() *Progress {
 	p, err := s.plan()
-	if r := s.replicas()[0]; err != nil || r.Replica == nil || !r.Established() {
+	if r := s.replicas()[0]; err != nil || r.Replica == nil || !r.Replica.Established() {
 		return nil
 	}
 	standing := func(location string) (of Progress) {
@@ -81,7 +81,7 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if r.Plan, err = s.plan(); err != nil {
 		return r, err
 	}
-	if leader := s.node.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
+	if leader := s.node.Table.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		a, _ := s.send(ctx, leader, request{Progress: true}) // on failure Progress stays nil
@@ -93,7 +93,7 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 
 // CurrentReport is like Report, but its plan is linearizable, so it needs a quorum.
 func (s *Service) CurrentReport(ctx context.Context) (Report, error) {
-	if err := s.node.AwaitControl(ctx); err != nil {
+	if err := s.node.Table.AwaitControl(ctx); err != nil {
 		return Report{}, err
 	}
 	return s.Report(ctx)

@@ -27,7 +27,7 @@ import (
 //  1. ships the log and the cuts, if this is the schedule's archive (ship.go);
 //  2. advances the job for this archive (job.go), or requests one if a backup is due.
 type run struct {
-	*Service
+	service  *Service
 	location string
 	life     context.Context // cancelled by stop
 	stop     context.CancelFunc
@@ -84,13 +84,13 @@ func (r *run) loop() {
 		err := r.openAndStep()
 		if problem := r.publish(err); problem != logged && r.life.Err() == nil {
 			if logged = problem; problem != "" {
-				r.node.Log.Warn("backups are held up", "archive", r.location, "error", problem)
+				r.service.node.Host.Log.Warn("backups are held up", "archive", r.location, "error", problem)
 			}
 		}
 		if r.job != nil && err == nil {
-			r.wait(r.life, r.pace/4)
+			r.service.wait(r.life, r.service.pace/4)
 		} else {
-			r.wait(r.life, r.pace)
+			r.service.wait(r.life, r.service.pace)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (r *run) loop() {
 func (r *run) openAndStep() error {
 	ctx, cancel := context.WithTimeout(r.life, stepTimeout)
 	defer cancel()
-	p, err := r.plan()
+	p, err := r.service.plan()
 	if err != nil {
 		return err
 	}
@@ -114,10 +114,10 @@ func (r *run) openAndStep() error {
 			r.openFailed(ctx, p, err)
 			return err
 		}
-		r.heard, r.openedAt = last, r.now().Now()
+		r.heard, r.openedAt = last, r.service.now().Now()
 	}
 	if scheduled := p.schedules(r.location); scheduled && !p.Schedule.Since.Equal(r.marked) {
-		if _, err := r.updateOwnership(ctx, func(o *ownership) { o.Archive, o.Cluster = r.location, r.at.ID }); err != nil {
+		if _, err := r.service.updateOwnership(ctx, func(o *ownership) { o.Archive, o.Cluster = r.location, r.at.ID }); err != nil {
 			return err
 		}
 		r.marked = p.Schedule.Since
@@ -143,11 +143,11 @@ func (r *run) lastIn(p Plan) time.Time {
 func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 	r.health.reset()
 	if r.at.archive == nil {
-		if r.at, err = r.open(ctx, r.location); err != nil {
+		if r.at, err = r.service.open(ctx, r.location); err != nil {
 			return err
 		}
 	}
-	current, err := r.checkOwner(ctx, r.at, p.schedules(r.location))
+	current, err := r.service.checkOwner(ctx, r.at, p.schedules(r.location))
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 			written, journalDamage, err = backup.Cut, err, nil
 		}
 		if err == nil && current.Token != "" && current != r.writer {
-			err = r.checkNotBehind(ctx, r.at, current, written)
+			err = r.service.checkNotBehind(ctx, r.at, current, written)
 		}
 		if err != nil {
 			return err
@@ -170,7 +170,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 	}
 	r.health.setRisk(riskOwnership, "")
 	if !r.once.maintenance { // before the claim, for which a full archive has no space
-		r.once.maintenance = r.node.Run(r.monitorLoop) && r.node.Run(r.verifyLoop) && r.node.Run(r.pruneLoop)
+		r.once.maintenance = r.service.node.Host.Background.Run(r.monitorLoop) && r.service.node.Host.Background.Run(r.verifyLoop) && r.service.node.Host.Background.Run(r.pruneLoop)
 	}
 	if err := r.claimArchive(ctx, current); err != nil {
 		return err
@@ -179,7 +179,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 		return err
 	}
 	// An earlier cut would have told the replicas that the archive needs none of their logs.
-	r.once.cuts = r.once.cuts || r.node.Run(func() { r.cutLoop(r.life) })
+	r.once.cuts = r.once.cuts || r.service.node.Host.Background.Run(func() { r.cutLoop(r.life) })
 	return nil
 }
 
@@ -197,7 +197,7 @@ func (r *run) resume(ctx context.Context, backup *archive.Backup, written archiv
 	if r.job != nil {
 		r.job.prepared = time.Time{} // its tasks refer to the previous chains
 	}
-	if now := r.now().Now(); backup != nil {
+	if now := r.service.now().Now(); backup != nil {
 		upTo := written.Time
 		if written.Idle {
 			upTo = time.Time{} // unknown until the next cut; an old time would look like a delay
@@ -218,7 +218,7 @@ func (r *run) openFailed(ctx context.Context, p Plan, err error) {
 	}
 	if errors.Is(err, errForeign) {
 		r.chains = nil // lets the replicas compact their logs
-		r.once.conflict = r.once.conflict || r.at.PutConflict(ctx, r.node.Now()) == nil
+		r.once.conflict = r.once.conflict || r.at.PutConflict(ctx, r.service.node.Now()) == nil
 	}
 	if r.job != nil {
 		r.failIfHopeless(p, err)
@@ -228,11 +228,11 @@ func (r *run) openFailed(ctx context.Context, p Plan, err error) {
 func (r *run) cutLoop(ctx context.Context) {
 	var placed []archive.ShardCut // the shards last compared with the placement
 	for ctx.Err() == nil {
-		began, next := r.now().Now(), r.now().After(r.pace)
+		began, next := r.service.now().Now(), r.service.now().After(r.service.pace)
 		r.mu.Lock()
 		q := holdRequest{Archive: r.location, Keep: r.keep}
 		r.mu.Unlock()
-		cut, err := r.cut(ctx, q)
+		cut, err := r.service.cut(ctx, q)
 		if err == nil && !slices.EqualFunc(cut.Shards, placed, sameSlots) {
 			if err = r.isPlaced(cut); err == nil {
 				placed = cut.Shards
@@ -263,11 +263,11 @@ func sameSlots(a, b archive.ShardCut) bool {
 // isPlaced returns nil if the control group, as of a cut, lists the same shards as the cut. Just after a split it does
 // not, and a cluster restored from that cut would not open the new shard.
 func (r *run) isPlaced(cut archive.Cut) error {
-	replica := r.replicas()[0]
+	replica := r.service.replicas()[0]
 	if replica.Replica == nil {
 		return shard.ErrNoReplica
 	}
-	view, err := replica.State.View(cut.Shards[0].Index)
+	view, err := replica.Replica.State.View(cut.Shards[0].Index)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 	scheduled := p.schedules(r.location)
 	ships := scheduled && r.backup != nil && len(cuts) > 0
 	// The cuts before a job's final one belong to the previous backup.
-	if now := r.now().Now(); ships && (r.job != nil && r.job.ready || now.Sub(r.shipped) >= shipEvery*r.pace) {
+	if now := r.service.now().Now(); ships && (r.job != nil && r.job.ready || now.Sub(r.shipped) >= shipEvery*r.service.pace) {
 		err = r.ship(ctx, cuts, damage[archive.JournalDamage] != nil)
 		if mustReopen(err) {
 			return err
@@ -318,8 +318,8 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 		}
 		return cmp.Or(failed, err)
 	case scheduled && p.Job == nil && r.isDue(p):
-		if _, err := r.Create(ctx, Job{Archive: r.location, Rate: p.Schedule.Rate}); err != nil {
-			r.node.Log.Info("cannot start the scheduled backup yet", "error", err)
+		if _, err := r.service.Create(ctx, Job{Archive: r.location, Rate: p.Schedule.Rate}); err != nil {
+			r.service.node.Host.Log.Info("cannot start the scheduled backup yet", "error", err)
 			return err
 		}
 	}
@@ -328,8 +328,8 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 
 // isDue reports whether the schedule needs a backup, because of its interval or because shipping cannot continue.
 func (r *run) isDue(p Plan) bool {
-	now := r.node.Now()
-	if p.Failed != nil && p.Failed.Archive == r.location && now.Sub(p.Failed.Time) < retryAfter*r.pace {
+	now := r.service.node.Now()
+	if p.Failed != nil && p.Failed.Archive == r.location && now.Sub(p.Failed.Time) < retryAfter*r.service.pace {
 		return false
 	}
 	return r.needsBase() || now.Sub(r.backup.Time) >= p.Schedule.Every

@@ -66,7 +66,7 @@ func New(node *control.Control, config Config) *Service {
 func (s *Service) Run(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.node.ShardByID(0).Local.Load(); r != nil && r.Established() {
+		if r := s.node.Table.ShardByID(0).Local.Load(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue
@@ -87,10 +87,10 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		for _, location := range wanted {
 			if s.runs[location] == nil {
-				r := &run{Service: s, location: location}
+				r := &run{service: s, location: location}
 				r.life, r.stop = context.WithCancel(ctx)
 				s.runs[location] = r
-				s.node.Run(r.loop)
+				s.node.Host.Background.Run(r.loop)
 			}
 		}
 		s.mu.Unlock()
@@ -108,7 +108,7 @@ func (s *Service) wait(ctx context.Context, d time.Duration) bool {
 }
 
 // now returns the machine's clock, which measures intervals.
-func (s *Service) now() shard.Clock { return s.node.Clock.Base }
+func (s *Service) now() shard.Clock { return s.node.Host.Clock.Base }
 
 // maxArchives limits the number of cached archives.
 const maxArchives = 8
@@ -144,7 +144,7 @@ func (s *Service) noteRetry(location string, err error) {
 	}
 	if now := s.now().Now(); now.Sub(s.retryLogged) >= time.Minute {
 		s.retryLogged = now
-		s.node.Log.Warn("archive request failed; will retry", "archive", location, "error", err)
+		s.node.Host.Log.Warn("archive request failed; will retry", "archive", location, "error", err)
 	}
 }
 
@@ -178,7 +178,7 @@ func (s *Service) members() []placement.Node {
 // up returns the server names of the members that are believed to be alive.
 func (s *Service) up() (servers []string) {
 	for _, n := range s.members() {
-		if server := n.Server(); server.String() == s.node.Server || s.node.Peers.Alive(server) {
+		if server := n.Server(); server.String() == s.node.Host.Server || s.node.Host.Peers.Alive(server) {
 			servers = append(servers, server.String())
 		}
 	}
@@ -189,7 +189,7 @@ func (s *Service) up() (servers []string) {
 // node, and keys that differ between nodes. A node that does not respond is checked when it is asked to write.
 func (s *Service) probeAll(ctx context.Context, at place, job string) error {
 	if err := at.PutJob(ctx, job, s.now().Now()); err != nil {
-		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.node.Server), err)
+		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.node.Host.Server), err)
 	}
 	servers, probe := s.up(), at.address(at.JobName(job))
 	errs := make([]error, len(servers))

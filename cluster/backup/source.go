@@ -44,7 +44,7 @@ func (s *Service) claim(q holdRequest, replicas map[uint16]shard.BackupSource) {
 	now := s.now().Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
-		if renewed.from[id] = max(r.Visible.Load(), 1); q.Keep[id] != 0 {
+		if renewed.from[id] = max(r.Replica.Visible.Load(), 1); q.Keep[id] != 0 {
 			renewed.from[id] = min(renewed.from[id], q.Keep[id])
 		}
 	}
@@ -63,7 +63,7 @@ func (s *Service) claim(q holdRequest, replicas map[uint16]shard.BackupSource) {
 				claim.From = min(claim.From, from)
 			}
 		}
-		r.Shard.Unarchived.Store(&claim)
+		r.Replica.Shard.Unarchived.Store(&claim)
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Service) reach(ctx context.Context, at address) (place, error) {
 
 // ship writes one segment.
 func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
-	entries, err := consensus.ReadRange(s.node.Store.Log(uint32(q.Shard)), q.After, q.Through, archive.SegmentBytes)
+	entries, err := consensus.ReadRange(s.node.Host.Store.Log(uint32(q.Shard)), q.After, q.Through, archive.SegmentBytes)
 	if err == nil {
 		_, err = Decode(entries)
 	}
@@ -119,7 +119,7 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 // readFragment returns entries for the leader to write to the journal.
 func (s *Service) readFragment(q fetchRequest) (*fetched, error) {
 	limit := min(q.Limit, maxFragmentBytes)
-	entries, err := consensus.ReadRange(s.node.Store.Log(uint32(q.Shard)), q.After, q.Through, limit)
+	entries, err := consensus.ReadRange(s.node.Host.Store.Log(uint32(q.Shard)), q.After, q.Through, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -200,19 +200,19 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 		return nil, nil
 	}
 	r := s.replicas()[q.Shard]
-	if r.Replica == nil || r.State.AppliedIndex() < q.AtLeast {
+	if r.Replica == nil || r.Replica.State.AppliedIndex() < q.AtLeast {
 		return nil, nil
 	}
-	snapshot, err := r.State.Snapshot()
+	snapshot, err := r.Replica.State.Snapshot()
 	if err != nil {
 		return nil, err
 	}
 	chain := at.NewChain(q.Shard, q.Job)
-	writing, stop := context.WithCancelCause(r.Ctx)
+	writing, stop := context.WithCancelCause(r.Replica.Ctx)
 	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
 	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, EntryID: consensus.EntryID{Index: snapshot.Index(), Term: snapshot.Term()}}
 	w.progress.Low, w.progress.High = snapshot.Slots()
-	if !s.node.Run(func() {
+	if !s.node.Host.Background.Run(func() {
 		defer stop(nil)
 		err := errors.Join(s.writeBase(writing, w, snapshot, chain, q.Rate), snapshot.Close())
 		s.source.mu.Lock()
@@ -236,10 +236,10 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 		switch {
 		case s.abandoned(w.job, s.now().Now().Sub(asked)):
 			return errors.New("the leader has stopped asking about the base")
-		case s.node.Disk.IsReadOnly():
+		case s.node.Host.Disk.IsReadOnly():
 			return errors.New("its disk has too little space to keep a snapshot")
 		}
-		return s.node.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
+		return s.node.Host.Workers.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
 	}
 	manifest, err := snapshot.Manifest()
 	if err != nil {

@@ -42,15 +42,15 @@ func (g startup) gossipBarred(body []byte) error {
 	if err := json.Unmarshal(body, &names); err != nil {
 		return err
 	}
-	if g.Connections.Gossip != nil {
-		g.Connections.Gossip.SetBarred(names)
+	if g.control.Connections.Gossip != nil {
+		g.control.Connections.Gossip.SetBarred(names)
 	}
 	return nil
 }
 
 // stopBarred stops the node and persists the bar, so that it holds even if the node restarts while partitioned.
 func (g startup) stopBarred(by membership.Member) {
-	g.Fail(errors.Join(barredBy(by.ID), g.Store.Log(0).SetStable(BarredStableKey, []byte(by.ID))))
+	g.control.Fail(errors.Join(barredBy(by.ID), g.control.Host.Store.Log(0).SetStable(BarredStableKey, []byte(by.ID))))
 }
 
 func barredBy(node string) error {

@@ -39,7 +39,7 @@ func summarize(at time.Time, shown []time.Time) *shard.OtherClocks {
 type clockSample struct{ at, showed time.Time }
 
 // clockWatch compares the local clock with the peers' clocks.
-type clockWatch struct{ *Control }
+type clockWatch struct{ control *Control }
 
 // clockLoop polls the peers' clocks until ctx is done.
 func (g clockWatch) clockLoop(ctx context.Context) {
@@ -49,7 +49,7 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 		wait := clockSoon
 		if len(answers) > 0 {
 			// Compare this machine's clock with the others'.
-			now := g.Clock.Base.Now()
+			now := g.control.Host.Clock.Base.Now()
 			var shown []time.Time
 			for _, a := range answers {
 				if !a.showed.IsZero() {
@@ -57,17 +57,17 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 				}
 			}
 			others := summarize(now, shown)
-			g.Clock.Others.Store(others)
-			was := g.Clock.IsAhead() || g.Clock.IsBehind()
+			g.control.Host.Clock.Others.Store(others)
+			was := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind()
 			ahead := others.Ahead(now)
-			g.Clock.Ahead.Store(int64(ahead))
-			if is := g.Clock.IsAhead() || g.Clock.IsBehind(); is != was {
-				g.Log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation", "differ", is, "ahead_seconds", ahead.Seconds())
+			g.control.Host.Clock.Ahead.Store(int64(ahead))
+			if is := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind(); is != was {
+				g.control.Host.Log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation", "differ", is, "ahead_seconds", ahead.Seconds())
 			}
 			wait = clockEvery
 		}
 		select {
-		case <-g.Clock.Base.After(wait):
+		case <-g.control.Host.Clock.Base.After(wait):
 		case <-ctx.Done():
 			return
 		}
@@ -79,19 +79,19 @@ func (g clockWatch) askClocks(ctx context.Context, answers map[string]clockSampl
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	servers := map[string]string{} // by node
-	for _, m := range g.Connections.Gossip.Members() {
+	for _, m := range g.control.Connections.Gossip.Members() {
 		if m.Liveness == membership.Alive {
 			servers[m.ID] = placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()
 		}
 	}
 	if len(answers) == 0 { // the transport may reach peers that gossip cannot
-		for _, of := range g.Directory.Load().Nodes {
+		for _, of := range g.control.Directory.Load().Nodes {
 			if of.State != placement.Removed {
 				servers[of.ID] = of.Server().String()
 			}
 		}
 	}
-	delete(servers, g.identity.Node)
+	delete(servers, g.control.identity.Node)
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for id, server := range servers {
@@ -104,13 +104,13 @@ func (g clockWatch) askClocks(ctx context.Context, answers map[string]clockSampl
 		})
 	}
 	asking.Wait()
-	now := g.Clock.Base.Now()
+	now := g.control.Host.Clock.Base.Now()
 	maps.DeleteFunc(answers, func(_ string, a clockSample) bool { return now.Sub(a.at) > clockKept })
 }
 
 func (g clockWatch) askClock(ctx context.Context, server string) (a clockSample, err error) {
-	answer, err := g.Connections.Call(ctx, server, shard.CallClock, nil)
-	a.at = g.Clock.Base.Now()
+	answer, err := g.control.Connections.Call(ctx, server, shard.CallClock, nil)
+	a.at = g.control.Host.Clock.Base.Now()
 	if errors.Is(err, transport.ErrRemote) {
 		return a, nil
 	}
@@ -131,5 +131,5 @@ func (g clockWatch) askClock(ctx context.Context, server string) (a clockSample,
 // HandleClock handles shard.CallClock. It returns the uncorrected system time, so that nodes cannot amplify each
 // other's errors.
 func (g *Control) HandleClock() []byte {
-	return binary.AppendVarint(nil, g.Clock.Base.Now().UnixMicro())
+	return binary.AppendVarint(nil, g.Host.Clock.Base.Now().UnixMicro())
 }

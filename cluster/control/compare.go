@@ -56,12 +56,15 @@ type (
 	}
 )
 
+// Comparer checks that the replicas of each shard hold the same data.
+type Comparer struct{ control *Control }
+
 // CompareReplicas compares the checksums of every shard's replicas at a common log index, while the cluster keeps
 // serving. It calls report sequentially with the progress.
-func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) error {
+func (g Comparer) CompareReplicas(ctx context.Context, report func(Comparison)) error {
 	var done [record.ControlSlot + 1]bool // by slot, to tolerate concurrent splits and merges
 	for {
-		shards := g.Shards()
+		shards := g.control.Table.Shards()
 		next := slices.IndexFunc(shards, func(s *shard.Shard) bool { c := s.Claim(); return slices.Contains(done[c.Low:c.High+1], false) })
 		if next < 0 {
 			return nil
@@ -84,15 +87,15 @@ func (g *Control) CompareReplicas(ctx context.Context, report func(Comparison)) 
 }
 
 // awaitReplicas returns a shard's replicas, waiting for the planner to record them if the shard is new.
-func (g *Control) awaitReplicas(ctx context.Context, s *shard.Shard) []placement.Replica {
+func (g Comparer) awaitReplicas(ctx context.Context, s *shard.Shard) []placement.Replica {
 	const pause, patience = 50 * time.Millisecond, 10 * time.Second
 	for waited := time.Duration(0); ; waited += pause {
-		replicas := g.Directory.Load().Placement.ReplicasOf(placement.ShardID(s.ID))
+		replicas := g.control.Directory.Load().Placement.ReplicasOf(placement.ShardID(s.ID))
 		if len(replicas) > 0 || s.IsRetired() || waited >= patience {
 			return replicas
 		}
 		select {
-		case <-g.Clock.Base.After(pause):
+		case <-g.control.Host.Clock.Base.After(pause):
 		case <-ctx.Done():
 			return nil
 		}
@@ -101,12 +104,12 @@ func (g *Control) awaitReplicas(ctx context.Context, s *shard.Shard) []placement
 
 // compareShard compares one shard and reports whether it must be retried at a later index. Unreachable replicas are
 // skipped and named in the final report.
-func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, report func(Comparison)) (again bool) {
+func (g Comparer) compareShard(ctx context.Context, s *shard.Shard, last bool, report func(Comparison)) (again bool) {
 	c := Comparison{Shard: placement.ShardID(s.ID)}
 	var silent []string
 	for _, r := range g.awaitReplicas(ctx, s) {
 		switch {
-		case g.Connections.Alive(r.Server):
+		case g.control.Connections.Alive(r.Server):
 			c.Replicas = append(c.Replicas, r.Server)
 		case s.ID > 0 || r.Role == placement.Voter:
 			silent = append(silent, r.Server.Node)
@@ -144,7 +147,7 @@ func (g *Control) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 	return false
 }
 
-func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Comparison, low, high record.Slot) (collected bool) {
+func (g Comparer) compareRange(ctx context.Context, s *shard.Shard, c *Comparison, low, high record.Slot) (collected bool) {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	q := checksumRequest{s.ID, c.At, low, high}
@@ -153,11 +156,11 @@ func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Compariso
 	for i, server := range c.Replicas {
 		asking.Go(func() {
 			errs[i] = g.askReplica(ctx, placement.ShardID(q.Shard), server, func(ctx context.Context) (err error) {
-				if server.String() == g.Server {
+				if server.String() == g.control.Host.Server {
 					answers[i], err = g.checksums(ctx, q)
 					return err
 				}
-				return g.CallJSON(ctx, server.String(), shard.CallChecksum, q, &answers[i])
+				return g.control.Host.CallJSON(ctx, server.String(), shard.CallChecksum, q, &answers[i])
 			})
 		})
 	}
@@ -182,7 +185,7 @@ func (g *Control) compareRange(ctx context.Context, s *shard.Shard, c *Compariso
 
 // askReplica retries ask until the replica is open. It stops if the server becomes unreachable or is no longer assigned
 // the shard.
-func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server placement.Server, ask func(context.Context) error) error {
+func (g Comparer) askReplica(ctx context.Context, id placement.ShardID, server placement.Server, ask func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -194,7 +197,7 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 			case <-ctx.Done():
 				return
 			}
-			if !g.Connections.Alive(server) {
+			if !g.control.Connections.Alive(server) {
 				cancel(errors.New("it became unreachable"))
 			}
 		}
@@ -205,11 +208,11 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 			return context.Cause(ctx)
 		}
 		holds := func(r placement.Replica) bool { return r.Server == server }
-		if !errors.Is(err, shard.ErrNoReplica) || !slices.ContainsFunc(g.Directory.Load().Placement.ReplicasOf(id), holds) {
+		if !errors.Is(err, shard.ErrNoReplica) || !slices.ContainsFunc(g.control.Directory.Load().Placement.ReplicasOf(id), holds) {
 			return err
 		}
 		select {
-		case <-g.Clock.Base.After(openingEvery):
+		case <-g.control.Host.Clock.Base.After(openingEvery):
 		case <-ctx.Done():
 			return err
 		}
@@ -217,8 +220,8 @@ func (g *Control) askReplica(ctx context.Context, id placement.ShardID, server p
 }
 
 // checksums computes the local replica's checksum of a slot range at a log index.
-func (g *Control) checksums(ctx context.Context, q checksumRequest) (checksumResponse, error) {
-	s := g.ShardByID(q.Shard)
+func (g Comparer) checksums(ctx context.Context, q checksumRequest) (checksumResponse, error) {
+	s := g.control.Table.ShardByID(q.Shard)
 	if s == nil {
 		return checksumResponse{}, shard.ErrNoReplica
 	}

@@ -42,26 +42,26 @@ func (g startup) openGossip(c *Network, belongs bool) (err error) {
 		profile = membership.Loopback
 	}
 	// Bootstrap nodes must agree on these, because each computes the initial placement independently.
-	terms, _ := json.Marshal(formation{Shards: g.config.Shards, Settings: g.config.Settings}) // cannot fail
-	g.Connections.Gossip, err = membership.Start(membership.Config{
+	terms, _ := json.Marshal(formation{Shards: g.control.config.Shards, Settings: g.control.config.Settings}) // cannot fail
+	g.control.Connections.Gossip, err = membership.Start(membership.Config{
 		Node: membership.Node{
-			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
-			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: g.config.Version,
+			ID: g.control.identity.Node, Incarnation: g.control.identity.Incarnation, DataCentre: g.control.Host.DataCentre,
+			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: g.control.config.Version,
 		},
 		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, BootstrapDelay: c.Listen,
 		Transport: c.GossipTransport, Keys: c.Keys, Insecure: len(c.Keys) == 0, Cluster: c.Cluster,
-		Profile: profile, OnEvent: g.onGossipEvent, ShouldReconnect: g.shouldReconnect, Logger: g.Log,
+		Profile: profile, OnEvent: g.onGossipEvent, ShouldReconnect: g.shouldReconnect, Logger: g.control.Host.Log,
 	})
-	close(g.Connections.gossiping)
+	close(g.control.Connections.gossiping)
 	if err == nil && c.OnGossip != nil {
-		c.OnGossip(g.Connections.Gossip.Address())
+		c.OnGossip(g.control.Connections.Gossip.Address())
 	}
 	return err
 }
 
 // shouldReconnect reports whether gossip should try to reconnect to a node, which it does unless the node was removed.
 func (g startup) shouldReconnect(node string) bool {
-	known, found := g.Directory.Load().Node(node)
+	known, found := g.control.Directory.Load().Node(node)
 	return !found || known.State != placement.Removed
 }
 
@@ -69,10 +69,10 @@ func (g startup) shouldReconnect(node string) bool {
 // incarnation of this node. Otherwise the peer has a new incarnation that gossip may not know yet.
 func (g startup) onNewIncarnation(other transport.Peer, called bool) {
 	if called {
-		g.Connections.Gossip.SuspendBootstrap(other.Node)
+		g.control.Connections.Gossip.SuspendBootstrap(other.Node)
 		return
 	}
-	g.Connections.Gossip.Seek(other.Node, other.Incarnation)
+	g.control.Connections.Gossip.Seek(other.Node, other.Incarnation)
 }
 
 // ErrDuplicateNode means that an older process is running with this node's ID, for example from a copy of its data directory.
@@ -81,16 +81,16 @@ var ErrDuplicateNode = errors.New("cluster: another process is this node")
 // onGossipEvent handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID, which
 // could otherwise vote twice.
 func (g startup) onGossipEvent(e membership.Event) {
-	<-g.Connections.gossiping // events can arrive before Start returns
-	g.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
+	<-g.control.Connections.gossiping // events can arrive before Start returns
+	g.control.Host.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
 	if e.Kind == membership.Barred {
 		g.stopBarred(e.Member)
 	}
 	if e.MustStop() {
-		g.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
+		g.control.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
 	}
-	g.Connections.RefreshLiveness()
-	g.Directory.nudge()
+	g.control.Connections.RefreshLiveness()
+	g.control.Directory.nudge()
 }
 
 func (g startup) openTransport(c *Network) (err error) {
@@ -102,12 +102,12 @@ func (g startup) openTransport(c *Network) (err error) {
 		}
 	}
 	config := transport.Config{
-		Cluster: c.Cluster, Self: transport.Peer{Node: g.identity.Node, Incarnation: g.identity.Incarnation},
+		Cluster: c.Cluster, Self: transport.Peer{Node: g.control.identity.Node, Incarnation: g.control.identity.Incarnation},
 		Address: c.PeerAddress, Listener: c.Peer, Dial: dial, TLS: c.TLS, Insecure: c.TLS == nil,
-		Resolve: g.Connections.addressOf, OnIncarnationMismatch: g.onNewIncarnation, Logger: g.Log,
+		Resolve: g.control.Connections.addressOf, OnIncarnationMismatch: g.onNewIncarnation, Logger: g.control.Host.Log,
 	}
-	g.config.ConfigureTransport(&config)
-	g.Connections.Transport, err = transport.Open(config)
+	g.control.config.ConfigureTransport(&config)
+	g.control.Connections.Transport, err = transport.Open(config)
 	return err
 }
 
@@ -253,21 +253,21 @@ func (w *Connections) Close() error {
 
 // rejoinGossip rejoins gossip in the background, using both the configured addresses and those in the control group.
 func (g startup) rejoinGossip(ctx context.Context) {
-	addresses := append([]string(nil), g.config.Network.Join...)
-	for _, known := range g.Directory.Load().Nodes {
-		if known.ID != g.identity.Node && known.State != placement.Removed && known.Addresses.Gossip != "" {
+	addresses := append([]string(nil), g.control.config.Network.Join...)
+	for _, known := range g.control.Directory.Load().Nodes {
+		if known.ID != g.control.identity.Node && known.State != placement.Removed && known.Addresses.Gossip != "" {
 			addresses = append(addresses, known.Addresses.Gossip)
 		}
 	}
 	if len(addresses) == 0 {
 		return
 	}
-	g.Run(func() {
+	g.control.Host.Background.Run(func() {
 		late := time.AfterFunc(waitsQuietly, func() {
-			g.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.joinWaitReason())
+			g.control.Host.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.joinWaitReason())
 		})
 		defer late.Stop()
-		_ = g.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done
+		_ = g.control.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done
 	})
 }
 

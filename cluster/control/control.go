@@ -15,10 +15,15 @@ import (
 // Control is a node's control plane. It bootstraps or joins the cluster, tracks the control group's state, and executes
 // operator commands.
 type Control struct {
-	*shard.Host
-	*shard.Table
-	*jobs.Manager
-	sizing
+	Host  *shard.Host
+	Table *shard.Table
+	Jobs  *jobs.Manager
+
+	// These parts execute operator commands. They have no state of their own.
+	Operator Operator
+	Sizing   Sizing
+	Comparer Comparer
+
 	Connections Connections
 	Directory   Directory
 	First       placement.Placement // the initial placement, on bootstrap nodes
@@ -34,9 +39,9 @@ type Control struct {
 
 // New creates a Control and installs its peer transport and directory in h. Call Connect next.
 func New(h *shard.Host, t *shard.Table, all *jobs.Manager, c Config) *Control {
-	g := &Control{Host: h, Table: t, Manager: all, config: c, failed: make(chan error, 1)}
+	g := &Control{Host: h, Table: t, Jobs: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
-	g.sizing = sizing{g}
+	g.Operator, g.Sizing, g.Comparer = Operator{g}, Sizing{g}, Comparer{g}
 	g.changed = g.Directory.Watch()
 	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.honoursLeases
 	return g
@@ -48,21 +53,21 @@ func (g *Control) ContactPeers() (end func()) {
 	if g.config.Network == nil {
 		return func() {}
 	}
-	g.Run(func() { clockWatch{g}.clockLoop(g.Ctx) })
-	opening, end := context.WithCancel(g.Ctx)
+	g.Host.Background.Run(func() { clockWatch{g}.clockLoop(g.Host.Background.Ctx) })
+	opening, end := context.WithCancel(g.Host.Background.Ctx)
 	startup{g}.rejoinGossip(opening)
 	return end
 }
 
 // StartLoops starts the background loops, which run until the node closes.
 func (g *Control) StartLoops() {
-	g.Run(func() { g.planLoop(g.Ctx) })
+	g.Host.Background.Run(func() { g.planLoop(g.Host.Background.Ctx) })
 	if g.config.Network == nil {
 		return
 	}
-	startup{g}.rejoinGossip(g.Ctx) // now including the addresses in the control group
+	startup{g}.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
 	if g.config.Exchange != nil {
-		g.Run(func() { g.exchangeLoop(g.Ctx, g.config.Exchange) })
+		g.Host.Background.Run(func() { g.exchangeLoop(g.Host.Background.Ctx, g.config.Exchange) })
 	}
 }
 
@@ -71,7 +76,7 @@ func (g *Control) Failed() <-chan error { return g.failed }
 
 // Fail reports a fatal error.
 func (g *Control) Fail(err error) {
-	g.Log.Error("fatal error; stopping the node", "error", err)
+	g.Host.Log.Error("fatal error; stopping the node", "error", err)
 	select {
 	case g.failed <- err:
 	default:
@@ -79,7 +84,7 @@ func (g *Control) Fail(err error) {
 }
 
 // Now returns the cluster time, the source of all record timestamps. Never compare it with the system clock.
-func (g *Control) Now() time.Time { return g.Clock.Now() }
+func (g *Control) Now() time.Time { return g.Host.Clock.Now() }
 
 // AdvanceClock moves the cluster clock forward on every node, then waits for the timers that become due and for their
 // events; see jobs.Manager.RunDue. Only the sandbox calls it.
@@ -87,7 +92,7 @@ func (g *Control) AdvanceClock(ctx context.Context, by time.Duration) error {
 	if err := g.setClock(ctx, func(offset time.Duration) time.Duration { return offset + by }); err != nil {
 		return err
 	}
-	return g.RunDue(ctx)
+	return g.Jobs.RunDue(ctx)
 }
 
 // ResetClock clears the cluster clock's offset. Wipe must follow, because only it resets the shards' timestamps.
@@ -104,7 +109,7 @@ func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Du
 // setRecord updates a control group record in a transaction. change may be called more than once, and returns nil to
 // leave the record unchanged.
 func (g *Control) setRecord(ctx context.Context, key record.Key, change func(old []byte) ([]byte, error)) error {
-	_, err := g.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Table.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		err = changeRecord(&m, v, key, change)
 		return m, err
 	})
@@ -130,7 +135,7 @@ func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change fu
 // resets the shards' timestamps. Only the sandbox calls it.
 func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 	keep = append(keep, record.Settings, record.ShardComposites)
-	for _, s := range g.Shards() {
+	for _, s := range g.Table.Shards() {
 		result, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep}, shard.Turn{})
 		if err != nil {
 			return err

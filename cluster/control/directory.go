@@ -169,12 +169,12 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	var err error
 	switch {
 	case key == clockKey():
-		g.Clock.Offset.Store(int64(clockOffset(body)))
-		g.WakeTimers()
+		g.Host.Clock.Offset.Store(int64(clockOffset(body)))
+		g.Jobs.WakeTimers()
 	case key == placementKey():
 		var p placement.Placement
 		if p, err = placement.DecodePlacement(body); err == nil {
-			g.ApplyClaims(claimsIn(p)...) // first, so that every shard in the directory is routable
+			g.Table.ApplyClaims(claimsIn(p)...) // first, so that every shard in the directory is routable
 			g.Directory.update(func(e *ClusterState) { e.Placement, e.Stored = p, true })
 		}
 	case key == ancestorsKey():
@@ -216,7 +216,7 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 		}
 	}
 	if err != nil {
-		g.Log.Error("a record of the control group cannot be read", "record", string(key.Subject), "error", err)
+		g.Host.Log.Error("a record of the control group cannot be read", "record", string(key.Subject), "error", err)
 	}
 }
 
@@ -225,7 +225,7 @@ var ErrRemoved = errors.New("cluster: this node was removed; it can join as a ne
 
 // isRemoved reports whether the record marks this server as removed.
 func (g *Control) isRemoved(of placement.Node) bool {
-	return of.State == placement.Removed && of.Server().String() == g.Server
+	return of.State == placement.Removed && of.Server().String() == g.Host.Server
 }
 
 // removedTime is how long a removed node keeps running, so that it can respond to the request that removed it.
@@ -237,11 +237,11 @@ func (g *Control) stopIfRemoved(of placement.Node) {
 	if !g.isRemoved(of) {
 		return
 	}
-	g.Run(func() {
+	g.Host.Background.Run(func() {
 		select {
-		case <-g.Clock.Base.After(removedTime):
+		case <-g.Host.Clock.Base.After(removedTime):
 			g.Fail(ErrRemoved)
-		case <-g.Ctx.Done():
+		case <-g.Host.Background.Ctx.Done():
 		}
 	})
 }

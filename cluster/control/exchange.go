@@ -11,7 +11,7 @@ import (
 func (g *Control) exchangeLoop(ctx context.Context, t *PeriodicExchange) {
 	for {
 		select {
-		case <-shard.OnTick(g.Clock.Base, t.Every):
+		case <-shard.OnTick(g.Host.Clock.Base, t.Every):
 		case <-ctx.Done():
 			return
 		}
@@ -33,11 +33,11 @@ func (g *Control) fetchPayloads(ctx context.Context, t *PeriodicExchange) {
 	}
 	var asking sync.WaitGroup
 	for server := range *live {
-		if server == g.Server {
+		if server == g.Host.Server {
 			continue
 		}
 		asking.Go(func() {
-			if told, err := g.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
+			if told, err := g.Host.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
 				t.OnReceive(server, told)
 			}
 		})

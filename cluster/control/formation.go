@@ -54,13 +54,13 @@ func (g *Control) BootstrapInfo() BootstrapInfo {
 // Connect rejoins or joins a cluster or, if founds is set, may bootstrap one with the expected nodes. Without a
 // Network, the node forms a cluster of one.
 func (g *Control) Connect(ctx context.Context, identity placement.Server, founds bool) error {
-	g.identity, g.Server = identity, identity.String()
+	g.identity, g.Host.Server = identity, identity.String()
 	if g.config.Network != nil && !founds {
 		joins := *g.config.Network
 		joins.Expect = 0
 		g.config.Network = &joins
 	}
-	if by, err := g.Store.Log(0).Stable(BarredStableKey); err != nil {
+	if by, err := g.Host.Store.Log(0).Stable(BarredStableKey); err != nil {
 		return err
 	} else if len(by) > 0 {
 		return barredBy(string(by))
@@ -97,20 +97,20 @@ func (g *Control) Connect(ctx context.Context, identity placement.Server, founds
 }
 
 // startup groups the startup methods, which open gossip and the transport and then bootstrap, join or rejoin a cluster.
-type startup struct{ *Control }
+type startup struct{ control *Control }
 
 func (g startup) loadFormation() (formed formation, known bool, err error) {
-	raw, err := g.Store.Log(0).Stable(formationNote)
+	raw, err := g.control.Host.Store.Log(0).Stable(formationNote)
 	if err != nil || raw == nil {
 		return formed, false, err
 	}
 	if err := json.Unmarshal(raw, &formed); err != nil {
 		return formed, false, fmt.Errorf("cluster: reading the bootstrap record of the data directory: %w", err)
 	}
-	if asked := g.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 && !formed.Restored {
+	if asked := g.control.config.Asked; asked != 0 && asked != formed.Shards && len(formed.Founders) > 0 && !formed.Restored {
 		return formed, false, fmt.Errorf("cluster: the data folder began with %d shards, not %d: the setting counts at the first start, and cluster split makes more", formed.Shards, asked)
 	}
-	if g.config.Network == nil && len(formed.Founders) != 1 {
+	if g.control.config.Network == nil && len(formed.Founders) != 1 {
 		return formed, false, ErrNotStandalone
 	}
 	return formed, true, nil
@@ -121,11 +121,11 @@ var ErrNotStandalone = errors.New("cluster: the data folder belongs to one of se
 
 // form bootstraps or joins a cluster on the node's first start, and stores the result.
 func (g startup) form(ctx context.Context) (formed formation, err error) {
-	c := g.config.Network
+	c := g.control.config.Network
 	switch {
 	case c == nil:
 		formed = g.bootstrap([]membership.Member{{Node: membership.Node{
-			ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre, Peer: g.Server,
+			ID: g.control.identity.Node, Incarnation: g.control.identity.Incarnation, DataCentre: g.control.Host.DataCentre, Peer: g.control.Host.Server,
 		}}})
 	default:
 		formed, err = g.formWith(ctx, c)
@@ -141,13 +141,13 @@ func (g startup) saveFormation(formed formation) error {
 	if err != nil {
 		return err
 	}
-	return g.Store.Log(0).SetStable(formationNote, raw)
+	return g.control.Host.Store.Log(0).SetStable(formationNote, raw)
 }
 
 func (g startup) formWith(ctx context.Context, c *Network) (formation, error) {
 	if len(c.Join) > 0 {
 		over := g.reportWaiting(g.joinWaitReason)
-		err := g.Connections.Gossip.Join(ctx, c.Join)
+		err := g.control.Connections.Gossip.Join(ctx, c.Join)
 		over()
 		if err != nil {
 			return formation{}, fmt.Errorf("cluster: join: %w", err)
@@ -157,7 +157,7 @@ func (g startup) formWith(ctx context.Context, c *Network) (formation, error) {
 		return g.joinCluster(ctx)
 	}
 	over := g.reportWaiting(g.bootstrapWaitReason)
-	members, err := g.Connections.Gossip.WaitForExpected(ctx, c.Expect)
+	members, err := g.control.Connections.Gossip.WaitForExpected(ctx, c.Expect)
 	over()
 	if errors.Is(err, membership.ErrClusterExists) {
 		return g.joinCluster(ctx)
@@ -169,7 +169,7 @@ func (g startup) formWith(ctx context.Context, c *Network) (formation, error) {
 }
 
 func (g startup) bootstrap(members []membership.Member) formation {
-	formed := formation{Shards: g.config.Shards, Settings: g.config.Settings}
+	formed := formation{Shards: g.control.config.Shards, Settings: g.control.config.Settings}
 	var ids []string
 	for _, m := range members {
 		formed.Founders = append(formed.Founders, placement.Node{
@@ -180,7 +180,7 @@ func (g startup) bootstrap(members []membership.Member) formation {
 	}
 	// This is the only sign of a mistake if the node should have joined a cluster, or all bootstrap nodes lost their
 	// disks.
-	g.Log.Info("a new cluster is formed, without data: if these nodes had data, check that their data directories are mounted", "nodes", ids, "shards", formed.Shards)
+	g.control.Host.Log.Info("a new cluster is formed, without data: if these nodes had data, check that their data directories are mounted", "nodes", ids, "shards", formed.Shards)
 	return formed
 }
 
@@ -191,8 +191,8 @@ func (g startup) planInitial(formed formation) error {
 	if err != nil {
 		return err
 	}
-	g.First = first
-	g.Directory.update(func(e *ClusterState) {
+	g.control.First = first
+	g.control.Directory.update(func(e *ClusterState) {
 		e.Placement, e.Settings = first, formed.Settings
 		for _, founder := range formed.Founders {
 			e.setNode(founder)
@@ -250,7 +250,7 @@ const (
 // joinCluster sends join requests to live peers until one obtains a decision from the control group. The cluster's
 // settings then override this node's.
 func (g startup) joinCluster(ctx context.Context) (formation, error) {
-	self, began := g.self(placement.Joining), g.Clock.Base.Now()
+	self, began := g.control.self(placement.Joining), g.control.Host.Clock.Base.Now()
 	var refused atomic.Pointer[string]
 	over := g.reportWaiting(func() string {
 		if why := refused.Load(); why != nil {
@@ -260,18 +260,18 @@ func (g startup) joinCluster(ctx context.Context) (formation, error) {
 	})
 	defer over()
 	for {
-		for _, m := range g.Connections.Gossip.Members() {
-			if m.ID == g.identity.Node || m.Liveness != membership.Alive {
+		for _, m := range g.control.Connections.Gossip.Members() {
+			if m.ID == g.control.identity.Node || m.Liveness != membership.Alive {
 				continue
 			}
 			var answer joinResponse
 			server := string(transport.Peer{Node: m.ID, Incarnation: m.Incarnation}.ServerID())
-			if err := g.CallJSON(ctx, server, shard.CallJoin, joinRequest{self, g.config.Knows}, &answer); err != nil {
+			if err := g.control.Host.CallJSON(ctx, server, shard.CallJoin, joinRequest{self, g.control.config.Knows}, &answer); err != nil {
 				why := fmt.Sprintf("%s does not let the node in yet: %v", m.ID, err)
 				refused.Store(&why)
 				continue
 			}
-			if answer.Refused == refusedTaken && g.Clock.Base.Now().Sub(began) < takenTime {
+			if answer.Refused == refusedTaken && g.control.Host.Clock.Base.Now().Sub(began) < takenTime {
 				why := answer.Refused
 				refused.Store(&why)
 				continue // gossip may not have detected the previous incarnation's failure
@@ -282,8 +282,8 @@ func (g startup) joinCluster(ctx context.Context) (formation, error) {
 			return formation{Shards: answer.Shards, Founders: answer.Founders, Settings: answer.Settings}, nil
 		}
 		select {
-		case <-g.Clock.Base.After(joinEvery):
-		case err := <-g.failed: // gossip may detect a duplicate ID first
+		case <-g.control.Host.Clock.Base.After(joinEvery):
+		case err := <-g.control.failed: // gossip may detect a duplicate ID first
 			return formation{}, err
 		case <-ctx.Done():
 			return formation{}, fmt.Errorf("cluster: not let in: %w", ctx.Err())
@@ -294,7 +294,7 @@ func (g startup) joinCluster(ctx context.Context) (formation, error) {
 // self returns this node's record for the control group.
 func (g *Control) self(state placement.State) placement.Node {
 	self := placement.Node{
-		ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.DataCentre,
+		ID: g.identity.Node, Incarnation: g.identity.Incarnation, DataCentre: g.Host.DataCentre,
 		State: state, Version: g.config.Version,
 	}
 	if c := g.config.Network; c != nil {
@@ -309,7 +309,7 @@ var ErrNotAdmitted = errors.New("cluster: not admitted")
 // admitNode handles a join request. A known node that returns with an empty disk supersedes its previous incarnation,
 // whose replicas are replaced. A new or previously removed node stays in the joining state until an operator adds it.
 func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinResponse, error) {
-	if err := g.AwaitControl(ctx); err != nil {
+	if err := g.Table.AwaitControl(ctx); err != nil {
 		return joinResponse{}, err
 	}
 	e, asks := g.Directory.Load(), request.Node
@@ -340,7 +340,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 		}
 		return placement.EncodeNode(next)
 	}
-	_, err := g.Update(ctx, nodeKey(asks.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Table.Update(ctx, nodeKey(asks.ID).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Write the version first, because a node without one counts as the oldest release.
 		err = errors.Join(
 			g.changeVersion(&m, v, asks.ID, request.Knows),
@@ -378,7 +378,7 @@ func (g *Control) readmit(was, asks placement.Node) (next placement.Node, refuse
 // storeFirst writes the first placement into the control group, once.
 func (g *Control) storeFirst(ctx context.Context) error {
 	e := g.Directory.Load()
-	_, err := g.Update(ctx, placementKey().Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Table.Update(ctx, placementKey().Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		if _, found, err := v.Get(placementKey()); found || err != nil {
 			return m, err
 		}

@@ -31,10 +31,10 @@ type groupsResponse struct {
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
 // back.
 func (g *Control) groups() (says groupsResponse) {
-	self, _ := placement.ParseServer(g.Server)
+	self, _ := placement.ParseServer(g.Host.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
 	says.Notices = g.config.Notices()
-	for _, s := range g.Shards() {
+	for _, s := range g.Table.Shards() {
 		r := s.Local.Load()
 		if r == nil || r.Group() == nil {
 			continue
@@ -43,7 +43,7 @@ func (g *Control) groups() (says groupsResponse) {
 			says.Holding = append(says.Holding, s.ID)
 		}
 		term, _, leading := r.Tenure()
-		members := r.Group().Members()
+		members := r.Group().Membership.Members()
 		if !leading || !members.Committed || r.Pace.IsStuck.Load() {
 			continue
 		}
@@ -65,8 +65,8 @@ func (g *Control) groups() (says groupsResponse) {
 			}
 			led.Servers = append(led.Servers, placement.Replica{Shard: led.Shard, Server: server, Role: role})
 			// A returning server may be barred from voting until it has the entry that added it; see consensus.Leave.
-			has := r.Matches.In(term, of.ID)
-			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.Reports.CaughtUp(string(of.ID)) {
+			has := r.AsLeader.Matches.In(term, of.ID)
+			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.AsLeader.Reports.CaughtUp(string(of.ID)) {
 				led.CaughtUp = append(led.CaughtUp, server)
 			}
 			if role == placement.Voter && server != self && has < members.Index {
@@ -74,11 +74,11 @@ func (g *Control) groups() (says groupsResponse) {
 			}
 		}
 		says.Leads = append(says.Leads, led)
-		if from := r.Origins.Shares(g.Clock.Base.Now()); len(from) > 0 {
+		if from := r.AsLeader.Origins.Shares(g.Host.Clock.Base.Now()); len(from) > 0 {
 			says.Origins[s.ID] = from
 		}
 	}
-	says.Claims = g.Claims() // read last, so that they are as recent as the configurations
+	says.Claims = g.Table.Claims() // read last, so that they are as recent as the configurations
 	return says
 }
 
@@ -90,13 +90,13 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 	for i, of := range nodes {
 		server := of.Server().String()
 		switch {
-		case server == g.Server:
+		case server == g.Host.Server:
 			says[i] = g.groups()
 		case !of.Down:
 			asking.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				if g.CallJSON(ctx, server, shard.CallGroups, struct{}{}, &says[i]) != nil {
+				if g.Host.CallJSON(ctx, server, shard.CallGroups, struct{}{}, &says[i]) != nil {
 					says[i], nodes[i].Down = groupsResponse{}, true // the next round retries
 				}
 			})
@@ -111,7 +111,7 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 	holding := map[placement.ShardID][]placement.Server{}
 	var notices []placement.Problem
 	for i, said := range says {
-		g.ApplyClaims(said.Claims...)
+		g.Table.ApplyClaims(said.Claims...)
 		for _, notice := range said.Notices {
 			notice.Node = nodes[i].ID
 			notice.Text = fmt.Sprintf("%s (%s): %s", nodes[i].ID, nodes[i].DataCentre, notice.Text)

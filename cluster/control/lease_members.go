@@ -32,7 +32,7 @@ func (g *Control) honoursLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
 	}
-	if g.ReadLeases.Begun.Load() || (registration{g}).leasesAreDue() || !g.registered.Load() {
+	if g.Host.ReadLeases.Begun.Load() || (registration{g}).leasesAreDue() || !g.registered.Load() {
 		return true
 	}
 	e := g.Directory.Load()
@@ -46,26 +46,26 @@ func (g *Control) honoursLeases() bool {
 
 // leasesAreDue reports whether automatic mode should now enable leases because there are several data centres.
 func (g registration) leasesAreDue() bool {
-	return g.ReadLeases.Auto && !g.ReadLeases.Begun.Load() && slices.ContainsFunc(g.Directory.Load().Nodes, func(of placement.Node) bool {
-		return of.State != placement.Removed && of.DataCentre != g.DataCentre
+	return g.control.Host.ReadLeases.Auto && !g.control.Host.ReadLeases.Begun.Load() && slices.ContainsFunc(g.control.Directory.Load().Nodes, func(of placement.Node) bool {
+		return of.State != placement.Removed && of.DataCentre != g.control.Host.DataCentre
 	})
 }
 
 // PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
 func (g *Control) PrepareShutdown() {
-	g.Retiring.Store(true)
+	g.Host.Retiring.Store(true)
 	g.handOverAll()
 	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
 	// If the planner hands leadership back during the wait, transfer it again to avoid an election.
-	if !g.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
+	if !g.Host.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}
 	leads := func() bool {
-		return slices.ContainsFunc(g.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
+		return slices.ContainsFunc(g.Table.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 	}
 	for range 3 {
 		inVain := leads() // the last transfer failed, so try only once more
-		<-g.Clock.Base.After(shard.LeaderLeaseDuration)
+		<-g.Host.Clock.Base.After(shard.LeaderLeaseDuration)
 		if !leads() {
 			return
 		}
@@ -83,15 +83,15 @@ func (g *Control) handOverAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), retireTime)
 	defer cancel()
 	var handing sync.WaitGroup
-	for _, s := range g.Shards() {
+	for _, s := range g.Table.Shards() {
 		r := s.LocalLeader()
 		if r == nil {
 			continue
 		}
-		if voters, _ := r.Group().Voters(); len(voters) > 1 {
+		if voters, _ := r.Group().Membership.Voters(); len(voters) > 1 {
 			handing.Go(func() {
 				if err := r.Transfer(ctx, ""); err != nil {
-					g.Log.Info("leadership was not handed over", "shard", s.ID, "error", err)
+					g.Host.Log.Info("leadership was not handed over", "shard", s.ID, "error", err)
 				}
 			})
 		}

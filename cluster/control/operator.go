@@ -28,19 +28,22 @@ func (e *RefusedError) Error() string { return e.Reason }
 
 func refuse(format string, args ...any) error { return &RefusedError{fmt.Sprintf(format, args...)} }
 
+// Operator implements the commands that inspect and change the placement of nodes, replicas and leaders.
+type Operator struct{ control *Control }
+
 // Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
-func (g *Control) Status(ctx context.Context) (placement.Status, error) {
-	nodes := g.nodes()
-	groups, settings, notices := g.gatherGroups(ctx, nodes)
-	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
-	s.From = g.identity.Node
+func (g Operator) Status(ctx context.Context) (placement.Status, error) {
+	nodes := g.control.nodes()
+	groups, settings, notices := g.control.gatherGroups(ctx, nodes)
+	s := placement.Describe(g.control.Directory.Load().Placement, nodes, groups, settings, g.control.Now())
+	s.From = g.control.identity.Node
 	s.AddProblems(notices...)
-	if gossip := g.Connections.Gossip; gossip != nil {
+	if gossip := g.control.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
-		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.Directory.Load().ancestors)
+		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.control.Directory.Load().ancestors)
 		s.AddProblems(risks...)
 		s.Problems = append(s.Problems, unreachableProblems(members, nodes, s.At)...) // notes come last
-		s.Problems = append(s.Problems, foreignNodeProblems(append(members, foreign...), nodes, g.Clock.Base.Now())...)
+		s.Problems = append(s.Problems, foreignNodeProblems(append(members, foreign...), nodes, g.control.Host.Clock.Base.Now())...)
 	} else if settings.Voters != 1 { // more replicas are wanted, but a joining node would wait forever
 		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
 			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})
@@ -89,10 +92,10 @@ func foreignNodeProblems(members []membership.Member, nodes []placement.Node, no
 }
 
 // Explain returns the route from this node to a subject's shard.
-func (g *Control) Explain(ctx context.Context, subject record.Subject) (placement.Route, error) {
-	nodes := g.nodes()
-	groups, _, _ := g.gatherGroups(ctx, nodes)
-	route, ok := placement.Explain(g.Directory.Load().Placement, nodes, groups, uint16(subject.Slot()), g.identity.Node)
+func (g Operator) Explain(ctx context.Context, subject record.Subject) (placement.Route, error) {
+	nodes := g.control.nodes()
+	groups, _, _ := g.control.gatherGroups(ctx, nodes)
+	route, ok := placement.Explain(g.control.Directory.Load().Placement, nodes, groups, uint16(subject.Slot()), g.control.identity.Node)
 	if !ok {
 		return route, ErrNoSuchShard
 	}
@@ -100,34 +103,34 @@ func (g *Control) Explain(ctx context.Context, subject record.Subject) (placemen
 }
 
 // AddNode activates a joining or draining node, so that it receives shards.
-func (g *Control) AddNode(ctx context.Context, id string) error {
-	return g.setNode(ctx, id, g.added)
+func (g Operator) AddNode(ctx context.Context, id string) error {
+	return g.control.setNode(ctx, id, g.added)
 }
 
 // added returns the node in the active state, or an error if that transition is not allowed.
-func (g *Control) added(now placement.Node) (placement.Node, error) {
+func (g Operator) added(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Active:
 		return now, nil
 	case placement.Joining, placement.Draining:
-		now.State, now.Since = placement.Active, g.Now()
+		now.State, now.Since = placement.Active, g.control.Now()
 		return now, nil
 	}
 	return now, refuseState(now)
 }
 
 // DrainNode starts moving all replicas off a node.
-func (g *Control) DrainNode(ctx context.Context, id string) error {
-	return g.setNode(ctx, id, g.draining)
+func (g Operator) DrainNode(ctx context.Context, id string) error {
+	return g.control.setNode(ctx, id, g.draining)
 }
 
 // draining returns the node in the draining state, or an error if that transition is not allowed.
-func (g *Control) draining(now placement.Node) (placement.Node, error) {
+func (g Operator) draining(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Draining:
 		return now, nil
 	case placement.Active, placement.Joining:
-		now.State, now.Since = placement.Draining, g.Now()
+		now.State, now.Since = placement.Draining, g.control.Now()
 		return now, nil
 	}
 	return now, refuseState(now)
@@ -145,8 +148,8 @@ func refuseState(of placement.Node) error {
 }
 
 // RemoveNode permanently removes a node. The node must be fully drained or, if lost is set, unreachable.
-func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
-	_, err := g.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
+	_, err := g.control.Table.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Read the placement in the transaction, because the cached one may lack replicas that the node has just
 		// received.
 		stored, _, err := v.Get(placementKey())
@@ -162,7 +165,7 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 			switch {
 			case now.State == placement.Removed:
 				return now, nil
-			case lost && now.State != placement.Lost && g.Connections.Alive(now.Server()): // a hung node may still gossip
+			case lost && now.State != placement.Lost && g.control.Connections.Alive(now.Server()): // a hung node may still gossip
 				return now, refuse("node %s was heard from a moment ago: drain it, or wait some seconds if it has just died", now.ID)
 			case lost:
 			case now.State == placement.Lost:
@@ -172,7 +175,7 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 			case votes:
 				return now, refuse("node %s still holds replicas: wait until the status says that it is drained", now.ID)
 			}
-			now.State, now.Since = placement.Removed, g.Now()
+			now.State, now.Since = placement.Removed, g.control.Now()
 			return now, nil
 		}))
 		if err == nil && len(m.Writes) > 0 {
@@ -185,17 +188,17 @@ func (g *Control) RemoveNode(ctx context.Context, id string, lost bool) error {
 
 // MoveReplica starts a move. If to is empty it only removes a replica, and if from is empty it only adds one. The
 // planner may then restore the configured replica count.
-func (g *Control) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
-	remove, add, err := g.Directory.Load().moveEndpoints(from, to)
+func (g Operator) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
+	remove, add, err := g.control.Directory.Load().moveEndpoints(from, to)
 	if err != nil {
 		return move, err
 	}
 	var refused error
-	_, err = g.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	_, err = g.control.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		if move, refused = buildMove(now, shard, remove, add); refused != nil {
 			return now, false
 		}
-		move.ID, move.Started = now.NextMove, g.Now()
+		move.ID, move.Started = now.NextMove, g.control.Now()
 		now.NextMove++
 		now.Moves = append(slices.Clone(now.Moves), move)
 		return now, true

@@ -29,9 +29,9 @@ const pinnedSubjects = record.ControlPrefix + "kept-leader/"
 
 func isPinnedKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), pinnedSubjects) }
 
-func (g *Control) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
-	return g.setRecord(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
-		return json.Marshal(pinnedLeader{at, g.Now().Add(leaderPinDuration)})
+func (g Operator) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
+	return g.control.setRecord(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
+		return json.Marshal(pinnedLeader{at, g.control.Now().Add(leaderPinDuration)})
 	})
 }
 
@@ -81,15 +81,15 @@ func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Serve
 }
 
 // TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration.
-func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
-	server, err := g.Directory.Load().voter(of, to)
+func (g Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
+	server, err := g.control.Directory.Load().voter(of, to)
 	if err != nil {
 		return err
 	}
 	if err := g.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
-	_, err = g.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	_, err = g.control.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		leaders := slices.DeleteFunc(slices.Clone(now.Leaders), func(l placement.Leader) bool { return l.Shard == of })
 		now.Leaders = append(leaders, placement.Leader{Shard: of, Node: to})
 		slices.SortFunc(now.Leaders, func(a, b placement.Leader) int { return int(a.Shard) - int(b.Shard) })
@@ -98,19 +98,19 @@ func (g *Control) TransferLeader(ctx context.Context, of placement.ShardID, to s
 	if err != nil {
 		return err
 	}
-	s := g.ShardByID(shard.ShardID(of))
+	s := g.control.Table.ShardByID(shard.ShardID(of))
 	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
 	return s.AtLeader(ctx,
 		func(r *shard.Replica) error {
-			if g.Server == request.Server {
+			if g.control.Host.Server == request.Server {
 				return nil
 			}
-			return g.stepAt(ctx, g.Server, request)
+			return g.control.stepAt(ctx, g.control.Host.Server, request)
 		},
 		func(leader string) error {
 			if leader == request.Server {
 				return nil
 			}
-			return g.stepAt(ctx, leader, request)
+			return g.control.stepAt(ctx, leader, request)
 		})
 }

@@ -11,12 +11,12 @@ import (
 	"vertebra/storage/record"
 )
 
-// sizing implements the operator commands that change the numbers of shards and replicas.
-type sizing struct{ control *Control }
+// Sizing implements the operator commands that change the numbers of shards and replicas.
+type Sizing struct{ control *Control }
 
 // SetReplicas sets the number of voters for every shard, including the control group. The planner then adds or removes
 // voters one at a time. Reducing the number to one, which tolerates no failure, requires force.
-func (s sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
+func (s Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		may := 0
 		for _, of := range s.control.Directory.Load().Nodes {
@@ -38,7 +38,7 @@ func (s sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 }
 
 // SetAutoSplit enables or disables automatic splits.
-func (s sizing) SetAutoSplit(ctx context.Context, on bool) error {
+func (s Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		if now.AutoSplit = on; on {
 			return s.refuseSplits()
@@ -48,7 +48,7 @@ func (s sizing) SetAutoSplit(ctx context.Context, on bool) error {
 }
 
 // setSettings changes the settings in the control group.
-func (s sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
+func (s Sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
 	return s.control.setRecord(ctx, settingsKey(), func(old []byte) ([]byte, error) {
 		if old == nil {
 			return nil, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
@@ -66,7 +66,7 @@ func (s sizing) setSettings(ctx context.Context, change func(*placement.Settings
 
 // refuseSplits returns an error that names the nodes whose releases do not support splits and merges, or nil if there
 // are none.
-func (s sizing) refuseSplits() error {
+func (s Sizing) refuseSplits() error {
 	e := s.control.Directory.Load()
 	if e.Version >= shard.VersionSplits {
 		return nil
@@ -81,7 +81,7 @@ func (s sizing) refuseSplits() error {
 }
 
 // SplitShard starts a split. The shard's leader completes it independently of this call and this node.
-func (s sizing) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
+func (s Sizing) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
 	err = s.control.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
 		now, err := placementIn(old)
 		if err != nil {
@@ -97,7 +97,7 @@ func (s sizing) SplitShard(ctx context.Context, id placement.ShardID) (split pla
 }
 
 // withSplit validates an operator's split and adds it to p.
-func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placement.Placement, split placement.Split, err error) {
+func (s Sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placement.Placement, split placement.Split, err error) {
 	if _, known := p.Shard(id); !known {
 		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
 	}
@@ -112,13 +112,13 @@ func (s sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placem
 
 // MergeShards starts a merge of two adjacent shards. Their leaders complete it independently of this call and this
 // node.
-func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
+func (s Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
 	if _, merge, err = s.withMerge(s.control.Directory.Load().Placement, a, b); err != nil {
 		return merge, err
 	}
 	var visible [2]uint64
 	for i, id := range []placement.ShardID{a, b} {
-		if visible[i], err = s.control.ShardByID(shard.ShardID(id)).VisibleNow(ctx); err != nil {
+		if visible[i], err = s.control.Table.ShardByID(shard.ShardID(id)).VisibleNow(ctx); err != nil {
 			return merge, err
 		}
 	}
@@ -140,7 +140,7 @@ func (s sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge 
 }
 
 // withMerge validates an operator's merge and adds it to p.
-func (s sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (_ placement.Placement, merge placement.Merge, err error) {
+func (s Sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (_ placement.Placement, merge placement.Merge, err error) {
 	for _, id := range []placement.ShardID{into, ends} {
 		if _, known := p.Shard(id); !known {
 			return p, merge, fmt.Errorf("%w: %d", ErrNoSuchShard, id)

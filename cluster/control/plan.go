@@ -30,7 +30,7 @@ func (g *Control) planLoop(ctx context.Context) {
 	registered := false
 	for wait := planSoon; ; {
 		select {
-		case <-g.Clock.Base.After(wait):
+		case <-g.Host.Clock.Base.After(wait):
 		case <-g.changed:
 			if wait > planSoon {
 				wait = planSoon // coalesce a burst of changes
@@ -48,14 +48,14 @@ func (g *Control) planLoop(ctx context.Context) {
 			g.Fail(ErrRemoved)
 			return
 		}
-		if control := g.ShardByID(0).Local.Load(); control == nil || !control.Established() {
+		if control := g.Table.ShardByID(0).Local.Load(); control == nil || !control.Established() {
 			continue
 		}
 		looking, cancel := context.WithTimeout(ctx, planTimeout)
 		busy, err := p.reconcile(looking)
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			g.Log.Warn("placement round failed; will retry", "error", err)
+			g.Host.Log.Warn("placement round failed; will retry", "error", err)
 		}
 		if busy {
 			wait = planSoon
@@ -93,7 +93,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		}
 	}
 	changed, err := n.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
-		now, changed := now.ObserveSlots(shardsOf(n.Claims()))
+		now, changed := now.ObserveSlots(shardsOf(n.Table.Claims()))
 		for _, g := range groups {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
@@ -184,7 +184,7 @@ func (g *Control) nodes() []placement.Node {
 	nodes := slices.Clone(g.Directory.Load().Nodes)
 	loads := g.Connections.Loads()
 	if g.Connections.Gossip == nil { // a standalone node still shows its load in the status
-		loads[g.Server] = loadOf(g.config.Load())
+		loads[g.Host.Server] = loadOf(g.config.Load())
 	}
 	for i := range nodes {
 		server := nodes[i].Server()
@@ -292,7 +292,7 @@ func (p *planner) runStep(ctx context.Context, now placement.Placement, m placem
 	default:
 		return nil // waiting for a replica or a node
 	}
-	p.node.Log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
+	p.node.Host.Log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
 	return p.node.stepAt(ctx, g.Leader.String(), request)
 }
 
@@ -308,19 +308,19 @@ func (p *planner) handOver(ctx context.Context, now placement.Placement, g place
 }
 
 func (g *Control) openAt(ctx context.Context, server string, q OpenRequest) error {
-	if server == g.Server {
+	if server == g.Host.Server {
 		return g.config.Open(ctx, q)
 	}
 	var opened struct{}
-	return g.CallJSON(ctx, server, shard.CallOpen, q, &opened)
+	return g.Host.CallJSON(ctx, server, shard.CallOpen, q, &opened)
 }
 
 func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err error) {
 	var answer stepResponse
-	if server == g.Server {
+	if server == g.Host.Server {
 		answer, err = g.step(ctx, q)
 	} else {
-		err = g.CallJSON(ctx, server, shard.CallStep, q, &answer)
+		err = g.Host.CallJSON(ctx, server, shard.CallStep, q, &answer)
 	}
 	if err == nil && answer.Failed != "" {
 		err = errors.Join(shard.ErrStep, errors.New(answer.Failed))
@@ -330,7 +330,7 @@ func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err
 
 // step executes a step of a move on the local leader.
 func (g *Control) step(ctx context.Context, q stepRequest) (stepResponse, error) {
-	s := g.ShardByID(q.Shard)
+	s := g.Table.ShardByID(q.Shard)
 	if s == nil {
 		return stepResponse{}, shard.ErrPeerCodec
 	}
@@ -345,10 +345,10 @@ func (g *Control) step(ctx context.Context, q stepRequest) (stepResponse, error)
 	case placement.Promote:
 		err = r.Promote(ctx, q.Server, q.Index)
 	case placement.Demote:
-		err = r.Group().Demote(ctx, q.Server, q.Index)
+		err = r.Group().Membership.Demote(ctx, q.Server, q.Index)
 	case placement.Remove:
 		r.EndLease(ctx, raft.ServerID(q.Server)) // otherwise writes would wait for a server that receives no log
-		err = r.Group().RemoveServer(ctx, q.Server, q.Index)
+		err = r.Group().Membership.RemoveServer(ctx, q.Server, q.Index)
 	case placement.HandOver:
 		err = r.Transfer(ctx, q.Server)
 	default:

@@ -11,7 +11,7 @@ import (
 func TestMovesWaitForSuspectNode(t *testing.T) {
 	t.Parallel()
 	g := &Control{Host: &shard.Host{}, config: Config{Load: func() membership.Load { return membership.Load{} }}}
-	g.Connections.host, g.Clock.Base = g.Host, shard.SystemClock{}
+	g.Connections.host, g.Host.Clock.Base = g.Host, shard.SystemClock{}
 	live := map[string]bool{}
 	g.Directory.update(func(e *ClusterState) {
 		for _, id := range []string{"n1", "n2"} {

@@ -10,8 +10,8 @@ import (
 
 // Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
 // contacts no other node.
-func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
-	e, nodes := g.Directory.Load(), g.nodes()
+func (g Operator) Preview(intent placement.Intent) (placement.Forecast, error) {
+	e, nodes := g.control.Directory.Load(), g.control.nodes()
 	var asked []placement.Move
 	var err error
 	switch at := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == intent.Node }); {
@@ -19,14 +19,14 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 		_, err = e.voter(intent.Shard, intent.To)
 		return placement.Forecast{}, err
 	case intent.Verb == "split":
-		_, split, err := g.withSplit(e.Placement, intent.Shard)
+		_, split, err := g.control.Sizing.withSplit(e.Placement, intent.Shard)
 		return placement.Forecast{Split: split}, err
 	case intent.Verb == "merge": // the survivor is chosen later, but the number of moves is the same
-		p, merge, err := g.withMerge(e.Placement, intent.Shard, intent.With)
+		p, merge, err := g.control.Sizing.withMerge(e.Placement, intent.Shard, intent.With)
 		if err != nil {
 			return placement.Forecast{}, err
 		}
-		outlook := placement.Simulate(p, nodes, e.Settings, g.Now())
+		outlook := placement.Simulate(p, nodes, e.Settings, g.control.Now())
 		outlook.Moves = slices.DeleteFunc(outlook.Moves, func(m placement.Move) bool { return m.Shard != merge.Shard })
 		outlook.Merge = merge
 		return outlook, nil
@@ -52,5 +52,5 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 	if err != nil {
 		return placement.Forecast{}, err
 	}
-	return placement.Simulate(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
+	return placement.Simulate(e.Placement, nodes, e.Settings, g.control.Now(), asked...), nil
 }

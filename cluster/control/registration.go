@@ -14,7 +14,7 @@ import (
 )
 
 // registration groups the methods that register this node with the control group and detect its removal.
-type registration struct{ *Control }
+type registration struct{ control *Control }
 
 // tryRegister makes one attempt to register and reports whether it succeeded.
 func (g registration) tryRegister(ctx context.Context) bool {
@@ -28,13 +28,13 @@ func (g registration) tryRegister(ctx context.Context) bool {
 func (g registration) wasRemoved(ctx context.Context) bool {
 	asking, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return g.ShardByID(0).Follows("") && errors.Is(g.checkMembership(asking), ErrRemoved)
+	return g.control.Table.ShardByID(0).Follows("") && errors.Is(g.checkMembership(asking), ErrRemoved)
 }
 
 // checkMembership returns ErrRemoved if this node has been removed, for example while it was down.
 func (g registration) checkMembership(ctx context.Context) error {
-	key := nodeKey(g.identity.Node)
-	v, err := g.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
+	key := nodeKey(g.control.identity.Node)
+	v, err := g.control.Table.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
 	if err != nil {
 		return cmp.Or(g.askAdmitted(ctx), err)
 	}
@@ -47,13 +47,13 @@ func (g registration) checkMembership(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if g.isRemoved(self) {
+	if g.control.isRemoved(self) {
 		return ErrRemoved
 	}
-	if err := g.AwaitControl(ctx); err != nil {
+	if err := g.control.Table.AwaitControl(ctx); err != nil {
 		return err
 	}
-	if !g.Directory.Load().Stored {
+	if !g.control.Directory.Load().Stored {
 		return shard.Retry(shard.ErrUnavailable, time.Second)
 	}
 	return nil
@@ -63,12 +63,12 @@ func (g registration) checkMembership(ctx context.Context) error {
 // the fallback for a node that knows no live member of the control group, such as one removed soon after joining. A
 // bootstrap node without a cluster ID skips it, because the peer might belong to another cluster and admit it.
 func (g registration) askAdmitted(ctx context.Context) error {
-	if len(g.ShardByID(0).RemoteReplicas()) > 0 || g.formed.Cluster == 0 && len(g.formed.Founders) > 0 {
+	if len(g.control.Table.ShardByID(0).RemoteReplicas()) > 0 || g.control.formed.Cluster == 0 && len(g.control.formed.Founders) > 0 {
 		return nil
 	}
-	for _, server := range g.Connections.Others() {
+	for _, server := range g.control.Connections.Others() {
 		var answer joinResponse
-		if err := g.CallJSON(ctx, server, shard.CallJoin, joinRequest{g.self(placement.Joining), g.config.Knows}, &answer); err != nil {
+		if err := g.control.Host.CallJSON(ctx, server, shard.CallJoin, joinRequest{g.control.self(placement.Joining), g.control.config.Knows}, &answer); err != nil {
 			continue
 		}
 		if answer.Refused == refusedRemoved {
@@ -84,17 +84,17 @@ func (g registration) register(ctx context.Context) error {
 	err := g.checkMembership(ctx)
 	if err == nil {
 		// This fails with ErrTooOld if the release does not support the cluster version.
-		id := g.identity.Node
-		_, err = g.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-			err = g.changeVersion(&m, v, id, g.config.Knows)
+		id := g.control.identity.Node
+		_, err = g.control.Table.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+			err = g.control.changeVersion(&m, v, id, g.control.config.Knows)
 			return m, err
 		})
 	}
 	if errors.Is(err, ErrRemoved) || errors.Is(err, ErrTooOld) {
-		g.Fail(err)
+		g.control.Fail(err)
 		return nil
 	}
-	if err != nil || g.config.Network == nil {
+	if err != nil || g.control.config.Network == nil {
 		return err
 	}
 	if err := g.storeLeaseSetting(ctx); err != nil {
@@ -103,7 +103,7 @@ func (g registration) register(ctx context.Context) error {
 	if err := g.learnCluster(ctx); err != nil {
 		return err
 	}
-	return g.setRecord(ctx, nodeKey(g.identity.Node), func(old []byte) ([]byte, error) {
+	return g.control.setRecord(ctx, nodeKey(g.control.identity.Node), func(old []byte) ([]byte, error) {
 		if old == nil {
 			return nil, nil // storeFirst creates the record
 		}
@@ -111,7 +111,7 @@ func (g registration) register(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		next := g.self(was.State)
+		next := g.control.self(was.State)
 		next.Since, next.Capacity = was.Since, was.Capacity
 		if was.Incarnation != next.Incarnation || was == next {
 			return nil, nil
@@ -123,12 +123,12 @@ func (g registration) register(ctx context.Context) error {
 // learnCluster reads the cluster ID, which gossip uses to reject foreign nodes. It creates the ID if there is none,
 // which also covers clusters formed by older releases.
 func (g registration) learnCluster(ctx context.Context) error {
-	formed := g.formed
+	formed := g.control.formed
 	if formed.Cluster != 0 {
 		return nil
 	}
 	made := rand.Uint64() | 1 // never 0
-	err := g.setRecord(ctx, ClusterIDKey(), func(old []byte) (_ []byte, err error) {
+	err := g.control.setRecord(ctx, ClusterIDKey(), func(old []byte) (_ []byte, err error) {
 		if old != nil {
 			formed.Cluster, err = strconv.ParseUint(string(old), 16, 64)
 			return nil, err
@@ -142,8 +142,8 @@ func (g registration) learnCluster(ctx context.Context) error {
 	if err := startup(g).saveFormation(formed); err != nil {
 		return err
 	}
-	g.formed.Cluster = formed.Cluster // only this goroutine reads the field
-	g.Connections.Gossip.SetCluster(formed.Cluster)
+	g.control.formed.Cluster = formed.Cluster // only this goroutine reads the field
+	g.control.Connections.Gossip.SetCluster(formed.Cluster)
 	return nil
 }
 
@@ -151,10 +151,10 @@ func (g registration) learnCluster(ctx context.Context) error {
 // visible locally.
 func (g registration) storeLeaseSetting(ctx context.Context) error {
 	if g.leasesAreDue() {
-		g.ReadLeases.Begun.Store(true) // before any other node can rely on it
+		g.control.Host.ReadLeases.Begun.Store(true) // before any other node can rely on it
 	}
-	heeds := g.ReadLeases.Begun.Load()
-	err := g.setRecord(ctx, controlKey("read-leases/"+g.identity.Node), func(old []byte) ([]byte, error) {
+	heeds := g.control.Host.ReadLeases.Begun.Load()
+	err := g.control.setRecord(ctx, controlKey("read-leases/"+g.control.identity.Node), func(old []byte) ([]byte, error) {
 		switch said := string(old) == "on"; {
 		case said == heeds:
 			return nil, nil
@@ -164,8 +164,8 @@ func (g registration) storeLeaseSetting(ctx context.Context) error {
 		return []byte("off"), nil
 	})
 	if err == nil {
-		err = g.AwaitControl(ctx)
+		err = g.control.Table.AwaitControl(ctx)
 	}
-	g.registered.Store(err == nil)
+	g.control.registered.Store(err == nil)
 	return err
 }

@@ -29,11 +29,11 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 	case shard.CallStep:
 		return shard.HandleJSON(body, func(q stepRequest) (stepResponse, error) { return g.step(ctx, q) })
 	case shard.CallSplit:
-		return shard.HandleJSON(body, g.HandleSplit)
+		return shard.HandleJSON(body, g.Table.HandleSplit)
 	case shard.CallMerge:
-		return shard.HandleJSON(body, func(q shard.MergeRequest) (bool, error) { return g.HandleMerge(ctx, q) })
+		return shard.HandleJSON(body, func(q shard.MergeRequest) (bool, error) { return g.Table.HandleMerge(ctx, q) })
 	case shard.CallChecksum:
-		return shard.HandleJSON(body, func(q checksumRequest) (checksumResponse, error) { return g.checksums(ctx, q) })
+		return shard.HandleJSON(body, func(q checksumRequest) (checksumResponse, error) { return g.Comparer.checksums(ctx, q) })
 	}
 	return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 }

@@ -35,7 +35,7 @@ func alone(t *testing.T) *Control {
 	}
 	h := &shard.Host{Log: slog.New(slog.DiscardHandler), Store: store, Disk: idleDisk{}, Counts: shard.NewMetrics()}
 	h.Rounds.Host, h.Clock.Base = h, shard.SystemClock{}
-	h.Ctx, h.Stop = context.WithCancel(t.Context())
+	h.Background.Ctx, h.Background.Stop = context.WithCancel(t.Context())
 	table := &shard.Table{}
 	table.InitRoutes(h, 1)
 	all := jobs.New(table, h, jobs.Config{})
@@ -52,14 +52,14 @@ func alone(t *testing.T) *Control {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		h.End()
+		h.Background.End()
 		if err := errors.Join(r.Close(), store.Close()); err != nil {
 			t.Error(err)
 		}
-		h.Work.Wait()
+		h.Background.Work.Wait()
 	})
 	for !r.Established() || !g.Directory.Load().Stored {
-		_ = g.AwaitControl(t.Context())
+		_ = g.Table.AwaitControl(t.Context())
 		_ = g.storeFirst(t.Context()) // succeeds once it leads
 	}
 	if err := (registration{g}).register(t.Context()); err != nil {
@@ -113,7 +113,7 @@ func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
 	g := alone(t)
 	upgrade := lastOlder(t, g)
 	asks := placement.Node{ID: "n3", Incarnation: "x", DataCentre: "d", State: placement.Joining}
-	queue, line := g.Shards()[0].Queue, nodeKey(asks.ID).Subject
+	queue, line := g.Table.Shards()[0].Queue, nodeKey(asks.ID).Subject
 	if err := queue.Enter(t.Context(), line); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
 	upgrade := lastOlder(t, g)
-	_, err := g.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	_, err := g.Table.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		err = g.changeVersion(&m, v, "n3", shard.VersionFirst)
 		return m, errors.Join(err, upgrade())
 	})

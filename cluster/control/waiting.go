@@ -19,13 +19,13 @@ const (
 // wrong join address would look like a hang.
 func (g startup) reportWaiting(why func() string) (over func()) {
 	ended := make(chan struct{})
-	g.Run(func() {
+	g.control.Host.Background.Run(func() {
 		for wait, told := waitsQuietly, ""; ; {
 			select {
-			case <-g.Clock.Base.After(min(wait, waitsQuietly)):
+			case <-g.control.Host.Clock.Base.After(min(wait, waitsQuietly)):
 			case <-ended:
 				return
-			case <-g.Ctx.Done():
+			case <-g.control.Host.Background.Ctx.Done():
 				return
 			}
 			now := why()
@@ -33,8 +33,8 @@ func (g startup) reportWaiting(why func() string) (over func()) {
 				continue
 			}
 			told, wait = now, waitsAgain
-			g.Log.Warn("the node is not in a cluster yet", "waiting", now)
-			if tell := g.config.Network.OnWaiting; tell != nil {
+			g.control.Host.Log.Warn("the node is not in a cluster yet", "waiting", now)
+			if tell := g.control.config.Network.OnWaiting; tell != nil {
 				tell(now)
 			}
 		}
@@ -45,7 +45,7 @@ func (g startup) reportWaiting(why func() string) (over func()) {
 // joinWaitReason describes the wait for a first gossip peer.
 func (g startup) joinWaitReason() string {
 	why := "no node answers at the gossip addresses to join"
-	if err := g.Connections.Gossip.JoinError(); err != nil {
+	if err := g.control.Connections.Gossip.JoinError(); err != nil {
 		why += ": " + strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	return why
@@ -53,16 +53,16 @@ func (g startup) joinWaitReason() string {
 
 // bootstrapWaitReason describes the wait for the other bootstrap nodes.
 func (g startup) bootstrapWaitReason() string {
-	if by := g.Connections.Gossip.SuspendedBy(); by != "" {
+	if by := g.control.Connections.Gossip.SuspendedBy(); by != "" {
 		return by + " belongs to a cluster that included this node, whose data directory is now empty or not mounted: this node will not form a new cluster, and waits for " + by + " to let it in"
 	}
-	return fmt.Sprintf("%d nodes are needed to form the cluster; found %s", g.config.Network.Expect, strings.Join(g.others(g.identity.Node), ", "))
+	return fmt.Sprintf("%d nodes are needed to form the cluster; found %s", g.control.config.Network.Expect, strings.Join(g.others(g.control.identity.Node), ", "))
 }
 
 // others appends the IDs of the live peers to ids.
 func (g startup) others(ids ...string) []string {
-	for _, m := range g.Connections.Gossip.Members() {
-		if m.ID != g.identity.Node && m.Liveness == membership.Alive {
+	for _, m := range g.control.Connections.Gossip.Members() {
+		if m.ID != g.control.identity.Node && m.Liveness == membership.Alive {
 			ids = append(ids, m.ID)
 		}
 	}

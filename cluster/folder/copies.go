@@ -71,14 +71,14 @@ func (f *Folder) divergence(folder string) (d divergence) {
 		err = json.Unmarshal(raw, &d)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		f.Log.Error("cannot read the description of diverged replicas", "error", err)
+		f.host.Log.Error("cannot read the description of diverged replicas", "error", err)
 	}
 	return d
 }
 
 // KeepDiverged copies the store, unless the latest copy already has the replica's data.
 func (f *Folder) KeepDiverged(id shard.ShardID, applied uint64) error {
-	now := f.Clock.Base.Now()
+	now := f.host.Clock.Base.Now()
 	d := f.divergence(divergedFolder)
 	before, again := d.Shards[id]
 	if len(d.Shards) == 0 || now.Sub(d.At) > sameDivergence || again && before != applied {
@@ -86,7 +86,7 @@ func (f *Folder) KeepDiverged(id shard.ShardID, applied uint64) error {
 		if err := f.below.Rename(f.CopyPath(), earlier); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		if err := f.Store.Copy(f.CopyPath()); err != nil {
+		if err := f.host.Store.Copy(f.CopyPath()); err != nil {
 			return err
 		}
 		if err := storage.SyncDirs(f.below, f.config.Dir); err != nil {

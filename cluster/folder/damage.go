@@ -48,17 +48,17 @@ type damage struct {
 
 // ReportDamage records corruption and stops the node. It does not block, because it is called from database callbacks.
 func (f *Folder) ReportDamage(folder, file, reason string) {
-	d := damage{folder, file, reason, f.Clock.Base.Now()}
+	d := damage{folder, file, reason, f.host.Clock.Base.Now()}
 	if !f.damaged.CompareAndSwap(nil, &d) {
 		return
 	}
-	f.Run(func() {
+	f.host.Background.Run(func() {
 		raw, err := json.Marshal(d)
 		if err == nil {
 			err = storage.WriteFile(f.below, filepath.Join(f.config.Dir, damageNote), raw)
 		}
 		if err != nil {
-			f.Log.Error("cannot record the corruption", "error", err)
+			f.host.Log.Error("cannot record the corruption", "error", err)
 		}
 		f.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
 	})
@@ -118,9 +118,9 @@ func (f *Folder) openStore() error {
 			}
 		}
 		var err error
-		f.Store, err = storage.Open(f.config.Dir, storage.Options{
+		f.host.Store, err = storage.Open(f.config.Dir, storage.Options{
 			FS: f.disk, CacheBytes: f.config.CacheBytes, MemTableBytes: f.config.MemTableBytes,
-			Logger: f.Log, Pacing: f.storePacing(),
+			Logger: f.host.Log, Pacing: f.storePacing(),
 			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, WaitForSpace: f.config.WaitForSpace,
 			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.ReportDamage(d.Folder, d.File, d.Reason) }},
 		})
@@ -139,7 +139,7 @@ func (f *Folder) openStore() error {
 
 // quarantine moves the corrupt part aside, with everything that depends on it.
 func (f *Folder) quarantine(d *storage.DamageError) error {
-	f.Log.Error("damage on disk", "file", d.File, "reason", d.Reason, "part", d.Folder)
+	f.host.Log.Error("damage on disk", "file", d.File, "reason", d.Reason, "part", d.Folder)
 	f.CountDamage(d.Folder)
 	if d.Folder != indexFolder && f.config.Standalone {
 		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", ErrDamaged, d)
@@ -164,7 +164,7 @@ func (f *Folder) quarantine(d *storage.DamageError) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	f.Log.Warn("moved corrupt data aside; rebuilding it", "part", d.Folder, "into", filepath.Join(f.config.Dir, damagedFolder))
+	f.host.Log.Warn("moved corrupt data aside; rebuilding it", "part", d.Folder, "into", filepath.Join(f.config.Dir, damagedFolder))
 	return nil
 }
 
@@ -221,9 +221,9 @@ func (f *Folder) openIndex(o index.Options) error {
 		return nil
 	}
 	if errors.Is(err, index.ErrOutdated) {
-		f.Log.Info("the search index has an old format; rebuilding it in the background")
+		f.host.Log.Info("the search index has an old format; rebuilding it in the background")
 	} else {
-		f.Log.Error("rebuilding the search index", "error", err)
+		f.host.Log.Error("rebuilding the search index", "error", err)
 		f.CountDamage(indexFolder)
 	}
 	if err := os.RemoveAll(o.Dir); err != nil {
@@ -240,9 +240,9 @@ func (f *Folder) tryOpenIndex(o index.Options) (err error) {
 			err = fmt.Errorf("%w: %v", index.ErrDamaged, r)
 		}
 	}()
-	o.Pace = func(int) error { return f.Ctx.Err() }
+	o.Pace = func(int) error { return f.host.Background.Ctx.Err() }
 	o.OnBroken = func(err error) { f.ReportDamage(indexFolder, indexFolder, err.Error()) }
-	f.Index, err = index.Open(o)
+	f.host.Index, err = index.Open(o)
 	return err
 }
 
@@ -251,17 +251,17 @@ const scrubEvery = 24 * time.Hour
 
 // Scrub reads all data on disk and records any corruption.
 func (f *Folder) Scrub(ctx context.Context) {
-	began := f.Clock.Base.Now()
+	began := f.host.Clock.Base.Now()
 	pace := func(ctx context.Context, bytes int) error {
-		return f.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+		return f.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
 	}
-	err := f.Store.Scrub(ctx, pace)
+	err := f.host.Store.Scrub(ctx, pace)
 	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
 		f.ReportDamage(d.Folder, d.File, d.Reason)
 		return
 	}
 	if err == nil {
-		err = f.Index.Verify(ctx, pace)
+		err = f.host.Index.Verify(ctx, pace)
 		if errors.Is(err, index.ErrDamaged) {
 			f.ReportDamage(indexFolder, err.Error(), "checksum mismatch")
 			return
@@ -270,9 +270,9 @@ func (f *Folder) Scrub(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		f.Log.Error("the scrub could not read all data", "error", err)
+		f.host.Log.Error("the scrub could not read all data", "error", err)
 	default:
 		f.scrubbed.SetToCurrentTime()
-		f.Log.Debug("the scrub found no corruption", "seconds", f.Clock.Base.Now().Sub(began).Seconds())
+		f.host.Log.Debug("the scrub found no corruption", "seconds", f.host.Clock.Base.Now().Sub(began).Seconds())
 	}
 }

@@ -25,11 +25,11 @@ const directoryCheckInterval = time.Second
 func (f *Folder) watchDirectory(ctx context.Context) {
 	for missed := false; ; {
 		select {
-		case <-shard.OnTick(f.Clock.Base, directoryCheckInterval):
+		case <-shard.OnTick(f.host.Clock.Base, directoryCheckInterval):
 		case <-ctx.Done():
 			return
 		}
-		err := f.Store.CheckDirs()
+		err := f.host.Store.CheckDirs()
 		if err != nil && missed {
 			f.config.Fail(err)
 			return

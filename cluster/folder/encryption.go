@@ -80,7 +80,7 @@ func (f *Folder) ReloadKeys(ctx context.Context) error {
 	if err := f.config.Keys.Reload(ctx, needed); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	f.Log.Info("reloaded the encryption keys", "versions", f.config.Keys.String())
+	f.host.Log.Info("reloaded the encryption keys", "versions", f.config.Keys.String())
 	select {
 	case f.reseal <- struct{}{}:
 	default:
@@ -104,7 +104,7 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 	if used.Plain > 0 {
 		s.Files[0] += used.Plain
 	}
-	ids, err := f.Index.FileIDs()
+	ids, err := f.host.Index.FileIDs()
 	if err != nil {
 		return s, shard.FromIndex(err)
 	}
@@ -122,7 +122,7 @@ func (f *Folder) resealLoop(ctx context.Context) {
 	for wait := soon; ; wait = min(2*wait, resealEvery) {
 		// A file that is renamed during a pass is skipped, so the remainder is retried soon.
 		if err := f.resealAll(ctx); err != nil && ctx.Err() == nil {
-			f.Log.Error("files are not all encrypted with the newest key yet", "error", err)
+			f.host.Log.Error("files are not all encrypted with the newest key yet", "error", err)
 			wait = resealEvery
 		} else if left, _ := f.Encryption(); left.older() == 0 {
 			wait = resealEvery
@@ -130,7 +130,7 @@ func (f *Folder) resealLoop(ctx context.Context) {
 		select {
 		case <-f.reseal:
 			wait = soon
-		case <-f.Clock.Base.After(wait):
+		case <-f.host.Clock.Base.After(wait):
 		case <-ctx.Done():
 			return
 		}
@@ -142,14 +142,14 @@ func (f *Folder) resealAll(ctx context.Context) error {
 	if err != nil || before.older() == 0 {
 		return err
 	}
-	f.Log.Info("encrypting files with the newest key", "files", before.older(), "version", before.Newest)
-	if err := f.Store.RollLogs(); err != nil {
+	f.host.Log.Info("encrypting files with the newest key", "files", before.older(), "version", before.Newest)
+	if err := f.host.Store.RollLogs(); err != nil {
 		return err
 	}
 	_, err = f.sealed.Reseal(ctx, sealed.ResealOptions{
 		Dirs: f.keptFolders(), TempPath: filepath.Join(f.config.Dir, "reseal.draft"),
 		Pace: func(ctx context.Context, bytes int) error {
-			return f.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+			return f.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
 		},
 	})
 	if err := errors.Join(err, f.resealIndex(before.Newest)); err != nil {
@@ -157,7 +157,7 @@ func (f *Folder) resealAll(ctx context.Context) error {
 	}
 	after, err := f.Encryption()
 	if err == nil && after.older() == 0 {
-		f.Log.Info("no file needs an older key", "version", after.Newest)
+		f.host.Log.Info("no file needs an older key", "version", after.Newest)
 	}
 	return err
 }
@@ -173,7 +173,7 @@ func (s EncryptionStatus) older() (count int) {
 }
 
 func (f *Folder) resealIndex(newest uint32) error {
-	ids, err := f.Index.FileIDs()
+	ids, err := f.host.Index.FileIDs()
 	if err != nil {
 		return shard.FromIndex(err)
 	}
@@ -183,5 +183,5 @@ func (f *Folder) resealIndex(newest uint32) error {
 			old = append(old, id)
 		}
 	}
-	return shard.FromIndex(f.Index.Reseal(f.Ctx, old))
+	return shard.FromIndex(f.host.Index.Reseal(f.host.Background.Ctx, old))
 }

@@ -34,8 +34,8 @@ type Config struct {
 
 // Folder is a node's data directory.
 type Folder struct {
-	*shard.Host // Open sets its Store and Index
-	config      Config
+	host   *shard.Host // Open sets its Store and Index
+	config Config
 	// below is the configured file system. disk is the one that the store uses: sealed if there are keys, and otherwise
 	// below. reseal wakes resealLoop.
 	below, disk storage.FS
@@ -51,7 +51,7 @@ type Folder struct {
 // New returns an unopened Folder.
 func New(h *shard.Host, c Config) *Folder {
 	return &Folder{
-		Host: h, config: c, reseal: make(chan struct{}, 1),
+		host: h, config: c, reseal: make(chan struct{}, 1),
 		found: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_storage_damage_total", Help: "Corruption found on disk, by the part that was moved aside: state, log, index, or a diverged replica.",
 		}, []string{"part"}),
@@ -70,8 +70,10 @@ func (f *Folder) Open() (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.Indexer.Profiles(), Logger: f.Log, OnPersisted: f.Indexer.Persisted}
-	options.Spend = func(worked time.Duration) { _ = f.Scheduler.Spend(f.Ctx, background.Index, worked) }
+	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.host.Workers.Indexer.Profiles(), Logger: f.host.Log, OnPersisted: f.host.Workers.Indexer.Persisted}
+	options.Spend = func(worked time.Duration) {
+		_ = f.host.Workers.Scheduler.Spend(f.host.Background.Ctx, background.Index, worked)
+	}
 	if f.config.Keys != nil { // avoid a non-nil interface that holds a nil pointer
 		options.Sealer = f.config.Keys
 	}
@@ -81,20 +83,20 @@ func (f *Folder) Open() (Identity, error) {
 // StartTasks starts the background tasks, which run until the node closes. changed signals that the cluster version may have
 // changed.
 func (f *Folder) StartTasks(changed <-chan struct{}, version func() int) {
-	f.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
+	f.host.Background.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
 		for {
-			f.Scrub(f.Ctx)
+			f.Scrub(f.host.Background.Ctx)
 			select {
-			case <-f.Clock.Base.After(scrubEvery):
-			case <-f.Ctx.Done():
+			case <-f.host.Clock.Base.After(scrubEvery):
+			case <-f.host.Background.Ctx.Done():
 				return
 			}
 		}
 	})
-	f.Run(func() { f.formatLoop(f.Ctx, changed, version) })
-	f.Run(func() { f.watchDirectory(f.Ctx) })
+	f.host.Background.Run(func() { f.formatLoop(f.host.Background.Ctx, changed, version) })
+	f.host.Background.Run(func() { f.watchDirectory(f.host.Background.Ctx) })
 	if f.sealed != nil {
-		f.Run(func() { f.resealLoop(f.Ctx) })
+		f.host.Background.Run(func() { f.resealLoop(f.host.Background.Ctx) })
 	}
 }
 
@@ -112,12 +114,12 @@ func (f *Folder) Collectors() []prometheus.Collector {
 // storePacing returns the functions through which the store draws on the node's scheduler.
 func (f *Folder) storePacing() *storage.Pacing {
 	return &storage.Pacing{
-		Flushed: func(worked time.Duration) { f.Scheduler.Charge(background.Flush, worked) },
+		Flushed: func(worked time.Duration) { f.host.Workers.Scheduler.Charge(background.Flush, worked) },
 		Compacted: func(worked time.Duration, urgent bool) {
 			if urgent {
-				f.Scheduler.Charge(background.Compaction, worked)
+				f.host.Workers.Scheduler.Charge(background.Compaction, worked)
 			} else {
-				_ = f.Scheduler.Spend(f.Ctx, background.Compaction, worked) // a closing node finishes at full speed
+				_ = f.host.Workers.Scheduler.Spend(f.host.Background.Ctx, background.Compaction, worked) // a closing node finishes at full speed
 			}
 		},
 	}

@@ -7,8 +7,8 @@ func (f *Folder) formatLoop(ctx context.Context, changed <-chan struct{}, versio
 	told := 0
 	for {
 		if knows := version(); knows > told {
-			if err := f.Store.UpgradeFormat(knows); err != nil {
-				f.Log.Error("cannot upgrade the store's format", "error", err) // retried on the next change or restart
+			if err := f.host.Store.UpgradeFormat(knows); err != nil {
+				f.host.Log.Error("cannot upgrade the store's format", "error", err) // retried on the next change or restart
 			} else {
 				told = knows
 			}

@@ -97,7 +97,7 @@ func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.
 // identify reads the directory's identity, or creates one on first use. It rejects another node's directory, and one
 // with an unfinished restore or recovery.
 func (f *Folder) identify() (Identity, error) {
-	log := f.Store.Log(0)
+	log := f.host.Store.Log(0)
 	raw, err := log.Stable(identityKey)
 	if err != nil {
 		return Identity{}, err
@@ -115,7 +115,7 @@ func (f *Folder) identify() (Identity, error) {
 		if err != nil {
 			return Identity{}, err
 		}
-		return made, f.Store.Log(0).SetStable(identityKey, encoded)
+		return made, f.host.Store.Log(0).SetStable(identityKey, encoded)
 	}
 	if under, err := log.Stable(recoveryNote); err != nil || len(under) > 0 {
 		return Identity{}, cmp.Or(err, ErrRecovering)

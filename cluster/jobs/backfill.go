@@ -49,14 +49,14 @@ type backfillProgress struct {
 
 func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 	walk, generation := j.backfills[b.Name], j.claim().Generation
-	low, high := j.State.Slots()
+	low, high := j.Replica.State.Slots()
 	if walk == nil || walk.generation != generation {
 		// Proposals from older releases precede the marker in the log, so the scan sees them.
 		done, err := j.markBackfill(ctx, b, backfillBegun)
 		if err != nil {
 			return err
 		}
-		walk = &backfillProgress{generation: generation, began: j.Clock.Base.Now(), done: done, next: low}
+		walk = &backfillProgress{generation: generation, began: j.Replica.Clock.Base.Now(), done: done, next: low}
 		j.backfills[b.Name] = walk
 	}
 	if walk.done {
@@ -71,7 +71,7 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 		return err
 	}
 	walk.done = true
-	j.Host.Log.Info("a shard is backfilled", "shard", j.ID, "backfill", b.Name, "decisions", walk.owed, "seconds", j.Clock.Base.Now().Sub(walk.began).Seconds())
+	j.Replica.Host.Log.Info("a shard is backfilled", "shard", j.Replica.ID, "backfill", b.Name, "decisions", walk.owed, "seconds", j.Replica.Clock.Base.Now().Sub(walk.began).Seconds())
 	return nil
 }
 
@@ -91,14 +91,14 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgr
 		}
 		asks, walk.owed = asks[len(some):], walk.owed+len(some)
 	}
-	if !j.Established() {
+	if !j.Replica.Established() {
 		return errors.Join(errLeaderChanged, err)
 	}
 	if err != nil {
 		return err
 	}
 	walk.next = next
-	return j.Host.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
+	return j.Replica.Host.Workers.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
 }
 
 // The values of a backfill marker.
@@ -126,7 +126,7 @@ func (a *Manager) Backfilled(ctx context.Context, name string) (bool, error) {
 
 // BackfilledAt implements shard.Jobs.
 func (j *jobs) BackfilledAt(view *storage.View, name string) (bool, error) {
-	note, _, err := view.Get(markerKey(shard.ClaimOf(j.ID, view.Bounds()), backfillNotes+name))
+	note, _, err := view.Get(markerKey(shard.ClaimOf(j.Replica.ID, view.Bounds()), backfillNotes+name))
 	return err == nil && string(note.Body) == BackfillDone, err
 }
 

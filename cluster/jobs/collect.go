@@ -78,7 +78,7 @@ func (a *Manager) CollectLoop(ctx context.Context) {
 			}
 			Of(r).splitting.size.Store(&size{r.State.Bounds().Generation, r.State.DiskBytes()})
 			now := a.host.Clock.Base.Now()
-			everywhere, told := r.Reports.Least(r.Group().Members().Servers, r.Server, now.Add(-collectEvery))
+			everywhere, told := r.AsLeader.Reports.Least(r.Group().Membership.Members().Servers, r.Server, now.Add(-collectEvery))
 			if !told {
 				continue // an unreachable replica may still be serving older positions
 			}
@@ -115,20 +115,20 @@ func (a *Manager) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 // because a step delays reads on all replicas at once, by about 50 ms per thousand versions.
 func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 	for versions := firstStep; versions < lastStep && floor > 0; versions += versions / 16 {
-		began := j.Clock.Base.Now()
-		step, err := j.State.FloorAfter(versions, floor)
+		began := j.Replica.Clock.Base.Now()
+		step, err := j.Replica.State.FloorAfter(versions, floor)
 		if err != nil {
 			return err
 		}
-		if step == floor || step <= j.State.Floor() {
+		if step == floor || step <= j.Replica.State.Floor() {
 			break
 		}
 		if err := j.collectUpTo(ctx, step); err != nil {
 			return err
 		}
 		// The rest leaves the shard's apply loop to clients' writes, however many cores the share has.
-		rested := j.Clock.Base.After(min(stepRest*j.Clock.Base.Now().Sub(began), mostStepRest))
-		if err := j.Host.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost); err != nil {
+		rested := j.Replica.Clock.Base.After(min(stepRest*j.Replica.Clock.Base.Now().Sub(began), mostStepRest))
+		if err := j.Replica.Host.Workers.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost); err != nil {
 			return err
 		}
 		select {
@@ -143,14 +143,14 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 // collectUpTo proposes collection commands, each of which does bounded work, until floor is reached.
 func (j *jobs) collectUpTo(ctx context.Context, floor uint64) error {
 	for floor > 0 {
-		collected, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: floor}, shard.Turn{})
+		collected, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: floor}, shard.Turn{})
 		if err != nil {
 			return err
 		}
-		if j.Visible.Load() < collected.Index {
+		if j.Replica.Visible.Load() < collected.Index {
 			return nil // leadership has moved and the local state is stale; the new leader continues
 		}
-		if more, err := j.State.Collectable(); !more || err != nil {
+		if more, err := j.Replica.State.Collectable(); !more || err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // jobs holds one replica's background work. Every replica has one, which is idle unless the replica is the leader.
 type jobs struct {
-	*shard.Replica
+	Replica *shard.Replica
 	all     *Manager
 	pending pendingWork
 	timers  timers
@@ -38,10 +38,10 @@ type splitting struct {
 }
 
 // claim returns the shard's claim at the applied index.
-func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.ID, j.State.Bounds()) }
+func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.Replica.ID, j.Replica.State.Bounds()) }
 
 // isFrozen reports whether the shard is frozen for a merge, after which the surviving shard takes over its jobs.
-func (j *jobs) isFrozen() bool { return j.State.Bounds().MergeTarget != 0 }
+func (j *jobs) isFrozen() bool { return j.Replica.State.Bounds().MergeTarget != 0 }
 
 // Manager manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
 // subjects in any shard.
@@ -83,10 +83,10 @@ func Of(r *shard.Replica) *jobs { return r.Jobs.(*jobs) }
 // Begin starts the loops; they end with the replica.
 func (j *jobs) Begin() {
 	j.Wake()
-	j.Work.Go(j.timerLoop)
-	j.Work.Go(j.absorbLoop)
+	j.Replica.Work.Go(j.timerLoop)
+	j.Replica.Work.Go(j.absorbLoop)
 	if j.all.config.Outbox != nil {
-		j.Work.Go(j.outboxLoop)
+		j.Replica.Work.Go(j.outboxLoop)
 	}
 }
 

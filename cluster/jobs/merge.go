@@ -44,17 +44,17 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	if s := j.all.ShardByID(planned.Into); s != nil {
 		into = s.Serving()
 	}
-	members := j.Group().Members()
+	members := j.Replica.Group().Membership.Members()
 	switch {
 	case j.isFrozen():
 		return nil
 	case planned.Moving:
 		return errMoving
-	case into == nil || !sameServers(members.Servers, into.Group().Members().Servers):
+	case into == nil || !sameServers(members.Servers, into.Group().Membership.Members().Servers):
 		return errors.New("the shards do not have the same servers yet")
-	case j.State.AppliedIndex() > into.State.AppliedIndex()+shard.MaxLogGap:
+	case j.Replica.State.AppliedIndex() > into.State.AppliedIndex()+shard.MaxLogGap:
 		return errors.New("the other shard's log is too far behind")
-	case j.Clock.Base.Now().Before(j.splitting.rested):
+	case j.Replica.Clock.Base.Now().Before(j.splitting.rested):
 		return j.SplitWaits()
 	}
 	if err := j.mayMerge(ctx, Of(into)); err != nil {
@@ -65,22 +65,22 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 		return cmp.Or(err, errors.New("an extract is under way"))
 	}
 	// Use the current placement, because a stale one may have the merge in the opposite direction.
-	if err := j.all.AwaitControl(ctx); err != nil || j.Host.Places.Merge(j.ID) != planned {
+	if err := j.all.AwaitControl(ctx); err != nil || j.Replica.Host.Places.Merge(j.Replica.ID) != planned {
 		return err
 	}
 	err := shard.Merger{Replica: j.Replica}.Ready(ctx, members.Servers, shard.MergeRequest{
-		Shard: j.ID, Into: planned.Into, Generation: planned.Generation, IntoGeneration: planned.IntoGeneration,
-		Above: j.State.AppliedIndex() + freezeLead,
+		Shard: j.Replica.ID, Into: planned.Into, Generation: planned.Generation, IntoGeneration: planned.IntoGeneration,
+		Above: j.Replica.State.AppliedIndex() + freezeLead,
 	})
 	if err != nil {
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.MergeReady)
 	index, err := j.proposeDrained(ctx, members.Index, func(ctx context.Context) (freeze record.Command, err error) {
-		if j.State.AppliedIndex() > into.State.AppliedIndex()+freezeGap {
+		if j.Replica.State.AppliedIndex() > into.State.AppliedIndex()+freezeGap {
 			return freeze, errors.New("the other shard's log is behind")
 		}
-		view, _, err := j.StateView(ctx)
+		view, _, err := j.Replica.StateView(ctx)
 		if err != nil {
 			return freeze, err
 		}
@@ -90,7 +90,7 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	})
 	if err == nil {
 		faultpoint.Reach(ctx, faultpoint.MergeFrozen)
-		j.Host.Log.Info("a shard is frozen for a merge", "shard", j.ID, "into", planned.Into, "index", index)
+		j.Replica.Host.Log.Info("a shard is frozen for a merge", "shard", j.Replica.ID, "into", planned.Into, "index", index)
 	}
 	return err
 }
@@ -105,18 +105,18 @@ func sameServers(a, b []raft.Server) bool {
 // mayMerge returns nil if both shards have finished all reindexing and backfills, so that their markers agree.
 func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 	unfinished := errors.New("a shard is being reindexed or backfilled")
-	version, config := j.Host.Places.Version(), j.all.config
+	version, config := j.Replica.Host.Places.Version(), j.all.config
 	if version >= config.composedSince() && !(j.IsReindexed(ctx) && other.IsReindexed(ctx)) {
 		return unfinished
 	}
 	for _, of := range []*jobs{j, other} {
-		view, err := of.View(ctx)
+		view, err := of.Replica.View(ctx)
 		if err != nil {
 			return err
 		}
 		defer view.Close()
 		for _, b := range config.Backfills {
-			note, _, err := view.Get(markerKey(shard.ClaimOf(of.ID, view.State().Bounds()), backfillNotes+b.Name))
+			note, _, err := view.Get(markerKey(shard.ClaimOf(of.Replica.ID, view.State().Bounds()), backfillNotes+b.Name))
 			if err != nil {
 				return err
 			}
@@ -134,10 +134,10 @@ func (j *jobs) absorbLoop() {
 	for said := ""; ; {
 		select {
 		case <-j.absorbing:
-		case <-j.Ctx.Done():
+		case <-j.Replica.Ctx.Done():
 			return
 		}
-		for j.Established() && j.Ctx.Err() == nil {
+		for j.Replica.Established() && j.Replica.Ctx.Err() == nil {
 			frozen := shard.Merger{Replica: j.Replica}.FrozenNeighbour()
 			if frozen == nil {
 				break
@@ -146,13 +146,13 @@ func (j *jobs) absorbLoop() {
 			if j.splitting.waits.Store(&err); err == nil {
 				break
 			}
-			if err.Error() != said && j.Ctx.Err() == nil {
+			if err.Error() != said && j.Replica.Ctx.Err() == nil {
 				said = err.Error()
-				j.Host.Log.Warn("cannot merge a frozen shard yet; its requests are waiting", "shard", frozen.ID, "into", j.ID, "error", err)
+				j.Replica.Host.Log.Warn("cannot merge a frozen shard yet; its requests are waiting", "shard", frozen.ID, "into", j.Replica.ID, "error", err)
 			}
 			select {
-			case <-j.Clock.Base.After(shard.LeaderPoll):
-			case <-j.Ctx.Done():
+			case <-j.Replica.Clock.Base.After(shard.LeaderPoll):
+			case <-j.Replica.Ctx.Done():
 			}
 		}
 	}
@@ -160,16 +160,16 @@ func (j *jobs) absorbLoop() {
 
 // absorb makes one attempt at steps 3 and 4.
 func (j *jobs) absorb(frozen *jobs) error {
-	ctx, cancel := context.WithTimeout(j.Ctx, splitStepTimeout)
+	ctx, cancel := context.WithTimeout(j.Replica.Ctx, splitStepTimeout)
 	defer cancel()
-	merger, members, at := shard.Merger{Replica: j.Replica}, j.Group().Members(), frozen.State.Bounds().FrozenAt
-	if err := merger.Ready(ctx, members.Servers, shard.MergeRequest{Shard: frozen.ID, Into: j.ID, Frozen: at}); err != nil {
+	merger, members, at := shard.Merger{Replica: j.Replica}, j.Replica.Group().Membership.Members(), frozen.Replica.State.Bounds().FrozenAt
+	if err := merger.Ready(ctx, members.Servers, shard.MergeRequest{Shard: frozen.Replica.ID, Into: j.Replica.ID, Frozen: at}); err != nil {
 		return err
 	}
 	if err := merger.RaiseLog(ctx, at); err != nil {
 		return err
 	}
-	theirs, _, err := frozen.StateView(ctx)
+	theirs, _, err := frozen.Replica.StateView(ctx)
 	if err != nil {
 		return err
 	}
@@ -179,33 +179,33 @@ func (j *jobs) absorb(frozen *jobs) error {
 		return err
 	}
 	// Hold the queues' subjects, so that the outbox and its timers cannot keep conflicting with the merge.
-	home := shard.HomeOf(j.ID, j.State.Bounds())
+	home := shard.HomeOf(j.Replica.ID, j.Replica.State.Bounds())
 	for _, to := range waiting {
 		queue := TargetKey(home, to).Subject
-		if err := j.Shard.Queue.Enter(ctx, queue); err != nil {
+		if err := j.Replica.Shard.Queue.Enter(ctx, queue); err != nil {
 			return err
 		}
-		defer j.Shard.Queue.Leave(queue)
+		defer j.Replica.Shard.Queue.Leave(queue)
 	}
-	ours, _, err := j.StateView(ctx)
+	ours, _, err := j.Replica.StateView(ctx)
 	if err != nil {
 		return err
 	}
 	defer ours.Close()
-	command := record.Command{Kind: record.KindAbsorb, Merge: record.Merge{Generation: ours.Bounds().Generation, With: uint16(frozen.ID), Frozen: at}}
+	command := record.Command{Kind: record.KindAbsorb, Merge: record.Merge{Generation: ours.Bounds().Generation, With: uint16(frozen.Replica.ID), Frozen: at}}
 	if command.Mutation, err = j.mergeMutation(ours, frozen, theirs, waiting); err != nil {
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.MergeAbsorbing)
-	if now := j.Group().Members(); now.Index != members.Index || !now.Committed {
+	if now := j.Replica.Group().Membership.Members(); now.Index != members.Index || !now.Committed {
 		return errServersChanging
 	}
-	result, err := j.Shard.Propose(ctx, command, shard.Turn{})
+	result, err := j.Replica.Shard.Propose(ctx, command, shard.Turn{})
 	if err == nil && result.Conflict != nil {
 		return fmt.Errorf("the merge at %d was refused", result.Index)
 	} else if err == nil {
 		faultpoint.Reach(ctx, faultpoint.MergeCommitted)
-		j.Host.Log.Info("a shard is merged", "shard", frozen.ID, "into", j.ID, "index", result.Index)
+		j.Replica.Host.Log.Info("a shard is merged", "shard", frozen.Replica.ID, "into", j.Replica.ID, "index", result.Index)
 	}
 	return err
 }
@@ -213,8 +213,8 @@ func (j *jobs) absorb(frozen *jobs) error {
 // mergeMutation builds the merge's mutation. It carries over the markers that both shards share, and makes the survivor's
 // delivery queues wait for those of the frozen shard.
 func (j *jobs) mergeMutation(ours *storage.View, frozen *jobs, theirs *storage.View, waiting []record.Subject) (m record.Mutation, err error) {
-	own, other := shard.ClaimOf(j.ID, ours.Bounds()), shard.ClaimOf(frozen.ID, theirs.Bounds())
-	merged := shard.Claim{Shard: j.ID, Generation: max(own.Generation, other.Generation) + 1, Low: min(own.Low, other.Low), High: max(own.High, other.High)}
+	own, other := shard.ClaimOf(j.Replica.ID, ours.Bounds()), shard.ClaimOf(frozen.Replica.ID, theirs.Bounds())
+	merged := shard.Claim{Shard: j.Replica.ID, Generation: max(own.Generation, other.Generation) + 1, Low: min(own.Low, other.Low), High: max(own.High, other.High)}
 	m.Subject = own.InternalSubject(compositesNote)
 	for _, name := range j.all.config.markerNames() {
 		note, found, err := ours.Get(markerKey(own, name))
@@ -226,7 +226,7 @@ func (j *jobs) mergeMutation(ours *storage.View, frozen *jobs, theirs *storage.V
 			m.Writes = append(m.Writes, record.Write{Key: markerKey(merged, name), Version: 1, Body: note.Body})
 		}
 	}
-	now := j.Clock.Now().UnixMicro()
+	now := j.Replica.Clock.Now().UnixMicro()
 	for _, to := range waiting {
 		key := TargetKey(j.homeIn(ours), to)
 		of, version, err := readTarget(ours, key)

@@ -160,15 +160,15 @@ func hasEvents(entries []storage.Entry) bool {
 // outboxLoop delivers the events of the shard whenever this node leads it. Events wake
 // it; without any it sleeps.
 func (j *jobs) outboxLoop() {
-	for j.Ctx.Err() == nil {
-		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
-			(&OutboxRun{Jobs: j, term: term}).loop(j.Ctx)
+	for j.Replica.Ctx.Err() == nil {
+		if term, marker, leading := j.Replica.Tenure(); leading && j.Replica.Visible.Load() >= marker && !j.isFrozen() {
+			(&OutboxRun{Jobs: j, term: term}).loop(j.Replica.Ctx)
 			continue
 		}
 		j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)
 		select {
 		case <-j.outbox.nudged:
-		case <-j.Ctx.Done():
+		case <-j.Replica.Ctx.Done():
 		}
 	}
 	j.outbox.drains.Release(j.outbox.drains.Pending(), shard.ErrNotLeader)

@@ -195,7 +195,7 @@ func (a *Manager) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxResp
 }
 
 func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (answer OutboxResponse, err error) {
-	if _, err := j.ConfirmLeadership(ctx); err != nil {
+	if _, err := j.Replica.ConfirmLeadership(ctx); err != nil {
 		return answer, err
 	}
 	switch {
@@ -210,12 +210,12 @@ func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (answer Ou
 }
 
 func (j *jobs) deadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
-	view, _, err := j.StateView(ctx)
+	view, _, err := j.Replica.StateView(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	low, high := j.State.Slots()
+	low, high := j.Replica.State.Slots()
 	for found, err := range view.Records(record.DeadLetters, low, high) {
 		if err != nil || len(all) >= limit {
 			return all, err
@@ -224,7 +224,7 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (all []DeadLetter, er
 		if err := json.Unmarshal(found.Body, &letter); err != nil {
 			return nil, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
 		}
-		letter.ID = DeadLetterID(j.ID, found.Key)
+		letter.ID = DeadLetterID(j.Replica.ID, found.Key)
 		all = append(all, letter)
 	}
 	return all, nil
@@ -236,18 +236,18 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 	if j.all.config.Outbox == nil {
 		return 0, nil, nil
 	}
-	run, began, at := &OutboxRun{Jobs: j, replays: true}, j.Clock.Base.Now(), EventID{}
+	run, began, at := &OutboxRun{Jobs: j, replays: true}, j.Replica.Clock.Base.Now(), EventID{}
 	if behind != nil {
 		at = *behind
 	}
 	for {
-		view, err := j.View(ctx)
+		view, err := j.Replica.View(ctx)
 		if err != nil {
 			return replayed, nil, err
 		}
 		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
 			view.Close()
-			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime {
+			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
 				return replayed, &at, ctx.Err()
 			}
 			continue
@@ -279,7 +279,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		switch {
 		case !more:
 			return replayed, nil, nil
-		case behind != nil && j.Clock.Base.Now().Sub(began) >= ReplayTime:
+		case behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime:
 			return replayed, &at, nil
 		}
 	}

@@ -61,7 +61,7 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 	defer cancel()
 	// Bypass the subject's queue, since appends to a mailbox from different shards do not conflict.
 	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
-		key := markKey(to, j.ID)
+		key := markKey(to, j.Replica.ID)
 		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Resent }); first >= 0 && j.claim().Generation > 0 {
 			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split holds the parent's events
 		}
@@ -77,7 +77,7 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 		if len(fresh) == 0 {
 			return record.Mutation{}, nil
 		}
-		m, err := j.all.config.Outbox.Deliver(v, to, fresh, j.Clock.Now())
+		m, err := j.all.config.Outbox.Deliver(v, to, fresh, j.Replica.Clock.Now())
 		if err != nil || m.IsZero() {
 			return record.Mutation{}, err
 		}
@@ -99,7 +99,7 @@ func (j *jobs) touch(ctx context.Context, to record.Subject) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
 	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
-		key := markKey(to, j.ID)
+		key := markKey(to, j.Replica.ID)
 		mark, _, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err

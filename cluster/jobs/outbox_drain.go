@@ -33,10 +33,10 @@ func (a *Manager) drainOutboxes(ctx context.Context) (delivered bool, err error)
 
 // drainOutbox waits until the currently visible events have been delivered or queued.
 func (j *jobs) drainOutbox(ctx context.Context) (delivered bool, err error) {
-	if _, err := j.ConfirmLeadership(ctx); err != nil {
+	if _, err := j.Replica.ConfirmLeadership(ctx); err != nil {
 		return false, err // the local visible index may be stale
 	}
 	before, behind := j.outbox.delivered.Load(), j.outbox.behind.Load() > 0
-	err = j.outbox.drains.Wait(ctx, j.Ctx, int64(j.Visible.Load()), j.outbox.wake)
+	err = j.outbox.drains.Wait(ctx, j.Replica.Ctx, int64(j.Replica.Visible.Load()), j.outbox.wake)
 	return behind || j.outbox.delivered.Load() != before, err
 }

@@ -90,10 +90,10 @@ func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Deli
 	for i, d := range deliveries {
 		rests[i] = QueueKeySuffix(d.Event, d.nth)
 	}
-	decided, err := j.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		return EnqueueMutation(v, key, string(to), j.Clock.Now(), minTargetBackoff, rests, deliveries)
+	decided, err := j.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		return EnqueueMutation(v, key, string(to), j.Replica.Clock.Now(), minTargetBackoff, rests, deliveries)
 	})
-	return decided.Position.Of(j.ID).Index, err
+	return decided.Position.Of(j.Replica.ID).Index, err
 }
 
 // EnqueueMutation builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
@@ -278,7 +278,7 @@ func (j *jobs) deliverQueued(ctx context.Context, to record.Subject, first Queue
 		return err
 	}
 	err = j.deliverBatch(ctx, to, left)
-	if len(first.Keys) == 1 && isShardFailure(err) && first.overdue(j.Clock.Now()) && j.touch(ctx, to) == nil {
+	if len(first.Keys) == 1 && isShardFailure(err) && first.overdue(j.Replica.Clock.Now()) && j.touch(ctx, to) == nil {
 		return fmt.Errorf("%w: %w", errStuckAlone, err)
 	}
 	return err

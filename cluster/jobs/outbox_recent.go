@@ -27,12 +27,12 @@ func (a *Manager) RecentEvents(ctx context.Context, about record.Subject) ([]Rec
 }
 
 func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []RecentEvent, err error) {
-	view, err := j.View(ctx)
+	view, err := j.Replica.View(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	for e, err := range EventsAfter(view, j.ID, EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
+	for e, err := range EventsAfter(view, j.Replica.ID, EventID{Index: max(view.Place.Index, recentEntries) - recentEntries}) {
 		if err != nil {
 			return nil, err
 		}

@@ -77,7 +77,7 @@ func (o *OutboxRun) loop(ctx context.Context) {
 	j := o.Jobs
 	rest := minOutboxBackoff
 	for ctx.Err() == nil {
-		if term, _, leading := j.Tenure(); !leading || term != o.term || j.isFrozen() {
+		if term, _, leading := j.Replica.Tenure(); !leading || term != o.term || j.isFrozen() {
 			return
 		}
 		drains := j.outbox.drains.Pending()
@@ -100,27 +100,27 @@ func (o *OutboxRun) loop(ctx context.Context) {
 func (o *OutboxRun) fail(err error) {
 	j := o.Jobs
 	j.all.Outbox.failures.Inc()
-	j.Host.Log.Warn("outbox round failed; will retry", "shard", j.ID, "error", err)
+	j.Replica.Host.Log.Warn("outbox round failed; will retry", "shard", j.Replica.ID, "error", err)
 	o.CursorLoaded = false
 }
 
 func (o *OutboxRun) rest(ctx context.Context, d time.Duration) {
 	select {
-	case <-o.Jobs.Clock.Base.After(d):
+	case <-o.Jobs.Replica.Clock.Base.After(d):
 	case <-ctx.Done():
 	}
 }
 
 // sleep waits for new events, a change of leadership, or the time to trim events or save the cursor.
 func (o *OutboxRun) sleep(ctx context.Context) {
-	clock := o.Jobs.Clock.Base
+	clock := o.Jobs.Replica.Clock.Base
 	if o.trimmed.IsZero() {
 		o.trimmed = clock.Now()
 	}
 	if clock.Now().Sub(o.trimmed) >= trimEvery {
 		o.trimmed = clock.Now()
 		if err := o.Trim(ctx); err != nil && ctx.Err() == nil {
-			o.Jobs.Host.Log.Warn("cannot delete expired events; will retry", "shard", o.Jobs.ID, "error", err)
+			o.Jobs.Replica.Host.Log.Warn("cannot delete expired events; will retry", "shard", o.Jobs.Replica.ID, "error", err)
 		}
 	}
 	var due <-chan time.Time
@@ -147,7 +147,7 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if !o.CursorLoaded {
 		_ = o.WaitForSave() // the view must include the pending save, if it commits
 	}
-	view, err := o.Jobs.View(ctx)
+	view, err := o.Jobs.Replica.View(ctx)
 	if err != nil {
 		return false, 0, err
 	}
@@ -177,10 +177,10 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 	if len(events) == 0 {
 		return false, at, o.save(ctx, false)
 	}
-	o.Jobs.outbox.behind.Store(max(1, o.Jobs.Clock.Now().UnixMicro()-events[0].Time))
+	o.Jobs.outbox.behind.Store(max(1, o.Jobs.Replica.Clock.Now().UnixMicro()-events[0].Time))
 	defer func() {
 		if err == nil {
-			now := o.Jobs.Clock.Now()
+			now := o.Jobs.Replica.Clock.Now()
 			for i := range events {
 				o.Jobs.all.Outbox.latency.Observe(now.Sub(time.UnixMicro(events[i].Time)).Seconds())
 			}
@@ -205,14 +205,14 @@ func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) err
 		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
 	}
 	if o.cursor = to; o.unsaved.IsZero() {
-		o.unsaved = o.Jobs.Clock.Base.Now()
+		o.unsaved = o.Jobs.Replica.Clock.Base.Now()
 	}
 	return o.save(ctx, delivered)
 }
 
 // save starts saving the cursor in the background if now is set or a save is due. It first waits for the previous save.
 func (o *OutboxRun) save(ctx context.Context, now bool) error {
-	if o.unsaved.IsZero() || !now && o.Jobs.Clock.Base.Now().Sub(o.unsaved) < cursorEvery {
+	if o.unsaved.IsZero() || !now && o.Jobs.Replica.Clock.Base.Now().Sub(o.unsaved) < cursorEvery {
 		return nil
 	}
 	if err := o.WaitForSave(); err != nil {
@@ -248,14 +248,14 @@ func (o *OutboxRun) LoadCursor(view *shard.View) error {
 	if o.cursor, err = decodeEventID(found.Body); found.Version == 0 {
 		o.cursor.Index = view.State().Bounds().Base().Since // all events before a split were delivered or queued
 	}
-	o.cursor.Shard, o.version, o.CursorLoaded, o.unsaved = o.Jobs.ID, found.Version, err == nil, time.Time{}
+	o.cursor.Shard, o.version, o.CursorLoaded, o.unsaved = o.Jobs.Replica.ID, found.Version, err == nil, time.Time{}
 	return err
 }
 
 // read returns a batch of events after the cursor, and whether the view has more.
 func (o *OutboxRun) read(view *shard.View) (events []Event, more bool, err error) {
 	size := 0
-	for e, err := range EventsAfter(view, o.Jobs.ID, o.cursor) {
+	for e, err := range EventsAfter(view, o.Jobs.Replica.ID, o.cursor) {
 		if err != nil {
 			return nil, false, err
 		}
@@ -352,7 +352,7 @@ const lateDelivery = 5 * time.Second
 // deliverOrQueue delivers to one target. It returns an error only if a delivery was neither completed nor queued.
 func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch) error {
 	j := o.Jobs
-	late := j.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
+	late := j.Replica.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
 	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.NeedsCheck })) {
 		may, err := j.withhold(ctx, line.deliveries)
 		if line.queued = err != nil; err == nil {
@@ -377,14 +377,14 @@ func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch) error
 // deliverDirectly delivers batches until one fails or DeliveryTimeout has passed, and returns the remainder.
 func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (left []Delivery) {
 	j, left := o.Jobs, line.deliveries
-	shard, began := j.all.ShardOf(line.to).ID, j.Clock.Base.Now()
-	for len(left) > 0 && !line.queued && !o.down.is(shard, j.Clock.Base.Now()) && j.Clock.Base.Now().Sub(began) < DeliveryTimeout {
+	shard, began := j.all.ShardOf(line.to).ID, j.Replica.Clock.Base.Now()
+	for len(left) > 0 && !line.queued && !o.down.is(shard, j.Replica.Clock.Base.Now()) && j.Replica.Clock.Base.Now().Sub(began) < DeliveryTimeout {
 		some := nextBatch(left, DeliveryCount)
 		if err := j.deliverBatch(ctx, line.to, some); err != nil {
 			if isShardFailure(err) {
-				o.down.note(shard, j.Clock.Base.Now())
+				o.down.note(shard, j.Replica.Clock.Base.Now())
 			}
-			j.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.ID, "target", line.to, "error", err)
+			j.Replica.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.Replica.ID, "target", line.to, "error", err)
 			return left
 		}
 		j.all.Outbox.given.Add(float64(len(some)))
@@ -422,7 +422,7 @@ var errMoved = errors.New("cluster: another leader advanced the outbox cursor")
 func (o *OutboxRun) storeCursor(ctx context.Context, to EventID) error {
 	key := o.cursorKey()
 	version := o.version
-	_, err := o.Jobs.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := o.Jobs.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		now, _, err := v.Get(key)
 		if err != nil {
 			return record.Mutation{}, err
@@ -449,14 +449,14 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	if keep == 0 {
 		keep = defaultKeep
 	}
-	oldest := j.Clock.Now().Add(-keep).UnixMicro()
-	view, err := j.View(ctx)
+	oldest := j.Replica.Clock.Now().Add(-keep).UnixMicro()
+	view, err := j.Replica.View(ctx)
 	if err != nil {
 		return err
 	}
 	defer view.Close()
 	floor, looked := uint64(0), 0
-	for e, err := range EventsAfter(view, j.ID, EventID{}) {
+	for e, err := range EventsAfter(view, j.Replica.ID, EventID{}) {
 		if err != nil {
 			return err
 		}
@@ -469,7 +469,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	if floor == 0 {
 		return nil
 	}
-	_, err = j.Shard.Propose(ctx, record.Command{Kind: record.KindTrim, Floor: floor}, shard.Turn{})
+	_, err = j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindTrim, Floor: floor}, shard.Turn{})
 	return err
 }
 

@@ -62,7 +62,7 @@ func (a *Manager) ReindexLoop(ctx context.Context) {
 			// A failed backfill resumes where it stopped.
 			var failed error
 			for _, b := range j.all.config.Backfills {
-				if j.Host.Places.Version() < b.Since {
+				if j.Replica.Host.Places.Version() < b.Since {
 					continue // older nodes could still write records that need it
 				}
 				if err := j.Backfill(ctx, b); err != nil {
@@ -70,7 +70,7 @@ func (a *Manager) ReindexLoop(ctx context.Context) {
 				}
 			}
 			// Wait until no older node can write records in the old format.
-			if j.Host.Places.Version() >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
+			if j.Replica.Host.Places.Version() >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
 			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
@@ -164,7 +164,7 @@ func (j *jobs) hasMarkers(ctx context.Context, notes []uint64) bool {
 	if len(notes) == 0 {
 		return true
 	}
-	view, err := j.View(ctx)
+	view, err := j.Replica.View(ctx)
 	if err != nil {
 		return false
 	}
@@ -223,11 +223,11 @@ func (j *jobs) markComposites(ctx context.Context, numbers []uint64) error {
 // updateMarker runs a transaction on a marker and waits until it is visible locally. Without the wait, a deposed leader could
 // scan stale state and miss the last writes of older releases.
 func (j *jobs) updateMarker(ctx context.Context, key record.Key, rule shard.TxnFunc) error {
-	noted, err := j.Shard.Update(ctx, key.Subject, record.RequestID{}, rule)
+	noted, err := j.Replica.Shard.Update(ctx, key.Subject, record.RequestID{}, rule)
 	if err != nil {
 		return err
 	}
-	return j.Visible.Wait(ctx, noted.Position.Of(j.ID).Index)
+	return j.Replica.Visible.Wait(ctx, noted.Position.Of(j.Replica.ID).Index)
 }
 
 // Reindex adds the missing postings to every record of the shard. It resumes after an error, since some of millions of
@@ -242,12 +242,12 @@ func (j *jobs) Reindex(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		j.reindexing = &reindexing{began: j.Clock.Base.Now(), since: since, next: map[record.Table]record.Slot{}}
+		j.reindexing = &reindexing{began: j.Replica.Clock.Base.Now(), since: since, next: map[record.Table]record.Slot{}}
 	}
 	walk := j.reindexing
-	for table, profile := range j.Host.Profiles {
-		low, high := j.State.Slots()
-		to := reindexSpec{profile: profile, document: j.all.config.Documents[table], clock: j.Clock}
+	for table, profile := range j.Replica.Host.Profiles {
+		low, high := j.Replica.State.Slots()
+		to := reindexSpec{profile: profile, document: j.all.config.Documents[table], clock: j.Replica.Clock}
 		if profile.DocumentVersion > 0 {
 			to.since = walk.since
 		}
@@ -256,7 +256,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 			if err == nil {
 				err = j.reindexAll(ctx, to, some.lacking)
 			}
-			if !j.Established() {
+			if !j.Replica.Established() {
 				return errors.Join(errLeaderChanged, err)
 			}
 			if err != nil {
@@ -264,7 +264,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 			}
 			walk.next[table] = some.next
 			walk.records += len(some.lacking)
-			if err := j.Host.Scheduler.WaitBytes(ctx, background.Backfill, some.looked*lookedBytes+len(some.lacking)*reindexedBytes, background.NoLimit); err != nil {
+			if err := j.Replica.Host.Workers.Scheduler.WaitBytes(ctx, background.Backfill, some.looked*lookedBytes+len(some.lacking)*reindexedBytes, background.NoLimit); err != nil {
 				return err
 			}
 		}
@@ -272,7 +272,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 	if err := j.markComposites(ctx, j.all.config.requiredMarkers()); err != nil {
 		return err
 	}
-	j.Host.Log.Info("a shard is reindexed", "shard", j.ID, "records", walk.records, "seconds", j.Clock.Base.Now().Sub(walk.began).Seconds())
+	j.Replica.Host.Log.Info("a shard is reindexed", "shard", j.Replica.ID, "records", walk.records, "seconds", j.Replica.Clock.Base.Now().Sub(walk.began).Seconds())
 	return nil
 }
 
@@ -290,7 +290,7 @@ func (j *jobs) markReindexStart(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	view, err := j.View(ctx)
+	view, err := j.Replica.View(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -321,7 +321,7 @@ func (j *jobs) scanOutdated(ctx context.Context, table record.Table, to reindexS
 // walk visits about reindexAtOnce records of a table, in whole slots starting at low. It returns the number visited and
 // the next slot.
 func (j *jobs) walk(ctx context.Context, table record.Table, low, high record.Slot, visit func(*storage.View, record.Record) error) (visited int, next record.Slot, err error) {
-	view, _, err := j.StateView(ctx)
+	view, _, err := j.Replica.StateView(ctx)
 	if err != nil {
 		return 0, low, err
 	}

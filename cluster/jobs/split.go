@@ -109,26 +109,26 @@ func (j *jobs) SplitWaits() error {
 func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorted bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, splitStepTimeout)
 	defer cancel()
-	b := j.State.Bounds()
+	b := j.Replica.State.Bounds()
 	split := record.Split{Generation: b.Generation, New: uint16(planned.New)}
 	switch {
 	case b.MigratingKeys():
-		if _, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindMigrateKeys}, shard.Turn{}); err != nil {
+		if _, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindMigrateKeys}, shard.Turn{}); err != nil {
 			return false, err
 		}
 		faultpoint.Reach(ctx, faultpoint.SplitSorted)
-		return true, j.Host.Scheduler.WaitBytes(ctx, background.Split, sortBytes, background.NoLimit)
+		return true, j.Replica.Host.Workers.Scheduler.WaitBytes(ctx, background.Split, sortBytes, background.NoLimit)
 	case planned.New == 0 || planned.Generation != b.Generation:
 		return false, nil // the placement has not observed the finished split yet
 	case b.PendingChild == 0:
-		result, err := j.Shard.Propose(ctx, record.Command{Kind: record.KindPrepareSplit, Split: split}, shard.Turn{})
+		result, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindPrepareSplit, Split: split}, shard.Turn{})
 		return result.Conflict == nil, err
 	case planned.Moving:
 		return false, errMoving
-	case j.Clock.Base.Now().Before(j.splitting.rested):
+	case j.Replica.Clock.Base.Now().Before(j.splitting.rested):
 		return false, j.SplitWaits()
 	}
-	members := j.Group().Members()
+	members := j.Replica.Group().Membership.Members()
 	if err := (shard.Splitter{Replica: j.Replica}).AllReady(ctx, members.Servers, planned.New); err != nil {
 		return false, err
 	}
@@ -142,7 +142,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	})
 	if err == nil {
 		faultpoint.Reach(ctx, faultpoint.SplitCommitted)
-		j.Host.Log.Info("a shard is split", "shard", j.ID, "new", split.New, "index", index)
+		j.Replica.Host.Log.Info("a shard is split", "shard", j.Replica.ID, "new", split.New, "index", index)
 	}
 	return false, err
 }
@@ -164,35 +164,35 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 			return 0, errOutboxBehind
 		}
 	}
-	term, _, _ := j.Tenure()
+	term, _, _ := j.Replica.Tenure()
 	holding, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	context.AfterFunc(holding, shard.Splitter{Replica: j.Replica}.HoldEvents())
-	j.splitting.rested = j.Clock.Base.Now().Add(holdCooldown)
+	j.splitting.rested = j.Replica.Clock.Base.Now().Add(holdCooldown)
 	for holding.Err() == nil {
 		// The marker is a barrier for proposals made before the pause.
-		marked, err := j.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
+		marked, err := j.Replica.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
 		floor := uint64(math.MaxUint64)
 		if err == nil && delivers {
 			floor = marked.Index
-			err = j.outbox.drains.Wait(holding, j.Ctx, int64(marked.Index), j.outbox.wake)
+			err = j.outbox.drains.Wait(holding, j.Replica.Ctx, int64(marked.Index), j.outbox.wake)
 		}
 		if err != nil {
 			break
 		}
 		faultpoint.Reach(ctx, faultpoint.OutboxDrained)
 		// Only an uninterrupted leader is sure to see every queue that its outbox has written.
-		if now, err := j.ConfirmLeadership(holding); err != nil || now != term {
+		if now, err := j.Replica.ConfirmLeadership(holding); err != nil || now != term {
 			break
 		}
 		command, err := last(holding)
 		if command.Floor = floor; err != nil {
 			return 0, err
 		}
-		if now := j.Group().Members(); now.Index != configured || !now.Committed {
+		if now := j.Replica.Group().Membership.Members(); now.Index != configured || !now.Committed {
 			return 0, errServersChanging
 		}
-		result, err := j.Shard.Propose(ctx, command, shard.Turn{})
+		result, err := j.Replica.Shard.Propose(ctx, command, shard.Turn{})
 		if err != nil {
 			return 0, err
 		}
@@ -206,15 +206,15 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 
 // splitMutation builds the split's mutation, which gives both halves the shard's markers and successors to its queues.
 func (j *jobs) splitMutation(ctx context.Context, split record.Split) (m record.Mutation, err error) {
-	view, _, err := j.StateView(ctx)
+	view, _, err := j.Replica.StateView(ctx)
 	if err != nil {
 		return m, err
 	}
 	defer view.Close()
 	b := view.Bounds()
-	whole := shard.ClaimOf(j.ID, b)
+	whole := shard.ClaimOf(j.Replica.ID, b)
 	halves := []shard.Claim{
-		{Shard: j.ID, Generation: b.Generation + 1, Low: b.Low, High: b.Middle() - 1},
+		{Shard: j.Replica.ID, Generation: b.Generation + 1, Low: b.Low, High: b.Middle() - 1},
 		{Shard: shard.ShardID(split.New), Generation: b.Generation + 1, Low: b.Middle(), High: b.High},
 	}
 	m.Subject = whole.InternalSubject(compositesNote)
@@ -234,7 +234,7 @@ func (j *jobs) splitMutation(ctx context.Context, split record.Split) (m record.
 	if err != nil {
 		return m, err
 	}
-	now := j.Clock.Now().UnixMicro()
+	now := j.Replica.Clock.Now().UnixMicro()
 	for _, to := range waiting {
 		for _, half := range halves {
 			next := target{To: string(to), Behind: []string{string(TargetKey(j.homeIn(view), to).Subject)}, Due: now}
@@ -279,4 +279,6 @@ func (j *jobs) waitingTargets(view *storage.View) (all []record.Subject, err err
 }
 
 // homeIn returns the claim from which the keys of the shard's outbox cursor and queues are derived.
-func (j *jobs) homeIn(view *storage.View) shard.Claim { return shard.HomeOf(j.ID, view.Bounds()) }
+func (j *jobs) homeIn(view *storage.View) shard.Claim {
+	return shard.HomeOf(j.Replica.ID, view.Bounds())
+}

@@ -130,15 +130,15 @@ func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int
 
 // timerLoop runs the shard's timers whenever this node is the leader.
 func (j *jobs) timerLoop() {
-	for j.Ctx.Err() == nil {
-		if term, marker, leading := j.Tenure(); leading && j.Visible.Load() >= marker && !j.isFrozen() {
-			newTimerRun(j, term).loop(j.Ctx)
+	for j.Replica.Ctx.Err() == nil {
+		if term, marker, leading := j.Replica.Tenure(); leading && j.Replica.Visible.Load() >= marker && !j.isFrozen() {
+			newTimerRun(j, term).loop(j.Replica.Ctx)
 			continue // the old run may have consumed the wake-up for the next term
 		}
 		j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
 		select {
 		case <-j.timers.nudged:
-		case <-j.Ctx.Done():
+		case <-j.Replica.Ctx.Done():
 		}
 	}
 	j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)

@@ -62,7 +62,7 @@ func (a *Manager) runTimers(ctx context.Context) (ran bool, err error) {
 // drainTimers waits for all local timers due by to, including newly set ones but excluding those that keep failing.
 func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) {
 	before := j.timers.fired.Load()
-	err = j.timers.drains.Wait(ctx, j.Ctx, to, j.timers.wake)
+	err = j.timers.drains.Wait(ctx, j.Replica.Ctx, to, j.timers.wake)
 	return j.timers.fired.Load() != before, err
 }
 

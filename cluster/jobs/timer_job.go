@@ -84,7 +84,7 @@ func (t *timerRun) begin(ctx context.Context, of timer, task TimerTask) error {
 		}
 		return err
 	}
-	if !t.jobs.Host.Run(func() { t.do(of, job); t.places.leave(kind) }) {
+	if !t.jobs.Replica.Host.Background.Run(func() { t.do(of, job); t.places.leave(kind) }) {
 		t.places.leave(kind)
 		return shard.ErrClosed
 	}
@@ -92,7 +92,7 @@ func (t *timerRun) begin(ctx context.Context, of timer, task TimerTask) error {
 }
 
 func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, error) {
-	view, err := t.jobs.View(ctx)
+	view, err := t.jobs.Replica.View(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -100,16 +100,16 @@ func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, 
 	if _, err := stillDue(view, of); err != nil {
 		return nil, err
 	}
-	return task(view, of.key, t.jobs.Clock.Now())
+	return task(view, of.key, t.jobs.Replica.Clock.Now())
 }
 
 // do runs a job and commits its result.
 func (t *timerRun) do(of timer, job Job) {
-	ctx, cancel := context.WithTimeout(t.jobs.Ctx, jobTime)
+	ctx, cancel := context.WithTimeout(t.jobs.Replica.Ctx, jobTime)
 	defer cancel()
 	err := errNoRule
 	if rule := job(ctx); rule != nil {
-		deciding, cancel := context.WithTimeout(t.jobs.Ctx, timerTimeout)
+		deciding, cancel := context.WithTimeout(t.jobs.Replica.Ctx, timerTimeout)
 		defer cancel()
 		err = t.jobs.commitTimer(deciding, of, rule)
 	}

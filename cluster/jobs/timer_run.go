@@ -62,17 +62,17 @@ func (t *timerRun) loop(ctx context.Context) {
 	j := t.jobs
 	generation := j.claim().Generation
 	for ctx.Err() == nil {
-		if term, _, leading := j.Tenure(); !leading || term != t.term || j.claim().Generation != generation || j.isFrozen() {
+		if term, _, leading := j.Replica.Tenure(); !leading || term != t.term || j.claim().Generation != generation || j.isFrozen() {
 			return
 		}
 		t.collectJobs()
 		drains := j.timers.drains.Pending() // before the scan, so that it sees their writes
-		now := j.Clock.Now()
+		now := j.Replica.Clock.Now()
 		batch, more, err := t.find(ctx, now)
 		if err != nil {
-			j.Host.Log.Warn("timer run failed; will retry", "shard", j.ID, "error", err)
+			j.Replica.Host.Log.Warn("timer run failed; will retry", "shard", j.Replica.ID, "error", err)
 			select {
-			case <-t.jobs.Clock.Base.After(timerAgain):
+			case <-t.jobs.Replica.Clock.Base.After(timerAgain):
 			case <-ctx.Done():
 			}
 			continue
@@ -91,7 +91,7 @@ func (t *timerRun) loop(ctx context.Context) {
 			if !t.parked.fresh(now.UnixMicro()) {
 				j.timers.drains.ReleaseUpTo(drains, now.UnixMicro())
 			}
-			j.timers.sleep(ctx, j.Clock, min(t.next, t.parked.next))
+			j.timers.sleep(ctx, j.Replica.Clock, min(t.next, t.parked.next))
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (t *timerRun) find(ctx context.Context, now time.Time) (batch []timer, more
 	due := now.UnixMicro()
 	t.goBackTo(t.jobs.timers.noticed())
 	t.goBackTo(t.parked.forgotten(due))
-	view, _, err := t.jobs.StateView(ctx)
+	view, _, err := t.jobs.Replica.StateView(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -184,19 +184,19 @@ func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 		case each.err == nil:
 			t.parked.free(each.timer)
 		case errors.Is(each.err, errJobBegun):
-			t.parked.keep(each.timer, t.jobs.Clock.Now().UnixMicro())
+			t.parked.keep(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
 		case errors.Is(each.err, errJobsBusy):
-			t.parked.rest(each.timer, t.jobs.Clock.Now().UnixMicro(), minTimerBackoff)
+			t.parked.rest(each.timer, t.jobs.Replica.Clock.Now().UnixMicro(), minTimerBackoff)
 		case errors.Is(each.err, ErrLater):
-			t.parked.rest(each.timer, t.jobs.Clock.Now().UnixMicro(), parkedLater)
+			t.parked.rest(each.timer, t.jobs.Replica.Clock.Now().UnixMicro(), parkedLater)
 		case ctx.Err() == nil:
-			t.parked.park(each.timer, t.jobs.Clock.Now().UnixMicro())
+			t.parked.park(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
 			failed, first = failed+1, each
 		}
 	}
 	if failed > 0 {
-		t.jobs.all.timers.failed.WithLabelValues(strconv.Itoa(int(t.jobs.ID))).Add(float64(failed))
-		t.jobs.Host.Log.Warn("timers failed; will retry", "shard", t.jobs.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
+		t.jobs.all.timers.failed.WithLabelValues(strconv.Itoa(int(t.jobs.Replica.ID))).Add(float64(failed))
+		t.jobs.Replica.Host.Log.Warn("timers failed; will retry", "shard", t.jobs.Replica.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
 	}
 }
 
@@ -208,7 +208,7 @@ func (t *timerRun) collectJobs() {
 			one := make(chan jobDone, 1)
 			one <- each
 			close(one)
-			t.take(t.jobs.Ctx, one)
+			t.take(t.jobs.Replica.Ctx, one)
 		default:
 			return
 		}
@@ -234,13 +234,13 @@ var errTimerObsolete = errors.New("cluster: the timer is over")
 
 func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error {
 	fired := false
-	_, err := j.Shard.Update(ctx, of.key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := j.Replica.Shard.Update(ctx, of.key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		fired = false
 		version, err := stillDue(v, of)
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		m, err := rule(v, of.key, j.Clock.Now())
+		m, err := rule(v, of.key, j.Replica.Clock.Now())
 		if err != nil {
 			return record.Mutation{}, err
 		}
@@ -252,7 +252,7 @@ func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error 
 	}
 	if err == nil && fired {
 		j.timers.fired.Add(1)
-		j.all.timers.lateness.WithLabelValues(strconv.Itoa(int(j.ID))).Observe(j.Clock.Now().Sub(time.UnixMicro(of.due)).Seconds())
+		j.all.timers.lateness.WithLabelValues(strconv.Itoa(int(j.Replica.ID))).Observe(j.Replica.Clock.Now().Sub(time.UnixMicro(of.due)).Seconds())
 	}
 	return err
 }

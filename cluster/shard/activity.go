@@ -99,8 +99,8 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	if ctx.Err() != nil {
 		return Retry(ErrUnavailable, time.Second)
 	}
-	r.lag.until.Store(r.Host.Clock.Base.Now().Add(lagLasts).UnixNano())
-	r.lag.want.Store(visible)
+	r.AsFollower.lag.until.Store(r.Host.Clock.Base.Now().Add(lagLasts).UnixNano())
+	r.AsFollower.lag.want.Store(visible)
 	return errors.Join(errStuck, Retry(ErrUnavailable, time.Second))
 }
 

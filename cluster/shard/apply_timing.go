@@ -17,22 +17,24 @@ type applyTimer struct {
 	stalled time.Duration
 }
 
-func (m Machine) startApply() applyTimer { return applyTimer{time.Now(), m.Host.Store.StallTime()} }
+func (m Machine) startApply() applyTimer {
+	return applyTimer{time.Now(), m.Replica.Host.Store.StallTime()}
+}
 
 // endApply charges the part of a batch that background work proposed to the scheduler, and reports a slow batch.
 func (m Machine) endApply(timer applyTimer, batch []storage.Entry) {
 	took := time.Since(timer.began)
-	if took < longApply && !m.Host.Scheduler.Pacing() {
+	if took < longApply && !m.Replica.Host.Workers.Scheduler.Pacing() {
 		return
 	}
-	stalled, mix := m.Host.Store.StallTime()-timer.stalled, commandMixOf(batch)
+	stalled, mix := m.Replica.Host.Store.StallTime()-timer.stalled, commandMixOf(batch)
 	if mix.background > 0 {
-		m.Host.Scheduler.Charge(background.Apply, (took-stalled)*time.Duration(mix.background)/time.Duration(mix.all))
+		m.Replica.Host.Workers.Scheduler.Charge(background.Apply, (took-stalled)*time.Duration(mix.background)/time.Duration(mix.all))
 	}
 	if took >= longApply {
-		cause := slowApplyCause(took, stalled, m.Host.CPUDelay(), mix)
-		m.Host.Counts.slowApplies.WithLabelValues(cause).Inc()
-		m.Host.Log.Warn("applying the log was slow", "shard", m.ID, "cause", cause, "took", took, "stalled", stalled,
+		cause := slowApplyCause(took, stalled, m.Replica.Host.Contention.CPUDelay(), mix)
+		m.Replica.Host.Counts.slowApplies.WithLabelValues(cause).Inc()
+		m.Replica.Host.Log.Warn("applying the log was slow", "shard", m.Replica.ID, "cause", cause, "took", took, "stalled", stalled,
 			"commands", mix.all)
 	}
 }

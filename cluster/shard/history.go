@@ -31,11 +31,11 @@ const CandidateTimeout = 500 * time.Millisecond
 func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	g := r.Group()
 	now := leaderTerm{leader, g.Term()}
-	last := r.met.Load()
+	last := r.AsFollower.met.Load()
 	if last != nil && *last == now || r.Host.Places.Version() < VersionHistory {
 		return nil
 	}
-	own, err := g.Extent(last == nil)
+	own, err := g.History.Extent(last == nil)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	if tail.Term < now.term {
 		return ErrNotLeader
 	}
-	if err := g.CheckDivergence(own, tail); errors.As(err, new(*consensus.DivergedError)) {
+	if err := g.History.CheckDivergence(own, tail); errors.As(err, new(*consensus.DivergedError)) {
 		select {
 		case <-r.Ctx.Done(): // the replica is being rebuilt; others serve the read
 		case <-ctx.Done():
@@ -56,7 +56,7 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	} else if err != nil {
 		return err
 	}
-	r.met.Store(&now)
+	r.AsFollower.met.Store(&now)
 	return nil
 }
 

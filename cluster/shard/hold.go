@@ -12,7 +12,7 @@ import (
 const MaxHold = 500 * time.Millisecond
 
 // BackupSource exposes the backup operations of a replica.
-type BackupSource struct{ *Replica }
+type BackupSource struct{ Replica *Replica }
 
 // hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.Mu. The zero value means no
 // hold.
@@ -24,18 +24,18 @@ type hold struct{ id, term uint64 }
 // Hold returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
 // replica is the leader and all entries of earlier terms are visible.
 func (r BackupSource) Hold(id uint64) (term, visible uint64, err error) {
-	term, marker, leading := r.Tenure()
-	g := &r.Grants
+	term, marker, leading := r.Replica.Tenure()
+	g := &r.Replica.AsLeader.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
-	if visible = r.Visible.Load(); !leading || visible < marker || g.term != term {
+	if visible = r.Replica.Visible.Load(); !leading || visible < marker || g.term != term {
 		return 0, 0, ErrNotLeader
 	}
-	lapse := r.Clock.Base.After(MaxHold)
-	if !r.Host.Run(func() {
+	lapse := r.Replica.Clock.Base.After(MaxHold)
+	if !r.Replica.Host.Background.Run(func() {
 		select {
 		case <-lapse:
-		case <-r.Ctx.Done():
+		case <-r.Replica.Ctx.Done():
 		}
 		r.endHold(id)
 	}) {
@@ -47,14 +47,14 @@ func (r BackupSource) Hold(id uint64) (term, visible uint64, err error) {
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.
 func (r BackupSource) endHold(id uint64) (term uint64) {
-	g := &r.Grants
+	g := &r.Replica.AsLeader.Grants
 	g.Mu.Lock()
 	if g.hold.id == id {
 		term, g.hold = g.hold.term, hold{}
 	}
 	g.Mu.Unlock()
 	if term != 0 {
-		r.AdvanceVisible()
+		r.Replica.AdvanceVisible()
 	}
 	return term
 }
@@ -67,7 +67,7 @@ func (r BackupSource) Release(id uint64) (prove func(context.Context) error) {
 		if held == 0 {
 			return ErrNotLeader
 		}
-		term, err := r.Group().ConfirmLeadership(ctx)
+		term, err := r.Replica.Group().Leadership.ConfirmLeadership(ctx)
 		if err == nil && term != held {
 			return ErrNotLeader
 		}
@@ -84,8 +84,8 @@ type LogClaim struct {
 // keepForArchive returns the lowest log index that the archive still needs, or 0 if there is none or the disk is short
 // of space.
 func (r BackupSource) keepForArchive() uint64 {
-	claim := r.Shard.Unarchived.Load()
-	if claim == nil || r.Clock.Base.Now().After(claim.Until) || r.Host.Disk.IsReadOnly() {
+	claim := r.Replica.Shard.Unarchived.Load()
+	if claim == nil || r.Replica.Clock.Base.Now().After(claim.Until) || r.Replica.Host.Disk.IsReadOnly() {
 		return 0
 	}
 	return claim.From

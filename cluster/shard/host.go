@@ -31,17 +31,17 @@ type Host struct {
 	Log        *slog.Logger
 	Tracer     trace.Tracer // nil disables tracing
 
-	Clock ClusterClock
-	Store *storage.Store
-	Index *index.Engine
-	BackgroundWork
-	Peers  Peers
-	Places ClusterMap
-	Disk   Disk
-	Contention
-	Counts Metrics
-	Rounds roundBatcher
-	Hedge  hedge
+	Clock      ClusterClock
+	Store      *storage.Store
+	Index      *index.Engine
+	Workers    BackgroundWork
+	Peers      Peers
+	Places     ClusterMap
+	Disk       Disk
+	Contention Contention
+	Counts     Metrics
+	Rounds     roundBatcher
+	Hedge      hedge
 
 	ElectionTimeout time.Duration
 	Limits          consensus.Limits
@@ -53,8 +53,8 @@ type Host struct {
 	// EarlierLeases reports whether a previous leader of a data shard may have granted leases that are still valid.
 	EarlierLeases func() bool
 	// Retiring is set during shutdown, when the node neither requests nor grants read leases.
-	Retiring atomic.Bool
-	Background
+	Retiring   atomic.Bool
+	Background Background
 }
 
 // BackgroundWork groups the work that runs off the write path.

@@ -54,12 +54,12 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 		Counts: NewMetrics(), EarlierLeases: func() bool { return false },
 	}
 	h.Clock.Base = SystemClock{}
-	h.Indexer.Begin(h)
+	h.Workers.Indexer.Begin(h)
 	if h.Index, err = index.Open(index.Options{Dir: t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}
 	defer h.Index.Close()
-	h.Ctx, h.Stop = context.WithCancel(t.Context())
+	h.Background.Ctx, h.Background.Stop = context.WithCancel(t.Context())
 	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: newSubjectQueue(8, 8)}
 	r, err := s.OpenReplica(func(*Replica) Jobs { return stands }, nil)
 	if err != nil {
@@ -86,11 +86,11 @@ func TestAShardRunsOnAHostAlone(t *testing.T) {
 		t.Errorf("got %q, %v", found.Body, err)
 	}
 	view.Close()
-	h.End()
+	h.Background.End()
 	if err := r.Close(); err != nil {
 		t.Error(err)
 	}
-	h.Work.Wait()
+	h.Background.Work.Wait()
 	if err := store.Close(); err != nil {
 		t.Error(err)
 	}

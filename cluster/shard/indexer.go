@@ -97,16 +97,16 @@ func (x *Indexer) Begin(h *Host) {
 // Profiles returns the profiles of all indexed documents.
 func (x *Indexer) Profiles() []*index.Profile {
 	all := slices.Collect(maps.Values(x.host.Profiles))
-	if x.host.Recalled.Profile != nil {
-		all = append(all, x.host.Recalled.Profile)
+	if x.host.Workers.Recalled.Profile != nil {
+		all = append(all, x.host.Workers.Recalled.Profile)
 	}
 	return all
 }
 
 // Profile returns the profile of a table's documents, or nil if the table is not indexed.
 func (x *Indexer) Profile(table record.Table) *index.Profile {
-	if x.host.Recalled.Documents[table] != nil {
-		return x.host.Recalled.Profile
+	if x.host.Workers.Recalled.Documents[table] != nil {
+		return x.host.Workers.Recalled.Profile
 	}
 	return x.host.Profiles[table]
 }
@@ -126,8 +126,8 @@ func (x *Indexer) open(r *Replica) error {
 		err = r.State.SetQueueBaseIndex("", b.Generation)
 	default:
 		// Index replayed entries again: an older version of a record may arrive from a queue that a merge had emptied.
-		r.ahead = has
-		r.followed.Store(min(has, applied))
+		r.Indexing.ahead = has
+		r.Indexing.followed.Store(min(has, applied))
 	}
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (x *Indexer) close(r *Replica) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.paused = true
+	r.Indexing.paused = true
 	if replicas := maps.Clone(*x.replicas.Load()); replicas[r.ID] == r {
 		delete(replicas, r.ID)
 		x.replicas.Store(&replicas)
@@ -158,16 +158,16 @@ func (x *Indexer) updateSearchable(r *Replica) error {
 	defer x.noting.Unlock()
 	name, err := r.State.QueueBaseIndex()
 	if name != x.host.Index.Name() {
-		r.epoch.Add(1)
+		r.Indexing.epoch.Add(1)
 	}
-	r.Searchable.Store(name == x.host.Index.Name())
+	r.Indexing.Searchable.Store(name == x.host.Index.Name())
 	x.wake()
 	return err
 }
 
 // isIndexed reports whether searches can use the index for this replica.
 func (r *Replica) isIndexed() bool {
-	return r.Searchable.Load() && !r.lagging.Load() && !r.Host.Indexer.damaged.Load()
+	return r.Indexing.Searchable.Load() && !r.Indexing.lagging.Load() && !r.Host.Workers.Indexer.damaged.Load()
 }
 
 // wake signals the loop that there may be work.
@@ -209,17 +209,17 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 			r, began := replicas[id], time.Now()
 			left, failed := x.follow(r)
 			walked := 0
-			if failed == nil && !r.Searchable.Load() {
+			if failed == nil && !r.Indexing.Searchable.Load() {
 				var goesOn bool
 				walked, goesOn, failed = x.rebuild(ctx, r)
-				left, whole = left || goesOn, whole && r.Searchable.Load()
+				left, whole = left || goesOn, whole && r.Indexing.Searchable.Load()
 			}
 			if more = more || left; !errors.Is(failed, storage.ErrDropped) {
 				err = errors.Join(err, failed)
 			}
 			if paced {
-				err = errors.Join(err, x.host.Scheduler.Spend(ctx, background.Index, time.Since(began)),
-					x.host.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
+				err = errors.Join(err, x.host.Workers.Scheduler.Spend(ctx, background.Index, time.Since(began)),
+					x.host.Workers.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
 			}
 		}
 	}
@@ -258,7 +258,7 @@ func (x *Indexer) Sync(ctx context.Context) error {
 func (x *Indexer) Remaining() (longest time.Duration) {
 	for _, r := range *x.replicas.Load() {
 		if !r.isIndexed() {
-			longest = max(longest, time.Duration(r.remaining.Load()))
+			longest = max(longest, time.Duration(r.Indexing.remaining.Load()))
 		}
 	}
 	return longest
@@ -270,15 +270,15 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 	defer x.mu.Unlock()
 	visible, now := r.Visible.Load(), x.host.Clock.Base.Now()
 	if more, err = x.feedBatch(r, visible); !more {
-		r.backlog = progress{}
-		r.lagging.Store(r.lagging.Load() && err != nil)
+		r.Indexing.backlog = progress{}
+		r.Indexing.lagging.Store(r.Indexing.lagging.Load() && err != nil)
 		return false, err
 	}
-	if r.backlog.began.IsZero() {
-		r.backlog = progress{now, r.followed.Load()}
+	if r.Indexing.backlog.began.IsZero() {
+		r.Indexing.backlog = progress{now, r.Indexing.followed.Load()}
 	}
-	if r.Searchable.Load() {
-		r.remaining.Store(r.backlog.remaining(now, r.followed.Load(), visible))
+	if r.Indexing.Searchable.Load() {
+		r.Indexing.remaining.Store(r.Indexing.backlog.remaining(now, r.Indexing.followed.Load(), visible))
 	}
 	return true, nil
 }
@@ -288,17 +288,17 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !r.isIndexed() || r.epoch.Load() != epoch || r.paused || view.At() < r.ahead {
+	if !r.isIndexed() || r.Indexing.epoch.Load() != epoch || r.Indexing.paused || view.At() < r.Indexing.ahead {
 		return errNotIndexed
 	}
-	for portions := 0; r.followed.Load() < view.At(); portions++ {
+	for portions := 0; r.Indexing.followed.Load() < view.At(); portions++ {
 		if portions == maxSearchBatches || x.host.Index.Lag().Queued > maxWaiting {
-			r.lagging.Store(true)
+			r.Indexing.lagging.Store(true)
 			x.wake()
 			return errNotIndexed
 		}
-		before := r.followed.Load()
-		if _, err := x.feedBatch(r, view.At()); err != nil || r.followed.Load() == before {
+		before := r.Indexing.followed.Load()
+		if _, err := x.feedBatch(r, view.At()); err != nil || r.Indexing.followed.Load() == before {
 			return errNotIndexed
 		}
 	}
@@ -311,8 +311,8 @@ func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 // feedBatch feeds the engine one batch of the queue, up to the visible index to, and reports whether more remains. The
 // caller must hold mu.
 func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
-	from := r.followed.Load()
-	if from >= to || r.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
+	from := r.Indexing.followed.Load()
+	if from >= to || r.Indexing.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
 	var updates []index.Update
@@ -326,7 +326,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 			break
 		}
 		read, reached.Index = read+1, queued.Index
-		profile, made := x.Profile(queued.Key.Table), x.host.Recalled.Documents[queued.Key.Table]
+		profile, made := x.Profile(queued.Key.Table), x.host.Workers.Recalled.Documents[queued.Key.Table]
 		if b := r.State.Bounds(); queued.Wipe {
 			updates = nil
 			if err := x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: reached.Shard, Index: queued.Index - 1}); err != nil {
@@ -369,7 +369,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 			return false, FromIndex(err)
 		}
 	}
-	r.followed.Store(reached.Index)
+	r.Indexing.followed.Store(reached.Index)
 	return more, nil
 }
 
@@ -381,7 +381,7 @@ func (x *Indexer) Persisted(id uint16, upTo uint64) {
 	}
 	r.life.RLock()
 	defer r.life.RUnlock()
-	if upTo = min(upTo, r.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // the notification may be for an earlier replica
+	if upTo = min(upTo, r.Indexing.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // the notification may be for an earlier replica
 		return
 	}
 	// Record the truncation first. A crash in between then only makes the check at startup stricter than necessary.

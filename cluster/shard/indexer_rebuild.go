@@ -34,10 +34,10 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if r.walk != w || r.paused {
-		return documents, !r.paused, nil
+	if r.Indexing.walk != w || r.Indexing.paused {
+		return documents, !r.Indexing.paused, nil
 	}
-	r.walk = nil
+	r.Indexing.walk = nil
 	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
 	return documents, true, errors.Join(r.State.SetQueueBaseIndex(x.host.Index.Name(), w.generation), x.updateSearchable(r))
 }
@@ -48,7 +48,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, now := r.Visible.Load(), x.host.Clock.Base.Now()
-	if r.paused || r.Searchable.Load() || at == 0 {
+	if r.Indexing.paused || r.Indexing.Searchable.Load() || at == 0 {
 		return nil, 0, false, nil
 	}
 	view, err := r.State.View(at)
@@ -62,39 +62,39 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	if at < b.Since || b.MergeTarget != 0 {
 		return nil, 0, false, nil
 	}
-	if r.walk == nil || r.walk.generation != b.Generation {
+	if r.Indexing.walk == nil || r.Indexing.walk.generation != b.Generation {
 		if err := x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
 			return nil, 0, false, FromIndex(err)
 		}
-		r.walk, r.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
-		r.followed.Store(at)
+		r.Indexing.walk, r.Indexing.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
+		r.Indexing.followed.Store(at)
 	}
 	var updates []index.Update
-	for first := r.walk.next; r.walk.next <= b.High && len(updates) < indexBatchSize; r.walk.next++ {
-		some, err := x.Documents(view, r.walk.next)
+	for first := r.Indexing.walk.next; r.Indexing.walk.next <= b.High && len(updates) < indexBatchSize; r.Indexing.walk.next++ {
+		some, err := x.Documents(view, r.Indexing.walk.next)
 		if err != nil {
-			r.walk.next = first
+			r.Indexing.walk.next = first
 			return nil, 0, false, err
 		}
 		updates = append(updates, some...)
 	}
-	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.followed.Load()}); err != nil {
-		r.walk = nil
+	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.Indexing.followed.Load()}); err != nil {
+		r.Indexing.walk = nil
 		return nil, 0, false, FromIndex(err)
 	}
-	r.remaining.Store(r.walk.remaining(now, uint64(r.walk.next), uint64(b.High)+1))
-	if r.walk.next > b.High {
-		ended = r.walk
+	r.Indexing.remaining.Store(r.Indexing.walk.remaining(now, uint64(r.Indexing.walk.next), uint64(b.High)+1))
+	if r.Indexing.walk.next > b.High {
+		ended = r.Indexing.walk
 	}
 	return ended, len(updates), true, nil
 }
 
 // Documents returns the documents that the index should contain for a slot.
 func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []index.Update, err error) {
-	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.host.Profiles)), maps.Keys(x.host.Recalled.Documents))
+	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.host.Profiles)), maps.Keys(x.host.Workers.Recalled.Documents))
 	slices.Sort(tables)
 	for _, table := range tables {
-		made := x.host.Recalled.Documents[table]
+		made := x.host.Workers.Recalled.Documents[table]
 		for found, err := range view.Records(table, slot, slot) {
 			var document index.Document
 			if err == nil && made != nil {
@@ -121,9 +121,9 @@ func (x *Indexer) Discard(r *Replica) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.followed.Store(0)
+	r.Indexing.followed.Store(0)
 	err := x.discard(r.State)
-	r.paused, r.walk = err == nil, nil
+	r.Indexing.paused, r.Indexing.walk = err == nil, nil
 	return errors.Join(err, x.updateSearchable(r))
 }
 
@@ -131,7 +131,7 @@ func (x *Indexer) Discard(r *Replica) error {
 func (x *Indexer) Resume(r *Replica) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.paused = r.Ctx.Err() != nil
+	r.Indexing.paused = r.Ctx.Err() != nil
 	x.wake()
 }
 

@@ -147,7 +147,7 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	asked := r.Clock.Base.Now()
-	term, err := r.Group().ConfirmLeadership(ctx)
+	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
 	if err == nil {
 		// Writes acknowledged by earlier leaders must be visible. OnLeadership normally ensures this before the term's
 		// first confirmation, but an earlier leader's read leases can delay it.
@@ -158,7 +158,7 @@ func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 		}
 	}
 	if err == nil {
-		r.Current.Store(true)
+		r.AsFollower.Current.Store(true)
 		r.takeLeaderLease(asked, term)
 	}
 	err = fromConsensus(err)
@@ -216,10 +216,10 @@ func failing(n int, err error) []proposalResult {
 // proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
 func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, from string) []proposalResult {
 	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
-	r.Origins.Count(from, len(commands), r.Clock.Base.Now())
+	r.AsLeader.Origins.Count(from, len(commands), r.Clock.Base.Now())
 	ctx, done := r.Pace.UntilStuck(ctx)
 	defer done()
-	if held := r.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
+	if held := r.AsLeader.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
 		<-*held // a second at most
 	}
 	made := make([]proposalResult, len(commands))
@@ -269,7 +269,7 @@ func (r *Replica) awaitResult(ctx context.Context, answer consensus.ProposalResu
 	if answer.Err != nil {
 		return proposalResult{err: r.redirectIfStuck(fromConsensus(answer.Err))}
 	}
-	r.Led.Add(1)
+	r.AsLeader.Led.Add(1)
 	result := answer.Result.(record.Result)
 	if err := r.Visible.Wait(ctx, max(result.Index, result.ReplayIndex)); err != nil {
 		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
@@ -285,7 +285,7 @@ func (r *Replica) checkAccepting(kind record.Kind) error {
 	switch {
 	case kind != record.KindMutation:
 		return nil
-	case r.Clock.Others.Load() == nil && !r.Group().IsSoleVoter():
+	case r.Clock.Others.Load() == nil && !r.Group().Leadership.IsSoleVoter():
 		return ErrNotLeader // the local clock is unverified; the caller retries
 	case r.ID == 0, !r.Host.Disk.IsReadOnly():
 		return nil

@@ -36,17 +36,17 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 		return fmt.Errorf("%w: no voter can take over leadership", ErrStep)
 	}
 	_, connected := r.Host.Peers.RoundTrip(to)
-	has := r.Matches.In(r.Group().Term(), raft.ServerID(to))
+	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
 	switch {
 	case !connected || !r.Host.Peers.Alive(server):
 		return fmt.Errorf("%w: %s does not answer", ErrStep, server.Node)
 	case has+CaughtUpBy < r.Group().LastIndex():
 		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
-	case !r.Transfers.May(to, r.Clock.Base.Now()):
+	case !r.AsLeader.Transfers.May(to, r.Clock.Base.Now()):
 		return fmt.Errorf("%w: %s recently failed to take over leadership", ErrStep, server.Node)
 	}
-	if err := r.Group().Transfer(ctx, to); err != nil {
-		r.Transfers.Note(to, r.Clock.Base.Now())
+	if err := r.Group().Membership.Transfer(ctx, to); err != nil {
+		r.AsLeader.Transfers.Note(to, r.Clock.Base.Now())
 		return err
 	}
 	return nil
@@ -82,7 +82,7 @@ func (r *Replica) Successor() (best raft.Server) {
 	term := r.Group().Term()
 	slowToo := r.Pace.IsStuck.Load() && r.Host.Disk.Hangs() || r.Host.Disk.IsReadOnly()
 	most, slow := uint64(0), false
-	for _, of := range r.Group().Members().Servers {
+	for _, of := range r.Group().Membership.Members().Servers {
 		server, err := placement.ParseServer(string(of.ID))
 		if err != nil || of.Suffrage != raft.Voter || string(of.ID) == r.Server || !r.Host.Peers.Alive(server) {
 			continue
@@ -91,7 +91,7 @@ func (r *Replica) Successor() (best raft.Server) {
 		if load.ReadOnly || load.Slow && !slowToo {
 			continue
 		}
-		has := r.Matches.In(term, of.ID)
+		has := r.AsLeader.Matches.In(term, of.ID)
 		if best.ID == "" || slow && !load.Slow || slow == load.Slow && has > most {
 			best, most, slow = of, has, load.Slow
 		}
@@ -102,20 +102,20 @@ func (r *Replica) Successor() (best raft.Server) {
 // AddLearner adds an empty replica to the group. It compacts the log first, because installing a snapshot is much
 // cheaper than sending, applying and indexing a long log.
 func (r *Replica) AddLearner(ctx context.Context, server, address string, at uint64) error {
-	if err := r.Group().Snapshot(); err != nil {
+	if err := r.Group().Compactor.Snapshot(); err != nil {
 		r.Host.Log.Info("cannot compact the log; the new replica will receive all of it", "shard", r.ID, "error", err)
 	}
 	// Progress left over from an earlier replica on the same server would get the empty one promoted immediately.
-	r.Matches.forget(raft.ServerID(server))
-	r.Reports.forget(server)
-	return r.Group().AddNonvoter(ctx, server, address, at)
+	r.AsLeader.Matches.forget(raft.ServerID(server))
+	r.AsLeader.Reports.forget(server)
+	return r.Group().Membership.AddNonvoter(ctx, server, address, at)
 }
 
 // Promote makes a learner a voter at the address that it was added with.
 func (r *Replica) Promote(ctx context.Context, server string, at uint64) error {
-	for _, of := range r.Group().Members().Servers {
+	for _, of := range r.Group().Membership.Members().Servers {
 		if string(of.ID) == server {
-			return r.Group().AddVoter(ctx, server, string(of.Address), at)
+			return r.Group().Membership.AddVoter(ctx, server, string(of.Address), at)
 		}
 	}
 	return ErrNoSuchNode

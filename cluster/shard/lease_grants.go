@@ -59,7 +59,7 @@ const (
 // AdvanceAsLeader advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
 // whether this call made the term's marker visible.
 func (r *Replica) AdvanceAsLeader(term, marker, applied uint64) (visible uint64, raised, first bool) {
-	g := &r.Grants
+	g := &r.AsLeader.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
 	before := r.Visible.Load()
@@ -113,7 +113,7 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	g.timing.Store(true) // set first, for the same reason
 	timing := false
 	for server, given := range g.Given {
-		has := r.Matches.In(g.term, server)
+		has := r.AsLeader.Matches.In(g.term, server)
 		if now.Before(given.Until) {
 			wait(has, given.Until)
 		}
@@ -121,7 +121,7 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	}
 	g.timing.Store(timing)
 	if free == to {
-		g.Blocked.Store(to < r.Fed.Load()) // a call with a higher index may already be blocked
+		g.Blocked.Store(to < r.Feed.Fed.Load()) // a call with a higher index may already be blocked
 	} else {
 		g.lookAgain(r, next)
 	}
@@ -131,14 +131,14 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 // minMatchIndex returns the lowest match index in the group, which covers every holder of a previous leader's lease. It
 // returns 0 if a server was removed so recently that it could still hold one.
 func (r *Replica) minMatchIndex(now time.Time) uint64 {
-	members := r.Group().Members()
+	members := r.Group().Membership.Members()
 	if now.Sub(members.Removed) < LeaderLeaseDuration {
 		return 0
 	}
-	had := r.Fed.Load()
+	had := r.Feed.Fed.Load()
 	for _, s := range members.Servers {
 		if string(s.ID) != r.Server {
-			had = min(had, r.Matches.In(r.Grants.term, s.ID))
+			had = min(had, r.AsLeader.Matches.In(r.AsLeader.Grants.term, s.ID))
 		}
 	}
 	return had
@@ -149,7 +149,7 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 	if g.waking {
 		return
 	}
-	g.waking = r.Host.Run(func() {
+	g.waking = r.Host.Background.Run(func() {
 		select {
 		case <-r.Clock.Base.After(after):
 		case <-r.Ctx.Done():
@@ -171,7 +171,7 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	if !measured {
 		roundTrip = leaseSlow
 	}
-	g := &r.Grants
+	g := &r.AsLeader.Grants
 	g.Mu.Lock()
 	defer g.Mu.Unlock()
 	if !g.begin(r, term) {
@@ -181,7 +181,7 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	at := g.of(to)
 	at.asked, at.lateness.allowed = now, roundTrip+lateSlack
 	g.timing.Store(true) // until the visible index next advances
-	has, all, shunned := r.Matches.In(term, to), r.Fed.Load(), at.shunned
+	has, all, shunned := r.AsLeader.Matches.In(term, to), r.Feed.Fed.Load(), at.shunned
 	at.time(has, all, now)
 	if !at.keepsUp(has, all, now) {
 		if at.shunned != shunned {
@@ -237,7 +237,7 @@ func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
 
 // EndLease suspends a server from leases and waits for its current lease to expire.
 func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
-	g, now := &r.Grants, r.Clock.Base.Now()
+	g, now := &r.AsLeader.Grants, r.Clock.Base.Now()
 	g.Mu.Lock()
 	at := g.of(of)
 	at.shunned = now.Add(leaseSuspension)

@@ -15,7 +15,7 @@ import (
 )
 
 // Machine is a replica's raft state machine. It applies entries mechanically and contains no policy.
-type Machine struct{ *Replica }
+type Machine struct{ Replica *Replica }
 
 // Apply implements consensus.StateMachine.
 //
@@ -23,7 +23,7 @@ type Machine struct{ *Replica }
 func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 	batch, err := DecodeEntries(entries)
 	if err != nil {
-		return nil, fmt.Errorf("cluster: shard %d: %w", m.ID, err)
+		return nil, fmt.Errorf("cluster: shard %d: %w", m.Replica.ID, err)
 	}
 	if !slices.ContainsFunc(batch, func(e storage.Entry) bool { _, absorbs := e.Absorption(); return absorbs }) {
 		return m.apply(batch)
@@ -45,18 +45,18 @@ func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
 
 // apply applies a batch and makes it visible. It waits only for the disk, never for another shard.
 func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
-	began := m.Host.Disk.Starts(&m.Pace.Applying)
-	defer func() { m.Host.Disk.Ends(&m.Pace.Applying, began, appliesOf) }()
-	generation := m.State.Bounds().Generation
+	began := m.Replica.Host.Disk.Starts(&m.Replica.Pace.Applying)
+	defer func() { m.Replica.Host.Disk.Ends(&m.Replica.Pace.Applying, began, appliesOf) }()
+	generation := m.Replica.State.Bounds().Generation
 	timer := m.startApply()
-	results, err := m.State.ApplyBatch(batch)
+	results, err := m.Replica.State.ApplyBatch(batch)
 	m.endApply(timer, batch)
 	if err != nil {
 		return nil, err
 	}
-	m.wantsCopy.Store(false)
+	m.Replica.reshaping.wantsCopy.Store(false)
 	if Asserts {
-		m.Clock.Base.Now() // a yield point for the simulator before Fed advances
+		m.Replica.Clock.Base.Now() // a yield point for the simulator before Fed advances
 	}
 	answers := make([][]any, len(batch))
 	for i, entry := range batch {
@@ -66,21 +66,21 @@ func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
 			m.effects(&entry.Commands[j], results[i][j])
 		}
 	}
-	if m.settings != nil && (hasWipe(batch) || m.ReloadPending.CompareAndSwap(true, false)) {
-		if err := m.settings.ReloadControl(m.State); err != nil {
+	if m.Replica.settings != nil && (hasWipe(batch) || m.Replica.ReloadPending.CompareAndSwap(true, false)) {
+		if err := m.Replica.settings.ReloadControl(m.Replica.State); err != nil {
 			return nil, err
 		}
 	}
-	if m.State.Bounds().Generation != generation {
-		if err := m.Host.Indexer.updateSearchable(m.Replica); err != nil {
+	if m.Replica.State.Bounds().Generation != generation {
+		if err := m.Replica.Host.Workers.Indexer.updateSearchable(m.Replica); err != nil {
 			return nil, err
 		}
 	}
-	m.Stall.Lock()
-	m.Fed.Store(batch[len(batch)-1].Index)
-	m.Stall.Unlock()
-	m.Jobs.OnApplied(batch, results)
-	m.AdvanceVisible()
+	m.Replica.Feed.Stall.Lock()
+	m.Replica.Feed.Fed.Store(batch[len(batch)-1].Index)
+	m.Replica.Feed.Stall.Unlock()
+	m.Replica.Jobs.OnApplied(batch, results)
+	m.Replica.AdvanceVisible()
 	return answers, nil
 }
 
@@ -106,7 +106,7 @@ func DecodeEntries(entries []consensus.Entry) ([]storage.Entry, error) {
 // It blocks raft's loop before the append, which applies backpressure to the leader. Throttling only the apply would
 // let the whole log arrive at once and saturate both nodes.
 func (r *Replica) throttleCatchUp(entries [][]byte) {
-	if r.Current.Load() || r.Votes() {
+	if r.AsFollower.Current.Load() || r.Votes() {
 		return
 	}
 	size := 0
@@ -114,10 +114,10 @@ func (r *Replica) throttleCatchUp(entries [][]byte) {
 		size += len(entry)
 	}
 	atMost := maxCatchUpDelay
-	if growth := r.headway.note(r.Clock.Base.Now(), r.announced.Load()); growth > 0 {
+	if growth := r.AsFollower.headway.note(r.Clock.Base.Now(), r.AsFollower.announced.Load()); growth > 0 {
 		atMost = min(atMost, time.Duration(float64(len(entries))/(catchUpBy*growth)*float64(time.Second)))
 	}
-	_ = r.Host.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // fails only if the replica closes
+	_ = r.Host.Workers.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // fails only if the replica closes
 }
 
 // maxCatchUpDelay limits one wait. Up to sixteen parts of an append can queue, and the leader times out after ten seconds
@@ -134,33 +134,33 @@ func (r *Replica) Votes() bool {
 	if g == nil {
 		return true // still replaying the local log
 	}
-	voters, _ := g.Voters()
+	voters, _ := g.Membership.Voters()
 	return slices.Contains(voters, raft.ServerID(r.Server))
 }
 
 // effects updates the in-memory state after a command is applied.
 func (m Machine) effects(c *record.Command, result record.Result) {
 	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
-		m.Changes.Add(1)
-		m.Lease.demand.countWrite(&c.Mutation)
-		if m.settings != nil {
-			m.settings.ApplyControl(&c.Mutation)
+		m.Replica.Changes.Add(1)
+		m.Replica.Lease.demand.countWrite(&c.Mutation)
+		if m.Replica.settings != nil {
+			m.Replica.settings.ApplyControl(&c.Mutation)
 		}
 	}
 }
 
 // AppliedIndex implements consensus.StateMachine.
-func (m Machine) AppliedIndex() uint64 { return m.State.AppliedIndex() }
+func (m Machine) AppliedIndex() uint64 { return m.Replica.State.AppliedIndex() }
 
 // AppliedTerm implements consensus.StateMachine.
-func (m Machine) AppliedTerm() uint64 { return m.State.AppliedTerm() }
+func (m Machine) AppliedTerm() uint64 { return m.Replica.State.AppliedTerm() }
 
 // Flush implements consensus.StateMachine. It makes the applied state durable so that the log can be truncated.
-func (m Machine) Flush() error { return m.State.Flush() }
+func (m Machine) Flush() error { return m.Replica.State.Flush() }
 
 // SnapshotMeta implements consensus.StateMachine. A raft snapshot carries only the applied index, and the receiver
 // pulls the state separately.
-func (m Machine) SnapshotMeta() ([]byte, error) { return SnapshotMeta(m.State) }
+func (m Machine) SnapshotMeta() ([]byte, error) { return SnapshotMeta(m.Replica.State) }
 
 // SnapshotMeta returns the raft snapshot payload for state, which is its applied index.
 func SnapshotMeta(state *storage.Shard) ([]byte, error) {
@@ -172,9 +172,9 @@ func SnapshotMeta(state *storage.Shard) ([]byte, error) {
 func (m Machine) Restore(meta []byte) error {
 	atLeast, n := binary.Uvarint(meta)
 	if n <= 0 {
-		return fmt.Errorf("%w: snapshot of shard %d", ErrPeerCodec, m.ID)
+		return fmt.Errorf("%w: snapshot of shard %d", ErrPeerCodec, m.Replica.ID)
 	}
-	return m.ReplaceState(atLeast)
+	return m.Replica.ReplaceState(atLeast)
 }
 
 // hasWipe reports whether any of the entries empties the shard.

@@ -55,13 +55,13 @@ func (m *matches) forget(peer raft.ServerID) {
 // Matched records a peer's acknowledgement. If the entry became visible before this peer had it, the visible index is
 // sent again; otherwise the peer would learn of the commit only after raft's commit timeout.
 func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
-	before := r.Matches.Note(peer, term, index)
+	before := r.AsLeader.Matches.Note(peer, term, index)
 	leads, marker, leading := r.Tenure()
 	if visible := r.Visible.Load(); leading && leads == term && before < visible && index > before {
 		r.spreadTo(peer, term, marker, visible)
 	}
-	r.Grants.acknowledged(r, peer, term, index)
-	if r.Grants.Blocked.Load() {
+	r.AsLeader.Grants.acknowledged(r, peer, term, index)
+	if r.AsLeader.Grants.Blocked.Load() {
 		r.AdvanceVisible()
 	}
 }
@@ -71,7 +71,7 @@ func (r *Replica) spread(term, marker, visible uint64) {
 	if r.Link.Load() == nil {
 		return // standalone node
 	}
-	for _, server := range r.Group().Members().Servers {
+	for _, server := range r.Group().Membership.Members().Servers {
 		if string(server.ID) != r.Server {
 			r.spreadTo(server.ID, term, marker, visible)
 		}
@@ -102,7 +102,7 @@ func EachLag(r *Replica, tell func(peer string, entries uint64)) {
 	leads := r.Established()
 	term, last := r.Group().Term(), r.Group().LastIndex()
 	told := map[string]bool{}
-	for _, of := range r.Group().Members().Servers {
+	for _, of := range r.Group().Membership.Members().Servers {
 		server, err := placement.ParseServer(string(of.ID))
 		if err != nil || string(of.ID) == r.Server || told[server.Node] {
 			continue
@@ -110,7 +110,7 @@ func EachLag(r *Replica, tell func(peer string, entries uint64)) {
 		told[server.Node] = true
 		lag := uint64(0)
 		if leads {
-			lag = last - min(r.Matches.In(term, of.ID), last)
+			lag = last - min(r.AsLeader.Matches.In(term, of.ID), last)
 		}
 		tell(server.Node, lag)
 	}

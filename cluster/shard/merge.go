@@ -17,7 +17,7 @@ import (
 
 // Merger exposes the merge operations of a replica. The leaders of both shards drive a merge from package jobs, and
 // storage applies it.
-type Merger struct{ *Replica }
+type Merger struct{ Replica *Replica }
 
 // PlannedMerge is the placement's plan to absorb a shard. The zero value means that there is none.
 type PlannedMerge struct {
@@ -69,7 +69,7 @@ func (t *Table) HandleMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	}
 	for i, generation := range []uint32{q.Generation, q.IntoGeneration} {
 		r := both[i]
-		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.PendingChild != 0 || b.MigratingKeys() || b.MergeTarget != 0 || !r.Searchable.Load() {
+		if b := r.State.Bounds(); r.behind() || b.Generation != generation || b.PendingChild != 0 || b.MigratingKeys() || b.MergeTarget != 0 || !r.Indexing.Searchable.Load() {
 			return false, nil
 		}
 	}
@@ -87,13 +87,13 @@ const markersAtOnce = 512
 // RaiseLog appends no-op markers until the visible index reaches to.
 func (r Merger) RaiseLog(ctx context.Context, to uint64) error {
 	payload, err := (&record.Command{Kind: record.KindMarker}).AppendBinary(nil)
-	for at := r.State.AppliedIndex(); at < to && err == nil && ctx.Err() == nil; at = r.State.AppliedIndex() {
-		err = fromConsensus(r.Group().Repeat(consensus.Proposal{Payload: payload}, int(min(to-at, markersAtOnce))))
+	for at := r.Replica.State.AppliedIndex(); at < to && err == nil && ctx.Err() == nil; at = r.Replica.State.AppliedIndex() {
+		err = fromConsensus(r.Replica.Group().Repeat(consensus.Proposal{Payload: payload}, int(min(to-at, markersAtOnce))))
 	}
 	if err != nil {
 		return err
 	}
-	return r.Visible.Wait(ctx, to)
+	return r.Replica.Visible.Wait(ctx, to)
 }
 
 // stragglerTimeout is how long a frozen shard waits for replicas beyond a quorum. A slower replica may need a snapshot
@@ -119,27 +119,27 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 		if of.Suffrage == raft.Voter {
 			voters++
 		}
-		if string(of.ID) != r.Server && !r.Host.Peers.Alive(server) {
+		if string(of.ID) != r.Replica.Server && !r.Replica.Host.Peers.Alive(server) {
 			continue
 		}
 		asked++
-		r.Host.Run(func() {
+		r.Replica.Host.Background.Run(func() {
 			var ready bool
 			var err error
-			if string(of.ID) == r.Server {
-				ready, err = r.Shard.table.HandleMerge(ctx, q)
+			if string(of.ID) == r.Replica.Server {
+				ready, err = r.Replica.Shard.table.HandleMerge(ctx, q)
 			} else {
-				err = r.Host.CallJSON(ctx, string(of.ID), CallMerge, q, &ready)
+				err = r.Replica.Host.CallJSON(ctx, string(of.ID), CallMerge, q, &ready)
 			}
 			answers <- answer{of, ready && err == nil}
 		})
 	}
-	late, waited, votes, self := r.Clock.Base.After(stragglerTimeout), false, 0, false
+	late, waited, votes, self := r.Replica.Clock.Base.After(stragglerTimeout), false, 0, false
 	for asked > 0 && !(waited && self && 2*votes > voters) {
 		select {
 		case a := <-answers:
 			asked--
-			if own := string(a.ID) == r.Server; !a.ready && (own || q.Frozen == 0) {
+			if own := string(a.ID) == r.Replica.Server; !a.ready && (own || q.Frozen == 0) {
 				server, _ := placement.ParseServer(string(a.ID)) // it was parsed above
 				return fmt.Errorf("the replicas on %s are not ready", server.Node)
 			} else if a.ready && a.Suffrage == raft.Voter {
@@ -159,7 +159,7 @@ func (r Merger) Ready(ctx context.Context, servers []raft.Server, q MergeRequest
 
 // absorb applies an entry that absorbs another shard. If the frozen state is not on this node, it requests a snapshot.
 func (r Merger) absorb(entry storage.Entry, merge record.Merge) ([][]any, error) {
-	if merge.Generation == r.State.Bounds().Generation { // otherwise storage rejects the entry
+	if merge.Generation == r.Replica.State.Bounds().Generation { // otherwise storage rejects the entry
 		r.awaitFrozen(merge)
 	}
 	answers, err := Machine(r).apply([]storage.Entry{entry})
@@ -174,14 +174,14 @@ const freezeTimeout = 2 * time.Second
 
 // awaitFrozen waits up to freezeTimeout for the local replica of the absorbed shard, if any, to freeze.
 func (r Merger) awaitFrozen(merge record.Merge) {
-	other := r.Shard.table.ShardByID(ShardID(merge.With))
-	for late := r.Clock.Base.Now().Add(freezeTimeout); other != nil && !r.Clock.Base.Now().After(late); {
-		if held := other.Local.Load(); held == nil || held.Fed.Load() >= merge.Frozen {
+	other := r.Replica.Shard.table.ShardByID(ShardID(merge.With))
+	for late := r.Replica.Clock.Base.Now().Add(freezeTimeout); other != nil && !r.Replica.Clock.Base.Now().After(late); {
+		if held := other.Local.Load(); held == nil || held.Feed.Fed.Load() >= merge.Frozen {
 			return
 		}
 		select {
-		case <-r.Clock.Base.After(LeaderPoll):
-		case <-r.Ctx.Done():
+		case <-r.Replica.Clock.Base.After(LeaderPoll):
+		case <-r.Replica.Ctx.Done():
 			return
 		}
 	}
@@ -189,11 +189,11 @@ func (r Merger) awaitFrozen(merge record.Merge) {
 
 // showFrozen wakes the jobs of the surviving shard once this shard's freeze is visible.
 func (r Merger) showFrozen(visible uint64) {
-	b := r.State.Bounds()
-	if b.MergeTarget == 0 || visible < b.FrozenAt || r.Shard.table == nil || r.shownFrozen.Swap(true) {
+	b := r.Replica.State.Bounds()
+	if b.MergeTarget == 0 || visible < b.FrozenAt || r.Replica.Shard.table == nil || r.Replica.reshaping.shownFrozen.Swap(true) {
 		return
 	}
-	if s := r.Shard.table.ShardByID(ShardID(b.MergeTarget)); s != nil {
+	if s := r.Replica.Shard.table.ShardByID(ShardID(b.MergeTarget)); s != nil {
 		if into := s.Local.Load(); into != nil {
 			into.Jobs.Wake()
 		}
@@ -203,12 +203,12 @@ func (r Merger) showFrozen(visible uint64) {
 // FrozenNeighbour returns the local replica that this shard is about to absorb, or nil. Its freeze is visible, so every
 // later linearizable read of it observes the freeze, with or without a lease.
 func (r Merger) FrozenNeighbour() *Replica {
-	if r.Shard.table == nil {
+	if r.Replica.Shard.table == nil {
 		return nil
 	}
-	for _, s := range r.Shard.table.Shards() {
-		if other := s.Local.Load(); other != nil && other.shownFrozen.Load() {
-			if b := other.State.Bounds(); ShardID(b.MergeTarget) == r.ID && r.Host.Store.Has(other.State.ID()) {
+	for _, s := range r.Replica.Shard.table.Shards() {
+		if other := s.Local.Load(); other != nil && other.reshaping.shownFrozen.Load() {
+			if b := other.State.Bounds(); ShardID(b.MergeTarget) == r.Replica.ID && r.Replica.Host.Store.Has(other.State.ID()) {
 				return other
 			}
 		}
@@ -220,15 +220,15 @@ func (r Merger) FrozenNeighbour() *Replica {
 // Otherwise the merged claim could hide a shard that still owns other slots, so the update is left to the placement,
 // which delivers all claims together.
 func (r Merger) learn(b *storage.Bounds) {
-	routes := r.Shard.table.routes.Load()
-	own, took := routes.claim(r.ID), routes.claim(ShardID(b.Absorbed))
-	merged := Claim{r.ID, max(own.Generation, took.Generation) + 1, min(own.Low, took.Low), max(own.High, took.High)}
-	if took != (Claim{}) && merged == ClaimOf(r.ID, b) {
-		r.Shard.table.ApplyClaims(merged)
+	routes := r.Replica.Shard.table.routes.Load()
+	own, took := routes.claim(r.Replica.ID), routes.claim(ShardID(b.Absorbed))
+	merged := Claim{r.Replica.ID, max(own.Generation, took.Generation) + 1, min(own.Low, took.Low), max(own.High, took.High)}
+	if took != (Claim{}) && merged == ClaimOf(r.Replica.ID, b) {
+		r.Replica.Shard.table.ApplyClaims(merged)
 	}
 }
 
 // Awaits reports whether the replica still needs the frozen state in order to apply a merge from its log.
 func (r Merger) Awaits(frozen *storage.Shard) bool {
-	return ShardID(frozen.Bounds().MergeTarget) == r.ID && !r.wantsCopy.Load() && !r.Shard.IsRetired()
+	return ShardID(frozen.Bounds().MergeTarget) == r.Replica.ID && !r.Replica.reshaping.wantsCopy.Load() && !r.Replica.Shard.IsRetired()
 }

@@ -21,16 +21,16 @@ func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Rep
 	}
 	r := &Replica{Shard: s, Host: h, ID: s.ID, State: state, Server: h.Server, Clock: &h.Clock, settings: control}
 	r.Jobs = leading(r)
-	r.Ctx, r.end = context.WithCancel(h.Ctx)
+	r.Ctx, r.end = context.WithCancel(h.Background.Ctx)
 	r.Visible.over = r.Ctx.Done()
-	r.Fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
+	r.Feed.Fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	if control != nil {
 		return r, control.ReloadControl(state)
 	}
 	if h.ReadLeases.Always || h.ReadLeases.Auto {
 		r.Lease.Touched = newSlotTracker(SlotRange{0, record.Slots - 1}) // a merge may add any slot
 	}
-	return r, h.Indexer.open(r)
+	return r, h.Workers.Indexer.open(r)
 }
 
 // Join starts the replica's raft group. If there is no log, servers is the bootstrap configuration. With no servers,
@@ -56,7 +56,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 	}
 	if group != nil {
 		r.Link.Store(group)
-		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.fills}, h.Peers
+		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.AsLeader.fills}, h.Peers
 		config.KeepFrom = r.keepLogFrom
 	}
 	if r.Lease.Touched != nil {
@@ -89,7 +89,7 @@ func (r *Replica) Close() error {
 	r.life.Lock()
 	r.end()
 	r.life.Unlock()
-	r.Host.Indexer.close(r)
+	r.Host.Workers.Indexer.close(r)
 	if link := r.Link.Load(); link != nil {
 		_ = link.Close()
 	}
@@ -104,7 +104,7 @@ func (r *Replica) Close() error {
 // NoReplicaIfClosed converts err to ErrNoReplica if the replica has closed while the node is still running, so that the caller tries
 // another replica.
 func (r *Replica) NoReplicaIfClosed(err error) error {
-	if err != nil && r.Ctx.Err() != nil && r.Host.Ctx.Err() == nil {
+	if err != nil && r.Ctx.Err() != nil && r.Host.Background.Ctx.Err() == nil {
 		return ErrNoReplica
 	}
 	return err

@@ -162,7 +162,7 @@ func (r *Replica) wantsLease(now time.Time) bool {
 	if !r.Host.ReadLeases.Always {
 		wanted = r.Lease.demand.pays(uptime, r.Established())
 	}
-	return wanted && r.MayBeLeased(r.Group().Members())
+	return wanted && r.MayBeLeased(r.Group().Membership.Members())
 }
 
 // MayBeLeased reports whether the shard can use leases. Every potential leader must honour them, so the configuration
@@ -178,7 +178,7 @@ func (r *Replica) takeLeaderLease(asked time.Time, term uint64) {
 		return
 	}
 	// Check membership after the confirmation, so that a removed server gets no lease.
-	if members := r.Group().Members(); r.MayBeLeased(members) && hasServer(members.Servers, r.Server) {
+	if members := r.Group().Membership.Members(); r.MayBeLeased(members) && hasServer(members.Servers, r.Server) {
 		r.Lease.hold(asked, term)
 	}
 }

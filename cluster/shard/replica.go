@@ -42,17 +42,17 @@ type Replica struct {
 	// raft is nil until consensus.Open returns. Entries may be applied before then.
 	raft atomic.Pointer[consensus.Group]
 	// Link is the group's raft transport, or nil on a standalone node.
-	Link atomic.Pointer[transport.Group]
-	feeding
+	Link    atomic.Pointer[transport.Group]
+	Feed    feeding
 	Visible visibleIndex
 	// Lease allows linearizable reads without contacting other nodes.
-	Lease lease
-	asLeader
-	asFollower
-	indexed
+	Lease      lease
+	AsLeader   asLeader
+	AsFollower asFollower
+	Indexing   indexed
 	// restoring is set while a snapshot is being pulled from another node.
 	restoring atomic.Bool
-	reshaping
+	reshaping reshaping
 	// Pace exposes the operations in progress to the watchdog.
 	Pace activity
 	// Changes counts the mutations applied since the start.
@@ -138,19 +138,19 @@ const maxServingLag = 4096
 
 // behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
-	if r.Link.Load() != nil && (r.Pace.IsStuck.Load() || r.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
+	if r.Link.Load() != nil && (r.Pace.IsStuck.Load() || r.AsFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
 		return true
 	}
-	if !r.Current.Load() {
+	if !r.AsFollower.Current.Load() {
 		return !r.Established()
 	}
-	return r.announced.Load() > r.Fed.Load()+maxServingLag
+	return r.AsFollower.announced.Load() > r.Feed.Fed.Load()+maxServingLag
 }
 
 // Established reports whether this node leads the shard and has applied all writes acknowledged by earlier leaders.
 func (r *Replica) Established() bool {
 	g := r.Group()
-	return g != nil && g.Established()
+	return g != nil && g.Leadership.Established()
 }
 
 // Tenure reports whether this node is the established leader, with its term and the index of the term's marker entry.
@@ -159,7 +159,7 @@ func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 	if g == nil {
 		return 0, 0, false
 	}
-	return g.Tenure()
+	return g.Leadership.Tenure()
 }
 
 // AdvanceVisible advances the visible index. An established leader advances it as far as read leases allow, and any other
@@ -175,7 +175,7 @@ func (r *Replica) AdvanceVisible() {
 	if r.Ctx.Err() != nil {
 		return
 	}
-	to := r.Fed.Load()
+	to := r.Feed.Fed.Load()
 	term, marker, leading := r.Tenure()
 	if leading {
 		raised, first := false, false
@@ -186,14 +186,14 @@ func (r *Replica) AdvanceVisible() {
 			r.Jobs.Wake()
 		}
 	} else {
-		to = min(to, r.announced.Load())
+		to = min(to, r.AsFollower.announced.Load())
 		r.Visible.raise(to)
 	}
 	if Asserts {
-		Assert(r.Visible.Load() <= r.Fed.Load(), "V is raised to what is fed")
-		Assert(r.Fed.Load() <= r.State.AppliedIndex(), "only what is applied is fed")
+		Assert(r.Visible.Load() <= r.Feed.Fed.Load(), "V is raised to what is fed")
+		Assert(r.Feed.Fed.Load() <= r.State.AppliedIndex(), "only what is applied is fed")
 	}
-	r.Host.Indexer.wake()
+	r.Host.Workers.Indexer.wake()
 	Splitter{r}.showSplit(to)
 	Merger{r}.showFrozen(to)
 	r.Jobs.OnVisible(to)
@@ -202,11 +202,11 @@ func (r *Replica) AdvanceVisible() {
 // Announce records a visible index received from the leader.
 func (r *Replica) Announce(visible uint64) {
 	for {
-		have := r.announced.Load()
+		have := r.AsFollower.announced.Load()
 		if have >= visible {
 			return
 		}
-		if r.announced.CompareAndSwap(have, visible) {
+		if r.AsFollower.announced.CompareAndSwap(have, visible) {
 			r.AdvanceVisible()
 			return
 		}
@@ -215,10 +215,10 @@ func (r *Replica) Announce(visible uint64) {
 
 // MarkFresh records that the replica has caught up with the leader's visible index as of the time asked.
 func (r *Replica) MarkFresh(asked time.Time) {
-	r.Current.Store(true)
+	r.AsFollower.Current.Store(true)
 	for {
-		have := r.freshAt.Load()
-		if have != nil && !have.Before(asked) || r.freshAt.CompareAndSwap(have, &asked) {
+		have := r.AsFollower.freshAt.Load()
+		if have != nil && !have.Before(asked) || r.AsFollower.freshAt.CompareAndSwap(have, &asked) {
 			return
 		}
 	}

@@ -22,10 +22,10 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if r.Host.Disk.IsReadOnly() {
 		return ErrReadOnly // the leader will offer the snapshot again
 	}
-	r.Current.Store(false)
+	r.AsFollower.Current.Store(false)
 	r.restoring.Store(true)
 	defer r.restoring.Store(false)
-	if t := r.Shard.table; !r.wantsCopy.Swap(true) && t != nil {
+	if t := r.Shard.table; !r.reshaping.wantsCopy.Swap(true) && t != nil {
 		t.notify() // a local replica of an absorbed shard may have to be dropped first
 	}
 	hop := startSnapshotSpan(r)
@@ -43,19 +43,19 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return err
 	}
 	hop.snapshot(manifest)
-	if err := r.Host.Indexer.Discard(r); err != nil {
+	if err := r.Host.Workers.Indexer.Discard(r); err != nil {
 		return err
 	}
-	defer r.Host.Indexer.Resume(r)
+	defer r.Host.Workers.Indexer.Resume(r)
 	_, err = importer.Commit(nil)
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
-	r.wantsCopy.Store(false)
+	r.reshaping.wantsCopy.Store(false)
 	if r.Lease.Touched != nil {
 		r.Lease.Touched.cover(r.State.AppliedIndex())
 	}
-	r.Fed.Store(r.State.AppliedIndex())
+	r.Feed.Fed.Store(r.State.AppliedIndex())
 	if r.settings != nil {
 		if err := r.settings.ReloadControl(r.State); err != nil {
 			return err

@@ -153,7 +153,7 @@ func (q *roundBatcher) launch(at *rounds) {
 }
 
 func (q *roundBatcher) send(r *round, server string) {
-	ctx, cancel := context.WithTimeout(q.Host.Ctx, roundTimeout)
+	ctx, cancel := context.WithTimeout(q.Host.Background.Ctx, roundTimeout)
 	defer cancel()
 	ids := make([]ShardID, 0, len(r.shards))
 	question := binary.AppendUvarint(nil, uint64(len(r.shards)))
@@ -192,12 +192,12 @@ const (
 // ReportVisible returns this leader's report for a peer, and tries to grant a lease if one is requested. seen is the peer's
 // visible index.
 func (r *Replica) ReportVisible(from string, seen uint64, lease bool) VisibleReport {
-	r.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
+	r.AsLeader.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
 	term, marker, leading := r.Tenure()
 	if !leading {
 		return VisibleReport{Verdict: StatusNotLeader}
 	}
-	members := r.Group().Members()
+	members := r.Group().Membership.Members()
 	lease = lease && r.grant(raft.ServerID(from), term, members)
 	visible := r.Visible.Load() // must be read after the grant
 	if visible < marker {
@@ -249,7 +249,7 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	if err := r.awaitLog(ctx, visible); err != nil {
 		return err
 	}
-	if r.met.Load() == nil { // check for divergence before serving the first read
+	if r.AsFollower.met.Load() == nil { // check for divergence before serving the first read
 		if err := r.checkDivergence(ctx, leader); err != nil {
 			return err
 		}
@@ -269,8 +269,8 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 // read costs one round trip. Otherwise the other voters are queried in parallel with the leader. If the local
 // configuration differs from the leader's, the leader performs the confirmation instead.
 func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible uint64, sent time.Time, lease bool, err error) {
-	voters, at := r.Group().Voters()
-	members := r.Group().Members() // may be newer than voters
+	voters, at := r.Group().Membership.Voters()
+	members := r.Group().Membership.Members() // may be newer than voters
 	sent = r.Clock.Base.Now()
 	others := r.askTerms(ctx, voters, leader)
 	s, _, err := r.Host.Rounds.ask(ctx, leader, r.ID, r.wantsLease(sent))
@@ -378,11 +378,11 @@ const RefreshInterval = 250 * time.Millisecond
 
 // RefreshAsync starts a background [Replica.Refresh] unless one is running.
 func (r *Replica) RefreshAsync() {
-	if r.Pulling.Load() || !r.Pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
+	if r.AsFollower.Pulling.Load() || !r.AsFollower.Pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
 		return
 	}
-	begun := r.Host.Run(func() {
-		defer r.Pulling.Store(false)
+	begun := r.Host.Background.Run(func() {
+		defer r.AsFollower.Pulling.Store(false)
 		for again := true; again; {
 			began := r.Clock.Base.Now()
 			// After a failure, staleness grows until the next regular poll.
@@ -390,7 +390,7 @@ func (r *Replica) RefreshAsync() {
 		}
 	})
 	if !begun {
-		r.Pulling.Store(false)
+		r.AsFollower.Pulling.Store(false)
 	}
 }
 

@@ -126,7 +126,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 		}
 		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.RemoteReplicas()) == 0 }) {
 			// No other node has the shard, so wait for the local index if it is nearly ready.
-			if waited += LeaderPoll; waited > indexWaitTimeout || t.Host.Indexer.Remaining() > indexWaitTimeout || ctx.Err() != nil {
+			if waited += LeaderPoll; waited > indexWaitTimeout || t.Host.Workers.Indexer.Remaining() > indexWaitTimeout || ctx.Err() != nil {
 				break
 			}
 			<-t.Host.Clock.Base.After(LeaderPoll)
@@ -162,7 +162,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 		}
 	}
 	if indexed {
-		return SearchResult{}, Retry(ErrUnavailable, max(time.Second, t.Host.Indexer.Remaining()))
+		return SearchResult{}, Retry(ErrUnavailable, max(time.Second, t.Host.Workers.Indexer.Remaining()))
 	}
 	return SearchResult{}, Retry(ErrUnavailable, time.Second)
 }
@@ -190,7 +190,7 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 		found.Position, err = s.searchIn(t.Host, in)
 	}
 	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
-		t.Host.Indexer.damaged.Store(true)
+		t.Host.Workers.Indexer.damaged.Store(true)
 		err = errNotIndexed
 	}
 	if errors.Is(err, errNotIndexed) {
@@ -234,7 +234,7 @@ func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 	// Open the index reader before the views, so that it contains nothing newer than they do.
 	epochs := make([]uint64, len(in))
 	for i, r := range in {
-		if epochs[i] = r.epoch.Load(); !r.isIndexed() {
+		if epochs[i] = r.Indexing.epoch.Load(); !r.isIndexed() {
 			return at, errNotIndexed
 		}
 	}
@@ -245,11 +245,11 @@ func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
 		return at, err
 	}
 	for i, r := range in {
-		if err := h.Indexer.catchUp(r, epochs[i], s.views[i]); err != nil {
+		if err := h.Workers.Indexer.catchUp(r, epochs[i], s.views[i]); err != nil {
 			return at, err
 		}
 	}
-	s.recalled = h.Recalled.Documents
+	s.recalled = h.Workers.Recalled.Documents
 	return at, s.run()
 }
 

@@ -35,12 +35,12 @@ func (r *Replica) keepLogFrom() (from uint64) {
 	if !leading || r.Host.Disk.IsReadOnly() {
 		return 0
 	}
-	r.fills.mu.Lock()
-	defer r.fills.mu.Unlock()
-	for _, member := range r.Group().Members().Servers {
-		snapshot, has := r.fills.of[member.ID], r.Matches.In(term, member.ID)
+	r.AsLeader.fills.mu.Lock()
+	defer r.AsLeader.fills.mu.Unlock()
+	for _, member := range r.Group().Membership.Members().Servers {
+		snapshot, has := r.AsLeader.fills.of[member.ID], r.AsLeader.Matches.In(term, member.ID)
 		if has >= r.Visible.Load() {
-			delete(r.fills.of, member.ID) // caught up
+			delete(r.AsLeader.fills.of, member.ID) // caught up
 			continue
 		}
 		has = max(has, snapshot)

@@ -18,7 +18,7 @@ import (
 
 // Splitter exposes the split operations of a replica. The leader drives a split from package jobs, and storage applies
 // it.
-type Splitter struct{ *Replica }
+type Splitter struct{ Replica *Replica }
 
 // PlannedSplit is the placement's plan to split a shard. The zero value means that there is none.
 type PlannedSplit struct {
@@ -56,7 +56,7 @@ func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
 		return answer, nil
 	}
 	b := r.State.Bounds()
-	if answer.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.Searchable.Load() && !t.Host.Store.CompactionBacklogged(); !answer.Ready {
+	if answer.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.Indexing.Searchable.Load() && !t.Host.Store.CompactionBacklogged(); !answer.Ready {
 		return answer, nil
 	}
 	return answer, r.State.Flush()
@@ -67,14 +67,14 @@ func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
 func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes ShardID) error {
 	for _, of := range servers {
 		server, err := placement.ParseServer(string(of.ID))
-		q, said := SplitRequest{Shard: r.ID, New: makes}, SplitResponse{}
+		q, said := SplitRequest{Shard: r.Replica.ID, New: makes}, SplitResponse{}
 		switch {
 		case err != nil:
 			return err
-		case string(of.ID) == r.Server:
-			said, err = r.Shard.table.HandleSplit(q)
-		case r.Host.Peers.Alive(server):
-			err = r.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &said)
+		case string(of.ID) == r.Replica.Server:
+			said, err = r.Replica.Shard.table.HandleSplit(q)
+		case r.Replica.Host.Peers.Alive(server):
+			err = r.Replica.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &said)
 		default:
 			continue
 		}
@@ -87,28 +87,28 @@ func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes Sha
 
 // showSplit adds the replica's last split or merge to the routes once it is visible.
 func (r Splitter) showSplit(visible uint64) {
-	b, t := r.State.Bounds(), r.Shard.table
-	if b.Generation == r.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
+	b, t := r.Replica.State.Bounds(), r.Replica.Shard.table
+	if b.Generation == r.Replica.reshaping.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
 		return
 	}
-	r.shownGeneration.Store(b.Generation)
+	r.Replica.reshaping.shownGeneration.Store(b.Generation)
 	if b.SplitChild != 0 {
-		t.ApplyClaims(ClaimOf(r.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
+		t.ApplyClaims(ClaimOf(r.Replica.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
 	}
 	if b.Absorbed != 0 {
 		Merger(r).learn(b)
 	}
 	t.notify() // even if the routes had it, the new shard can only now be opened
-	r.Jobs.Wake()
+	r.Replica.Jobs.Wake()
 }
 
 // HoldEvents pauses mutations that emit events until release is called, so that the outbox can drain. Deliveries are
 // exempt, because the outbox waits for them.
 func (r Splitter) HoldEvents() (release func()) {
 	released := make(chan struct{})
-	r.eventsHeld.Store(&released)
+	r.Replica.AsLeader.eventsHeld.Store(&released)
 	return func() {
-		r.eventsHeld.Store(nil)
+		r.Replica.AsLeader.eventsHeld.Store(nil)
 		close(released)
 	}
 }
@@ -140,22 +140,22 @@ func SeedLog(store *storage.Store, state *storage.Shard) error {
 // Campaign starts an election in a newly split shard as soon as a quorum has opened it. Otherwise requests would wait for
 // an election timeout.
 func (r Splitter) Campaign() {
-	ctx, cancel := context.WithTimeout(r.Ctx, LeaderTimeout)
+	ctx, cancel := context.WithTimeout(r.Replica.Ctx, LeaderTimeout)
 	defer cancel()
-	g := r.Group()
-	if r.Link.Load() == nil || !r.Votes() {
+	g := r.Replica.Group()
+	if r.Replica.Link.Load() == nil || !r.Replica.Votes() {
 		return // a standalone node leads immediately
 	}
-	voters, _ := g.Voters()
+	voters, _ := g.Membership.Voters()
 	open := make(chan struct{}, len(voters))
 	for _, id := range voters { // concurrently, in case one hangs
-		r.Host.Run(func() {
-			for string(id) != r.Server {
-				if _, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), ""); err == nil {
+		r.Replica.Host.Background.Run(func() {
+			for string(id) != r.Replica.Server {
+				if _, err := r.Replica.Host.Peers.CurrentTerm(ctx, uint32(r.Replica.ID), string(id), ""); err == nil {
 					break
 				}
 				select {
-				case <-r.Clock.Base.After(5 * time.Millisecond):
+				case <-r.Replica.Clock.Base.After(5 * time.Millisecond):
 				case <-ctx.Done():
 					return
 				}
@@ -171,6 +171,6 @@ func (r Splitter) Campaign() {
 		}
 	}
 	if g.Term() == 1 {
-		_ = g.TriggerElection(ctx, r.Server) // the election timeout is the fallback
+		_ = g.Membership.TriggerElection(ctx, r.Replica.Server) // the election timeout is the fallback
 	}
 }

@@ -52,13 +52,13 @@ func (s *Shard) BeginTurn(ctx context.Context, subject record.Subject) (uint64, 
 	id, ended := s.turns.last, make(chan struct{})
 	s.turns.open[id] = ended
 	s.turns.mu.Unlock()
-	waits := s.Host.Run(func() {
+	waits := s.Host.Background.Run(func() {
 		defer s.Queue.Leave(subject)
 		select {
 		case <-ended:
 		case <-s.Host.Clock.Base.After(TurnTime):
 			s.FinishTurn(id)
-		case <-s.Host.Ctx.Done():
+		case <-s.Host.Background.Ctx.Done():
 		}
 	})
 	if !waits {
@@ -91,7 +91,7 @@ func (d *Txn) TakeTurn(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, TurnTime)
 	defer cancel()
 	s, given := d.Shard, make(chan Turn) // d.Shard may change before the response arrives
-	asks := s.Host.Run(func() {
+	asks := s.Host.Background.Run(func() {
 		t := s.askTurn(trace.SpanFromContext(ctx), leader, d.Subject)
 		select {
 		case given <- t:
@@ -110,7 +110,7 @@ func (d *Txn) TakeTurn(ctx context.Context) {
 
 // askTurn requests a turn. Its timeout exceeds the leader's, so that a granted turn is not leaked.
 func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject) Turn {
-	ctx, cancel := context.WithTimeout(trace.ContextWithSpan(s.Host.Ctx, within), 2*TurnTime)
+	ctx, cancel := context.WithTimeout(trace.ContextWithSpan(s.Host.Background.Ctx, within), 2*TurnTime)
 	defer cancel()
 	question := append(binary.AppendUvarint(nil, uint64(s.ID)), subject...)
 	answer, err := s.Host.Peers.Call(ctx, leader, CallTurn, question)
@@ -129,8 +129,8 @@ func (s *Shard) endTurn(t Turn) {
 	if t == (Turn{}) {
 		return
 	}
-	s.Host.Run(func() {
-		ctx, cancel := context.WithTimeout(s.Host.Ctx, TurnTime)
+	s.Host.Background.Run(func() {
+		ctx, cancel := context.WithTimeout(s.Host.Background.Ctx, TurnTime)
 		defer cancel()
 		question := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), t.ID)
 		_, _ = s.Host.Peers.Call(ctx, t.Server, CallTurnEnd, question)

@@ -215,7 +215,7 @@ func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age
 
 // isFresh reports whether await can satisfy f without contacting another node.
 func (r *Replica) isFresh(f Freshness) bool {
-	if g := r.Group(); g != nil && g.IsSoleVoter() && g.Established() {
+	if g := r.Group(); g != nil && g.Leadership.IsSoleVoter() && g.Leadership.Established() {
 		return true
 	}
 	if r.Visible.Load() < f.Position.Of(r.ID).Index {
@@ -230,7 +230,7 @@ func (r *Replica) isFresh(f Freshness) bool {
 
 // Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.
 func (r *Replica) Age() (age time.Duration, known bool) {
-	at := r.freshAt.Load()
+	at := r.AsFollower.freshAt.Load()
 	if at == nil {
 		return 0, false
 	}

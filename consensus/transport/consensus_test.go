@@ -215,7 +215,7 @@ func (s *shards) leads(shard uint32, among ...string) (leader string) {
 	s.t.Helper()
 	await(s.t, fmt.Sprintf("leader of shard %d", shard), func() bool {
 		for _, name := range among {
-			if g := s.at(name, shard); g.IsLeader() && g.Established() {
+			if g := s.at(name, shard); g.IsLeader() && g.Leadership.Established() {
 				leader = name
 				return true
 			}
@@ -273,7 +273,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 			leader := s.leads(shard, c.names...)
 			s.propose(leader, shard)
 			start := time.Now()
-			if term, err := s.at(leader, shard).ConfirmLeadership(t.Context()); err != nil || term != s.at(leader, shard).Term() {
+			if term, err := s.at(leader, shard).Leadership.ConfirmLeadership(t.Context()); err != nil || term != s.at(leader, shard).Term() {
 				t.Errorf("proof of shard %d: %d, %v", shard, term, err)
 			}
 			if took := time.Since(start); took > 25*time.Millisecond {
@@ -286,7 +286,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 		network.Partition(wan.Drop, []string{old}, rest)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if _, err := s.at(old, 0).ConfirmLeadership(ctx); !errors.Is(err, consensus.ErrNotConfirmed) && !errors.Is(err, consensus.ErrNotLeader) {
+		if _, err := s.at(old, 0).Leadership.ConfirmLeadership(ctx); !errors.Is(err, consensus.ErrNotConfirmed) && !errors.Is(err, consensus.ErrNotLeader) {
 			t.Errorf("a proof without a majority: %v", err)
 		}
 		leader := s.leads(0, rest...)
@@ -314,7 +314,7 @@ func TestAReplicaMovesOverTheTransport(t *testing.T) {
 			s.propose(leader, 1)
 		}
 		<-time.After(10 * time.Second) // d knows no voters: it must not stand for election
-		if m := s.at("d", 1).Members(); m.Index != 0 || len(m.Servers) != 0 || s.at("d", 1).Term() != 0 {
+		if m := s.at("d", 1).Membership.Members(); m.Index != 0 || len(m.Servers) != 0 || s.at("d", 1).Term() != 0 {
 			t.Errorf("before anybody added it d has %+v in term %d", m, s.at("d", 1).Term())
 		}
 		at := s.at(leader, 1)
@@ -324,23 +324,23 @@ func TestAReplicaMovesOverTheTransport(t *testing.T) {
 			}
 		}
 		d := string(peerOf("d").ServerID())
-		change("adding a learner", at.AddNonvoter(t.Context(), d, "d", 0))
+		change("adding a learner", at.Membership.AddNonvoter(t.Context(), d, "d", 0))
 		s.catchUp(1, leader, "d")
 		moved := replicaName{"d", 1}
 		if s.machines[moved].restores != 1 {
 			t.Errorf("d came by %d snapshots", s.machines[moved].restores)
 		}
 		s.is(1, "d", 3)
-		change("promoting", at.AddVoter(t.Context(), d, "d", 0))
+		change("promoting", at.Membership.AddVoter(t.Context(), d, "d", 0))
 		s.is(1, "d", 4)
 		rest := slices.DeleteFunc([]string{"a", "b", "c"}, func(name string) bool { return name == leader })
-		change("demoting", at.Demote(t.Context(), string(peerOf(rest[0]).ServerID()), 0))
+		change("demoting", at.Membership.Demote(t.Context(), string(peerOf(rest[0]).ServerID()), 0))
 		s.is(1, rest[0], 3)
-		change("removing a voter", at.RemoveServer(t.Context(), string(peerOf(rest[1]).ServerID()), 0))
-		change("removing a learner", at.RemoveServer(t.Context(), string(peerOf(rest[0]).ServerID()), 0))
+		change("removing a voter", at.Membership.RemoveServer(t.Context(), string(peerOf(rest[1]).ServerID()), 0))
+		change("removing a learner", at.Membership.RemoveServer(t.Context(), string(peerOf(rest[0]).ServerID()), 0))
 		s.is(1, "d", 2)
 		s.propose(leader, 1)
-		change("removing the leader", at.RemoveServer(t.Context(), string(peerOf(leader).ServerID()), 0))
+		change("removing the leader", at.Membership.RemoveServer(t.Context(), string(peerOf(leader).ServerID()), 0))
 		s.leads(1, "d")
 		s.propose("d", 1)
 		s.is(1, "d", 1)
@@ -355,8 +355,8 @@ func TestAReplicaMovesOverTheTransport(t *testing.T) {
 func (s *shards) is(shard uint32, name string, voters int) {
 	s.t.Helper()
 	await(s.t, fmt.Sprintf("%d voters at %s", voters, name), func() bool {
-		ids, index := s.at(name, shard).Voters()
-		m := s.at(name, shard).Members()
+		ids, index := s.at(name, shard).Membership.Voters()
+		m := s.at(name, shard).Membership.Members()
 		return len(ids) == voters && m.Committed && m.Index == index
 	})
 }

@@ -61,7 +61,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		// A lease holder has every entry that is visible on any replica.
 		held := r.Lease.Held.Load()
 		if held != nil && held.ValidAt(r.Clock.Base.(*simnet.Clock).Peek()) {
-			if has := max(r.Group().LastIndex(), r.Fed.Load()); has < shown {
+			if has := max(r.Group().LastIndex(), r.Feed.Fed.Load()); has < shown {
 				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
 		}
@@ -77,8 +77,8 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		}
 		in.leaders[key] = r.Server
 		// A majority of voters has a durable vote for this term or a later one. A stopped voter is assumed to have one.
-		voters, _ := r.Group().Voters()
-		if r.Group().Members().Index > marker {
+		voters, _ := r.Group().Membership.Voters()
+		if r.Group().Membership.Members().Index > marker {
 			continue // it was elected in an earlier configuration
 		}
 		without := 0
@@ -105,19 +105,19 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		go func() {
 			ctx, cancel := context.WithTimeout(in.ctx, time.Second)
 			defer cancel()
-			if proved, err := r.Group().ConfirmLeadership(ctx); err == nil && proved < later {
+			if proved, err := r.Group().Leadership.ConfirmLeadership(ctx); err == nil && proved < later {
 				in.report("deposed leader proved", "shard %d: %s proves term %d after term %d had a leader", r.ID, r.Server, proved, later)
 			}
 		}()
 		return
 	}
 	in.latest[r.ID] = term
-	if !r.Grants.Mu.TryLock() { // its holder may be stalled
+	if !r.AsLeader.Grants.Mu.TryLock() { // its holder may be stalled
 		return
 	}
-	defer r.Grants.Mu.Unlock()
+	defer r.AsLeader.Grants.Mu.Unlock()
 	for _, holder := range replicas {
-		given := lookUp(r.Grants.Given, holder.Server)
+		given := lookUp(r.AsLeader.Grants.Given, holder.Server)
 		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
 			continue
 		}

@@ -60,15 +60,15 @@ type Log struct {
 	// hasher supplies the key for the hashers of the pooled drafts.
 	hasher *hasher
 	drafts sync.Pool
-	disk
+	disk   disk
 
-	mu      sync.Mutex // guards the fields below, except the channels
-	changed sync.Cond
-	encoder
-	files
-	progress
-	failureState
-	closed bool
+	mu           sync.Mutex // guards the fields below, except the channels
+	changed      sync.Cond
+	encoder      encoder
+	files        files
+	progress     progress
+	failureState failureState
+	closed       bool
 
 	nudged  chan struct{} // capacity 1; wakes the sync loop
 	ended   chan struct{}
@@ -168,8 +168,8 @@ func (l *Log) Append(entries ...Entry) error {
 		}
 	}
 	l.recycle(d)
-	if err == nil && l.pendingGroup != nil {
-		c, done := l.pendingGroup, l.pendingGroup.join()
+	if err == nil && l.encoder.pendingGroup != nil {
+		c, done := l.encoder.pendingGroup, l.encoder.pendingGroup.join()
 		l.mu.Unlock()
 		<-done
 		return c.err
@@ -178,14 +178,14 @@ func (l *Log) Append(entries ...Entry) error {
 	if err != nil {
 		return err
 	}
-	if len(l.buf) == 0 { // every entry was only counted
-		return l.await(l.epoch, l.chain.number)
+	if len(l.encoder.buf) == 0 { // every entry was only counted
+		return l.await(l.failureState.epoch, l.encoder.chain.number)
 	}
 	c := &writeGroup{}
-	l.pendingGroup = c
-	err = l.await(l.epoch, l.chain.number)
-	if l.pendingGroup == c { // failed before the write began
-		l.pendingGroup = nil
+	l.encoder.pendingGroup = c
+	err = l.await(l.failureState.epoch, l.encoder.chain.number)
+	if l.encoder.pendingGroup == c { // failed before the write began
+		l.encoder.pendingGroup = nil
 	}
 	c.release(err)
 	return err
@@ -196,7 +196,7 @@ func (l *Log) Ready() error {
 	if err := l.stalled(); err != nil {
 		return err
 	}
-	if l.healthy.Load() {
+	if l.disk.healthy.Load() {
 		return nil
 	}
 	l.mu.Lock()
@@ -206,7 +206,7 @@ func (l *Log) Ready() error {
 
 // stalled returns ErrUnwritable if a write or sync has been running for longer than stalledAfter.
 func (l *Log) stalled() error {
-	for _, began := range [...]int64{l.writeBegan.Load(), l.syncBegan.Load()} {
+	for _, began := range [...]int64{l.disk.writeBegan.Load(), l.disk.syncBegan.Load()} {
 		if began != 0 && l.elapsed()-began > int64(stalledAfter) {
 			return fmt.Errorf("%w: the disk is not responding", ErrUnwritable)
 		}
@@ -215,7 +215,7 @@ func (l *Log) stalled() error {
 }
 
 // elapsed returns the monotonic time since Open in nanoseconds, at least 1.
-func (l *Log) elapsed() int64 { return int64(l.options.Now().Sub(l.opened)) + 1 }
+func (l *Log) elapsed() int64 { return int64(l.options.Now().Sub(l.disk.opened)) + 1 }
 
 // wait waits on l.changed, or fails if the disk has stalled. l.mu must be held.
 func (l *Log) wait() error {
@@ -229,7 +229,7 @@ func (l *Log) wait() error {
 // admit returns nil if frames may be appended. After a failure, it tries to start a new segment at most once per
 // retryAfter. l.mu must be held.
 func (l *Log) admit() error {
-	for l.rotating || l.broken != nil && l.writing {
+	for l.files.rotating || l.failureState.broken != nil && l.files.writing {
 		if err := l.wait(); err != nil {
 			return err
 		}
@@ -240,22 +240,22 @@ func (l *Log) admit() error {
 	switch {
 	case l.closed:
 		return fmt.Errorf("%w: it is closed", ErrUnwritable)
-	case len(l.buf) > maxPending:
+	case len(l.encoder.buf) > maxPending:
 		return fmt.Errorf("%w: the write queue is full", ErrUnwritable)
-	case l.broken == nil:
+	case l.failureState.broken == nil:
 		return nil
-	case l.options.Now().Before(l.retry):
-		return fmt.Errorf("%w: %w", ErrUnwritable, l.broken)
+	case l.options.Now().Before(l.failureState.retry):
+		return fmt.Errorf("%w: %w", ErrUnwritable, l.failureState.broken)
 	}
-	l.syncBegan.Store(l.elapsed()) // a disk that failed may hang now
+	l.disk.syncBegan.Store(l.elapsed()) // a disk that failed may hang now
 	err := l.beginSegment()
-	l.syncBegan.Store(0)
+	l.disk.syncBegan.Store(0)
 	if err != nil {
-		l.broken, l.retry = err, l.options.Now().Add(retryAfter)
+		l.failureState.broken, l.failureState.retry = err, l.options.Now().Add(retryAfter)
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
-	l.broken = nil
-	l.healthy.Store(true)
+	l.failureState.broken = nil
+	l.disk.healthy.Store(true)
 	l.logger().Warn("the audit log can be written again")
 	return nil
 }
@@ -263,12 +263,12 @@ func (l *Log) admit() error {
 // encode encrypts and chains the frames of one entry of d, and appends them to l.buf.
 func (l *Log) encode(d *draft, access int) {
 	for _, f := range d.framesOf(access) {
-		at, plain := len(l.buf), d.data[f.plain:f.end]
-		b := append(l.chain.begin(l.buf, kindAccess), d.data[f.front:f.plain]...)
-		binary.BigEndian.PutUint64(l.nonce[4:], l.chain.number)
-		b = l.seal.Seal(b, l.nonce[:], plain, b[at+4:])
-		l.buf = l.chain.end(b, at)
-		l.recent.add(Line{l.chain.number, f.time, plain})
+		at, plain := len(l.encoder.buf), d.data[f.plain:f.end]
+		b := append(l.encoder.chain.begin(l.encoder.buf, kindAccess), d.data[f.front:f.plain]...)
+		binary.BigEndian.PutUint64(l.encoder.nonce[4:], l.encoder.chain.number)
+		b = l.encoder.seal.Seal(b, l.encoder.nonce[:], plain, b[at+4:])
+		l.encoder.buf = l.encoder.chain.end(b, at)
+		l.recent.add(Line{l.encoder.chain.number, f.time, plain})
 		l.counts.Accesses++
 	}
 }
@@ -276,15 +276,15 @@ func (l *Log) encode(d *draft, access int) {
 // await returns once the frames up to number are in the file. It implements group commit: a caller that finds no write
 // in progress writes the whole buffer itself. l.mu must be held.
 func (l *Log) await(epoch, number uint64) error {
-	for l.epoch == epoch && l.written < number {
-		if !l.writing {
+	for l.failureState.epoch == epoch && l.progress.written < number {
+		if !l.files.writing {
 			l.writeOut()
 		} else if err := l.wait(); err != nil {
 			return err
 		}
 	}
-	if l.epoch != epoch {
-		return errors.Join(ErrUnwritable, l.broken)
+	if l.failureState.epoch != epoch {
+		return errors.Join(ErrUnwritable, l.failureState.broken)
 	}
 	return nil
 }
@@ -292,37 +292,37 @@ func (l *Log) await(epoch, number uint64) error {
 // writeOut writes the buffer, releasing l.mu during the write. It yields first, so that reads released by the same
 // leadership confirmation share one write.
 func (l *Log) writeOut() {
-	l.writing = true
+	l.files.writing = true
 	l.mu.Unlock()
 	runtime.Gosched()
 	l.mu.Lock()
-	out, number, last, file := l.buf, l.chain.number, l.chain.last, l.file
-	l.buf, l.spare = l.spare[:0], nil
-	l.flying, l.pendingGroup = l.pendingGroup, nil
-	l.writeBegan.Store(l.elapsed())
-	l.late.Reset(stalledAfter + time.Millisecond)
+	out, number, last, file := l.encoder.buf, l.encoder.chain.number, l.encoder.chain.last, l.files.file
+	l.encoder.buf, l.encoder.spare = l.encoder.spare[:0], nil
+	l.encoder.flying, l.encoder.pendingGroup = l.encoder.pendingGroup, nil
+	l.disk.writeBegan.Store(l.elapsed())
+	l.files.late.Reset(stalledAfter + time.Millisecond)
 	l.mu.Unlock()
 	n, err := file.Write(out)
 	l.mu.Lock()
-	l.late.Stop()
-	l.writeBegan.Store(0)
-	l.writing = false
+	l.files.late.Stop()
+	l.disk.writeBegan.Store(0)
+	l.files.writing = false
 	if err == nil && n < len(out) {
 		err = io.ErrShortWrite
 	}
 	if cap(out) <= maxPending {
-		l.spare = out[:0]
+		l.encoder.spare = out[:0]
 	}
 	if err != nil {
 		l.fail(err)
 		return
 	}
-	l.segments[len(l.segments)-1].end += int64(len(out))
-	l.written, l.writtenLink = number, last
+	l.files.segments[len(l.files.segments)-1].end += int64(len(out))
+	l.progress.written, l.progress.writtenLink = number, last
 	l.counts.Writes++
 	l.counts.Bytes += uint64(len(out))
-	if !l.dirty {
-		l.dirty = true
+	if !l.progress.dirty {
+		l.progress.dirty = true
 		l.nudge()
 	}
 	l.changed.Broadcast()
@@ -338,19 +338,19 @@ func (l *Log) nudge() {
 // fail abandons the active segment, whose tail is unknown after an I/O error. The next segment's header records its
 // valid length.
 func (l *Log) fail(err error) {
-	if l.broken == nil {
+	if l.failureState.broken == nil {
 		l.logger().Error("the audit log cannot be written; rejecting requests until the disk recovers", "error", err)
-		if l.file != nil {
-			_ = l.file.release() // the segment is abandoned anyway
+		if l.files.file != nil {
+			_ = l.files.file.release() // the segment is abandoned anyway
 		}
 	}
-	l.healthy.Store(false)
+	l.disk.healthy.Store(false)
 	l.counts.Failures++
-	l.epoch++
-	l.broken, l.retry, l.file = err, l.options.Now().Add(retryAfter), nil
-	l.pendingGroup = nil // its leader releases the others
-	l.buf = l.buf[:0]    // the next segment chains from the last written frame
-	l.recent.discardAbove(l.written)
+	l.failureState.epoch++
+	l.failureState.broken, l.failureState.retry, l.files.file = err, l.options.Now().Add(retryAfter), nil
+	l.encoder.pendingGroup = nil      // its leader releases the others
+	l.encoder.buf = l.encoder.buf[:0] // the next segment chains from the last written frame
+	l.recent.discardAbove(l.progress.written)
 	l.changed.Broadcast()
 }
 
@@ -378,5 +378,5 @@ func (l *Log) Counts() Counts {
 func (l *Log) End() (number uint64, last [linkBytes]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.written, l.writtenLink
+	return l.progress.written, l.progress.writtenLink
 }

@@ -51,11 +51,11 @@ func Open(o Options) (_ *Log, err error) {
 	}
 	l := &Log{options: o, disk: disk{opened: o.Now()}, nudged: make(chan struct{}, 1), ended: make(chan struct{})}
 	l.changed.L = &l.mu
-	l.late = time.AfterFunc(stalledAfter, func() {
+	l.files.late = time.AfterFunc(stalledAfter, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if err := l.stalled(); err != nil && l.writing {
-			l.flying.release(err) // the leader may itself be stuck in the write
+		if err := l.stalled(); err != nil && l.files.writing {
+			l.encoder.flying.release(err) // the leader may itself be stuck in the write
 		}
 		l.changed.Broadcast()
 	})
@@ -76,22 +76,22 @@ func Open(o Options) (_ *Log, err error) {
 	if l.hasher, err = newHasher(o.Secret); err != nil {
 		return nil, err
 	}
-	l.chain = newChain(link{}, 0)
+	l.encoder.chain = newChain(link{}, 0)
 	if err := l.recover(numbers); err != nil {
 		return nil, err
 	}
-	if l.written < o.AtLeast {
-		l.logger().Error("THE AUDIT LOG LACKS FRAMES that the cluster has recorded; run vertebra audit verify", "log", o.Name, "after", l.written, "through", o.AtLeast)
-		l.written = o.AtLeast
+	if l.progress.written < o.AtLeast {
+		l.logger().Error("THE AUDIT LOG LACKS FRAMES that the cluster has recorded; run vertebra audit verify", "log", o.Name, "after", l.progress.written, "through", o.AtLeast)
+		l.progress.written = o.AtLeast
 	}
-	l.chain.number, l.chain.last = l.written, l.writtenLink
+	l.encoder.chain.number, l.encoder.chain.last = l.progress.written, l.progress.writtenLink
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.beginSegment(); err != nil {
 		return nil, err
 	}
-	l.recent.after = l.written
-	l.healthy.Store(true)
+	l.recent.after = l.progress.written
+	l.disk.healthy.Store(true)
 	l.syncing.Go(l.run)
 	return l, nil
 }
@@ -101,7 +101,7 @@ func Open(o Options) (_ *Log, err error) {
 // Verify reports.
 func (l *Log) recover(numbers []uint64) error {
 	for _, number := range numbers {
-		l.next = number + 1
+		l.files.next = number + 1
 		data, err := l.read(number, maxFrame)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
@@ -115,19 +115,19 @@ func (l *Log) recover(numbers []uint64) error {
 			l.logger().Warn("skipping an audit log segment with an unreadable header; run vertebra audit verify", "segment", number)
 			continue
 		}
-		switch n := len(l.segments); {
+		switch n := len(l.files.segments); {
 		case n == 0:
-		case l.segments[n-1].number == h.beforeSegment:
-			l.segments[n-1].end = int64(h.beforeBytes)
+		case l.files.segments[n-1].number == h.beforeSegment:
+			l.files.segments[n-1].end = int64(h.beforeBytes)
 		default: // the header with the previous segment's valid length is unreadable
 			if err := l.recoverLast(); err != nil {
 				return err
 			}
 		}
-		l.segments = append(l.segments, segment{number: number, first: f.number, time: h.time, salt: h.salt})
-		l.shipped, l.shipping = h.shipped, h.shipping
+		l.files.segments = append(l.files.segments, segment{number: number, first: f.number, time: h.time, salt: h.salt})
+		l.progress.shipped, l.progress.shipping = h.shipped, h.shipping
 	}
-	if len(l.segments) == 0 {
+	if len(l.files.segments) == 0 {
 		return nil
 	}
 	return l.recoverLast()
@@ -135,12 +135,12 @@ func (l *Log) recover(numbers []uint64) error {
 
 // recoverLast reads every frame of the last segment that is known so far.
 func (l *Log) recoverLast() error {
-	data, err := l.read(l.segments[len(l.segments)-1].number, l.options.SegmentBytes+maxPending+defaultSegment)
+	data, err := l.read(l.files.segments[len(l.files.segments)-1].number, l.options.SegmentBytes+maxPending+defaultSegment)
 	if err != nil {
 		return err
 	}
 	// Verify reports altered frames. Here they only must not prevent startup, or mark unshipped entries as shipped.
-	s := &l.segments[len(l.segments)-1]
+	s := &l.files.segments[len(l.files.segments)-1]
 	at := int64(0)
 	for {
 		f, err := decodeFrame(data[at:], at)
@@ -148,12 +148,12 @@ func (l *Log) recoverLast() error {
 			break
 		}
 		if at > 0 {
-			f.number = l.written + 1 // do not trust the stored number
+			f.number = l.progress.written + 1 // do not trust the stored number
 		}
-		if (f.kind == kindShipping || f.kind == kindShipped) && len(f.body) == 8 && linkOf(l.writtenLink, f.raw) == f.link {
+		if (f.kind == kindShipping || f.kind == kindShipped) && len(f.body) == 8 && linkOf(l.progress.writtenLink, f.raw) == f.link {
 			l.marked(f.kind, binary.BigEndian.Uint64(f.body))
 		}
-		l.written, l.writtenLink = f.number, f.link
+		l.progress.written, l.progress.writtenLink = f.number, f.link
 		at += int64(f.size)
 	}
 	if rest := int64(len(data)) - at; rest > 0 {
@@ -173,11 +173,11 @@ func (l *Log) read(number uint64, most int64) ([]byte, error) {
 
 // beginSegment creates the next segment and makes it the active one.
 func (l *Log) beginSegment() error {
-	number := max(l.next, 1)
-	h := segmentHeader{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.writtenLink,
-		shipped: l.shipped, shipping: l.shipping, key: l.Key()}
-	if n := len(l.segments); n > 0 {
-		h.beforeSegment, h.beforeBytes = l.segments[n-1].number, uint64(l.segments[n-1].end)
+	number := max(l.files.next, 1)
+	h := segmentHeader{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.progress.writtenLink,
+		shipped: l.progress.shipped, shipping: l.progress.shipping, key: l.Key()}
+	if n := len(l.files.segments); n > 0 {
+		h.beforeSegment, h.beforeBytes = l.files.segments[n-1].number, uint64(l.files.segments[n-1].end)
 	}
 	if _, err := io.ReadFull(l.options.Random, h.salt[:]); err != nil {
 		return fmt.Errorf("audit: salt: %w", err)
@@ -186,19 +186,19 @@ func (l *Log) beginSegment() error {
 	if err != nil {
 		return err
 	}
-	c := newChain(l.writtenLink, l.written)
+	c := newChain(l.progress.writtenLink, l.progress.written)
 	b := c.begin(nil, kindHead)
 	body := h.append(nil)
 	b = append(append(b, body...), sign(l.key, signsHead, body)...)
 	b = c.end(b, 0)
-	l.next = number + 1
+	l.files.next = number + 1
 	file, err := l.create(number, b)
 	if err != nil {
 		return errors.Join(err, l.options.FS.Remove(l.path(number))) // remove the partial file
 	}
-	l.segments = append(l.segments, segment{number: number, first: c.number, end: int64(len(b)), time: h.time, salt: h.salt})
-	l.seal, l.file, l.chain, l.dirty = seal, &sharedFile{file, 1}, c, false
-	l.written, l.writtenLink = c.number, c.last
+	l.files.segments = append(l.files.segments, segment{number: number, first: c.number, end: int64(len(b)), time: h.time, salt: h.salt})
+	l.encoder.seal, l.files.file, l.encoder.chain, l.progress.dirty = seal, &sharedFile{file, 1}, c, false
+	l.progress.written, l.progress.writtenLink = c.number, c.last
 	return nil
 }
 

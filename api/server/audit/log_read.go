@@ -30,7 +30,7 @@ const Unreadable = "UNREADABLE"
 // Read must not be called concurrently.
 func (l *Log) Read(after uint64) (lines []Line, through uint64, err error) {
 	l.mu.Lock()
-	segments, last := append([]segment(nil), l.segments...), l.written
+	segments, last := append([]segment(nil), l.files.segments...), l.progress.written
 	lines, here := l.recent.take(after, last)
 	l.mu.Unlock()
 	if here {

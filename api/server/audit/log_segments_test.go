@@ -110,7 +110,7 @@ func TestASegmentEndsByItself(t *testing.T) {
 			appendAll(t, l, i*10, i*10+10)
 			time.Sleep(2 * checkpointEvery)
 			l.mu.Lock()
-			written, signed, dirty := l.written, l.checked, l.dirty
+			written, signed, dirty := l.progress.written, l.progress.checked, l.progress.dirty
 			l.mu.Unlock()
 			if signed < written-1 || dirty { // a segment header has its own signature
 				t.Fatalf("after %d accesses: written through %d, signed through %d, dirty %v", i*10+10, written, signed, dirty)

@@ -47,7 +47,7 @@ func (l *Log) flush(checkpoint bool) error {
 	l.mu.Lock()
 	l.waitForRotation()
 	now := l.options.Now()
-	if l.broken == nil && !l.closed && l.checked < l.written && (checkpoint || now.Sub(l.lastCheck) >= checkpointEvery) {
+	if l.failureState.broken == nil && !l.closed && l.progress.checked < l.progress.written && (checkpoint || now.Sub(l.progress.lastCheck) >= checkpointEvery) {
 		l.summariseRejections(now, false)
 		if err := l.checkpoint(now, false); err != nil {
 			l.mu.Unlock()
@@ -55,17 +55,17 @@ func (l *Log) flush(checkpoint bool) error {
 		}
 		l.waitForRotation()
 	}
-	if l.broken != nil || l.closed {
+	if l.failureState.broken != nil || l.closed {
 		defer l.mu.Unlock()
-		return errors.Join(ErrUnwritable, l.broken)
+		return errors.Join(ErrUnwritable, l.failureState.broken)
 	}
-	if l.segments[len(l.segments)-1].end >= l.options.SegmentBytes {
+	if l.files.segments[len(l.files.segments)-1].end >= l.options.SegmentBytes {
 		defer l.mu.Unlock()
 		return l.rotate()
 	}
-	file, epoch, dirty := l.file, l.epoch, l.dirty || checkpoint
-	l.dirty = false
-	if l.checked < l.written {
+	file, epoch, dirty := l.files.file, l.failureState.epoch, l.progress.dirty || checkpoint
+	l.progress.dirty = false
+	if l.progress.checked < l.progress.written {
 		l.nudge() // come back to write the checkpoint
 	}
 	if !dirty {
@@ -79,25 +79,25 @@ func (l *Log) flush(checkpoint bool) error {
 
 // waitForRotation waits until no rotation is in progress.
 func (l *Log) waitForRotation() {
-	for l.rotating {
+	for l.files.rotating {
 		l.changed.Wait()
 	}
 }
 
 // sync syncs a file without the lock, and releases it.
 func (l *Log) sync(file *sharedFile, epoch uint64) error {
-	l.syncBegan.Store(l.elapsed())
+	l.disk.syncBegan.Store(l.elapsed())
 	err := file.Sync()
-	l.syncBegan.Store(0)
+	l.disk.syncBegan.Store(0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _ = file.release(); err == nil { // closing loses nothing that was synced
 		return nil
 	}
-	for l.writing {
+	for l.files.writing {
 		l.changed.Wait()
 	}
-	if l.epoch == epoch {
+	if l.failureState.epoch == epoch {
 		l.fail(err)
 	}
 	return fmt.Errorf("%w: %w", ErrUnwritable, err)
@@ -105,39 +105,39 @@ func (l *Log) sync(file *sharedFile, epoch uint64) error {
 
 // checkpoint writes a checkpoint that signs all written and buffered frames.
 func (l *Log) checkpoint(now time.Time, closing bool) error {
-	at, before := len(l.buf), l.chain.last
-	b := l.chain.begin(l.buf, kindCheckpoint)
+	at, before := len(l.encoder.buf), l.encoder.chain.last
+	b := l.encoder.chain.begin(l.encoder.buf, kindCheckpoint)
 	b = appendCheckpoint(b, l.key, l.options.Name, before, now.UnixMicro(), closing)
-	l.buf = l.chain.end(b, at)
-	number := l.chain.number
-	if err := l.await(l.epoch, number); err != nil {
+	l.encoder.buf = l.encoder.chain.end(b, at)
+	number := l.encoder.chain.number
+	if err := l.await(l.failureState.epoch, number); err != nil {
 		return err
 	}
-	l.lastCheck, l.checked = now, number
+	l.progress.lastCheck, l.progress.checked = now, number
 	return nil
 }
 
 // rotate syncs the active segment and starts the next. It blocks appends, which is acceptable because it is rare.
 func (l *Log) rotate() error {
-	l.rotating = true
+	l.files.rotating = true
 	defer func() {
-		l.rotating = false
+		l.files.rotating = false
 		l.changed.Broadcast()
 	}()
-	if err := l.await(l.epoch, l.chain.number); err != nil {
+	if err := l.await(l.failureState.epoch, l.encoder.chain.number); err != nil {
 		return err
 	}
-	old := l.file
+	old := l.files.file
 	old.users++
-	l.syncBegan.Store(l.elapsed())
-	defer l.syncBegan.Store(0)
-	l.late.Reset(stalledAfter + time.Millisecond)
+	l.disk.syncBegan.Store(l.elapsed())
+	defer l.disk.syncBegan.Store(0)
+	l.files.late.Reset(stalledAfter + time.Millisecond)
 	l.mu.Unlock()
 	err := old.Sync()
 	l.mu.Lock()
-	_ = old.release()    // closes the file only if the log has abandoned it
-	if l.broken != nil { // an earlier sync failed
-		return errors.Join(ErrUnwritable, l.broken)
+	_ = old.release()                 // closes the file only if the log has abandoned it
+	if l.failureState.broken != nil { // an earlier sync failed
+		return errors.Join(ErrUnwritable, l.failureState.broken)
 	}
 	if err == nil {
 		err = l.beginSegment()
@@ -169,10 +169,10 @@ func (l *Log) appendMark(kind byte, through uint64) error {
 	if err := l.admit(); err != nil {
 		return err
 	}
-	at := len(l.buf)
-	b := binary.BigEndian.AppendUint64(l.chain.begin(l.buf, kind), through)
-	l.buf = l.chain.end(b, at)
-	if err := l.await(l.epoch, l.chain.number); err != nil {
+	at := len(l.encoder.buf)
+	b := binary.BigEndian.AppendUint64(l.encoder.chain.begin(l.encoder.buf, kind), through)
+	l.encoder.buf = l.encoder.chain.end(b, at)
+	if err := l.await(l.failureState.epoch, l.encoder.chain.number); err != nil {
 		return err
 	}
 	l.marked(kind, through)
@@ -181,9 +181,9 @@ func (l *Log) appendMark(kind byte, through uint64) error {
 
 func (l *Log) marked(kind byte, through uint64) {
 	if kind == kindShipping {
-		l.shipping = through
+		l.progress.shipping = through
 	} else {
-		l.shipped, l.shipping = through, 0
+		l.progress.shipped, l.progress.shipping = through, 0
 	}
 }
 
@@ -191,18 +191,18 @@ func (l *Log) marked(kind byte, through uint64) {
 func (l *Log) ShippingProgress() (shipped, shipping uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.shipped, l.shipping
+	return l.progress.shipped, l.progress.shipping
 }
 
 // Trim removes fully shipped segments that ended before the given time.
 func (l *Log) Trim(before time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for len(l.segments) > 1 && l.segments[1].first <= l.shipped && l.segments[1].time < before.UnixMicro() {
-		if err := l.options.FS.Remove(l.path(l.segments[0].number)); err != nil {
+	for len(l.files.segments) > 1 && l.files.segments[1].first <= l.progress.shipped && l.files.segments[1].time < before.UnixMicro() {
+		if err := l.options.FS.Remove(l.path(l.files.segments[0].number)); err != nil {
 			return fmt.Errorf("audit: trim: %w", err)
 		}
-		l.segments = l.segments[1:]
+		l.files.segments = l.files.segments[1:]
 	}
 	return nil
 }
@@ -216,17 +216,17 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.closed = true // set first, so that no frame follows the closing checkpoint
-	l.healthy.Store(false)
+	l.disk.healthy.Store(false)
 	var err error
-	if l.broken == nil {
+	if l.failureState.broken == nil {
 		l.summariseRejections(l.options.Now(), true)
 		err = l.checkpoint(l.options.Now(), true)
 	}
-	for l.writing {
+	for l.files.writing {
 		l.changed.Wait()
 	}
-	file := l.file
-	l.file = nil // a sync that fails now does not release it
+	file := l.files.file
+	l.files.file = nil // a sync that fails now does not release it
 	l.mu.Unlock()
 	close(l.ended)
 	l.syncing.Wait()

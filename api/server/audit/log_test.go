@@ -353,7 +353,7 @@ func TestAfterALongQueue(t *testing.T) {
 		go func() { done <- l.Append(anAccess(2_000_001)) }()
 		for waits := false; !waits; {
 			l.mu.Lock()
-			waits = len(l.buf) > 0
+			waits = len(l.encoder.buf) > 0
 			l.mu.Unlock()
 		}
 	})

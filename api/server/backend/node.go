@@ -76,7 +76,7 @@ func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.
 }
 
 // Scheduler returns the node's scheduler of background work.
-func (n Node) Scheduler() *background.Scheduler { return n.Node.Scheduler }
+func (n Node) Scheduler() *background.Scheduler { return n.Node.Workers.Scheduler }
 
 // SchedulerOf returns the scheduler of the node behind c. If there is no node, it returns nil, which never waits.
 func SchedulerOf(c Cluster) *background.Scheduler {

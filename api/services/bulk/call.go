@@ -142,9 +142,9 @@ func (x *exporter) invite(ctx context.Context, last bool) error {
 	if len(x.invitees) == 0 || !last && len(x.invitees) < inviteConcurrency {
 		return nil
 	}
-	lines, now := make([][]byte, len(x.invitees)), x.env.Now()
+	lines, now := make([][]byte, len(x.invitees)), x.server.env.Now()
 	err := service.Parallel(ctx, len(lines), inviteConcurrency, func(ctx context.Context, i int) error {
-		return x.env.Store.Update(ctx, record.Subject(x.invitees[i]), func(tx *txn.Tx) (err error) {
+		return x.server.env.Store.Update(ctx, record.Subject(x.invitees[i]), func(tx *txn.Tx) (err error) {
 			lines[i], err = x.invitation(tx, x.invitees[i], now)
 			return err
 		})
@@ -160,7 +160,7 @@ func (x *exporter) invite(ctx context.Context, last bool) error {
 	if err != nil {
 		return err
 	}
-	return x.env.Server.AuditRead("CallGroup", x.job.caller(), listed)
+	return x.server.env.Server.AuditRead("CallGroup", x.job.caller(), listed)
 }
 
 // invitation invites a patient who is still eligible according to the current record. It returns the output line, or
@@ -204,7 +204,7 @@ func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []
 
 // withContactDetails adds to an invitation the contact details that the caller may see.
 func (x *exporter) withContactDetails(invitation []byte, own record.Record) ([]byte, error) {
-	source := x.sources[slices.IndexFunc(x.sources, func(s service.ExportSpec) bool { return s.Table == record.Demographics })]
+	source := x.server.sources[slices.IndexFunc(x.server.sources, func(s service.ExportSpec) bool { return s.Table == record.Demographics })]
 	shown, err := source.Resources(nil, own)
 	if err != nil {
 		return nil, err

@@ -16,9 +16,9 @@ import (
 // exporter is the state of one turn of a job. Only its judge method is safe for concurrent use.
 type exporter struct {
 	order
-	*server
-	job jobState
-	at  people.ViewFunc
+	server *server
+	job    jobState
+	at     people.ViewFunc
 	// tables selects the subjects to visit: those with a record in any of them.
 	tables                    []record.Table
 	filters, include, exclude []filter
@@ -74,7 +74,7 @@ func (s *server) newExporter(ctx context.Context, j jobState, o order) (x *expor
 
 // wants reports whether the client asked for a resource type and the job's path discloses it.
 func (x *exporter) wants(resourceType string) bool {
-	return slices.Contains(x.Types, resourceType) && x.config.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
+	return slices.Contains(x.Types, resourceType) && x.server.config.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
 }
 
 // person is the state of one NHS number in the snapshot.
@@ -122,7 +122,7 @@ func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number)
 		out := false
 		if x.Domain != "" {
 			err = p.view(ctx, record.Subject(number), func(r record.Reader) (err error) {
-				out, err = x.config.OptedOut(r, number)
+				out, err = x.server.config.OptedOut(r, number)
 				return err
 			})
 		}
@@ -165,7 +165,7 @@ func (x *exporter) each(ctx context.Context, p *person, wanted func(string) bool
 		}
 		return err
 	}
-	for _, source := range x.sources {
+	for _, source := range x.server.sources {
 		var err error
 		switch {
 		case !slices.ContainsFunc(source.Types, wanted):

@@ -144,7 +144,7 @@ type unmatchedResource struct {
 // matchedAtSince reports whether a resource matched a _typeFilter at _since. It returns true if the version of that time
 // is no longer readable: deleting a resource that the client never had is harmless, and leaving a stale one is not.
 func (x *exporter) matchedAtSince(ctx context.Context, p *person, one unmatchedResource) (matched bool, err error) {
-	source := x.sources[slices.IndexFunc(x.sources, func(s service.ExportSpec) bool { return s.Table == one.key.Table })]
+	source := x.server.sources[slices.IndexFunc(x.server.sources, func(s service.ExportSpec) bool { return s.Table == one.key.Table })]
 	err = p.view(ctx, one.key.Subject, func(r record.Reader) error {
 		now, _, err := r.Get(one.key)
 		if err != nil {

@@ -105,7 +105,7 @@ func (x *exporter) warn(issueType, text string) {
 // warnOfOmittedColumns runs in a job's last turn, because only then are all columns of a Parquet table known.
 func (x *exporter) warnOfOmittedColumns(ctx context.Context) error {
 	var segments []segment
-	err := x.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
+	err := x.server.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) (err error) {
 		segments, err = segmentsOf(r, x.job)
 		return err
 	})
@@ -120,9 +120,9 @@ func (x *exporter) warnOfOmittedColumns(ctx context.Context) error {
 
 // page visits the next few people.
 func (x *exporter) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
-	worker := x.env.Scheduler.Worker(background.Export)
+	worker := x.server.env.Scheduler.Worker(background.Export)
 	if x.People == nil {
-		return x.env.Cluster.Snapshots().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
+		return x.server.env.Cluster.Snapshots().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
 			if err := worker.Pace(ctx); err != nil {
 				return err
 			}

@@ -60,7 +60,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 		}
 	}
 	// Cancelling the last active item also cancels the issue.
-	for i := range d.Issues {
+	for i := range d.prescription.Issues {
 		d.cancelIn(i, place, asked)
 	}
 	d.advance()
@@ -78,7 +78,7 @@ func (c *Cancel) cancellation(now time.Time) Cancellation {
 
 // cancelIn cancels an item in one issue, if there is anything to cancel.
 func (d *draft) cancelIn(i, place int, asked Cancellation) {
-	all := make([]Cancellation, len(d.Items))
+	all := make([]Cancellation, len(d.prescription.Items))
 	all[place] = asked
 	d.cancelAllIn(i, all)
 }
@@ -86,7 +86,7 @@ func (d *draft) cancelIn(i, place int, asked Cancellation) {
 // cancelAllIn applies the cancellations, which are indexed by item, to one issue. It uses a single step, because a step
 // for each item of 100 issues would exceed the limit of a log entry.
 func (d *draft) cancelAllIn(i int, asked []Cancellation) {
-	issue := &d.Issues[i]
+	issue := &d.prescription.Issues[i]
 	statuses, to := make([]ItemStatus, len(issue.Items)), Cancelled
 	var places []int
 	for k := range issue.Items {

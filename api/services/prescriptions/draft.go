@@ -13,9 +13,9 @@ import (
 // draft is a prescription with a change in progress. Rules change an issue's status only through [draft.applyStep], which
 // enforces the transition table.
 type draft struct {
-	*Prescription
-	now    time.Time
-	change Change
+	prescription *Prescription
+	now          time.Time
+	change       Change
 	// documents holds the documents to store with the change.
 	documents []record.Write
 	// invalid is the error of the first step that was rejected.
@@ -24,7 +24,7 @@ type draft struct {
 
 // begin starts a change to the issue at the given index.
 func (p *Prescription) begin(e Event, m MessageID, by Actor, place int, now time.Time) *draft {
-	return &draft{Prescription: p, now: now, change: Change{
+	return &draft{prescription: p, now: now, change: Change{
 		Sequence: len(p.Changes) + 1, At: now, Event: e, Message: m, By: by, Issue: number(place), Item: -1,
 	}}
 }
@@ -32,7 +32,7 @@ func (p *Prescription) begin(e Event, m MessageID, by Actor, place int, now time
 // applyStep moves an issue and its items to new statuses. If items is nil, the table determines their statuses. If the table
 // does not allow the step, it changes nothing and reports false, and finish fails.
 func (d *draft) applyStep(place int, e Event, to Status, items []ItemStatus) bool {
-	issue := &d.Issues[place]
+	issue := &d.prescription.Issues[place]
 	t, ok := rowFor(e, issue.Status, to)
 	if !ok {
 		d.reject(InvalidTransition)
@@ -74,7 +74,7 @@ func (d *draft) reject(r Refusal) {
 // attach stores a document with the change.
 func (d *draft) attach(name string, body []byte) {
 	if len(body) > 0 {
-		d.documents = append(d.documents, record.Write{Key: d.documentKey(name), Version: d.version + 1, Body: body})
+		d.documents = append(d.documents, record.Write{Key: d.prescription.documentKey(name), Version: d.prescription.version + 1, Body: body})
 	}
 }
 
@@ -87,14 +87,14 @@ func (d *draft) finish(tx *txn.Tx) error {
 	if d.invalid != nil {
 		return d.invalid
 	}
-	if len(d.Changes) >= MaxChanges && d.change.Message != "" || len(d.Changes) >= maxLog {
+	if len(d.prescription.Changes) >= MaxChanges && d.change.Message != "" || len(d.prescription.Changes) >= maxLog {
 		return InvalidTransition
 	}
-	if last := len(d.Changes) - 1; last >= 0 && d.change.At.Before(d.Changes[last].At) {
-		d.change.At = d.Changes[last].At // the previous change came from a node with a faster clock
+	if last := len(d.prescription.Changes) - 1; last >= 0 && d.change.At.Before(d.prescription.Changes[last].At) {
+		d.change.At = d.prescription.Changes[last].At // the previous change came from a node with a faster clock
 	}
-	d.Changes = append(d.Changes, d.change)
-	d.save(tx)
+	d.prescription.Changes = append(d.prescription.Changes, d.change)
+	d.prescription.save(tx)
 	tx.BlindWrite(d.documents...)
 	return nil
 }

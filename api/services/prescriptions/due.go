@@ -147,8 +147,8 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 		// An earlier event with the same due time may have made this one obsolete.
 		switch {
 		case t.event == EventDelete:
-			d.Deleted = t.at
-		case !isValidFrom(t.event, d.Issues[t.index].Status):
+			d.prescription.Deleted = t.at
+		case !isValidFrom(t.event, d.prescription.Issues[t.index].Status):
 		case t.event == EventStart:
 			d.applyStep(t.index, EventStart, ToBeDispensed, nil)
 		case t.event == EventNoClaim:
@@ -163,19 +163,19 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 // expire expires an issue. If that is the current issue, all later ones expire too, and the last becomes current.
 func (d *draft) expire(place int) {
 	to := Expired
-	if d.Issues[place].Status == Active {
+	if d.prescription.Issues[place].Status == Active {
 		to = Dispensed
 	}
 	d.applyStep(place, EventExpire, to, nil)
-	if place < d.Current {
+	if place < d.prescription.Current {
 		return
 	}
-	for i := place + 1; i < len(d.Issues); i++ {
-		if isValidFrom(EventExpire, d.Issues[i].Status) {
+	for i := place + 1; i < len(d.prescription.Issues); i++ {
+		if isValidFrom(EventExpire, d.prescription.Issues[i].Status) {
 			d.applyStep(i, EventExpire, Expired, nil)
 		}
 	}
-	if place == d.Current {
-		d.Current = len(d.Issues) - 1
+	if place == d.prescription.Current {
+		d.prescription.Current = len(d.prescription.Issues) - 1
 	}
 }

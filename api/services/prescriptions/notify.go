@@ -108,7 +108,7 @@ func (p *Prescription) issueOf(number int, fits ...func(*Issue) bool) (int, erro
 
 // dispense applies a notification to an issue. An amendment starts from the state before the notification it replaces.
 func (d *draft) dispense(place int, event Event, n *Notification, sent []NotifiedItem) {
-	issue := &d.Issues[place]
+	issue := &d.prescription.Issues[place]
 	base := issue.snapshot()
 	if event == EventAmend {
 		base = issue.last().before
@@ -143,14 +143,14 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 	}
 	issue.Notifications = append(issue.Notifications, AppliedNotification{
-		Message: n.Message, At: d.now, HandedOver: at, Status: n.Status, before: base, packs: d.packsOf(sent),
+		Message: n.Message, At: d.now, HandedOver: at, Status: n.Status, before: base, packs: d.prescription.packsOf(sent),
 	})
 	d.settle(place)
 }
 
 // settle updates the current issue after an issue has been completed or reopened.
 func (d *draft) settle(place int) {
-	if !d.Issues[place].Status.Completed() {
+	if !d.prescription.Issues[place].Status.Completed() {
 		d.revert(place)
 	}
 	d.advance()

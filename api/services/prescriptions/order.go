@@ -114,16 +114,16 @@ func (d *draft) order(o *Order) {
 	if o.Start.Sub(d.now) > postDatedAfter || o.Written.Sub(d.now) > postDatedAfter {
 		first = PostDated
 	}
-	for i := range d.Issues {
+	for i := range d.prescription.Issues {
 		to := FutureIssue
 		if i == 0 {
 			to = first
 		} else {
-			d.Issues[i].Status = NoStatus
+			d.prescription.Issues[i].Status = NoStatus
 		}
-		items := make([]ItemStatus, len(d.Items))
+		items := make([]ItemStatus, len(d.prescription.Items))
 		for k := range items {
-			if items[k] = ItemToBeDispensed; d.Items[k].Issues < i+1 {
+			if items[k] = ItemToBeDispensed; d.prescription.Items[k].Issues < i+1 {
 				items[k] = ItemExpired
 			}
 		}
@@ -133,13 +133,13 @@ func (d *draft) order(o *Order) {
 
 // applyEarly applies the cancellations that came before the order.
 func (d *draft) applyEarly(early *Prescription) {
-	asked := make([]Cancellation, len(d.Items))
+	asked := make([]Cancellation, len(d.prescription.Items))
 	for i, item := range early.Items {
-		if place := d.itemIndex(item.ID); place >= 0 {
+		if place := d.prescription.itemIndex(item.ID); place >= 0 {
 			asked[place] = early.Issues[0].Items[i].Cancellation
 		}
 	}
-	for i := range d.Issues {
+	for i := range d.prescription.Issues {
 		d.cancelAllIn(i, asked)
 	}
 	d.advance()

@@ -125,11 +125,11 @@ func (d *draft) returnIssue(place int) bool {
 	if !d.applyStep(place, EventReturn, ToBeDispensed, nil) {
 		return false
 	}
-	issue := &d.Issues[place]
+	issue := &d.prescription.Issues[place]
 	issue.Release, issue.Released, issue.Dispenser = "", time.Time{}, Actor{}
-	if d.Nominated != "" {
-		d.Nominations = append(d.Nominations, Nomination{d.Nominated, d.now})
-		d.Nominated = ""
+	if d.prescription.Nominated != "" {
+		d.prescription.Nominations = append(d.prescription.Nominations, Nomination{d.prescription.Nominated, d.now})
+		d.prescription.Nominated = ""
 	}
 	return true
 }

@@ -16,34 +16,34 @@ func (p *Prescription) releaseDate(place int) time.Time {
 
 // advance moves the current issue past those that are completed, including cancelled and expired ones.
 func (d *draft) advance() {
-	for d.Current < len(d.Issues)-1 && d.CurrentIssue().Status.Completed() {
-		d.Current++
-		if d.CurrentIssue().Status != FutureIssue {
+	for d.prescription.Current < len(d.prescription.Issues)-1 && d.prescription.CurrentIssue().Status.Completed() {
+		d.prescription.Current++
+		if d.prescription.CurrentIssue().Status != FutureIssue {
 			continue
 		}
 		to := AwaitingRelease
-		if !d.releaseDate(d.Current).After(d.now) {
+		if !d.prescription.releaseDate(d.prescription.Current).After(d.now) {
 			to = ToBeDispensed
 		}
-		d.applyStep(d.Current, EventCurrent, to, nil)
+		d.applyStep(d.prescription.Current, EventCurrent, to, nil)
 		active := func(item ItemState) bool { return activeItems.has(item.Status) }
-		if !slices.ContainsFunc(d.CurrentIssue().Items, active) { // each item has had its last issue
-			d.applyStep(d.Current, EventExpire, Expired, nil)
+		if !slices.ContainsFunc(d.prescription.CurrentIssue().Items, active) { // each item has had its last issue
+			d.applyStep(d.prescription.Current, EventExpire, Expired, nil)
 		}
 	}
 }
 
 // revert makes a reopened issue current again. If a later issue has been released, both proceed independently.
 func (d *draft) revert(place int) {
-	for i := place + 1; i <= d.Current; i++ {
-		if d.Issues[i].Release != "" || len(d.Issues[i].Notifications) > 0 {
+	for i := place + 1; i <= d.prescription.Current; i++ {
+		if d.prescription.Issues[i].Release != "" || len(d.prescription.Issues[i].Notifications) > 0 {
 			return
 		}
 	}
-	for i := place + 1; i <= d.Current; i++ {
-		if s := d.Issues[i].Status; s == AwaitingRelease || s == ToBeDispensed {
+	for i := place + 1; i <= d.prescription.Current; i++ {
+		if s := d.prescription.Issues[i].Status; s == AwaitingRelease || s == ToBeDispensed {
 			d.applyStep(i, EventRevert, FutureIssue, nil)
 		}
 	}
-	d.Current = min(d.Current, max(place, 0))
+	d.prescription.Current = min(d.prescription.Current, max(place, 0))
 }

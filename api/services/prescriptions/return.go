@@ -28,8 +28,8 @@ func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result,
 	d := p.begin(EventReturn, t.Message, t.By, place, now)
 	d.change.Reason, d.change.Reference = t.Reason, t.Release
 	if d.returnIssue(place) {
-		for k := range d.Issues[place].Items {
-			if asked := d.Issues[place].Items[k].Cancellation; asked.IsRequested() {
+		for k := range d.prescription.Issues[place].Items {
+			if asked := d.prescription.Issues[place].Items[k].Cancellation; asked.IsRequested() {
 				d.cancelIn(place, k, asked)
 			}
 		}

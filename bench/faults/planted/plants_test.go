@@ -67,7 +67,7 @@ func plants() []plant {
 		},
 		{
 			name: "a follower shows what is applied", leases: true,
-			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.announced.Load())", "marker = r.announced.Load()"}},
+			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.AsFollower.announced.Load())", "marker = r.AsFollower.announced.Load()"}},
 			slow: []edit{{
 				"cluster/shard/replica.go", "\tterm, marker, leading := r.Tenure()\n\tif leading {\n",
 				"\tterm, marker, leading := r.Tenure()\n\tif leading {\n\t\ttime.Sleep(800 * time.Millisecond)\n",
@@ -219,7 +219,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a shard is erased before its merge is on disk",
-			edits: []edit{{"cluster/merges.go", "err := h.Store.Flush(); err", "err := error(nil); err"}},
+			edits: []edit{{"cluster/merges.go", "err := h.control.Host.Store.Flush(); err", "err := error(nil); err"}},
 			pkg:   "./cluster", test: "^TestMergeSurvivesALossOfPower$",
 			splits: true,
 		},
@@ -288,7 +288,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a search does not wait for the index to catch up",
-			edits: []edit{{"cluster/shard/indexer.go", "r.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
+			edits: []edit{{"cluster/shard/indexer.go", "r.Indexing.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
 		},
 		{
 			name: "a delivery that its target does not take is dropped", shards: 3,
@@ -313,7 +313,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a timer that has failed is not tried again",
-			edits: []edit{{"cluster/jobs/timer_run.go", "t.parked.park(each.timer, t.jobs.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "t.parked.park(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,
@@ -333,7 +333,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a prescription's change is dated by a clock that is behind",
-			edits: []edit{{"api/services/prescriptions/draft.go", "d.change.At = d.Changes[last].At", "_ = last"}},
+			edits: []edit{{"api/services/prescriptions/draft.go", "d.change.At = d.prescription.Changes[last].At", "_ = last"}},
 			pkg:   "./api/services/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
 		},
 	}

@@ -93,7 +93,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Handler: ports.httpServer.Handler, Shards: node.Ready, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
 		ApplySettings: func(now Settings) {
-			node.Scheduler.SetShare(now.BulkShare)
+			node.Workers.Scheduler.SetShare(now.BulkShare)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
