@@ -57,7 +57,7 @@ type Query struct {
 	// Certain declares that Any is a single Equal criterion on a TermExact field and that Check accepts all its
 	// matches, so bleve's results need not be verified.
 	Certain bool
-	// Owner, if set, determines each hit's Match, overriding the one from Check.
+	// Owner, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
 	Owner *Owner
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string

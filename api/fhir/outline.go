@@ -145,7 +145,7 @@ func valueOf(member []byte) []byte {
 	return member[skipSpace(member, min(colon+1, len(member))):]
 }
 
-// splicer builds a filtered view.
+// splicer builds the output of [Splice]: a JSON object with only the parts whose classes are shown.
 type splicer struct {
 	out []byte
 	// first is the offset of the first field, which needs no comma.

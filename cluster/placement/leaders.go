@@ -98,8 +98,8 @@ func (d *draft) shiftLeader(near [][]int, chosen, led []int) bool {
 	return false
 }
 
-// findLeaderChain finds the shortest such chain that starts at from. The result maps each node on it to the shard that the
-// node would take over, and is nil if there is no chain.
+// findLeaderChain finds the shortest chain of leadership transfers between node from and a node that leads at least two
+// fewer shards. The result maps each node on it to the shard that it would take over, and is nil if there is no chain.
 func findLeaderChain(from int, near [][]int, chosen, led []int) (way map[int]int, to int) {
 	way = map[int]int{}
 	for queue := []int{from}; len(queue) > 0; queue = queue[1:] {

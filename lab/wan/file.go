@@ -71,7 +71,7 @@ type LinkLine struct {
 	BothWays bool `json:"bothWays,omitempty"`
 }
 
-// CutLine breaks a direction.
+// CutLine interrupts the traffic from From to To, and in the reverse direction too if BothWays is set.
 type CutLine struct {
 	From     string `json:"from"`
 	To       string `json:"to"`

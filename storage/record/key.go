@@ -263,7 +263,7 @@ const (
 	ShardComposites Table = 249
 
 	// Documents holds search documents. Package storage writes each one together with the record that it describes.
-	// Rest is that record's table and Rest.
+	// A document's Key.Rest is that record's table followed by the record's own Key.Rest.
 	Documents Table = 250
 	// Outcomes holds the [Outcome] of each request, for idempotent retries. Rest is the RequestID.
 	Outcomes Table = 251

@@ -125,12 +125,12 @@ func (g *generator) damage(p place, target, replacement *fhir.Value, change stri
 	return Damage{Fields: p.fields, Change: change, Invalid: invalid, root: g.root, target: target, replacement: *replacement, path: p.path}
 }
 
-// replace adds the damage that replaces a value.
+// replace adds a test case in which replacement takes the place of target.
 func (g *generator) replace(p place, target, replacement *fhir.Value, invalid bool) {
 	g.all = append(g.all, g.damage(p, target, replacement, "= "+fhir.Truncate(string(replacement.JSON())), invalid))
 }
 
-// visit adds the damages of a value and of everything in it.
+// visit adds the test cases that corrupt a value or anything nested in it.
 func (g *generator) visit(v *fhir.Value, p place) {
 	if v != g.root && v.Kind != fhir.KindNull {
 		g.replace(p, v, &fhir.Value{Kind: fhir.KindNull}, true)
@@ -161,7 +161,7 @@ func (g *generator) visit(v *fhir.Value, p place) {
 	}
 }
 
-// text adds the damages of a string.
+// text adds the test cases that corrupt a string.
 func (g *generator) text(v *fhir.Value, p place) {
 	g.replace(p, v, &fhir.Value{Kind: fhir.KindNumber, Text: "4.5"}, true)
 	g.replace(p, v, fhir.NewString(""), !g.tolerance.EmptyStrings)
@@ -179,7 +179,7 @@ func (g *generator) text(v *fhir.Value, p place) {
 	}
 }
 
-// object adds the damages of an object and of its fields.
+// object adds the test cases that corrupt an object or its fields.
 func (g *generator) object(v *fhir.Value, p place) {
 	if kind := v.Get("resourceType").Str(); kind != "" {
 		p.kind, p.top = kind, len(p.fields)

@@ -13,7 +13,7 @@ var ErrCorrupt = errors.New("people: corrupt record")
 // State is the lifecycle state of a Patient record.
 type State uint8
 
-// The states of a record. The numbers are on disk.
+// The states of a record. The numbers are persisted and must not change.
 const (
 	// Live is the state of a number in use.
 	Live State = 0

@@ -3,7 +3,7 @@ package people
 import "vertebra/storage/record"
 
 // FieldUnusual is the posting field of patients for whom IsUnusual is true. Its value is the NHS number. The field
-// number is on disk.
+// number is persisted and must not change.
 const FieldUnusual uint16 = 12
 
 // UnusualBackfill is the stored name of the backfill that adds the posting to older records.

@@ -28,7 +28,7 @@ type Storage struct {
 
 // Backfill is a migration that runs once on each shard, after all nodes have been upgraded.
 type Backfill struct {
-	// Name is on disk.
+	// Name is persisted and must not change.
 	Name string
 	// Since is the cluster version from which new writes need no backfill.
 	Since int

@@ -23,7 +23,7 @@ const (
 	frameBytes, pieceBytes = 128 << 10, 256 << 10
 )
 
-// The lists of a manifest. The names are on disk.
+// The lists of a manifest. The names are persisted and must not change.
 const outputList, deletedList, outcomeList = "output", "deleted", "outcome"
 
 // segment describes one turn's output of one resource type. Its concatenated pieces form a zstd stream.

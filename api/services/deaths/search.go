@@ -16,7 +16,7 @@ import (
 	"vertebra/index"
 )
 
-// The fields of a registration's search document. The numbers are on disk.
+// The fields of a registration's search document. The numbers are persisted and must not change.
 const (
 	// fieldSortKey is the sort key: the time of receipt, a hyphen and the registration number.
 	fieldSortKey index.Field = 1

@@ -325,7 +325,7 @@ func BeginTransfer(tx *txn.Tx, to record.Subject, n Notice, now time.Time) error
 	return nil
 }
 
-// Transfer returns the notification of a transfer.
+// Transfer reads the notification that [BeginTransfer] stored under key for delivery to a mailbox.
 func Transfer(r record.Reader, key record.Key) (Notice, error) {
 	rec, _, err := r.Get(key)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// backfillName is on disk.
+// backfillName identifies the service's backfill. It is persisted and must not change.
 const backfillName = "quality"
 
 // Config configures the service.
