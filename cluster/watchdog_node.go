@@ -321,7 +321,7 @@ func (n *Node) handOver(ctx context.Context, r *shard.Replica, to raft.Server, w
 		return
 	}
 	n.metrics.handOvers.WithLabelValues(string(why)).Inc()
-	log.Warn("leadership was handed over")
+	log.Warn("transferred leadership because this node is unhealthy")
 }
 
 // transfer asks a voter to take over. It bypasses raft if the raft loop is stuck, or if the disk is full and a recent

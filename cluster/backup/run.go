@@ -84,7 +84,7 @@ func (r *run) loop() {
 		err := r.openAndStep()
 		if problem := r.publish(err); problem != logged && r.life.Err() == nil {
 			if logged = problem; problem != "" {
-				r.service.node.Host.Log.Warn("backups are held up", "archive", r.location, "error", problem)
+				r.service.node.Host.Log.Warn("backups cannot make progress; will retry", "archive", r.location, "error", problem)
 			}
 		}
 		if r.job != nil && err == nil {

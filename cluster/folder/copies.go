@@ -71,7 +71,7 @@ func (f *Folder) divergence(folder string) (d divergence) {
 		err = json.Unmarshal(raw, &d)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		f.host.Log.Error("cannot read the description of diverged replicas", "error", err)
+		f.host.Log.Error("cannot read the metadata of the saved copy of diverged replicas", "error", err)
 	}
 	return d
 }

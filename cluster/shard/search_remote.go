@@ -226,7 +226,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	q, err := maker(args)
 	if err != nil { // the requester runs a different release; another node may support the query
-		t.Host.Log.Error("a search of another node cannot be made here", "query", name, "error", err)
+		t.Host.Log.Error("cannot decode a peer's search query; it may run a different release", "query", name, "error", err)
 		return nil, ErrNoReplica
 	}
 	var in []*Replica
