@@ -32,19 +32,19 @@ func Mixes() []Mix {
 	alone := func(operation string) []Share { return []Share{{operation, 1}} }
 	return []Mix{
 		{"reads", "point reads by NHS number", alone(opRead), false},
-		{"everything", "Locator.Get of all that is held about somebody", alone(opEverything), false},
-		{"traces", "half exact, the rest as people ask when they are not sure", []Share{
+		{"everything", "reads of all of a patient's records (Locator.Get)", alone(opEverything), false},
+		{"traces", "demographic searches: half exact, half partial or misspelt", []Share{
 			{"trace-exact", 50}, {"trace-postcode", 10}, {"trace-prefix", 10}, {"trace-year", 10},
 			{"trace-sound", 8}, {"trace-typo", 6}, {"trace-transposed", 3}, {"trace-wildcard", 3}}, false},
-		{"compare-and-set", "a change of one person for the version that was read", alone(opUpdate), false},
-		{"bulk", "people who were not there, loaded in batches", alone(opPut), false},
-		{"prescriptions", "order, release, dispensed, tracker, in turn", []Share{{opOrder, 1}, {opRelease, 1}, {opNotify, 1}, {opTrack, 1}}, false},
-		{"events", "changes of which a subscriber is told, who looks into the mailbox", []Share{{opUpdate, 4}, {opInbox, 1}}, false},
+		{"compare-and-set", "patient updates, conditional on the version last read", alone(opUpdate), false},
+		{"bulk", "batch loads of new patients", alone(opPut), false},
+		{"prescriptions", "orders, releases, dispense notifications and tracker queries", []Share{{opOrder, 1}, {opRelease, 1}, {opNotify, 1}, {opTrack, 1}}, false},
+		{"events", "patient updates, with a subscriber polling its mailbox for the events", []Share{{opUpdate, 4}, {opInbox, 1}}, false},
 		{"records", "pointers and summaries", []Share{
 			{"pointer-search", 40}, {"summary-get", 30}, {opEverything, 29}, {"summary-upload", 1}}, false},
-		{SpineDay, "a national spine's day: its peak is the rate", spineShares(), true},
-		{"care", "vaccinations, deaths, data quality, referrals and bookings, each operation as often, beside point reads", careShares(1, Share{opRead, 1}), false},
-		{"whole-spine", "the spine day, and one message in thirty of those of care", careShares(20, spineShares()...), true},
+		{SpineDay, "a day of national traffic that peaks at the given rate", spineShares(), true},
+		{"care", "vaccinations, deaths, data quality, referrals, bookings and reads; operations have equal weight", careShares(1, Share{opRead, 1}), false},
+		{"whole-spine", "spine-day, with about one request in thirty from the care workload", careShares(20, spineShares()...), true},
 	}
 }
 

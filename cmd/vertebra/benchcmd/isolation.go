@@ -39,7 +39,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 		flags: func(f *pflag.FlagSet) {
 			f.StringSlice("beside", kinds, "kinds of work to measure")
 			f.Duration("for", 30*time.Second, "minimum duration of each kind of work")
-			f.Duration("each", 3*time.Second, "how long the capacity and reads alone are measured")
+			f.Duration("each", 3*time.Second, "duration of each baseline measurement: write capacity, and reads without other work")
 			f.Duration("steady", 0, "how long to wait after the first load")
 			f.String("old-binary", "", "another vertebra to compare with")
 		},

@@ -27,8 +27,8 @@ type momentFlags struct{ at, backup, cluster string }
 
 func (f *momentFlags) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.at, "at", "", "time such as 2026-12-24T06:00:00Z: use the newest point in time at or before it (default: the newest)")
-	flags.StringVar(&f.backup, "backup", "", "id of a backup whose point in time to use")
-	flags.StringVar(&f.cluster, "cluster", "", "id of the cluster, if the archive has several")
+	flags.StringVar(&f.backup, "backup", "", "use the point in time of the backup with this ID")
+	flags.StringVar(&f.cluster, "cluster", "", "ID of the cluster, if the archive has several")
 }
 
 // choice parses the flags.
@@ -92,14 +92,14 @@ func restoreCommand(p *cli.Program) *cobra.Command {
 			return r.suggestIntact(ctx, r.whole(ctx), nil)
 		})
 	flags := cmd.Flags()
-	flags.StringVar(&r.Dir, "data", "", "empty directory that becomes the node's data directory; with --shard that of a node that is not running")
-	flags.StringVar(&r.NodeID, "node-id", "", "name of the node that will run on it")
-	flags.StringVar(&r.DataCentre, "dc", "", "data centre of that node")
-	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file of the keys that encrypt the data directory (default: those of the archive)")
+	flags.StringVar(&r.Dir, "data", "", "empty directory to restore into; with --shard, a stopped node's data directory")
+	flags.StringVar(&r.NodeID, "node-id", "", "name of the restored node")
+	flags.StringVar(&r.DataCentre, "dc", "", "data centre of the restored node")
+	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file with the keys that encrypt the data directory (default: those of the archive)")
 	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are reapplied. With --shard, discard newer local data")
 	flags.Uint16Var(&r.shard, "shard", 0, "restore only this shard, which has lost its majority, and keep the rest of the cluster")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "print the point in time and its size, and write nothing")
-	flags.StringSliceVar(&r.successors, "successor", nil, "id of a cluster that took over from this one, whose protections are reapplied too (default: detected)")
+	flags.StringSliceVar(&r.successors, "successor", nil, "ID of a cluster that replaced this one; its restrictions, opt-outs and revocations are reapplied too (default: detected)")
 	r.moment.flags(flags)
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
 	return cmd

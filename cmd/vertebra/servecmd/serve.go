@@ -128,7 +128,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("access", access, "authentication mode: "+access+" or "+other)
 	flags.String("link-url", "", "base URL for links in responses (default the first --public-url, or the listening address)")
 	flags.Duration("election-timeout", 600*time.Millisecond, "how long a shard waits for an unresponsive leader before electing another")
-	flags.Float64("bulk-share", background.DefaultShare, "part of the cores that background work gets while requests arrive")
+	flags.Float64("bulk-share", background.DefaultShare, "fraction of the CPU cores for background work while the node is serving requests")
 	flags.Int("copy-rate", 32, "limit in MiB per second for snapshot transfers, backups, splits and backfills together")
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	cli.AddLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
