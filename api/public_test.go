@@ -29,7 +29,7 @@ func TestPublicPackagesKeepTheirNames(t *testing.T) {
 	for name, content := range map[string]string{
 		"go.mod":    strings.Replace(read("../go.mod"), "module vertebra", header, 1),
 		"go.sum":    read("../go.sum"),
-		"client.go": read("testdata/client.go.txt"),
+		"client.go": read("e2e/testdata/client.go.in"),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -72,7 +72,7 @@ var (
 	pathPattern    = regexp.MustCompile(`^\.{0,2}/?[A-Za-z0-9_.-]+(?:/[A-Za-z0-9_.-]+)*/?$`)
 	commandPattern = regexp.MustCompile(`(?:^|[\s;|(&])(?:go run )?(?:\./cmd/vertebra|(?:\./)?vertebra) ([a-z][a-z-]*)((?:\s+[^\s;|&]+)*)`)
 	flagPattern    = regexp.MustCompile(`(?:^|\s)--([a-z][a-z-]*)`)
-	usePattern     = regexp.MustCompile(`(?:Use:\s+|\b(?:command|group)\()"([a-z-]+)`)
+	usePattern     = regexp.MustCompile(`(?:Use:\s+|\b(?:[Cc]ommand|[Gg]roup)\()"([a-z-]+)`)
 	testPattern    = regexp.MustCompile(`\b((?:Test|Benchmark|Fuzz)[A-Z][A-Za-z0-9_]*)\b`)
 )
 

@@ -51,7 +51,7 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Contended("demographics.ErrNumberTaken", service.Equals(ErrNumberTaken), issues.ServiceUnavailable()),
 			service.Contended("demographics.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
 			{Name: "demographics.UnrecordedMergeError", Is: service.Is[*UnrecordedMergeError], Fault: true}, // LoadMerged handles it
-			{Name: "demographics.MergedSecurityError", Is: service.Is[*MergedSecurityError], Fault: true},  // LoadMerged handles it
+			{Name: "demographics.MergedSecurityError", Is: service.Is[*MergedSecurityError], Fault: true},   // LoadMerged handles it
 			service.Fault("demographics.ErrNoNumber", ErrNoNumber),
 			service.Fault("demographics.ErrBadQuery", ErrBadQuery),
 		}},
