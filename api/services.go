@@ -61,9 +61,9 @@ func services(e *Edge) edge.Services {
 		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
 		AcceptsUnidentified: acceptsUnidentified,
 	}
-	packs := operations.PacksBackfill("packs", cluster.VersionBulk)
+	packs := operations.ProductLotBackfill("packs", cluster.VersionBulk)
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
-		Backfills: []service.Backfill{packs, operations.PacksBackfill("numeric-lots", cluster.VersionNumericLots)}}
+		Backfills: []service.Backfill{packs, operations.ProductLotBackfill("numeric-lots", cluster.VersionNumericLots)}}
 	policy := VisibilityPolicy()
 	recalls := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
 		{Table: record.Immunisations, Type: "Immunization", Doses: immunisations.Administrations},

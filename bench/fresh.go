@@ -17,16 +17,16 @@ import (
 	"vertebra/bench/people"
 )
 
-// freshWay is one kind of search for a patient who has just been renamed.
-type freshWay struct {
+// freshSearch is one kind of search for a patient who has just been renamed.
+type freshSearch struct {
 	name, says string
 	trace      func(people.Person, *rand.Rand) (url.Values, bool)
 }
 
-// freshWays returns searches that cover every structure that must be current: name and phonetic postings, wildcard
+// freshSearches returns searches that cover every structure that must be current: name and phonetic postings, wildcard
 // scans, and the search index with its queue of pending changes.
-func freshWays() []freshWay {
-	return []freshWay{
+func freshSearches() []freshSearch {
+	return []freshSearch{
 		{"fresh-exact", "the new family name, given, gender, birth date", traceExact},
 		{"fresh-sound", "fuzzy: a family name that sounds like the new one", traceSound},
 		{"fresh-typo", "fuzzy: the new family name with its first letters exchanged, year of birth", traceFalseStart},
@@ -54,9 +54,9 @@ func traceWildcardDay(p people.Person, random *rand.Rand) (url.Values, bool) {
 // the writes, then one for each kind of search. A search succeeds only if it finds the version just written. Clients
 // work concurrently on disjoint patients, and restore the original names even if ctx is cancelled.
 func Fresh(ctx context.Context, t Target, s Settings, count int) (results []Result, err error) {
-	rows := []Workload{{Name: freshWrite, Says: "PATCH of the usual family name", Protocol: HTTP, Batch: 1}}
-	for _, way := range freshWays() {
-		rows = append(rows, Workload{Name: way.name, Says: way.says, Protocol: HTTP, Batch: 1})
+	rows := []Workload{{Name: freshWrite, Description: "PATCH of the usual family name", Protocol: HTTP, Batch: 1}}
+	for _, way := range freshSearches() {
+		rows = append(rows, Workload{Name: way.name, Description: way.says, Protocol: HTTP, Batch: 1})
 	}
 	began := time.Now()
 	recorder := outcome.NewRecorder(began)
@@ -120,8 +120,8 @@ func (w *writer) renameOne(ctx context.Context, person people.Person) error {
 		return err
 	}
 	old := person.Family
-	for i, way := range freshWays() {
-		person.Family = coined(w.names)
+	for i, way := range freshSearches() {
+		person.Family = randomFamilyName(w.names)
 		if !w.rename(ctx, &name, person.Family) {
 			break
 		}
@@ -140,7 +140,7 @@ type storedName struct {
 var errNotRenamed = errors.New("bench: no usual name")
 
 func (w *writer) usualName(ctx context.Context, number string) (storedName, error) {
-	answers, err := w.session.ask(ctx, question{numbers: []string{number}})
+	answers, err := w.session.ask(ctx, readRequest{numbers: []string{number}})
 	if err != nil {
 		return storedName{}, err
 	}
@@ -158,7 +158,7 @@ func (w *writer) usualName(ctx context.Context, number string) (storedName, erro
 
 // rename updates the family name and stores the new version in n. It reports whether it succeeded.
 func (w *writer) rename(ctx context.Context, n *storedName, family string) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	// A patch that changes a list item must also test the item's id.
 	body := fmt.Appendf(nil, `{"patches":[{"op":"test","path":"/name/%d/id","value":%q},{"op":"replace","path":"/name/%d/family","value":%q}]}`,
@@ -174,20 +174,20 @@ func (w *writer) rename(ctx context.Context, n *storedName, family string) bool 
 		return false
 	}
 	n.version = gjson.GetBytes(a.body, "meta.versionId").Str
-	w.counters[0].Right(time.Now(), took, 1)
+	w.counters[0].Success(time.Now(), took, 1)
 	return true
 }
 
 // find searches without retrying, because the write must be visible immediately.
-func (w *writer) find(ctx context.Context, way freshWay, c *outcome.Counter, person people.Person, version string) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (w *writer) find(ctx context.Context, way freshSearch, c *outcome.Counter, person people.Person, version string) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	query, ok := way.trace(person, w.names)
 	if !ok {
 		return // unreachable for generated names
 	}
 	began := time.Now()
-	answers, err := w.session.ask(ctx, question{numbers: []string{string(person.Number)}, query: query})
+	answers, err := w.session.ask(ctx, readRequest{numbers: []string{string(person.Number)}, query: query})
 	took := time.Since(began)
 	if err != nil {
 		c.Wrong(time.Now(), faultOf(err), 1)
@@ -195,7 +195,7 @@ func (w *writer) find(ctx context.Context, way freshWay, c *outcome.Counter, per
 	}
 	fault := answers[0].fault
 	if fault == "" {
-		switch found, ok := call.Found(answers[0].body, string(person.Number)); {
+		switch found, ok := call.FindResource(answers[0].body, string(person.Number)); {
 		case !ok:
 			fault = faultMissing
 		case found.Get("meta.versionId").Str != version:
@@ -206,12 +206,12 @@ func (w *writer) find(ctx context.Context, way freshWay, c *outcome.Counter, per
 		c.Wrong(time.Now(), fault, 1)
 		return
 	}
-	c.Right(time.Now(), took, 1)
+	c.Success(time.Now(), took, 1)
 }
 
-// coined generates a family name of eight letters, enough for a fuzzy search to allow two edits. Consonants and vowels
+// randomFamilyName generates a family name of eight letters, enough for a fuzzy search to allow two edits. Consonants and vowels
 // alternate, so the first two letters differ.
-func coined(random *rand.Rand) string {
+func randomFamilyName(random *rand.Rand) string {
 	const consonants, vowels = "bdfgklmnprstvz", "aeiou"
 	name := make([]byte, 0, 8)
 	for range 4 {

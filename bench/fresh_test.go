@@ -36,7 +36,7 @@ func TestFreshFindsAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ways := len(freshWays()); len(results) != ways+1 || node.patches != count*(ways+1) || results[0].Operations != int64(node.patches) {
+	if ways := len(freshSearches()); len(results) != ways+1 || node.patches != count*(ways+1) || results[0].Operations != int64(node.patches) {
 		t.Errorf("%d results, %d patches, %d counted", len(results), node.patches, results[0].Operations)
 	}
 	for _, r := range results[1:] {

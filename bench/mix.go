@@ -13,8 +13,8 @@ import (
 type Mix struct {
 	// Name identifies the mix on the command line and in reports.
 	Name string
-	// Says is a short description.
-	Says string
+	// Description is a short description.
+	Description string `json:"Says"`
 	// Shares are its operations.
 	Shares []Share
 	// If Day is set, an open loop follows a daily curve that peaks at the configured rate.
@@ -121,8 +121,8 @@ func (e *UnknownMixError) Error() string {
 	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
 }
 
-// MixOf returns the named mix. The name of an operation gives a mix of only that operation.
-func MixOf(name string) (Mix, error) {
+// LookupMix returns the named mix. The name of an operation gives a mix of only that operation.
+func LookupMix(name string) (Mix, error) {
 	for _, m := range Mixes() {
 		if m.Name == name {
 			return m, nil
@@ -131,7 +131,7 @@ func MixOf(name string) (Mix, error) {
 	if operations()[name] == nil {
 		return Mix{}, &UnknownMixError{name}
 	}
-	return Mix{Name: name, Says: "nothing but " + name, Shares: []Share{{name, 1}}}, nil
+	return Mix{Name: name, Description: "nothing but " + name, Shares: []Share{{name, 1}}}, nil
 }
 
 // has reports whether the mix contains any of the operations.

@@ -21,27 +21,27 @@ import (
 // operation is a request that is ready to send.
 type operation struct {
 	// asked is set for reads and searches.
-	asked question
+	asked readRequest
 	// send sends the request and returns one response per part.
-	send func(ctx context.Context) ([]answer, error)
-	// judge checks the response for part i.
-	judge func(i int, a answer) verdict
+	send func(ctx context.Context) ([]patientResponse, error)
+	// check checks the response for part i.
+	check func(i int, a patientResponse) verdict
 	// If set, settled is called with the outcome. right means that all parts were correct.
-	settled func(right bool, answers []answer)
+	onResult func(right bool, answers []patientResponse)
 	// parts is the batch size. places holds the indexes of the patients read, for the staleness check.
 	parts  int
 	places []int
 }
 
-// drawing generates an operation for a client.
-type drawing = func(*member, context.Context) (operation, error)
+// operationFunc generates an operation for a client.
+type operationFunc = func(*loadClient, context.Context) (operation, error)
 
 // operations returns the generators of all operations by name.
-func operations() map[string]drawing {
-	all := map[string]drawing{
-		opRead: (*member).drawRead, opEverything: (*member).drawEverything, opUpdate: (*member).drawUpdate, opPut: (*member).drawPut,
-		opOrder: (*member).drawOrder, opRelease: (*member).drawRelease, opNotify: (*member).drawNotify, opTrack: (*member).drawTrack,
-		opInbox: (*member).drawInbox,
+func operations() map[string]operationFunc {
+	all := map[string]operationFunc{
+		opRead: (*loadClient).drawRead, opEverything: (*loadClient).drawEverything, opUpdate: (*loadClient).drawUpdate, opPut: (*loadClient).drawPut,
+		opOrder: (*loadClient).drawOrder, opRelease: (*loadClient).drawRelease, opNotify: (*loadClient).drawNotify, opTrack: (*loadClient).drawTrack,
+		opInbox: (*loadClient).drawInbox,
 	}
 	maps.Copy(all, careOperations())
 	for _, w := range slices.Concat(workloads(), RecordWorkloads()) {
@@ -53,24 +53,24 @@ func operations() map[string]drawing {
 }
 
 // draw generates a request of the workload.
-func (w Workload) draw(m *member, ctx context.Context) (operation, error) {
+func (w Workload) draw(m *loadClient, ctx context.Context) (operation, error) {
 	switch {
 	case w.trace != nil:
 		for range maxDraws {
-			place, p, err := m.anyone()
+			place, p, err := m.randomPatient()
 			if err != nil {
 				return operation{}, err
 			}
-			if m.crowd.changes && place%changedOf == 0 {
+			if m.crowd.changes && place%updatedOneIn == 0 {
 				continue
 			}
-			if query, ok := w.trace(p, m.dice); ok {
-				return asking(m.httpClient(), question{numbers: []string{string(p.Number)}, query: query}), nil
+			if query, ok := w.trace(p, m.rng); ok {
+				return readOperation(m.httpClient(), readRequest{numbers: []string{string(p.Number)}, query: query}), nil
 			}
 		}
-		return operation{}, errNobody
+		return operation{}, errNoSuitablePatient
 	case w.record != 0:
-		q, err := m.crowd.people.drawRecord(w.record, m.dice)
+		q, err := m.crowd.people.drawRecord(w.record, m.rng)
 		if err != nil {
 			return operation{}, err
 		}
@@ -79,34 +79,34 @@ func (w Workload) draw(m *member, ctx context.Context) (operation, error) {
 			over = Unary
 		}
 		s, err := m.sessionFor(over)
-		return asking(s, q), err
+		return readOperation(s, q), err
 	}
 	return m.drawRead(ctx)
 }
 
-// asking returns an operation that sends q over s.
-func asking(s session, q question) operation {
-	return operation{asked: q, parts: len(q.numbers), send: func(ctx context.Context) ([]answer, error) { return s.ask(ctx, q) },
-		judge: func(i int, a answer) verdict { return q.judge(i, a) }}
+// readOperation returns an operation that sends q over s.
+func readOperation(s session, q readRequest) operation {
+	return operation{asked: q, parts: len(q.numbers), send: func(ctx context.Context) ([]patientResponse, error) { return s.ask(ctx, q) },
+		check: func(i int, a patientResponse) verdict { return q.check(i, a) }}
 }
 
-func (m *member) drawRead(context.Context) (operation, error) {
-	q, places := question{}, []int(nil)
+func (m *loadClient) drawRead(context.Context) (operation, error) {
+	q, places := readRequest{}, []int(nil)
 	for range m.batch() {
-		place, p, err := m.anyone()
+		place, p, err := m.randomPatient()
 		if err != nil {
 			return operation{}, err
 		}
 		q.numbers, places = append(q.numbers, string(p.Number)), append(places, place)
 	}
 	s, err := m.sessionFor(m.crowd.settings.Protocol)
-	o := asking(s, q)
+	o := readOperation(s, q)
 	o.places = places
 	return o, err
 }
 
 // batch returns the number of operations per request.
-func (m *member) batch() int {
+func (m *loadClient) batch() int {
 	if m.crowd.settings.Protocol != Stream {
 		return 1
 	}
@@ -114,18 +114,18 @@ func (m *member) batch() int {
 }
 
 // drawEverything always uses the locator, because no single FHIR request returns all of a patient's records.
-func (m *member) drawEverything(context.Context) (operation, error) {
+func (m *loadClient) drawEverything(context.Context) (operation, error) {
 	over := Unary
 	if m.crowd.settings.Protocol == Stream {
 		over = Stream
 	}
-	place, p, err := m.anyone()
+	place, p, err := m.randomPatient()
 	if err != nil {
 		return operation{}, err
 	}
 	s, err := m.sessionFor(over)
-	o := asking(s, question{numbers: []string{string(p.Number)}, record: &recordQuestion{kind: askAll, number: string(p.Number)}})
-	o.judge = func(_ int, a answer) verdict {
+	o := readOperation(s, readRequest{numbers: []string{string(p.Number)}, record: &recordRequest{kind: askAll, number: string(p.Number)}})
+	o.check = func(_ int, a patientResponse) verdict {
 		body := a.body
 		if a.everything != nil {
 			body = kindsIn(a.everything)
@@ -144,8 +144,8 @@ func (m *member) drawEverything(context.Context) (operation, error) {
 
 // drawUpdate toggles the gender of a patient that only this client updates. If the version is not cached, it first
 // makes an untimed read.
-func (m *member) drawUpdate(ctx context.Context) (operation, error) {
-	place, p, err := m.crowd.people.draw(func() int { return m.mine(m.place()) })
+func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
+	place, p, err := m.crowd.people.draw(func() int { return m.ownedIndex(m.place()) })
 	if err != nil {
 		return operation{}, err
 	}
@@ -153,21 +153,21 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	known, ok := m.versions[place]
 	if !ok {
 		if known, err = m.lookUp(ctx, number); err != nil {
-			return failing(err), nil
+			return failedOperation(err), nil
 		}
 	}
-	next := ownKnowledge{known.version + 1, "male"}
+	next := patientState{known.version + 1, "male"}
 	if known.gender == "male" {
 		next.gender = "female"
 	}
 	body := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, next.gender)
-	o := operation{parts: 1, judge: func(_ int, a answer) verdict {
+	o := operation{parts: 1, check: func(_ int, a patientResponse) verdict {
 		if a.fault == "" && a.version != 0 && a.version != next.version {
 			return verdict{fault: faultOther}
 		}
 		return verdict{fault: a.fault}
 	}}
-	o.settled = func(right bool, _ []answer) {
+	o.onResult = func(right bool, _ []patientResponse) {
 		delete(m.versions, place) // a failed update may have been applied
 		if right {
 			m.versions[place] = next
@@ -180,63 +180,63 @@ func (m *member) drawUpdate(ctx context.Context) (operation, error) {
 	return o, err
 }
 
-// failing returns an operation that fails with err.
-func failing(err error) operation {
-	return operation{send: func(context.Context) ([]answer, error) { return nil, err }, parts: 1}
+// failedOperation returns an operation that fails with err.
+func failedOperation(err error) operation {
+	return operation{send: func(context.Context) ([]patientResponse, error) { return nil, err }, parts: 1}
 }
 
 // lookUp reads a patient's version and gender linearizably.
-func (m *member) lookUp(ctx context.Context, number string) (ownKnowledge, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (m *loadClient) lookUp(ctx context.Context, number string) (patientState, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	linearizable := newHTTPSession(m.target)
 	linearizable.target.MaxAge = 0
 	defer linearizable.close()
-	answers, err := linearizable.ask(ctx, question{numbers: []string{number}})
+	answers, err := linearizable.ask(ctx, readRequest{numbers: []string{number}})
 	if err != nil {
-		return ownKnowledge{}, err
+		return patientState{}, err
 	}
 	if fault := answers[0].fault; fault != "" {
-		return ownKnowledge{}, fmt.Errorf("bench: %s", fault)
+		return patientState{}, fmt.Errorf("bench: %s", fault)
 	}
-	return ownKnowledge{answers[0].version, gjson.GetBytes(answers[0].body, "gender").Str}, nil
+	return patientState{answers[0].version, gjson.GetBytes(answers[0].body, "gender").Str}, nil
 }
 
 // patch returns a function that sends a patch over the client's protocol.
-func (m *member) patch(number string, version uint64, body []byte) (func(context.Context) ([]answer, error), error) {
+func (m *loadClient) patch(number string, version uint64, body []byte) (func(context.Context) ([]patientResponse, error), error) {
 	p := m.crowd.settings.Protocol
 	if p == HTTP || p == GRPC {
-		return func(ctx context.Context) ([]answer, error) {
+		return func(ctx context.Context) ([]patientResponse, error) {
 			a, err := m.httpClient().send(ctx, call.Patch(number, strconv.FormatUint(version, 10), body))
-			return []answer{a}, err
+			return []patientResponse{a}, err
 		}, nil
 	}
 	o := &vertebrav1.Operation{Operation: &vertebrav1.Operation_PatchPerson{PatchPerson: &vertebrav1.PatchPerson{
 		NhsNumber: number, Version: version, Json: body, RequestId: uuid.NewString()}}}
-	return m.writing([]*vertebrav1.Operation{o})
+	return m.locatorWrite([]*vertebrav1.Operation{o})
 }
 
-// writing returns a function that sends changes to the locator.
-func (m *member) writing(changes []*vertebrav1.Operation) (func(context.Context) ([]answer, error), error) {
+// locatorWrite returns a function that sends changes to the locator.
+func (m *loadClient) locatorWrite(changes []*vertebrav1.Operation) (func(context.Context) ([]patientResponse, error), error) {
 	if m.crowd.settings.Protocol != Stream {
 		if _, err := m.sessionFor(Unary); err != nil {
 			return nil, err
 		}
-		return func(ctx context.Context) ([]answer, error) {
+		return func(ctx context.Context) ([]patientResponse, error) {
 			request := &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PatchPerson{PatchPerson: changes[0].GetPatchPerson()}}
 			if put := changes[0].GetPutPerson(); put != nil {
 				request.Write = &vertebrav1.WriteRequest_PutPerson{PutPerson: put}
 			}
-			response, err := m.unary.client.Write(m.unary.target.calling(ctx), request)
-			return []answer{{body: patientIn(response.GetHeld()), version: versionIn(response.GetHeld()), age: call.NoAge}}, err
+			response, err := m.unary.client.Write(m.unary.target.withCredentials(ctx), request)
+			return []patientResponse{{body: patientIn(response.GetHeld()), version: versionIn(response.GetHeld()), age: call.NoAge}}, err
 		}, nil
 	}
 	_, err := m.sessionFor(Stream)
-	return func(ctx context.Context) ([]answer, error) { return m.stream.exchange(ctx, changes) }, err
+	return func(ctx context.Context) ([]patientResponse, error) { return m.stream.exchange(ctx, changes) }, err
 }
 
 // drawPut loads people that the node does not hold yet.
-func (m *member) drawPut(context.Context) (operation, error) {
+func (m *loadClient) drawPut(context.Context) (operation, error) {
 	count := m.batch()
 	changes := make([]*vertebrav1.Operation, count)
 	for i := range changes {
@@ -244,26 +244,26 @@ func (m *member) drawPut(context.Context) (operation, error) {
 		changes[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{PutPerson: &vertebrav1.PutPerson{
 			Json: m.crowd.people.generator.Person(place).AppendLine(nil)}}}
 	}
-	send, err := m.writing(changes)
-	return operation{parts: count, send: send, judge: func(_ int, a answer) verdict { return verdict{fault: a.fault} }}, err
+	send, err := m.locatorWrite(changes)
+	return operation{parts: count, send: send, check: func(_ int, a patientResponse) verdict { return verdict{fault: a.fault} }}, err
 }
 
 // message returns an operation on the prescription service.
-func (m *member) message(method, path string, body []byte, right func(a answer) bool, settled func(a answer)) operation {
-	return m.judged(call.Request{Method: method, Path: path, Body: body, Header: prescribing.Caller()}, right, settled)
+func (m *loadClient) message(method, path string, body []byte, right func(a patientResponse) bool, settled func(a patientResponse)) operation {
+	return m.checkedRequest(call.Request{Method: method, Path: path, Body: body, Header: prescribing.Caller()}, right, settled)
 }
 
-// judged returns an HTTP operation. If set, right validates the response, and settled receives a valid one.
-func (m *member) judged(r call.Request, right func(a answer) bool, settled func(a answer)) operation {
+// checkedRequest returns an HTTP operation. If set, right validates the response, and settled receives a valid one.
+func (m *loadClient) checkedRequest(r call.Request, right func(a patientResponse) bool, settled func(a patientResponse)) operation {
 	o := m.request(r)
-	o.judge = func(_ int, a answer) verdict {
+	o.check = func(_ int, a patientResponse) verdict {
 		if a.fault == "" && right != nil && !right(a) {
 			return verdict{fault: faultOther}
 		}
 		return verdict{fault: a.fault}
 	}
 	if settled != nil {
-		o.settled = func(ok bool, answers []answer) {
+		o.onResult = func(ok bool, answers []patientResponse) {
 			if ok {
 				settled(answers[0])
 			}
@@ -273,32 +273,32 @@ func (m *member) judged(r call.Request, right func(a answer) bool, settled func(
 }
 
 // request returns an HTTP operation that checks only the status.
-func (m *member) request(r call.Request) operation {
-	return operation{parts: 1, send: func(ctx context.Context) ([]answer, error) {
+func (m *loadClient) request(r call.Request) operation {
+	return operation{parts: 1, send: func(ctx context.Context) ([]patientResponse, error) {
 		a, err := m.httpClient().send(ctx, r)
-		return []answer{a}, err
-	}, judge: func(_ int, a answer) verdict { return verdict{fault: a.fault} }}
+		return []patientResponse{a}, err
+	}, check: func(_ int, a patientResponse) verdict { return verdict{fault: a.fault} }}
 }
 
-// hand enqueues h, or drops it if the queue is full.
-func hand(to chan handled, h handled) {
+// tryEnqueue enqueues h, or drops it if the queue is full.
+func tryEnqueue(to chan queuedPrescription, h queuedPrescription) {
 	select {
 	case to <- h:
 	default:
 	}
 }
 
-func (m *member) drawOrder(context.Context) (operation, error) {
-	s := m.crowd.street
+func (m *loadClient) drawOrder(context.Context) (operation, error) {
+	s := m.crowd.prescriptions
 	place := int(s.made.Add(1) - 1)
 	order, err := s.series.At(place).Order(s.signer, time.Now())
-	o := m.message(http.MethodPost, prescribing.MessagePath, order, nil, func(a answer) {
+	o := m.message(http.MethodPost, prescribing.MessagePath, order, nil, func(a patientResponse) {
 		if a.fault == "" {
-			hand(s.ordered, handled{place: place})
+			tryEnqueue(s.ordered, queuedPrescription{place: place})
 		}
 	})
-	judge := o.judge
-	o.judge = func(i int, a answer) verdict {
+	judge := o.check
+	o.check = func(i int, a patientResponse) verdict {
 		if a.code == codeDeceased {
 			return verdict{} // some loaded patients are deceased
 		}
@@ -311,43 +311,43 @@ func (m *member) drawOrder(context.Context) (operation, error) {
 const codeDeceased = "PATIENT_DECEASED"
 
 // drawRelease releases the oldest order. If there is none, it places an order instead.
-func (m *member) drawRelease(ctx context.Context) (operation, error) {
-	s := m.crowd.street
+func (m *loadClient) drawRelease(ctx context.Context) (operation, error) {
+	s := m.crowd.prescriptions
 	select {
 	case h := <-s.ordered:
 		p := s.series.At(h.place)
-		return m.message(http.MethodPost, prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy), func(a answer) bool { return givenIn(a.body) == 1 }, func(a answer) {
-			hand(s.given, handled{h.place, gjson.GetBytes(a.body, "id").Str})
+		return m.message(http.MethodPost, prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy), func(a patientResponse) bool { return countReleased(a.body) == 1 }, func(a patientResponse) {
+			tryEnqueue(s.given, queuedPrescription{h.place, gjson.GetBytes(a.body, "id").Str})
 		}), nil
 	default:
-		return m.instead(ctx, opOrder, (*member).drawOrder)
+		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
 	}
 }
 
-func (m *member) drawNotify(ctx context.Context) (operation, error) {
-	s := m.crowd.street
+func (m *loadClient) drawNotify(ctx context.Context) (operation, error) {
+	s := m.crowd.prescriptions
 	select {
 	case h := <-s.given:
 		p := s.series.At(h.place)
 		return m.message(http.MethodPost, prescribing.MessagePath, p.Notification(uuid.NewString(), h.release, p.Pharmacy, time.Now()), nil, nil), nil
 	default:
-		return m.instead(ctx, opRelease, (*member).drawRelease)
+		return m.substitute(ctx, opRelease, (*loadClient).drawRelease)
 	}
 }
 
-func (m *member) drawTrack(ctx context.Context) (operation, error) {
-	s := m.crowd.street
+func (m *loadClient) drawTrack(ctx context.Context) (operation, error) {
+	s := m.crowd.prescriptions
 	// Skip the most recent orders, which may still be in flight.
 	settled := int(s.made.Load()) - 2*m.crowd.settings.Clients
 	if settled <= 0 {
-		return m.instead(ctx, opOrder, (*member).drawOrder)
+		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
 	}
-	p := s.series.At(m.dice.IntN(settled))
+	p := s.series.At(m.rng.IntN(settled))
 	return m.message(http.MethodGet, p.Tracker(), nil, nil, nil), nil
 }
 
-// instead substitutes another operation, which is counted under its own name.
-func (m *member) instead(ctx context.Context, name string, draw drawing) (operation, error) {
+// substitute substitutes another operation, which is counted under its own name.
+func (m *loadClient) substitute(ctx context.Context, name string, draw operationFunc) (operation, error) {
 	m.countAs(name)
 	return draw(m, ctx)
 }
@@ -357,12 +357,12 @@ func Mailbox() call.Mailbox {
 	return call.Mailbox{ID: "SPINEDAY", Password: "bench-password", Key: "bench-shared-key"}
 }
 
-func (m *member) drawInbox(context.Context) (operation, error) {
+func (m *loadClient) drawInbox(context.Context) (operation, error) {
 	return m.request(call.Request{Method: http.MethodGet, Path: "/messageexchange/" + Mailbox().ID + "/inbox?max_results=10", Header: Mailbox().Owner()}), nil
 }
 
 // sessionFor returns the client's connection for a protocol, creating it on first use.
-func (m *member) sessionFor(p Protocol) (session, error) {
+func (m *loadClient) sessionFor(p Protocol) (session, error) {
 	if held, ok := m.sessions[p]; ok {
 		return held, nil
 	}
@@ -383,26 +383,26 @@ func (m *member) sessionFor(p Protocol) (session, error) {
 	return made, nil
 }
 
-// Draw implements drive.Client.
-func (m *member) Draw(ctx context.Context) (err error) {
-	at := m.dice.IntN(m.total)
-	share := m.shares[slices.IndexFunc(m.shares, func(d drawn) bool { return at < d.upTo })]
+// Prepare implements drive.Client.
+func (m *loadClient) Prepare(ctx context.Context) (err error) {
+	at := m.rng.IntN(m.total)
+	share := m.shares[slices.IndexFunc(m.shares, func(d weightedOperation) bool { return at < d.upTo })]
 	m.counter = share.counter
 	m.now, err = share.draw(m, ctx)
 	return err
 }
 
 // Send implements drive.Client.
-func (m *member) Send(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (m *loadClient) Send(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	m.sent = time.Now()
 	m.answers, err = m.now.send(ctx)
 	return err
 }
 
-// Settle implements drive.Client.
-func (m *member) Settle(at time.Time, took time.Duration, err error) {
+// Record implements drive.Client.
+func (m *loadClient) Record(at time.Time, took time.Duration, err error) {
 	if err != nil {
 		m.counter.Wrong(at, faultOf(err), int64(m.now.parts))
 		m.settled(false)
@@ -410,7 +410,7 @@ func (m *member) Settle(at time.Time, took time.Duration, err error) {
 	}
 	wrong := 0
 	for i, a := range m.answers {
-		switch v := m.judge(i, a); {
+		switch v := m.check(i, a); {
 		case v.gone:
 			return
 		case v.fault != "":
@@ -421,16 +421,16 @@ func (m *member) Settle(at time.Time, took time.Duration, err error) {
 		}
 	}
 	if wrong == 0 {
-		m.counter.Right(at, took, int64(m.now.parts))
+		m.counter.Success(at, took, int64(m.now.parts))
 	} else {
-		m.counter.Beside(at, int64(m.now.parts-wrong))
+		m.counter.PartialSuccess(at, int64(m.now.parts-wrong))
 	}
 	m.settled(wrong == 0)
 }
 
-// judge runs the operation's check and records the staleness of a read.
-func (m *member) judge(i int, a answer) verdict {
-	v := m.now.judge(i, a)
+// check runs the operation's check and records the staleness of a read.
+func (m *loadClient) check(i int, a patientResponse) verdict {
+	v := m.now.check(i, a)
 	if v.fault != "" || i >= len(m.now.places) {
 		return v
 	}
@@ -444,8 +444,8 @@ func (m *member) judge(i int, a answer) verdict {
 	return v
 }
 
-func (m *member) settled(right bool) {
-	if m.now.settled != nil {
-		m.now.settled(right, m.answers)
+func (m *loadClient) settled(right bool) {
+	if m.now.onResult != nil {
+		m.now.onResult(right, m.answers)
 	}
 }

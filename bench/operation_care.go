@@ -38,19 +38,19 @@ const (
 
 // careOperations returns the generators of the care operations by name. A client has at most one open vaccination,
 // death, referral and booking. An operation that does not fit that state is replaced by, and counted as, one that does.
-func careOperations() map[string]drawing {
-	return map[string]drawing{
-		opVaccinations: (*member).drawVaccinations, opVaccinate: (*member).drawVaccinate, opReadVaccination: (*member).drawReadVaccination,
-		opCorrectVaccination: (*member).drawCorrectVaccination, opDeleteVaccination: (*member).drawDeleteVaccination,
-		opRegisterDeath: (*member).drawDeath, opCancelDeath: (*member).drawDeath,
-		opIssues: (*member).drawIssues, opConfirm: (*member).drawConfirm, opPracticeIssues: (*member).drawPracticeIssues,
-		opRefer: (*member).drawReferral, opRevoke: (*member).drawReferral, opReferrals: searchAtService("ServiceRequest"), opEncounters: searchAtService("Encounter"),
-		opSlots: (*member).drawSlots, opBook: (*member).drawBooking, opCancelBooking: (*member).drawBooking,
+func careOperations() map[string]operationFunc {
+	return map[string]operationFunc{
+		opVaccinations: (*loadClient).drawVaccinations, opVaccinate: (*loadClient).drawVaccinate, opReadVaccination: (*loadClient).drawReadVaccination,
+		opCorrectVaccination: (*loadClient).drawCorrectVaccination, opDeleteVaccination: (*loadClient).drawDeleteVaccination,
+		opRegisterDeath: (*loadClient).drawDeath, opCancelDeath: (*loadClient).drawDeath,
+		opIssues: (*loadClient).drawIssues, opConfirm: (*loadClient).drawConfirm, opPracticeIssues: (*loadClient).drawPracticeIssues,
+		opRefer: (*loadClient).drawReferral, opRevoke: (*loadClient).drawReferral, opReferrals: searchAtService("ServiceRequest"), opEncounters: searchAtService("Encounter"),
+		opSlots: (*loadClient).drawSlots, opBook: (*loadClient).drawBooking, opCancelBooking: (*loadClient).drawBooking,
 	}
 }
 
-// errands holds a client's open resources. An empty id means that none is open.
-type errands struct {
+// openResources holds a client's open resources. An empty id means that none is open.
+type openResources struct {
 	vaccination   care.Vaccination
 	vaccinationID string
 	corrected     bool
@@ -71,18 +71,18 @@ const slotsEach = 20
 
 // services returns the sender and recipient of referrals. They are unique to the run, to avoid conflicts with referrals
 // that earlier runs left open.
-func (c *Crowd) services() (from, to care.Service) {
+func (c *LoadGenerator) services() (from, to care.Service) {
 	name := fmt.Sprintf("B%08X", uint32(c.settings.Nonce))
 	return care.Service{Number: name + "-1", Mailbox: name}, care.Service{Number: name + "-2", Mailbox: name}
 }
 
 // OpenServices registers the services that the mix needs for referrals and bookings. It uses the admin port.
-func (c *Crowd) OpenServices(ctx context.Context, t Target) error {
+func (c *LoadGenerator) OpenServices(ctx context.Context, t Target) error {
 	if !c.settings.Mix.has(opRefer, opRevoke, opReferrals, opEncounters, opSlots, opBook, opCancelBooking) {
 		return nil
 	}
 	from, to := c.services()
-	client := call.NewClient(http.Header{}, askTimeout)
+	client := call.NewClient(http.Header{}, requestTimeout)
 	defer client.Close()
 	send := func(address string, r call.Request) error {
 		a, err := client.Send(ctx, address, r)
@@ -106,15 +106,15 @@ func (c *Crowd) OpenServices(ctx context.Context, t Target) error {
 
 // expecting returns an operation whose response must have the value want at a JSON path. If set, then receives a valid
 // response.
-func (m *member) expecting(r call.Request, at, want string, then func(answer)) operation {
-	return m.judged(r, func(a answer) bool { return gjson.GetBytes(a.body, at).String() == want }, then)
+func (m *loadClient) expecting(r call.Request, at, want string, then func(patientResponse)) operation {
+	return m.checkedRequest(r, func(a patientResponse) bool { return gjson.GetBytes(a.body, at).String() == want }, then)
 }
 
-// once makes o call sent when it is sent, regardless of the outcome. An operation generated at the end of a phase is
+// onSend makes o call sent when it is sent, regardless of the outcome. An operation generated at the end of a phase is
 // never sent.
-func (o operation) once(sent func()) operation {
+func (o operation) onSend(sent func()) operation {
 	send := o.send
-	o.send = func(ctx context.Context) ([]answer, error) {
+	o.send = func(ctx context.Context) ([]patientResponse, error) {
 		sent()
 		return send(ctx)
 	}
@@ -122,79 +122,79 @@ func (o operation) once(sent func()) operation {
 }
 
 // countAs records the current operation under name.
-func (m *member) countAs(name string) {
+func (m *loadClient) countAs(name string) {
 	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
 }
 
 // living returns the first living patient among the indexes that next yields.
-func (m *member) living(next func() int) (place int, p people.Person, err error) {
+func (m *loadClient) living(next func() int) (place int, p people.Person, err error) {
 	for range maxDraws {
 		if place, p, err = m.crowd.people.draw(next); err != nil || !gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
 			return place, p, err
 		}
 	}
-	return 0, p, errNobody
+	return 0, p, errNoSuitablePatient
 }
 
 // referred picks a patient that only this client refers and books, and that no client updates.
-func (m *member) referred() (people.Person, error) {
-	_, p, err := m.living(func() int { return min(m.mine(m.place())+1, m.crowd.people.count-1) })
+func (m *loadClient) referred() (people.Person, error) {
+	_, p, err := m.living(func() int { return min(m.ownedIndex(m.place())+1, m.crowd.people.count-1) })
 	return p, err
 }
 
-func (m *member) drawVaccinations(context.Context) (operation, error) {
-	_, p, err := m.anyone()
-	return m.judged(care.Vaccinations(string(p.Number)), func(a answer) bool { return gjson.GetBytes(a.body, "total").Int() >= care.VaccinationsEach }, nil), err
+func (m *loadClient) drawVaccinations(context.Context) (operation, error) {
+	_, p, err := m.randomPatient()
+	return m.checkedRequest(care.Vaccinations(string(p.Number)), func(a patientResponse) bool { return gjson.GetBytes(a.body, "total").Int() >= care.VaccinationsEach }, nil), err
 }
 
-func (m *member) drawVaccinate(context.Context) (operation, error) {
-	_, p, err := m.anyone()
-	v := care.Vaccination{Number: string(p.Number), Identifier: uuid.NewString(), Nth: m.dice.IntN(care.VaccinationsEach)}
-	return m.judged(v.Record(), func(a answer) bool { return a.location != "" }, func(a answer) {
+func (m *loadClient) drawVaccinate(context.Context) (operation, error) {
+	_, p, err := m.randomPatient()
+	v := care.Vaccination{Number: string(p.Number), Identifier: uuid.NewString(), Nth: m.rng.IntN(care.VaccinationsEach)}
+	return m.checkedRequest(v.Record(), func(a patientResponse) bool { return a.location != "" }, func(a patientResponse) {
 		m.open.vaccination, m.open.vaccinationID, m.open.corrected = v, path.Base(a.location), false
 	}), err
 }
 
-func (m *member) drawReadVaccination(ctx context.Context) (operation, error) {
+func (m *loadClient) drawReadVaccination(ctx context.Context) (operation, error) {
 	if m.open.vaccinationID == "" {
-		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+		return m.substitute(ctx, opVaccinate, (*loadClient).drawVaccinate)
 	}
 	return m.expecting(care.ReadVaccination(m.open.vaccinationID), "identifier.0.value", m.open.vaccination.Identifier, nil), nil
 }
 
-func (m *member) drawCorrectVaccination(ctx context.Context) (operation, error) {
+func (m *loadClient) drawCorrectVaccination(ctx context.Context) (operation, error) {
 	if m.open.vaccinationID == "" || m.open.corrected {
-		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+		return m.substitute(ctx, opVaccinate, (*loadClient).drawVaccinate)
 	}
 	m.open.corrected = true
-	return m.judged(m.open.vaccination.Correct(m.open.vaccinationID), func(a answer) bool { return a.version == 2 }, nil), nil
+	return m.checkedRequest(m.open.vaccination.Correct(m.open.vaccinationID), func(a patientResponse) bool { return a.version == 2 }, nil), nil
 }
 
-func (m *member) drawDeleteVaccination(ctx context.Context) (operation, error) {
+func (m *loadClient) drawDeleteVaccination(ctx context.Context) (operation, error) {
 	id := m.open.vaccinationID
 	if id == "" {
-		return m.instead(ctx, opVaccinate, (*member).drawVaccinate)
+		return m.substitute(ctx, opVaccinate, (*loadClient).drawVaccinate)
 	}
 	m.open.vaccinationID = ""
 	return m.request(care.DeleteVaccination(id)), nil
 }
 
 // drawDeath registers the death of one of this client's patients, or cancels the previous registration.
-func (m *member) drawDeath(context.Context) (operation, error) {
+func (m *loadClient) drawDeath(context.Context) (operation, error) {
 	clear(m.versions) // a cached version becomes outdated
 	if last := m.open.death; last != nil {
 		m.countAs(opCancelDeath)
-		return m.expecting(last.Cancel(), "status", "cancelled", nil).once(func() { m.open.death = nil }), nil
+		return m.expecting(last.Cancel(), "status", "cancelled", nil).onSend(func() { m.open.death = nil }), nil
 	}
 	m.countAs(opRegisterDeath)
-	_, p, err := m.living(func() int { return m.mine(m.place()) })
+	_, p, err := m.living(func() int { return m.ownedIndex(m.place()) })
 	if err != nil {
 		return operation{}, err
 	}
 	now := time.Now()
 	m.open.death = &care.Death{Registration: m.crowd.settings.Nonce%1e17 + m.crowd.registered.Add(1), Number: string(p.Number),
 		Family: p.Family, Given: p.Given[0], BirthDate: p.BirthDate, Died: now.AddDate(0, 0, -1).Format(time.DateOnly), Registered: now}
-	return m.judged(m.open.death.Register(), func(a answer) bool {
+	return m.checkedRequest(m.open.death.Register(), func(a patientResponse) bool {
 		// An earlier run may have left its last registrations uncancelled.
 		return gjson.GetBytes(a.body, "status").Str == "matched" || gjson.GetBytes(a.body, "reason").Str == "already-registered"
 	}, nil), nil
@@ -202,60 +202,60 @@ func (m *member) drawDeath(context.Context) (operation, error) {
 
 const qualityPath = "/data-quality/v1"
 
-func (m *member) drawIssues(context.Context) (operation, error) {
-	_, p, err := m.anyone()
+func (m *loadClient) drawIssues(context.Context) (operation, error) {
+	_, p, err := m.randomPatient()
 	return m.expecting(call.New(http.MethodGet, qualityPath+"/Patient/"+string(p.Number)), "nhsNumber", string(p.Number), nil), err
 }
 
-func (m *member) drawConfirm(context.Context) (operation, error) {
+func (m *loadClient) drawConfirm(context.Context) (operation, error) {
 	p, err := m.referred()
 	return m.request(call.New(http.MethodPost, qualityPath+"/Patient/"+string(p.Number)+"/confirmation")), err
 }
 
 // drawPracticeIssues requests the first page of a practice's issues, as one of its clinicians.
-func (m *member) drawPracticeIssues(context.Context) (operation, error) {
+func (m *loadClient) drawPracticeIssues(context.Context) (operation, error) {
 	for range maxDraws {
-		_, p, err := m.anyone()
+		_, p, err := m.randomPatient()
 		if practice := gjson.GetBytes(p.Resource, "generalPractitioner.0.identifier.value").Str; practice != "" || err != nil {
 			r := call.New(http.MethodGet, qualityPath+"/issues?limit=50&practice="+practice)
 			r.Header.Set("Nhsd-End-User-Organisation-Ods", practice)
 			return m.expecting(r, "practice", practice, nil), err
 		}
 	}
-	return operation{}, errNobody
+	return operation{}, errNoSuitablePatient
 }
 
 // drawReferral sends a referral, or revokes the last one.
-func (m *member) drawReferral(context.Context) (operation, error) {
+func (m *loadClient) drawReferral(context.Context) (operation, error) {
 	if id := m.open.referralID; id != "" {
 		m.countAs(opRevoke)
-		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil).once(func() { m.open.referralID = "" }), nil
+		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil).onSend(func() { m.open.referralID = "" }), nil
 	}
 	m.countAs(opRefer)
 	p, err := m.referred()
 	from, to := m.crowd.services()
 	m.open.referral = care.Referral{Number: string(p.Number), From: from, To: to}
-	return m.expecting(m.open.referral.Send(), "entry.1.resource.status", "active", func(a answer) {
+	return m.expecting(m.open.referral.Send(), "entry.1.resource.status", "active", func(a patientResponse) {
 		m.open.referralID = gjson.GetBytes(a.body, care.FocusID).Str
 	}), err
 }
 
 // searchAtService searches for the resources of the client's most recently referred patient.
-func searchAtService(resourceType string) drawing {
-	return func(m *member, ctx context.Context) (operation, error) {
+func searchAtService(resourceType string) operationFunc {
+	return func(m *loadClient, ctx context.Context) (operation, error) {
 		if m.open.referralID == "" {
 			return m.drawReferral(ctx)
 		}
-		return m.expecting(m.open.referral.To.Of(m.open.referral.Number, resourceType), "entry.0.resource.resourceType", resourceType, nil), nil
+		return m.expecting(m.open.referral.To.SearchPatient(m.open.referral.Number, resourceType), "entry.0.resource.resourceType", resourceType, nil), nil
 	}
 }
 
 // offer creates the client's slots on first use, with a start time unique to the client. It is not timed.
-func (m *member) offer(ctx context.Context) error {
+func (m *loadClient) offer(ctx context.Context) error {
 	if m.open.slots != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_, to := m.crowd.services()
 	slot := care.Slot{Service: to, Start: time.Now().Truncate(time.Hour).AddDate(0, 0, 7).Add(time.Duration(m.number) * time.Minute)}
@@ -270,26 +270,26 @@ func (m *member) offer(ctx context.Context) error {
 	return err
 }
 
-func (m *member) drawSlots(ctx context.Context) (operation, error) {
+func (m *loadClient) drawSlots(ctx context.Context) (operation, error) {
 	if err := m.offer(ctx); err != nil {
-		return failing(err), nil
+		return failedOperation(err), nil
 	}
-	return m.judged(m.open.slots[0].Search("free,busy"), func(a answer) bool { return gjson.GetBytes(a.body, "total").Int() >= slotsEach }, nil), nil
+	return m.checkedRequest(m.open.slots[0].Search("free,busy"), func(a patientResponse) bool { return gjson.GetBytes(a.body, "total").Int() >= slotsEach }, nil), nil
 }
 
 // drawBooking books the client's next slot, or cancels the last booking.
-func (m *member) drawBooking(ctx context.Context) (operation, error) {
+func (m *loadClient) drawBooking(ctx context.Context) (operation, error) {
 	if err := m.offer(ctx); err != nil {
-		return failing(err), nil
+		return failedOperation(err), nil
 	}
 	if id := m.open.bookingID; id != "" {
 		m.countAs(opCancelBooking)
-		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil).once(func() { m.open.bookingID = "" }), nil
+		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil).onSend(func() { m.open.bookingID = "" }), nil
 	}
 	m.countAs(opBook)
 	p, err := m.referred()
 	m.open.bookings++
-	return m.expecting(m.open.slots[m.open.bookings%len(m.open.slots)].Book(string(p.Number)), "status", "booked", func(a answer) {
+	return m.expecting(m.open.slots[m.open.bookings%len(m.open.slots)].Book(string(p.Number)), "status", "booked", func(a patientResponse) {
 		m.open.bookingID = gjson.GetBytes(a.body, "id").Str
 	}), err
 }

@@ -15,7 +15,7 @@ import (
 // most selective trace.
 const maxDraws = 1000
 
-var errNobody = errors.New("bench: nobody among the people suits the workload; there have to be more")
+var errNoSuitablePatient = errors.New("bench: nobody among the people suits the workload; there have to be more")
 
 // population is an immutable partition of the first count patients of a seed: those whose index modulo parts is part.
 type population struct {
@@ -51,15 +51,15 @@ func (p population) draw(next func() int) (place int, person people.Person, err 
 			return place, person, nil
 		}
 	}
-	return 0, person, errNobody
+	return 0, person, errNoSuitablePatient
 }
 
-// question is a read of patients by NHS number or, if query is set, a search that must find numbers[0].
-type question struct {
+// readRequest is a read of patients by NHS number or, if query is set, a search that must find numbers[0].
+type readRequest struct {
 	numbers []string
 	query   url.Values
 	// If set, record is requested instead of the Patient.
-	record *recordQuestion
+	record *recordRequest
 }
 
 // randomOf returns a client's random source. Each workload has its own, so its requests do not depend on which other

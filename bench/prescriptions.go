@@ -22,8 +22,8 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// Prescribing configures a benchmark of the prescription service. The node must trust gateway headers.
-type Prescribing struct {
+// PrescriptionSettings configures a benchmark of the prescription service. The node must trust gateway headers.
+type PrescriptionSettings struct {
 	// HTTP is the node's host:port.
 	HTTP string
 	// The node holds the first [Held] prescriptions of Series.
@@ -42,8 +42,8 @@ type Prescribing struct {
 	dial dialFunc
 }
 
-// Prescribed is the result for one operation. Latencies are in milliseconds and cover correct responses only.
-type Prescribed struct {
+// PrescriptionResult is the result for one operation. Latencies are in milliseconds and cover correct responses only.
+type PrescriptionResult struct {
 	Name      string  `json:"name"`
 	Count     int64   `json:"count"`
 	PerSecond float64 `json:"per_second"`
@@ -60,11 +60,11 @@ type Prescribed struct {
 	Gone int64 `json:"gone,omitempty"`
 }
 
-// ErrNotHeld means that the node was not loaded with the expected prescriptions.
-var ErrNotHeld = errors.New("bench: the node does not hold these prescriptions")
+// ErrPrescriptionsNotLoaded means that the node was not loaded with the expected prescriptions.
+var ErrPrescriptionsNotLoaded = errors.New("bench: the node does not hold these prescriptions")
 
 // LoadPrescriptions orders the prescriptions of the series, starting at index from.
-func LoadPrescriptions(ctx context.Context, p Prescribing, from int) error {
+func LoadPrescriptions(ctx context.Context, p PrescriptionSettings, from int) error {
 	next := atomic.Int64{}
 	next.Store(int64(from))
 	group, ctx := errgroup.WithContext(ctx)
@@ -94,9 +94,9 @@ func LoadPrescriptions(ctx context.Context, p Prescribing, from int) error {
 
 // MeasurePrescriptions measures orders, releases by id, nominated releases and the tracker in turn. Releases consume
 // prescriptions, so they end early if none are left.
-func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed, err error) {
+func MeasurePrescriptions(ctx context.Context, p PrescriptionSettings) (rows []PrescriptionResult, err error) {
 	c := call.NewClient(prescribing.Caller(), time.Minute)
-	c.DialBy(p.dial)
+	c.SetDialer(p.dial)
 	defer c.Close()
 	for _, place := range []int{0, p.Held - 1} {
 		a, err := c.Send(ctx, p.HTTP, call.Request{Method: http.MethodGet, Path: p.Series.At(place).Tracker()})
@@ -104,24 +104,24 @@ func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed
 			return nil, err
 		}
 		if a.Status == http.StatusNotFound || a.Status == http.StatusOK && !isTracked(a.Body) {
-			return nil, ErrNotHeld
+			return nil, ErrPrescriptionsNotLoaded
 		}
 	}
 	fresh := p.Series // new ids avoid replaying an earlier run's orders
 	fresh.Seed = uint64(time.Now().UnixNano())
-	s := &stock{held: p.Series, next: p.Released, bare: make([]bool, p.Series.Pharmacies)}
+	s := &stock{held: p.Series, next: p.Released, exhausted: make([]bool, p.Series.Pharmacies)}
 	for _, operation := range []struct {
 		name string
-		draw drawing
+		draw operationFunc
 	}{
-		{"order", (*member).drawOrder},
+		{"order", (*loadClient).drawOrder},
 		{"release by id", s.drawByID},
 		{"nominated release", s.drawNominated},
-		{"tracker", func(m *member, _ context.Context) (operation, error) {
-			return m.message(http.MethodGet, p.Series.At(m.dice.IntN(p.Held)).Tracker(), nil, func(a answer) bool { return isTracked(a.body) }, nil), nil
+		{"tracker", func(m *loadClient, _ context.Context) (operation, error) {
+			return m.message(http.MethodGet, p.Series.At(m.rng.IntN(p.Held)).Tracker(), nil, func(a patientResponse) bool { return isTracked(a.body) }, nil), nil
 		}},
 	} {
-		row, err := p.measure(ctx, operation.name, operation.draw, s, newStreet(fresh, p.Signer))
+		row, err := p.measure(ctx, operation.name, operation.draw, s, newPrescriptionQueues(fresh, p.Signer))
 		if err != nil {
 			return rows, err
 		}
@@ -133,30 +133,30 @@ func MeasurePrescriptions(ctx context.Context, p Prescribing) (rows []Prescribed
 // isTracked reports whether the tracker shows a prescription.
 func isTracked(answer []byte) bool { return bytes.Contains(answer, []byte(`"businessStatus"`)) }
 
-// givenIn counts the prescriptions in a release response.
-func givenIn(answer []byte) int64 { return int64(bytes.Count(answer, []byte(`"Provenance"`))) }
+// countReleased counts the prescriptions in a release response.
+func countReleased(answer []byte) int64 { return int64(bytes.Count(answer, []byte(`"Provenance"`))) }
 
 // A warm-up consumes at most 1/warmUpPart of the prescriptions.
 const warmUpPart = 5
 
-func (p Prescribing) measure(ctx context.Context, name string, draw drawing, s *stock, orders *street) (row Prescribed, err error) {
+func (p PrescriptionSettings) measure(ctx context.Context, name string, draw operationFunc, s *stock, orders *prescriptionQueues) (row PrescriptionResult, err error) {
 	recorder := outcome.NewRecorder(time.Now())
-	crowd := newCrowd([]Target{{HTTP: p.HTTP, dial: p.dial}}, CrowdSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
-		recorder, []drawing{draw})
-	crowd.street = orders
+	crowd := newLoadGenerator([]Target{{HTTP: p.HTTP, dial: p.dial}}, LoadSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
+		recorder, []operationFunc{draw})
+	crowd.prescriptions = orders
 	defer crowd.Close()
-	s.end, s.pharmacies = s.next+(p.Held-s.next)/warmUpPart, len(s.bare)/warmUpPart
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Paced{}, p.WarmUp); err != nil {
+	s.end, s.pharmacies = s.next+(p.Held-s.next)/warmUpPart, len(s.exhausted)/warmUpPart
+	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, p.WarmUp); err != nil {
 		return row, err
 	}
-	s.end, s.pharmacies, s.given, s.gone = p.Held, len(s.bare), 0, 0
+	s.end, s.pharmacies, s.given, s.gone = p.Held, len(s.exhausted), 0, 0
 	recorder.Begin()
 	began := time.Now()
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Paced{}, p.Measure); err != nil {
+	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, p.Measure); err != nil {
 		return row, err
 	}
 	elapsed, seen := time.Since(began), recorder.End()[0]
-	row = Prescribed{Name: name, Count: seen.Count, Given: s.given, Gone: s.gone, Wrong: seen.Wrong(),
+	row = PrescriptionResult{Name: name, Count: seen.Count, Given: s.given, Gone: s.gone, Wrong: seen.Wrong(),
 		PerSecond: float64(seen.Count) / min(elapsed, p.Measure).Seconds(), P50: inMilliseconds(seen.Latency.At(50)), P99: inMilliseconds(seen.Latency.At(99)), Max: inMilliseconds(seen.Latency.Max())}
 	if elapsed < p.Measure {
 		row.EndedAfter = elapsed.Seconds()
@@ -173,17 +173,17 @@ type stock struct {
 	mu sync.Mutex
 	// Indexes in [next, end) may be released by id.
 	next, end int
-	// bare marks the pharmacies with nothing left to release. Only indexes below pharmacies are used.
-	bare       []bool
+	// exhausted marks the pharmacies with nothing left to release. Only indexes below pharmacies are used.
+	exhausted  []bool
 	pharmacies int
 	// given counts releases since the warm-up, and gone the prescriptions found already released.
 	given, gone int64
 }
 
-// mostGiven is the page size of a nominated release. A shorter response is the pharmacy's last.
-const mostGiven = 25
+// releasePageSize is the page size of a nominated release. A shorter response is the pharmacy's last.
+const releasePageSize = 25
 
-func (s *stock) drawByID(m *member, _ context.Context) (operation, error) {
+func (s *stock) drawByID(m *loadClient, _ context.Context) (operation, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.next >= s.end {
@@ -191,8 +191,8 @@ func (s *stock) drawByID(m *member, _ context.Context) (operation, error) {
 	}
 	s.next++
 	o := s.release(m, s.held.At(s.next-1).Release(uuid.NewString(), "VQ999"), func(int64) {})
-	judge := o.judge
-	o.judge = func(i int, a answer) verdict {
+	judge := o.check
+	o.check = func(i int, a patientResponse) verdict {
 		if a.code != "PRESCRIPTION_WITH_ANOTHER_DISPENSER" && a.code != "PRESCRIPTION_INVALID_STATE_TRANSITION" {
 			return judge(i, a)
 		}
@@ -204,23 +204,23 @@ func (s *stock) drawByID(m *member, _ context.Context) (operation, error) {
 	return o, nil
 }
 
-func (s *stock) drawNominated(m *member, _ context.Context) (operation, error) {
+func (s *stock) drawNominated(m *loadClient, _ context.Context) (operation, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.bare[:s.pharmacies], false) {
+	if !slices.Contains(s.exhausted[:s.pharmacies], false) {
 		return operation{}, io.EOF
 	}
-	at := m.dice.IntN(s.pharmacies)
-	for s.bare[at] {
+	at := m.rng.IntN(s.pharmacies)
+	for s.exhausted[at] {
 		at = (at + 1) % s.pharmacies
 	}
-	return s.release(m, prescribing.Collect(uuid.NewString(), prescribing.Pharmacy(at)), func(given int64) { s.bare[at] = given < mostGiven }), nil
+	return s.release(m, prescribing.Collect(uuid.NewString(), prescribing.Pharmacy(at)), func(given int64) { s.exhausted[at] = given < releasePageSize }), nil
 }
 
 // release returns a release operation. The callback receives the number released, with s.mu held.
-func (s *stock) release(m *member, body []byte, told func(given int64)) operation {
-	return m.message(http.MethodPost, prescribing.ReleasePath, body, nil, func(a answer) {
-		given := givenIn(a.body)
+func (s *stock) release(m *loadClient, body []byte, told func(given int64)) operation {
+	return m.message(http.MethodPost, prescribing.ReleasePath, body, nil, func(a patientResponse) {
+		given := countReleased(a.body)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.given += given
@@ -228,8 +228,8 @@ func (s *stock) release(m *member, body []byte, told func(given int64)) operatio
 	})
 }
 
-// WritePrescribed writes a table.
-func WritePrescribed(w io.Writer, rows []Prescribed) error {
+// WritePrescriptionResults writes a table.
+func WritePrescriptionResults(w io.Writer, rows []PrescriptionResult) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-18s %8s %9s %9s %9s %9s %8s %6s\n", "", "calls/s", "p50 ms", "p99 ms", "max ms", "calls", "given", "wrong")
 	for _, r := range rows {

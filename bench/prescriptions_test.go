@@ -64,7 +64,7 @@ func testOnlyRightAnswersAreMeasured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Prescribing{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: 10, Clients: 1, Measure: 50 * time.Millisecond,
+	p := PrescriptionSettings{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: 10, Clients: 1, Measure: 50 * time.Millisecond,
 		Series: prescribing.Series{Seed: 1, Patients: 10, Pharmacies: 3}}
 	for range 2 {
 		rows, err := MeasurePrescriptions(t.Context(), p)
@@ -128,7 +128,7 @@ func testPrescriptionsRunOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Prescribing{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
+	p := PrescriptionSettings{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
 	rows, err := MeasurePrescriptions(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)
@@ -147,11 +147,11 @@ func testPrescriptionsRunOut(t *testing.T) {
 		t.Errorf("a second run blames the node for the first: %+v, %v", again, err)
 	}
 	node.held = map[string]bool{}
-	if _, err := MeasurePrescriptions(t.Context(), p); !errors.Is(err, ErrNotHeld) {
+	if _, err := MeasurePrescriptions(t.Context(), p); !errors.Is(err, ErrPrescriptionsNotLoaded) {
 		t.Errorf("a node that holds nothing: %v", err)
 	}
 	var table strings.Builder
-	if err := WritePrescribed(&table, rows); err != nil || !strings.Contains(table.String(), "release by id: nothing was left to release after") {
+	if err := WritePrescriptionResults(&table, rows); err != nil || !strings.Contains(table.String(), "release by id: nothing was left to release after") {
 		t.Errorf("%v\n%s", err, &table)
 	}
 }

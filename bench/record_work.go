@@ -37,7 +37,7 @@ func RecordWorkloads() []Workload {
 	}
 }
 
-type recordQuestion struct {
+type recordRequest struct {
 	call.Request
 	kind   recordKind
 	number string
@@ -50,7 +50,7 @@ const (
 )
 
 // drawRecord returns a request on the records of a random patient.
-func (p population) drawRecord(kind recordKind, random *rand.Rand) (question, error) {
+func (p population) drawRecord(kind recordKind, random *rand.Rand) (readRequest, error) {
 	records := Records{p.generator}
 	for range maxDraws {
 		i := random.IntN(p.count)
@@ -64,7 +64,7 @@ func (p population) drawRecord(kind recordKind, random *rand.Rand) (question, er
 		if !person.Live {
 			continue
 		}
-		r := &recordQuestion{kind: kind, number: string(person.Number), Request: call.Request{Method: http.MethodGet}}
+		r := &recordRequest{kind: kind, number: string(person.Number), Request: call.Request{Method: http.MethodGet}}
 		switch kind {
 		case askPointers:
 			r.Path = consumerPath + url.Values{"subject:identifier": {numberSystem + r.number}}.Encode()
@@ -79,24 +79,24 @@ func (p population) drawRecord(kind recordKind, random *rand.Rand) (question, er
 			r.Method, r.Path, r.Header = http.MethodPost, summaryPath, http.Header{"Content-Type": {"application/fhir+json"}}
 			r.Body = records.appendBundle(nil, i, uuid.NewString(), random) // a new summary each time
 		}
-		return question{numbers: []string{r.number}, record: r}, nil
+		return readRequest{numbers: []string{r.number}, record: r}, nil
 	}
-	return question{}, errNobody
+	return readRequest{}, errNoSuitablePatient
 }
 
-// judge checks a response. It avoids parsing large bodies, which would dominate the client's CPU time.
-func (r *recordQuestion) judge(body []byte) verdict {
+// check checks a response. It avoids parsing large bodies, which would dominate the client's CPU time.
+func (r *recordRequest) check(body []byte) verdict {
 	right := false
 	switch head := body[:min(len(body), 400)]; r.kind {
 	case askPointers:
 		_, total, _ := bytes.Cut(head, []byte(`"total":`))
 		total, _, _ = bytes.Cut(total, []byte(","))
 		found, err := strconv.ParseInt(string(total), 10, 64)
-		right = err == nil && everybodys(found) && bytes.Contains(head, []byte(r.number))
+		right = err == nil && plausiblePointerCount(found) && bytes.Contains(head, []byte(r.number))
 	case askSummary:
 		right = len(body) > summaryBytes && !bytes.Contains(head, []byte(`"total":0`)) && bytes.Contains(body[len(body)-400:], []byte(r.number))
 	case askAll:
-		right = gjson.GetBytes(body, "patient").Str == r.number && everybodys(gjson.GetBytes(body, "pointers").Int()) && gjson.GetBytes(body, "summary").Int() > summaryBytes
+		right = gjson.GetBytes(body, "patient").Str == r.number && plausiblePointerCount(gjson.GetBytes(body, "pointers").Int()) && gjson.GetBytes(body, "summary").Int() > summaryBytes
 	case putSummary:
 		right = len(body) == 0
 	}
@@ -106,8 +106,8 @@ func (r *recordQuestion) judge(body []byte) verdict {
 	return verdict{}
 }
 
-// everybodys reports whether a pointer count is plausible. Merges, open referrals and bookings add pointers.
-func everybodys(pointers int64) bool { return pointers >= PointersEach }
+// plausiblePointerCount reports whether a pointer count is plausible. Merges, open referrals and bookings add pointers.
+func plausiblePointerCount(pointers int64) bool { return pointers >= PointersEach }
 
 // kindsIn summarises a patient's records as a small JSON object.
 func kindsIn(held *vertebrav1.Held) []byte {

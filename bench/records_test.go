@@ -37,7 +37,7 @@ func TestRecords(t *testing.T) {
 }
 
 func TestRecordJudge(t *testing.T) {
-	r := &recordQuestion{kind: askPointers, number: "9990000018"}
+	r := &recordRequest{kind: askPointers, number: "9990000018"}
 	for body, right := range map[string]bool{
 		`{"resourceType":"Bundle","total":3,"link":"9990000018"}`: true,
 		`{"resourceType":"Bundle","total":4,"link":"9990000018"}`: true,
@@ -45,12 +45,12 @@ func TestRecordJudge(t *testing.T) {
 		`{"resourceType":"Bundle","total":3,"link":"9990000026"}`: false,
 		``: false,
 	} {
-		if got := r.judge([]byte(body)).fault == ""; got != right {
+		if got := r.check([]byte(body)).fault == ""; got != right {
 			t.Errorf("%s: right %t", body, got)
 		}
 	}
 	for _, kind := range []recordKind{askSummary, askAll} {
-		if (&recordQuestion{kind: kind, number: "9990000018"}).judge([]byte(`{"total":0}`)).fault == "" {
+		if (&recordRequest{kind: kind, number: "9990000018"}).check([]byte(`{"total":0}`)).fault == "" {
 			t.Errorf("kind %d takes nothing for an answer", kind)
 		}
 	}

@@ -20,10 +20,10 @@ type Latency struct {
 
 // Result holds the measurements of one workload.
 type Result struct {
-	Workload string   `json:"workload"`
-	Says     string   `json:"says"`
-	Client   Protocol `json:"client"`
-	Clients  int      `json:"clients"`
+	Workload    string   `json:"workload"`
+	Description string   `json:"says"`
+	Client      Protocol `json:"client"`
+	Clients     int      `json:"clients"`
 	// Batch is the number of operations per request. Latencies are per request.
 	Batch int `json:"batch"`
 	// Operations counts correct responses, one per patient. TooMany counts the TOO_MANY_MATCHES among them.
@@ -52,7 +52,7 @@ func newResult(w Workload, clients int, seen outcome.Operation, elapsed time.Dur
 	}
 	l := seen.Latency
 	r := Result{
-		Workload: w.Name, Says: w.Says, Client: w.Protocol, Clients: clients, Batch: w.Batch,
+		Workload: w.Name, Description: w.Description, Client: w.Protocol, Clients: clients, Batch: w.Batch,
 		Operations: seen.Count, Seconds: elapsed.Seconds(), OpsPerSecond: float64(seen.Count) / elapsed.Seconds(),
 		TooMany: seen.TooMany, Faults: map[string]int64{}, NodeMemory: after.Memory, Histogram: text,
 		Latency: Latency{P50: microseconds(l.At(50)), P90: microseconds(l.At(90)), P99: microseconds(l.At(99)), P999: microseconds(l.At(99.9)),

@@ -47,13 +47,13 @@ type Settings struct {
 	Nonce uint64 `json:"nonce"`
 }
 
-// ErrOtherPeople means that the node was not loaded with the expected patients.
-var ErrOtherPeople = errors.New("bench: the node does not hold these people")
+// ErrPatientsNotLoaded means that the node was not loaded with the expected patients.
+var ErrPatientsNotLoaded = errors.New("bench: the node does not hold these people")
 
 // checkPeople is the number of patients that Check reads at each end of the range.
 const checkPeople = 8
 
-// Check returns ErrOtherPeople unless the node holds the first and last few patients. A run against other data would
+// Check returns ErrPatientsNotLoaded unless the node holds the first and last few patients. A run against other data would
 // measure only empty searches.
 func Check(ctx context.Context, t Target, s Settings) error {
 	session := newHTTPSession(t)
@@ -68,15 +68,15 @@ func Check(ctx context.Context, t Target, s Settings) error {
 		if !person.Live {
 			continue
 		}
-		q := question{numbers: []string{string(person.Number)}}
+		q := readRequest{numbers: []string{string(person.Number)}}
 		answers, err := session.ask(ctx, q)
 		if err != nil {
 			return err
 		}
-		switch fault := q.judge(0, answers[0]).fault; fault {
+		switch fault := q.check(0, answers[0]).fault; fault {
 		case "":
 		case faultOfStatus(404), faultOther:
-			return ErrOtherPeople
+			return ErrPatientsNotLoaded
 		default:
 			return errors.New("bench: the node answers a read with " + fault)
 		}
@@ -88,13 +88,13 @@ func Check(ctx context.Context, t Target, s Settings) error {
 // An error means that the measurement itself failed or ctx ended.
 func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) {
 	recorder := outcome.NewRecorder(time.Now())
-	crowd := newCrowd([]Target{t}, CrowdSettings{
+	crowd := newLoadGenerator([]Target{t}, LoadSettings{
 		Mix:      Mix{Name: w.Name, Shares: []Share{{w.Name, 1}}},
 		Protocol: w.Protocol, Clients: s.Clients, People: s.Patients, Seed: s.Seed, Batch: w.Batch, Uniform: true,
-	}, recorder, []drawing{w.draw})
+	}, recorder, []operationFunc{w.draw})
 	defer crowd.Close()
 	// Each client sends at least one request, so all connections are open after the warm-up.
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Paced{}, s.WarmUp); err != nil {
+	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, s.WarmUp); err != nil {
 		return Result{}, err
 	}
 	before, err := t.usage(ctx)
@@ -103,7 +103,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 	}
 	recorder.Begin()
 	began := time.Now()
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Paced{}, s.Measure); err != nil {
+	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, s.Measure); err != nil {
 		return Result{}, err
 	}
 	elapsed, seen := time.Since(began), recorder.End()[0]
@@ -117,7 +117,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 // usage returns the node's resource usage so far, or zero if Admin is empty.
 func (t Target) usage(ctx context.Context) (meter.Usage, error) {
 	used := meter.Server{Admin: t.Admin}.Read(ctx)
-	if t.Admin != "" && !used.Told {
+	if t.Admin != "" && !used.Scraped {
 		return used, fmt.Errorf("bench: %s does not tell a node's metrics", t.Admin)
 	}
 	return used, nil

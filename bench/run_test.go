@@ -18,7 +18,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-func TestEveryWorkloadIsAnsweredRightly(t *testing.T) {
+func TestEveryWorkloadSucceeds(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
 	for _, w := range workloads() {
@@ -127,16 +127,16 @@ func TestCheckKnowsThePeople(t *testing.T) {
 	}
 	more := s
 	more.Patients = 5000
-	if err := Check(t.Context(), target, more); !errors.Is(err, ErrOtherPeople) {
+	if err := Check(t.Context(), target, more); !errors.Is(err, ErrPatientsNotLoaded) {
 		t.Errorf("more people than there are: %v", err)
 	}
 	other := s
 	other.Seed++
-	if err := Check(t.Context(), target, other); !errors.Is(err, ErrOtherPeople) {
+	if err := Check(t.Context(), target, other); !errors.Is(err, ErrPatientsNotLoaded) {
 		t.Errorf("people of another seed: %v", err)
 	}
 	node.read = func(string) (int, string) { return http.StatusServiceUnavailable, "" }
-	if err := Check(t.Context(), target, s); err == nil || errors.Is(err, ErrOtherPeople) || !strings.Contains(err.Error(), "HTTP 503") {
+	if err := Check(t.Context(), target, s); err == nil || errors.Is(err, ErrPatientsNotLoaded) || !strings.Contains(err.Error(), "HTTP 503") {
 		t.Errorf("a node that is not ready: %v", err)
 	}
 }
@@ -153,7 +153,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 }
 
 // A client's requests do not depend on other workloads or clients.
-func TestTheSameSeedAsksTheSame(t *testing.T) {
+func TestRequestsAreDeterministic(t *testing.T) {
 	s := someSettings()
 	ask := func(seed uint64, name string, client int) (asked []string) {
 		w, err := Select([]string{name})
@@ -180,28 +180,28 @@ func TestTheSameSeedAsksTheSame(t *testing.T) {
 	}
 }
 
-func TestNobodySuits(t *testing.T) {
+func TestNoSuitablePatient(t *testing.T) {
 	refused := Workload{Name: "refused", Batch: 1, trace: traceExact}
 	m := oneClient(t, 1, refused, randomOf(1, "", 0))
 	if _, err := refused.draw(m, t.Context()); err != nil {
 		t.Fatalf("one person: %v", err)
 	}
 	refused.trace = traceNobody
-	if _, err := refused.draw(m, t.Context()); !errors.Is(err, errNobody) {
+	if _, err := refused.draw(m, t.Context()); !errors.Is(err, errNoSuitablePatient) {
 		t.Errorf("error %v", err)
 	}
 }
 
 // oneClient returns an unconnected client for generating requests.
-func oneClient(t *testing.T, people int, w Workload, dice *rand.Rand) *member {
-	s := CrowdSettings{Mix: Mix{Shares: []Share{{w.Name, 1}}}, Protocol: w.Protocol, Batch: w.Batch, Clients: 1, People: people, Seed: someSettings().Seed, Uniform: true}
-	m := newCrowd([]Target{{}}, s, outcome.NewRecorder(time.Now()), []drawing{w.draw}).clients[0]
-	m.dice = dice
+func oneClient(t *testing.T, people int, w Workload, dice *rand.Rand) *loadClient {
+	s := LoadSettings{Mix: Mix{Shares: []Share{{w.Name, 1}}}, Protocol: w.Protocol, Batch: w.Batch, Clients: 1, People: people, Seed: someSettings().Seed, Uniform: true}
+	m := newLoadGenerator([]Target{{}}, s, outcome.NewRecorder(time.Now()), []operationFunc{w.draw}).clients[0]
+	m.rng = dice
 	t.Cleanup(m.close)
 	return m
 }
 
-func TestPartsHaveNobodyInCommon(t *testing.T) {
+func TestPartitionsAreDisjoint(t *testing.T) {
 	s := someSettings()
 	s.Patients = 11
 	total := 0
@@ -239,12 +239,12 @@ func TestTheWarmUpIsNotCounted(t *testing.T) {
 	}
 }
 
-func TestAResultTooFewIsAFault(t *testing.T) {
+func TestMissingResultIsAFault(t *testing.T) {
 	response := &vertebrav1.StreamResponse{Results: []*vertebrav1.Result{{Result: &vertebrav1.Result_Held{Held: heldOf([]byte(`{"id":"1"}`))}}}}
 	recorder := outcome.NewRecorder(time.Now())
-	q := question{numbers: []string{"1", "2"}}
-	m := &member{crowd: &Crowd{}, counter: recorder.Counter("read", outcome.KindRead, ""), now: asking(nil, q), answers: answersOf(response, 2)}
-	m.Settle(time.Now(), time.Millisecond, nil)
+	q := readRequest{numbers: []string{"1", "2"}}
+	m := &loadClient{crowd: &LoadGenerator{}, counter: recorder.Counter("read", outcome.KindRead, ""), now: readOperation(nil, q), answers: answersOf(response, 2)}
+	m.Record(time.Now(), time.Millisecond, nil)
 	if o := recorder.End()[0]; o.Count != 1 || o.Errors[faultNoAnswer] != 1 || o.Latency.Count() != 0 {
 		t.Errorf("%d right, faults %v, %d latencies", o.Count, o.Errors, o.Latency.Count())
 	}
@@ -264,7 +264,7 @@ func TestReadsOverGRPCAskForTheirAge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, err := session.ask(t.Context(), question{numbers: []string{string(person.Number)}})
+	answers, err := session.ask(t.Context(), readRequest{numbers: []string{string(person.Number)}})
 	if err != nil || answers[0].age != 2*time.Second || answers[0].version != 1 {
 		t.Errorf("age %v and version %d, %v", answers[0].age, answers[0].version, err)
 	}

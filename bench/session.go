@@ -15,15 +15,15 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// askTimeout is slightly longer than the server's default request timeout.
-const askTimeout = 12 * time.Second
+// requestTimeout is slightly longer than the server's default request timeout.
+const requestTimeout = 12 * time.Second
 
-// maxAnswerBytes is enough for fifty patients or one stream batch.
-const maxAnswerBytes = 8 << 20
+// maxResponseBytes is enough for fifty patients or one stream batch.
+const maxResponseBytes = 8 << 20
 
 // session is a client's connection. It returns one response per requested patient, and is not safe for concurrent use.
 type session interface {
-	ask(ctx context.Context, q question) ([]answer, error)
+	ask(ctx context.Context, q readRequest) ([]patientResponse, error)
 	close()
 }
 
@@ -36,7 +36,7 @@ func newSession(t Target, p Protocol) (session, error) {
 	}
 	conn, err := grpc.NewClient("passthrough:///"+t.GRPC,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswerBytes)))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes)))
 	if err != nil {
 		return nil, fmt.Errorf("bench: %s: %w", t.GRPC, err)
 	}
@@ -49,8 +49,8 @@ func newSession(t Target, p Protocol) (session, error) {
 	return &streamSession{conn: conn, client: vertebrav1.NewLocatorClient(conn), target: t}, nil
 }
 
-// calling adds the caller's token and headers, if there are any.
-func (t Target) calling(ctx context.Context) context.Context {
+// withCredentials adds the caller's token and headers, if there are any.
+func (t Target) withCredentials(ctx context.Context) context.Context {
 	var said []string
 	if t.Token != "" {
 		said = append(said, "authorization", "Bearer "+t.Token)

@@ -22,15 +22,15 @@ type fhirSession struct {
 
 func (s *fhirSession) close() { _ = s.conn.Close() }
 
-func (s *fhirSession) ask(ctx context.Context, q question) ([]answer, error) {
-	ctx = metadata.AppendToOutgoingContext(s.target.calling(ctx), "x-request-id", uuid.NewString())
+func (s *fhirSession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
+	ctx = metadata.AppendToOutgoingContext(s.target.withCredentials(ctx), "x-request-id", uuid.NewString())
 	if s.target.MaxAge > 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, "cache-control", s.target.cacheControl())
 	}
 	var told metadata.MD
 	body, err := s.client.ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: q.numbers[0]}, grpc.Header(&told))
-	a := call.Answer{Header: http.Header{"Etag": told.Get("etag"), "Age": told.Get("age")}}
-	return []answer{{body: body.GetData(), version: a.Version(), age: a.Age()}}, err
+	a := call.Response{Header: http.Header{"Etag": told.Get("etag"), "Age": told.Get("age")}}
+	return []patientResponse{{body: body.GetData(), version: a.Version(), age: a.Age()}}, err
 }
 
 // unarySession asks the locator for one record at a time.
@@ -42,14 +42,14 @@ type unarySession struct {
 
 func (s *unarySession) close() { _ = s.conn.Close() }
 
-func (s *unarySession) ask(ctx context.Context, q question) ([]answer, error) {
+func (s *unarySession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	if q.record != nil {
-		response, err := s.client.Get(s.target.calling(ctx), &vertebrav1.GetRequest{
+		response, err := s.client.Get(s.target.withCredentials(ctx), &vertebrav1.GetRequest{
 			Selection: &vertebrav1.Selection{NhsNumber: q.numbers[0]}, Freshness: s.target.freshness()})
-		return []answer{{body: kindsIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
+		return []patientResponse{{body: kindsIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 	}
-	response, err := s.client.Get(s.target.calling(ctx), &vertebrav1.GetRequest{Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
-	return []answer{{body: patientIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
+	response, err := s.client.Get(s.target.withCredentials(ctx), &vertebrav1.GetRequest{Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
+	return []patientResponse{{body: patientIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 }
 
 // ageOf returns the reported age of a response, or call.NoAge.
@@ -106,7 +106,7 @@ func (s *streamSession) leave() {
 	s.stream, s.end = nil, nil
 }
 
-func (s *streamSession) ask(ctx context.Context, q question) ([]answer, error) {
+func (s *streamSession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	operations := make([]*vertebrav1.Operation, len(q.numbers))
 	for i, number := range q.numbers {
 		selection := patientOf(number)
@@ -120,10 +120,10 @@ func (s *streamSession) ask(ctx context.Context, q question) ([]answer, error) {
 
 // exchange sends one batch and waits for its results. It reopens the stream if necessary, so a broken stream costs one
 // batch. The stream outlives ctx, unless ctx ends during the call.
-func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.Operation) ([]answer, error) {
+func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.Operation) ([]patientResponse, error) {
 	if s.stream == nil {
 		var streaming context.Context
-		streaming, s.end = context.WithCancel(s.target.calling(context.WithoutCancel(ctx)))
+		streaming, s.end = context.WithCancel(s.target.withCredentials(context.WithoutCancel(ctx)))
 		stream, err := s.client.Stream(streaming)
 		if err != nil {
 			s.leave()
@@ -149,8 +149,8 @@ func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.O
 }
 
 // answersOf splits a batch response. A missing result is a fault.
-func answersOf(response *vertebrav1.StreamResponse, people int) []answer {
-	answers := make([]answer, people)
+func answersOf(response *vertebrav1.StreamResponse, people int) []patientResponse {
+	answers := make([]patientResponse, people)
 	for i := range answers {
 		switch {
 		case i >= len(response.Results):
@@ -159,7 +159,7 @@ func answersOf(response *vertebrav1.StreamResponse, people int) []answer {
 			answers[i].fault = faultOfStatus(int(response.Results[i].GetError().HttpStatus))
 		default:
 			held := response.Results[i].GetHeld()
-			answers[i] = answer{body: patientIn(held), version: versionIn(held), age: ageOf(held), everything: held}
+			answers[i] = patientResponse{body: patientIn(held), version: versionIn(held), age: ageOf(held), everything: held}
 		}
 	}
 	return answers

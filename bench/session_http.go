@@ -27,13 +27,13 @@ func newHTTPSession(t Target) *httpSession {
 	}
 	s := &httpSession{call.NewClient(who, 0), t}
 	s.Reuse = true
-	s.DialBy(t.dial)
+	s.SetDialer(t.dial)
 	return s
 }
 
 func (s *httpSession) close() { s.Close() }
 
-func (s *httpSession) ask(ctx context.Context, q question) ([]answer, error) {
+func (s *httpSession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	r := call.Request{Method: http.MethodGet}
 	switch {
 	case q.record != nil:
@@ -44,19 +44,19 @@ func (s *httpSession) ask(ctx context.Context, q question) ([]answer, error) {
 		r.Path = call.Demographics + "/Patient/" + q.numbers[0]
 	}
 	a, err := s.send(ctx, r)
-	return []answer{a}, err
+	return []patientResponse{a}, err
 }
 
 // send sends one request. The response body is valid until the next call.
-func (s *httpSession) send(ctx context.Context, r call.Request) (answer, error) {
+func (s *httpSession) send(ctx context.Context, r call.Request) (patientResponse, error) {
 	a, err := s.Send(ctx, s.target.HTTP, r)
 	if err != nil {
-		return answer{}, err
+		return patientResponse{}, err
 	}
 	if a.Status != http.StatusOK && a.Status != http.StatusCreated && a.Status != http.StatusNoContent {
-		return answer{fault: faultOfStatus(a.Status), code: a.Code()}, nil
+		return patientResponse{fault: faultOfStatus(a.Status), code: a.Code()}, nil
 	}
-	return answer{body: a.Body, version: a.Version(), age: a.Age(), location: a.Header.Get("Location")}, nil
+	return patientResponse{body: a.Body, version: a.Version(), age: a.Age(), location: a.Header.Get("Location")}, nil
 }
 
 // cacheControl returns the Cache-Control value for MaxAge, in whole seconds.

@@ -32,9 +32,9 @@ const streamBatch = 64
 type Workload struct {
 	// Name identifies the workload on the command line and in reports.
 	Name string
-	// Says is a short description.
-	Says     string
-	Protocol Protocol
+	// Description is a short description.
+	Description string `json:"Says"`
+	Protocol    Protocol
 	// Batch is the number of patients per request.
 	Batch int
 	// If set, trace returns a search that must find the patient, or false if the patient is unsuitable.

@@ -34,7 +34,7 @@ func TestTracesKeepTheRulesOfSearching(t *testing.T) {
 	generator := people.New(2)
 	random := randomOf(1, "rules", 0)
 	ways := workloads()
-	for _, way := range freshWays() {
+	for _, way := range freshSearches() {
 		ways = append(ways, Workload{Name: way.name, trace: way.trace})
 	}
 	for _, w := range ways {
@@ -131,7 +131,7 @@ func TestCoinedNames(t *testing.T) {
 	random := randomOf(1, "coined", 0)
 	seen := map[string]bool{}
 	for range 2000 {
-		name := coined(random)
+		name := randomFamilyName(random)
 		if len(name) != 8 || seen[name] {
 			t.Fatalf("%q: of another length, or for the second time", name)
 		}

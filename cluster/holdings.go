@@ -47,7 +47,7 @@ type holding struct {
 	// Move is the ID of the last move that opened the replica. Requests from earlier moves are rejected.
 	Move uint64 `json:"move,omitempty"`
 	// Leader is the end of the leader's log. It is set while a diverged replica is being erased for replacement; see
-	// consensus.LeaveDiverged.
+	// consensus.SaveDivergedElectionState.
 	Leader *consensus.LogEnd `json:"leader,omitempty"`
 }
 
@@ -330,7 +330,7 @@ func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
 	if next.Leader != nil {
 		leader = *next.Leader
 	}
-	if err := consensus.LeaveDiverged(h.control.Host.Store.Log(uint32(id)), leader); err != nil {
+	if err := consensus.SaveDivergedElectionState(h.control.Host.Store.Log(uint32(id)), leader); err != nil {
 		return err
 	}
 	if state := h.control.Host.Store.LookupShard(storage.ShardID(id)); state != nil && id > 0 { // nil if another shard owns its slots

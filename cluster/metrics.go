@@ -99,7 +99,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (m *nodeMetrics) collectors() []prometheus.Collector {
-	return append(append(m.node.Counts.Collectors(), m.node.Manager.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
+	return append(append(m.node.Counts.Collectors(), m.node.Supervisor.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
 }
 
 // Collect implements prometheus.Collector.

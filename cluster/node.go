@@ -23,7 +23,7 @@ import (
 type Node struct {
 	shard.Host // the resources shared by all shards
 	shard.Table
-	jobs.Manager
+	jobs.Supervisor
 	*control.Control
 	control.Operator
 	control.Sizing
@@ -116,7 +116,7 @@ func (n *Node) initHost() {
 	}
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
 	h.Background.Ctx, h.Background.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
-	n.Manager = jobs.New(&n.Table, h, c.jobs())
+	n.Supervisor = jobs.New(&n.Table, h, c.jobs())
 	n.folder = folder.New(h, folder.Config{
 		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.ExtraDirs, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
 		CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
@@ -126,7 +126,7 @@ func (n *Node) initHost() {
 	n.holder = &holder{
 		folder: n.folder, standalone: c.Network == nil, externalNotices: c.Notices, copyBytesPerSecond: c.CopyBytesPerSecond, opened: make(chan struct{}),
 	}
-	n.Control = control.New(h, &n.Table, &n.Manager, control.Config{
+	n.Control = control.New(h, &n.Table, &n.Supervisor, control.Config{
 		Version: c.Version, Knows: c.clusterVersion(), Shards: c.Shards, Asked: c.shardsAsked,
 		Settings: placement.Settings{Voters: c.Voters, ReadingCentres: c.ReadingCentres, Grace: c.Grace},
 		Network:  c.Network, Exchange: c.Exchange, Follow: c.Follow,

@@ -28,7 +28,7 @@ func testProfile() *index.Profile {
 	return &index.Profile{
 		Number: 1, Name: "test",
 		Composites: []index.Composite{{Number: 1, Parts: []index.Part{{Field: fieldName}}, Covers: true}},
-		Terms:      []index.Term{{Field: fieldTown, Kind: index.TermExact}},
+		Terms:      []index.TermSpec{{Field: fieldTown, Kind: index.TermExact}},
 	}
 }
 

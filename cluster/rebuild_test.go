@@ -72,7 +72,7 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 func TestRecalledRecordsAreFound(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const lot index.Field = 1
-		profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.Term{{Field: lot, Kind: index.TermExact}}}
+		profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.TermSpec{{Field: lot, Kind: index.TermExact}}}
 		config := testConfig(t.TempDir())
 		config.Shards = 1
 		config.RecallIndex = RecallIndexing{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
@@ -97,7 +97,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 			found, err := n.Search(t.Context(), &index.Query{
 				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
 				Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
-				Owner: &index.Owner{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
+				Owner: &index.SubjectCheck{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
 			}, Freshness{})
 			want := 0
 			for _, of := range given {

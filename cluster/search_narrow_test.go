@@ -15,7 +15,7 @@ import (
 // case.
 func narrowProfile() *index.Profile {
 	profile := testProfile()
-	profile.Terms = append(profile.Terms, index.Term{Field: fieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
+	profile.Terms = append(profile.Terms, index.TermSpec{Field: fieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
 	profile.DocumentVersion = shard.VersionNarrows
 	return profile
 }

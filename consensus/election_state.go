@@ -24,18 +24,18 @@ const stablePromisesKey = "promises" // without a slash, see Leave
 // errLogIncomplete prevents a returning replica from voting until its log is as complete as before its removal.
 var errLogIncomplete = errors.New("consensus: cannot vote until the rebuilt replica has caught up")
 
-// Leave saves a closed replica's term, vote and log position, so that a later replica on the same Log votes safely.
+// SaveElectionState saves a closed replica's term, vote and log position, so that a later replica on the same Log votes safely.
 // Call it before erasing the replica, and preserve the stable values whose keys contain no slash.
-func Leave(log Log) error { return LeaveDiverged(log, LogEnd{}) }
+func SaveElectionState(log Log) error { return SaveDivergedElectionState(log, LogEnd{}) }
 
 // LogEnd is a leader's term and last log index.
 type LogEnd struct{ Term, Index uint64 }
 
-// LeaveDiverged is like [Leave] for a replica that stopped with a [DivergedError]. The leader's position must have been
+// SaveDivergedElectionState is like [SaveElectionState] for a replica that stopped with a [DivergedError]. The leader's position must have been
 // read after the replica closed. A leader in a later term soon overtakes the replica's old log. One that reused the
 // same term may have a shorter log, so the saved position is lowered to match; otherwise the replica might never vote
 // again.
-func LeaveDiverged(log Log, leader LogEnd) error {
+func SaveDivergedElectionState(log Log, leader LogEnd) error {
 	owed, err := loadElectionState(log)
 	if err != nil {
 		return err

@@ -102,7 +102,7 @@ func (r *replica) rebuild() {
 		}
 	}
 	r.restart(func() {
-		must(r.net.t, LeaveDiverged(r.log, end))
+		must(r.net.t, SaveDivergedElectionState(r.log, end))
 		r.log, r.machine, r.returned = r.log.erase(), &ledger{}, true
 	})
 }
@@ -141,7 +141,7 @@ func TestLeaveDivergedLowersSavedPosition(t *testing.T) {
 		{LogEnd{last.Term + 1, last.Index - 1}, last.Index},
 	} {
 		left := log.crash()
-		must(t, LeaveDiverged(left, c.leader))
+		must(t, SaveDivergedElectionState(left, c.leader))
 		if p, err := loadElectionState(left); err != nil || p.Last != c.want || p.LastTerm != last.Term || p.Term != last.Term {
 			t.Errorf("leader at %+v: it promises %+v, %v", c.leader, p, err)
 		}

@@ -49,7 +49,7 @@ func (m *membership) Voters() (voters []raft.ServerID, index uint64) {
 }
 
 // AddVoter adds a voter or promotes a learner. Raft never promotes automatically. The caller must first check that the
-// learner has at least the entry that added it, because a returning replica cannot vote before then (see [Leave]). Only
+// learner has at least the entry that added it, because a returning replica cannot vote before then (see [SaveElectionState]). Only
 // the leader can change the configuration, one change at a time.
 //
 // If at is nonzero, the change is rejected unless it equals Members.Index, which makes a delayed change harmless. The

@@ -194,7 +194,7 @@ func (r *replica) comeBack() {
 	r.restart(func() {
 		r.log.slow(0) // simulated time cannot advance while others wait for the lock
 		if !r.net.forgetful {
-			must(r.net.t, Leave(r.log))
+			must(r.net.t, SaveElectionState(r.log))
 		}
 		r.log, r.machine, r.returned = r.log.erase(), &ledger{}, true
 	})

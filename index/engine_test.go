@@ -36,7 +36,7 @@ func person() *Profile {
 			{Number: 6, Parts: []Part{{Field: given}, {Field: past}, {Field: birth}}},
 			{Number: 7, Parts: []Part{{Field: birth}}, Since: 2},
 		},
-		Terms: []Term{
+		Terms: []TermSpec{
 			{Field: family, Kind: TermExact}, {Field: family, Kind: TermPrefix}, {Field: given, Kind: TermExact}, {Field: given, Kind: TermPrefix},
 			{Field: past, Kind: TermExact, PrefixLen: 2}, {Field: sound, Kind: TermExact}, {Field: birth, Kind: TermDate}, {Field: postcode, Kind: TermPrefix},
 			{Field: notes, Kind: TermWords}, {Field: given, Kind: TermWords}, {Field: past, Kind: TermWords, As: given},

@@ -59,15 +59,15 @@ func (q *Query) WithoutEngine() *Query {
 
 // WithoutAdded returns the profile with only its original composites and terms, which every document has.
 func (p *Profile) WithoutAdded() *Profile {
-	if !slices.ContainsFunc(p.Composites, Composite.isAdded) && !slices.ContainsFunc(p.Terms, Term.isAdded) {
+	if !slices.ContainsFunc(p.Composites, Composite.isAdded) && !slices.ContainsFunc(p.Terms, TermSpec.isAdded) {
 		return p
 	}
 	before := *p
 	before.Composites = slices.DeleteFunc(slices.Clone(p.Composites), Composite.isAdded)
-	before.Terms = slices.DeleteFunc(slices.Clone(p.Terms), Term.isAdded)
+	before.Terms = slices.DeleteFunc(slices.Clone(p.Terms), TermSpec.isAdded)
 	return &before
 }
 
 func (c Composite) isAdded() bool { return c.Since > 0 }
 
-func (t Term) isAdded() bool { return t.Since > 0 }
+func (t TermSpec) isAdded() bool { return t.Since > 0 }

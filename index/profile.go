@@ -11,7 +11,7 @@ type Profile struct {
 	// Composites are the composite indexes for predefined lookups.
 	Composites []Composite
 	// Terms lists the fields that bleve indexes.
-	Terms []Term
+	Terms []TermSpec
 	// DocumentVersion is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
 	// regenerated in the background. Until then, old documents and older releases must keep working, so a change may
 	// add values but must not remove any.
@@ -47,8 +47,8 @@ type Part struct {
 	PrefixLen int `json:"First"`
 }
 
-// Term describes how bleve indexes a field.
-type Term struct {
+// TermSpec describes how bleve indexes a field.
+type TermSpec struct {
 	Field Field
 	Kind  TermKind
 	// As, if nonzero, indexes the values under another field. One lookup then serves both fields, and a value in both
@@ -62,7 +62,7 @@ type Term struct {
 }
 
 // field returns the field under which the term is indexed.
-func (t Term) field() Field { return cmp.Or(t.As, t.Field) }
+func (t TermSpec) field() Field { return cmp.Or(t.As, t.Field) }
 
 // TermKind is a way of making terms from a value.
 type TermKind uint8

@@ -58,7 +58,7 @@ type Query struct {
 	// matches, so bleve's results need not be verified.
 	Certain bool
 	// Owner, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
-	Owner *Owner
+	Owner *SubjectCheck
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
@@ -72,9 +72,9 @@ type Query struct {
 	Args []byte
 }
 
-// Owner resolves hits whose documents do not show whether their subject may be disclosed. It is consulted once for each
+// SubjectCheck resolves hits whose documents do not show whether their subject may be disclosed. It is consulted once for each
 // subject with a hit.
-type Owner struct {
+type SubjectCheck struct {
 	// Table is the table that holds the subject's own record.
 	Table uint8
 	// ExceptionField is a posting field that lists the subjects needing special treatment. Once the named Backfill is

@@ -49,7 +49,7 @@ func (p *Profile) termsOf(d Document, add func(string)) {
 }
 
 // of calls add with each term for value.
-func (t Term) of(profile uint8, value string, add func(string)) {
+func (t TermSpec) of(profile uint8, value string, add func(string)) {
 	switch t.Kind {
 	case TermExact:
 		add(term(profile, t.field(), kindExact, Part{PrefixLen: t.PrefixLen}.cut(value)))
@@ -130,7 +130,7 @@ func (p *Profile) require(needed []requirement, c *Criterion) []requirement {
 // kind of term. It returns false if no kind applies.
 func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 	for _, kind := range []TermKind{TermExact, TermDate, TermPrefix, TermWords} {
-		at := slices.IndexFunc(p.Terms, func(t Term) bool { return t.Field == f && t.Kind == kind })
+		at := slices.IndexFunc(p.Terms, func(t TermSpec) bool { return t.Field == f && t.Kind == kind })
 		if at < 0 {
 			continue
 		}

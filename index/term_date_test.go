@@ -22,7 +22,7 @@ func TestDateTermsCoverTheirRange(t *testing.T) {
 			t.Fatalf("%d terms", len(terms))
 		}
 		has := false
-		Term{Field: birth, Kind: TermDate}.of(1, value, func(term string) { has = has || slices.Contains(terms, term) })
+		TermSpec{Field: birth, Kind: TermDate}.of(1, value, func(term string) { has = has || slices.Contains(terms, term) })
 		if !has {
 			t.Fatalf("%s in %s to %s: none of %q", value, bounds[0], bounds[1], terms)
 		}

@@ -213,14 +213,14 @@ func TestViewsOutlastAMerge(t *testing.T) {
 		}
 		return found.Version
 	}
-	old, err := ends.PointView(at)
+	old, err := ends.LazyView(at)
 	r.merge(2, 1)
 	r.must(1, versionWrite(upper(), 2))
 	if _, err := ends.Apply(r.index, 1, []record.Command{{Kind: record.KindMarker}}); err != nil {
 		t.Fatal(err)
 	}
 	r.sortOn(1, func() {})
-	if got := []uint64{version(old, err), version(r.split.shard.AbsorbedShard().View(at)), version(r.split.shard.PointView(r.index))}; !slices.Equal(got, []uint64{1, 1, 2}) {
+	if got := []uint64{version(old, err), version(r.split.shard.AbsorbedShard().View(at)), version(r.split.shard.LazyView(r.index))}; !slices.Equal(got, []uint64{1, 1, 2}) {
 		t.Errorf("the views show the versions %v", got)
 	}
 	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index})

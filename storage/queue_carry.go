@@ -21,15 +21,15 @@ const queueBaseName = "index.continues"
 // maxCarried limits the queue entries that a split or merge passes on. Above it, the slots are reindexed instead.
 const maxCarried = 50_000
 
-// QueueBaseIndex returns the name of the search index that, together with the queue, covers the whole shard. It returns
+// QueueBaseName returns the name of the search index that, together with the queue, covers the whole shard. It returns
 // "" if there is none.
-func (s *Shard) QueueBaseIndex() (string, error) {
+func (s *Shard) QueueBaseName() (string, error) {
 	return readQueueBase(s.db, s.id, s.Bounds().Generation)
 }
 
-// SetQueueBaseIndex sets the name returned by QueueBaseIndex. It has effect only while the shard has the given
+// SetQueueBaseName sets the name returned by QueueBaseName. It has effect only while the shard has the given
 // generation.
-func (s *Shard) SetQueueBaseIndex(name string, generation uint32) error {
+func (s *Shard) SetQueueBaseName(name string, generation uint32) error {
 	return s.SetLocal(queueBaseName, queueBaseValue(name, generation))
 }
 

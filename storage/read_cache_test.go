@@ -77,8 +77,8 @@ func TestCachedAbsenceDoesNotAffectOlderViews(t *testing.T) {
 	expect(before, true)
 }
 
-// A PointView serves cached records even after its index becomes unreadable. Uncached reads may then fail.
-func TestPointView(t *testing.T) {
+// A LazyView serves cached records even after its index becomes unreadable. Uncached reads may then fail.
+func TestLazyView(t *testing.T) {
 	for name, c := range map[string]struct {
 		happens     func(*replica) error
 		kept, other error
@@ -100,7 +100,7 @@ func TestPointView(t *testing.T) {
 			must(t, err)
 			first.Close()
 
-			v, err := r.shard.PointView(2)
+			v, err := r.shard.LazyView(2)
 			must(t, err)
 			defer v.Close()
 			must(t, c.happens(r))

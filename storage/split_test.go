@@ -259,14 +259,14 @@ func TestAViewOutlastsASplit(t *testing.T) {
 	write(1)
 	r.apply(splitCommand(record.KindPrepareSplit, 0, 2))
 	r.sort(func() {})
-	old, err := r.split.shard.PointView(r.index)
+	old, err := r.split.shard.LazyView(r.index)
 	r.apply(splitCommand(record.KindSplit, 0, 2))
 	write(2)
 	r.apply(record.Command{Kind: record.KindCollect, Floor: r.index})
 	if got := version(old, err); got != 1 {
 		t.Errorf("the view from before shows version %d", got)
 	}
-	if got := version(r.split.store.shards[2].PointView(r.index)); got != 2 {
+	if got := version(r.split.store.shards[2].LazyView(r.index)); got != 2 {
 		t.Errorf("the new shard shows version %d", got)
 	}
 }

@@ -18,7 +18,7 @@ type View struct {
 	bounds *Bounds // read before the iterator was created
 	at     uint64
 	epoch  uint64           // read cache epoch when the view was opened
-	it     *pebble.Iterator // created lazily; see PointView
+	it     *pebble.Iterator // created lazily; see LazyView
 	spare  *pebble.Iterator // reusable postings iterator; nil while in use
 	key    []byte           // scratch
 	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
@@ -33,7 +33,7 @@ type View struct {
 // A view reads through one pebble iterator and its clones, so it is unaffected by concurrent garbage collection or a
 // wipe. A pebble snapshot would give the same isolation but would hold back compaction throughout the store.
 func (s *Shard) View(at uint64) (*View, error) {
-	v, err := s.PointView(at)
+	v, err := s.LazyView(at)
 	if err != nil {
 		return nil, err
 	}
@@ -48,9 +48,9 @@ func (s *Shard) View(at uint64) (*View, error) {
 	return v, nil
 }
 
-// PointView is like View but is optimised for reads that hit the record cache. It defers creating the iterator, which
+// LazyView is like View but is optimised for reads that hit the record cache. It defers creating the iterator, which
 // is half the cost of a view, until a read needs it. That read may therefore return [ErrDropped] or [ErrCollected].
-func (s *Shard) PointView(at uint64) (*View, error) {
+func (s *Shard) LazyView(at uint64) (*View, error) {
 	if applied := s.applied.Load(); at > applied {
 		return nil, fmt.Errorf("%w: %d, applied %d", ErrNotApplied, at, applied)
 	}
@@ -73,7 +73,7 @@ func (s *Shard) PointView(at uint64) (*View, error) {
 		return v, nil
 	}
 	if v.Close(); errors.Is(err, errReshaped) {
-		return s.PointView(at)
+		return s.LazyView(at)
 	}
 	return nil, err
 }

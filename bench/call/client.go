@@ -20,8 +20,8 @@ import (
 // Demographics is the base path of the demographics service.
 const Demographics = "/personal-demographics/FHIR/R4"
 
-// maxAnswerBytes is the default response limit, enough for fifty patients.
-const maxAnswerBytes = 8 << 20
+// maxResponseBytes is the default response limit, enough for fifty patients.
+const maxResponseBytes = 8 << 20
 
 // Request is an HTTP request that can be sent to any node.
 type Request struct {
@@ -46,20 +46,20 @@ func Patch(number, version string, body []byte) Request {
 	return r
 }
 
-// Answer is an HTTP response. The zero value means that none arrived.
-type Answer struct {
+// Response is an HTTP response. The zero value means that none arrived.
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Settled reports whether the request's outcome is known. It is unknown after a timeout, a 429 or a server error.
-func (a Answer) Settled() bool {
+// OutcomeKnown reports whether the request's outcome is known. It is unknown after a timeout, a 429 or a server error.
+func (a Response) OutcomeKnown() bool {
 	return a.Status != 0 && a.Status != http.StatusRequestTimeout && a.Status != http.StatusTooManyRequests && a.Status < http.StatusInternalServerError
 }
 
 // Version returns the version in the ETag, or 0.
-func (a Answer) Version() uint64 {
+func (a Response) Version() uint64 {
 	version, err := strconv.ParseUint(strings.Trim(a.Header.Get("ETag"), `W/"`), 10, 64)
 	if err != nil {
 		return 0
@@ -71,7 +71,7 @@ func (a Answer) Version() uint64 {
 const NoAge = time.Duration(-1)
 
 // Age returns the value of the Age header, or NoAge.
-func (a Answer) Age() time.Duration {
+func (a Response) Age() time.Duration {
 	seconds, err := strconv.ParseUint(a.Header.Get("Age"), 10, 31)
 	if err != nil {
 		return NoAge
@@ -80,7 +80,7 @@ func (a Answer) Age() time.Duration {
 }
 
 // Code returns the first error code of an OperationOutcome, or "".
-func (a Answer) Code() string {
+func (a Response) Code() string {
 	code := gjson.GetBytes(a.Body, "issue.0.details.coding.0.code").Str
 	if len(code) > 48 {
 		return ""
@@ -88,8 +88,8 @@ func (a Answer) Code() string {
 	return code
 }
 
-// Found returns the resource with the given id from a searchset.
-func Found(body []byte, id string) (resource gjson.Result, ok bool) {
+// FindResource returns the resource with the given id from a searchset.
+func FindResource(body []byte, id string) (resource gjson.Result, ok bool) {
 	gjson.GetBytes(body, "entry").ForEach(func(_, entry gjson.Result) bool {
 		resource = entry.Get("resource")
 		ok = resource.Get("id").Str == id
@@ -105,22 +105,22 @@ type Client struct {
 	// If Reuse is set, responses share a buffer. A body is then valid until the next call, and calls must not be
 	// concurrent.
 	Reuse bool
-	// MaxAnswer is the number of bytes at which a response is truncated.
-	MaxAnswer int64
-	http      http.Client
-	buffer    bytes.Buffer
+	// MaxResponseBytes is the number of bytes at which a response is truncated.
+	MaxResponseBytes int64
+	http             http.Client
+	buffer           bytes.Buffer
 }
 
-// mostIdle is the number of idle connections kept per node.
-const mostIdle = 8
+// maxIdleConns is the number of idle connections kept per node.
+const maxIdleConns = 8
 
 // NewClient returns a client with the given identity headers and timeout. Zero means no timeout.
 func NewClient(who http.Header, patience time.Duration) *Client {
-	return &Client{Header: who, MaxAnswer: maxAnswerBytes, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: mostIdle, DisableCompression: true}}}
+	return &Client{Header: who, MaxResponseBytes: maxResponseBytes, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns, DisableCompression: true}}}
 }
 
-// DialBy replaces the TCP dialer. Call it before the first request.
-func (c *Client) DialBy(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
+// SetDialer replaces the TCP dialer. Call it before the first request.
+func (c *Client) SetDialer(dial func(ctx context.Context, network, address string) (net.Conn, error)) {
 	c.http.Transport.(*http.Transport).DialContext = dial
 }
 
@@ -129,10 +129,10 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Send sends a request to a host:port without retrying. If a persistent connection breaks, net/http may still retry a
 // read or an unsent request, which appears as one slow call.
-func (c *Client) Send(ctx context.Context, address string, r Request) (Answer, error) {
+func (c *Client) Send(ctx context.Context, address string, r Request) (Response, error) {
 	request, err := http.NewRequestWithContext(ctx, r.Method, "http://"+address+r.Path, bytes.NewReader(r.Body))
 	if err != nil {
-		return Answer{}, withoutURL(err)
+		return Response{}, withoutURL(err)
 	}
 	if r.ID == "" {
 		r.ID = uuid.NewString()
@@ -144,7 +144,7 @@ func (c *Client) Send(ctx context.Context, address string, r Request) (Answer, e
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return Answer{}, withoutURL(err)
+		return Response{}, withoutURL(err)
 	}
 	defer response.Body.Close()
 	buffer := &c.buffer
@@ -152,10 +152,10 @@ func (c *Client) Send(ctx context.Context, address string, r Request) (Answer, e
 		buffer = &bytes.Buffer{}
 	}
 	buffer.Reset()
-	if _, err := buffer.ReadFrom(io.LimitReader(response.Body, c.MaxAnswer)); err != nil {
-		return Answer{}, fmt.Errorf("bench: answer cut off: %w", err)
+	if _, err := buffer.ReadFrom(io.LimitReader(response.Body, c.MaxResponseBytes)); err != nil {
+		return Response{}, fmt.Errorf("bench: answer cut off: %w", err)
 	}
-	return Answer{Status: response.StatusCode, Header: response.Header, Body: buffer.Bytes()}, nil
+	return Response{Status: response.StatusCode, Header: response.Header, Body: buffer.Bytes()}, nil
 }
 
 // withoutURL takes the URL out of an error.

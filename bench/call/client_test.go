@@ -24,7 +24,7 @@ func TestSend(t *testing.T) {
 	var bodies []string
 	for range 2 {
 		a, err := c.Send(t.Context(), server.Listener.Addr().String(), r)
-		if err != nil || a.Version() != 7 || a.Age() != 3*time.Second || !a.Settled() {
+		if err != nil || a.Version() != 7 || a.Age() != 3*time.Second || !a.OutcomeKnown() {
 			t.Fatalf("%+v, %v", a, err)
 		}
 		bodies = append(bodies, string(a.Body))
@@ -39,11 +39,11 @@ func TestSend(t *testing.T) {
 
 func TestSettled(t *testing.T) {
 	for status, want := range map[int]bool{0: false, 200: true, 201: true, 404: true, 408: false, 409: true, 429: false, 500: false, 503: false} {
-		if got := (Answer{Status: status}).Settled(); got != want {
+		if got := (Response{Status: status}).OutcomeKnown(); got != want {
 			t.Errorf("%d: %t", status, got)
 		}
 	}
-	if a := (Answer{}); a.Version() != 0 || a.Age() != NoAge || a.Code() != "" {
+	if a := (Response{}); a.Version() != 0 || a.Age() != NoAge || a.Code() != "" {
 		t.Error("no answer says something")
 	}
 }

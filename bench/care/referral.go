@@ -47,8 +47,8 @@ func (s Service) Register() []call.Request {
 	}
 }
 
-// Of searches for a person's resources of a type at the service: ServiceRequest, Appointment or Encounter.
-func (s Service) Of(number, resourceType string) call.Request {
+// SearchPatient searches for a person's resources of a type at the service: ServiceRequest, Appointment or Encounter.
+func (s Service) SearchPatient(number, resourceType string) call.Request {
 	return s.request(http.MethodGet, "/"+resourceType+"?"+url.Values{"patient:identifier": {numberSystem + "|" + number}}.Encode(), "")
 }
 

@@ -14,25 +14,25 @@ import (
 
 // Client is one concurrent client. A single goroutine calls its methods repeatedly, in the order listed.
 type Client interface {
-	// Draw prepares the next operation. io.EOF stops this client, and any other error stops the run.
-	Draw(ctx context.Context) error
+	// Prepare prepares the next operation. io.EOF stops this client, and any other error stops the run.
+	Prepare(ctx context.Context) error
 	// Send performs the operation. It must apply its own timeout.
 	Send(ctx context.Context) error
-	// Settle checks and records the result of Send. at is the completion time, and took counts from the scheduled
+	// Record checks and records the result of Send. at is the completion time, and took counts from the scheduled
 	// start.
-	Settle(at time.Time, took time.Duration, err error)
+	Record(at time.Time, took time.Duration, err error)
 }
 
-// Paced sets the arrival rate of a run.
-type Paced struct {
+// Pacing sets the arrival rate of a run.
+type Pacing struct {
 	// Rate returns the operations per second at a time since the start. Nil selects a closed loop.
 	Rate func(since time.Duration) float64
 	// Seed draws the arrivals.
 	Seed uint64
 }
 
-// Driven reports how well an open loop kept to its schedule.
-type Driven struct {
+// Stats reports how well an open loop kept to its schedule.
+type Stats struct {
 	// Lateness records how late idle clients started their operations.
 	Lateness outcome.Histogram
 	// Unsent counts the arrivals that were not started before the end.
@@ -42,10 +42,10 @@ type Driven struct {
 // faultPause keeps a closed loop from spinning while no node responds.
 const faultPause = 10 * time.Millisecond
 
-// Run runs the clients for d and waits for operations in flight. An error comes from [Draw] or ctx.
-func Run(ctx context.Context, clients []Client, p Paced, d time.Duration) (Driven, error) {
+// Run runs the clients for d and waits for operations in flight. An error comes from [Prepare] or ctx.
+func Run(ctx context.Context, clients []Client, p Pacing, d time.Duration) (Stats, error) {
 	if p.Rate == nil {
-		return Driven{Lateness: outcome.NewHistogram()}, closed(ctx, clients, d)
+		return Stats{Lateness: outcome.NewHistogram()}, closed(ctx, clients, d)
 	}
 	began := time.Now()
 	return open(ctx, clients, &arrivals{schedule: NewSchedule(p, d), began: began, end: began.Add(d), lateness: outcome.NewHistogram()})
@@ -75,7 +75,7 @@ func unlessDone(err error) error {
 }
 
 func once(ctx context.Context, c Client) error {
-	if err := c.Draw(ctx); err != nil {
+	if err := c.Prepare(ctx); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -84,7 +84,7 @@ func once(ctx context.Context, c Client) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	c.Settle(answered, answered.Sub(began), err)
+	c.Record(answered, answered.Sub(began), err)
 	if err != nil {
 		return wait(ctx, faultPause)
 	}
@@ -92,12 +92,12 @@ func once(ctx context.Context, c Client) error {
 }
 
 // open gives each arrival to the next free client.
-func open(ctx context.Context, clients []Client, a *arrivals) (Driven, error) {
+func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, c := range clients {
 		group.Go(func() error {
 			for {
-				if err := c.Draw(ctx); err != nil {
+				if err := c.Prepare(ctx); err != nil {
 					return unlessDone(err)
 				}
 				due, ok := a.next()
@@ -115,12 +115,12 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Driven, error) {
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
-				c.Settle(answered, answered.Sub(due), err)
+				c.Record(answered, answered.Sub(due), err)
 			}
 		})
 	}
 	err := group.Wait()
-	return Driven{Lateness: a.lateness, Unsent: a.unsent}, err
+	return Stats{Lateness: a.lateness, Unsent: a.unsent}, err
 }
 
 func wait(ctx context.Context, d time.Duration) error {

@@ -18,7 +18,7 @@ type stalling struct {
 	counter    *outcome.Counter
 }
 
-func (s *stalling) Draw(context.Context) error { return nil }
+func (s *stalling) Prepare(context.Context) error { return nil }
 
 func (s *stalling) Send(ctx context.Context) error {
 	if since := time.Since(s.began); since >= s.stall && since < s.end {
@@ -27,16 +27,16 @@ func (s *stalling) Send(ctx context.Context) error {
 	return wait(ctx, time.Millisecond)
 }
 
-func (s *stalling) Settle(at time.Time, took time.Duration, err error) {
+func (s *stalling) Record(at time.Time, took time.Duration, err error) {
 	if err != nil {
 		s.counter.Wrong(at, err.Error(), 1)
 		return
 	}
-	s.counter.Right(at, took, 1)
+	s.counter.Success(at, took, 1)
 }
 
 // seen runs ten seconds with a stall of one in them.
-func seen(t *testing.T, rate func(time.Duration) float64) (outcome.Operation, Driven) {
+func seen(t *testing.T, rate func(time.Duration) float64) (outcome.Operation, Stats) {
 	t.Helper()
 	recorder := outcome.NewRecorder(time.Now())
 	counter := recorder.Counter("read", outcome.KindRead, "")
@@ -45,7 +45,7 @@ func seen(t *testing.T, rate func(time.Duration) float64) (outcome.Operation, Dr
 	for range 4 {
 		clients = append(clients, &stalling{began, 4 * time.Second, 5 * time.Second, counter})
 	}
-	driven, err := Run(t.Context(), clients, Paced{Rate: rate, Seed: 1}, 10*time.Second)
+	driven, err := Run(t.Context(), clients, Pacing{Rate: rate, Seed: 1}, 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestOverloadIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, driven := seen(t, Steady(8000)) // four clients can do 4,000 a second, or less
 		arrived := 0
-		for s := NewSchedule(Paced{Rate: Steady(8000), Seed: 1}, 10*time.Second); ; arrived++ {
+		for s := NewSchedule(Pacing{Rate: Steady(8000), Seed: 1}, 10*time.Second); ; arrived++ {
 			if _, ok := s.Next(); !ok {
 				break
 			}
@@ -113,7 +113,7 @@ func TestOverloadIsCounted(t *testing.T) {
 
 func TestScheduleIsRepeatableAndKeepsItsRate(t *testing.T) {
 	arrivals := func(seed uint64, rate func(time.Duration) float64, d time.Duration) (all []time.Duration) {
-		for s := NewSchedule(Paced{Rate: rate, Seed: seed}, d); ; {
+		for s := NewSchedule(Pacing{Rate: rate, Seed: seed}, d); ; {
 			at, ok := s.Next()
 			if !ok {
 				return all
@@ -154,12 +154,12 @@ func TestScheduleIsRepeatableAndKeepsItsRate(t *testing.T) {
 
 type failing struct{ stalling }
 
-func (*failing) Draw(context.Context) error { return errors.New("nobody") }
+func (*failing) Prepare(context.Context) error { return errors.New("nobody") }
 
 func TestDrawEndsTheRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, rate := range []func(time.Duration) float64{nil, Steady(10)} {
-			if _, err := Run(t.Context(), []Client{&failing{}}, Paced{Rate: rate}, time.Second); err == nil {
+			if _, err := Run(t.Context(), []Client{&failing{}}, Pacing{Rate: rate}, time.Second); err == nil {
 				t.Error("the run goes on")
 			}
 		}

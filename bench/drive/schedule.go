@@ -14,7 +14,7 @@ type Schedule struct {
 }
 
 // NewSchedule returns a schedule of length d.
-func NewSchedule(p Paced, d time.Duration) *Schedule {
+func NewSchedule(p Pacing, d time.Duration) *Schedule {
 	return &Schedule{rate: p.Rate, until: d, dice: rand.New(rand.NewPCG(p.Seed, 0x6172726976616c73))}
 }
 

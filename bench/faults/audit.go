@@ -17,13 +17,13 @@ const AuditTimeout = 20 * time.Second
 func (l *Workload) Audit(ctx context.Context) {
 	err := l.Lab.Recover(ctx)
 	for _, crash := range l.Lab.Crashes() {
-		l.AddFinding(nodeEnded, nil, "%v", crash)
+		l.AddFinding(nodeCrashed, nil, "%v", crash)
 	}
 	if err != nil {
 		l.AddFinding(notHealed, nil, "%v", err)
 		return
 	}
-	if l.Lab.can.operator {
+	if l.Lab.supports.operator {
 		differ, err := l.Lab.CompareReplicas(ctx)
 		if err != nil {
 			l.AddFinding(notHealed, nil, "%v", err)
@@ -37,7 +37,7 @@ func (l *Workload) Audit(ctx context.Context) {
 
 // readAll reads every patient through every node, and compares the results.
 func (l *Workload) readAll(ctx context.Context) {
-	everybody := l.subjects.everybody()
+	everybody := l.subjects.list()
 	bodies := make([][][]byte, len(l.Lab.Nodes))
 	var auditing sync.WaitGroup
 	for i, n := range l.Lab.Nodes {
@@ -62,23 +62,23 @@ func (l *Workload) auditThrough(ctx context.Context, number int, n *Node, everyb
 	defer w.Close()
 	w.Home = n
 	for _, s := range everybody {
-		shown := l.insist(ctx, s, func() (call.Answer, bool) { return w.read(ctx, s) })
+		shown := l.retry(ctx, s, func() (call.Response, bool) { return w.read(ctx, s) })
 		if shown.Version() < s.Newest().Version {
 			l.AddFinding(acknowledgedLost, s, "%s has version %d, and %d was shown", n.ID, shown.Version(), s.Newest().Version)
 		}
 		if family := FamilyOf(shown.Body); family != "" {
-			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, family) })
-			l.insist(ctx, s, func() (a call.Answer, ok bool) { return a, w.searchFor(ctx, s, withWildcard(family)) })
+			l.retry(ctx, s, func() (a call.Response, ok bool) { return a, w.searchFor(ctx, s, family) })
+			l.retry(ctx, s, func() (a call.Response, ok bool) { return a, w.searchFor(ctx, s, withWildcard(family)) })
 		}
 		// A read at a position is served by the node's own replica, if it has one.
-		own := l.insist(ctx, s, func() (call.Answer, bool) { return w.readPositioned(ctx, s) })
+		own := l.retry(ctx, s, func() (call.Response, bool) { return w.readPositioned(ctx, s) })
 		bodies = append(bodies, own.Body)
 	}
 	return bodies
 }
 
-// insist retries ask until it succeeds. A timeout is a finding.
-func (l *Workload) insist(ctx context.Context, s *Subject, ask func() (call.Answer, bool)) call.Answer {
+// retry retries ask until it succeeds. A timeout is a finding.
+func (l *Workload) retry(ctx context.Context, s *Subject, ask func() (call.Response, bool)) call.Response {
 	limit := l.now() + AuditTimeout
 	for {
 		a, ok := ask()

@@ -33,16 +33,16 @@ func NewClient(patience time.Duration) Client {
 }
 
 // SendTo makes one attempt at the given node.
-func (c Client) SendTo(ctx context.Context, n *Node, r call.Request) (call.Answer, error) {
+func (c Client) SendTo(ctx context.Context, n *Node, r call.Request) (call.Response, error) {
 	return c.Send(ctx, n.HTTP, r)
 }
 
 // Retry retries a request with the same request ID until its outcome is known, sending each attempt to the node that
 // next returns. It returns the last response, which is not settled after a timeout, and the number of retries.
-func (c Client) Retry(ctx context.Context, r call.Request, patience, pause time.Duration, next func() *Node) (a call.Answer, again int) {
+func (c Client) Retry(ctx context.Context, r call.Request, patience, pause time.Duration, next func() *Node) (a call.Response, again int) {
 	limit := time.Now().Add(patience)
 	for {
-		if a, _ = c.SendTo(ctx, next(), r); a.Settled() || time.Now().After(limit) || Sleep(ctx, pause) != nil {
+		if a, _ = c.SendTo(ctx, next(), r); a.OutcomeKnown() || time.Now().After(limit) || Sleep(ctx, pause) != nil {
 			return a, again
 		}
 		again++
@@ -115,7 +115,7 @@ func FamilyOf(body []byte) string { return gjson.GetBytes(body, "name.0.family")
 
 // foundIn returns the version and family name of a patient in a searchset.
 func foundIn(body []byte, number string) (version uint64, family string, ok bool) {
-	found, ok := call.Found(body, number)
+	found, ok := call.FindResource(body, number)
 	if !ok {
 		return 0, "", false
 	}

@@ -14,8 +14,8 @@ import (
 // Cluster is a cluster of real processes for benchmarks that bring their own clients. It is safe for concurrent use.
 type Cluster struct{ lab *Lab }
 
-// Place describes a node of a Cluster.
-type Place struct {
+// NodeInfo describes a node of a Cluster.
+type NodeInfo struct {
 	ID, DataCentre string
 	// HTTP, GRPC and Admin are the listening addresses, as host:port.
 	HTTP, GRPC, Admin string
@@ -37,10 +37,10 @@ func StartCluster(ctx context.Context, c Config) (*Cluster, error) {
 	return &Cluster{l}, nil
 }
 
-// Places lists the nodes.
-func (c *Cluster) Places() (places []Place) {
+// Nodes lists the nodes.
+func (c *Cluster) Nodes() (places []NodeInfo) {
 	for _, n := range c.lab.Nodes {
-		places = append(places, Place{ID: n.ID, DataCentre: n.DataCentre, HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Process: n.ProcessID()})
+		places = append(places, NodeInfo{ID: n.ID, DataCentre: n.DataCentre, HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Process: n.ProcessID()})
 	}
 	return places
 }

@@ -17,18 +17,18 @@ import (
 type fault interface {
 	// String names the fault and, once it is injected, its target.
 	String() string
-	do(ctx context.Context, l *Lab) error
+	inject(ctx context.Context, l *Lab) error
 	heal(ctx context.Context, l *Lab) error
 }
 
-// errNobody means that a fault has no available target and is skipped.
-var errNobody = errors.New("faults: no such node is free")
+// errNoTarget means that a fault has no available target and is skipped.
+var errNoTarget = errors.New("faults: no such node is free")
 
 // role selects the target of a fault.
 type role uint8
 
 const (
-	anybody role = iota
+	anyNode role = iota
 	// leader is the node that leads most shards, follower the one that leads fewest.
 	leader
 	follower
@@ -53,8 +53,8 @@ type count struct {
 // note records the current number of faulty nodes. The caller holds v.mu.
 func (v *victims) note() { v.counts = append(v.counts, count{time.Now(), len(v.taken)}) }
 
-// many returns the intervals, relative to began, in which at least the given number of nodes had faults.
-func (v *victims) many(nodes int, began time.Time) (spans []span) {
+// intervalsWithAtLeast returns the intervals, relative to began, in which at least the given number of nodes had faults.
+func (v *victims) intervalsWithAtLeast(nodes int, began time.Time) (spans []span) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for i, c := range v.counts {
@@ -95,7 +95,7 @@ func (l *Lab) choose(ctx context.Context, r role, draw int) []*Node {
 	nodes := slices.Clone(l.Nodes)
 	first := draw % len(nodes)
 	nodes = append(nodes[first:], nodes[:first]...)
-	if r == anybody {
+	if r == anyNode {
 		return nodes
 	}
 	leads := l.Leaders(ctx)
@@ -115,7 +115,7 @@ func (l *Lab) Leaders(ctx context.Context) map[*Node]int {
 	var asking sync.WaitGroup
 	for _, n := range l.Nodes {
 		asking.Go(func() {
-			count := n.leading(ctx)
+			count := n.ledShards(ctx)
 			mu.Lock()
 			defer mu.Unlock()
 			leads[n] = count
@@ -125,8 +125,8 @@ func (l *Lab) Leaders(ctx context.Context) map[*Node]int {
 	return leads
 }
 
-// befall is the target node of a fault, chosen by role.
-type befall struct {
+// faultTarget is the target node of a fault, chosen by role.
+type faultTarget struct {
 	role role
 	draw int
 	// If set, only is the ID of the one node that may be chosen.
@@ -135,93 +135,93 @@ type befall struct {
 }
 
 // take reserves a running node that has no other fault.
-func (b *befall) take(ctx context.Context, l *Lab) error {
+func (b *faultTarget) take(ctx context.Context, l *Lab) error {
 	for _, n := range l.choose(ctx, b.role, b.draw) {
-		if (b.only == "" || b.only == n.ID) && n.answers() && l.victims.take(n) {
+		if (b.only == "" || b.only == n.ID) && n.responsive() && l.victims.take(n) {
 			b.node = n
 			return nil
 		}
 	}
-	return errNobody
+	return errNoTarget
 }
 
-func (b *befall) named(name string) string {
+func (b *faultTarget) named(name string) string {
 	if b.node == nil {
 		return name + " " + b.role.String()
 	}
 	return fmt.Sprintf("%s %v %s", name, b.role, b.node.ID)
 }
 
-// affliction is a fault of one node, defined by the functions that inject and heal it.
-type affliction struct {
-	befall
-	name   string
-	breaks func(l *Lab, n *Node) error
-	mends  func(n *Node) error
+// nodeFault is a fault of one node, defined by the functions that inject and heal it.
+type nodeFault struct {
+	faultTarget
+	name       string
+	injectFunc func(l *Lab, n *Node) error
+	healFunc   func(n *Node) error
 }
 
-func (f *affliction) String() string { return f.named(f.name) }
+func (f *nodeFault) String() string { return f.named(f.name) }
 
-func (f *affliction) do(ctx context.Context, l *Lab) error {
+func (f *nodeFault) inject(ctx context.Context, l *Lab) error {
 	if err := f.take(ctx, l); err != nil {
 		return err
 	}
-	return f.breaks(l, f.node)
+	return f.injectFunc(l, f.node)
 }
 
-func (f *affliction) heal(_ context.Context, l *Lab) error {
+func (f *nodeFault) heal(_ context.Context, l *Lab) error {
 	defer l.victims.release(f.node)
-	return f.mends(f.node)
+	return f.healFunc(f.node)
 }
 
 // kill returns a fault that sends SIGKILL to a node, and restarts it with the same data directory.
-func kill(b befall) fault {
-	return &affliction{b, "kill", func(_ *Lab, n *Node) error { n.Kill(); return nil }, (*Node).Start}
+func kill(b faultTarget) fault {
+	return &nodeFault{b, "kill", func(_ *Lab, n *Node) error { n.Kill(); return nil }, (*Node).Start}
 }
 
 // pause returns a fault that sends SIGSTOP to a node, and later SIGCONT.
-func pause(b befall) fault {
-	return &affliction{b, "pause", func(_ *Lab, n *Node) error { return n.Pause() }, (*Node).Resume}
+func pause(b faultTarget) fault {
+	return &nodeFault{b, "pause", func(_ *Lab, n *Node) error { return n.Pause() }, (*Node).Resume}
 }
 
-// The directions of a cut. With [hears] the node can still receive, and with [speaks] it can still send.
+// The directions of a cut. With [cutOutgoing] the node can still receive, and with [cutIncoming] it can still send.
 const (
-	bothWays = "both ways"
-	hears    = "unheard"
-	speaks   = "deaf"
+	bothWays    = "both ways"
+	cutOutgoing = "unheard"
+	cutIncoming = "deaf"
 )
 
 // cut returns a fault that breaks a node's outgoing traffic, its incoming traffic, or both.
-func cut(b befall, how wan.Cut, way string) fault {
+func cut(b faultTarget, how wan.Cut, way string) fault {
 	var whole func() error
-	return &affliction{b, "cut " + way + " " + how.String(), func(l *Lab, n *Node) (err error) {
-		line := wan.CutLine{From: n.MemberID(), To: wan.Any, Cut: how, BothWays: way == bothWays}
-		if way == speaks {
+	return &nodeFault{b, "cut " + way + " " + how.String(), func(l *Lab, n *Node) (err error) {
+		line := wan.CutRule{From: n.MemberID(), To: wan.Any, Cut: how, BothWays: way == bothWays}
+		if way == cutIncoming {
 			line.From, line.To = wan.Any, n.MemberID()
 		}
-		whole, err = l.Cut([]wan.CutLine{line})
+		whole, err = l.Cut([]wan.CutRule{line})
 		return err
 	}, func(*Node) error { return whole() }}
 }
 
 // badDisk returns a fault that makes a disk slow, hung or nearly full. The node must survive a full disk, and accept
 // writes again when space returns.
-func badDisk(b befall, name string, faults labdisk.Faults) fault {
-	return &affliction{b, name, func(_ *Lab, n *Node) error { return n.SetDisk(faults) }, func(n *Node) error { return n.SetDisk(labdisk.Faults{}) }}
+func badDisk(b faultTarget, name string, faults labdisk.Faults) fault {
+	return &nodeFault{b, name, func(_ *Lab, n *Node) error { return n.SetDisk(faults) }, func(n *Node) error { return n.SetDisk(labdisk.Faults{}) }}
 }
 
-func slowDisk(b befall, delay time.Duration) fault {
+func slowDisk(b faultTarget, delay time.Duration) fault {
 	return badDisk(b, "slow disk", labdisk.Faults{FsyncDelay: labdisk.Duration(delay)})
 }
 
-// leftBytes is the free space of a full disk, too little for any store.
-const leftBytes = 1 << 20
+// fullDiskBytes is the free space of a full disk, too little for any store.
+const fullDiskBytes = 1 << 20
 
 // brokenDisk returns a fault that fails writes without warning. The node may exit, since it must not acknowledge data
 // that it cannot store. Healing restarts it.
-func brokenDisk(b befall, writeError string) fault {
-	return &affliction{b, "broken disk", func(_ *Lab, n *Node) error {
-		n.excuse()
+func brokenDisk(b faultTarget, writeError string) fault {
+	return &nodeFault{b, "broken disk", func(_ *Lab, n *Node) error {
+		n.allowExit()
 		return n.SetDisk(labdisk.Faults{WriteError: writeError})
 	}, func(n *Node) error {
 		n.Kill() // do not trust a process that survived a disk error
@@ -229,15 +229,15 @@ func brokenDisk(b befall, writeError string) fault {
 	}}
 }
 
-// deafLog returns a fault in which the reader of a node's log stalls with a full pipe, or closes it.
-func deafLog(b befall, gone bool) fault {
-	name, breaks := "stalled log", (*words).stall
+// logFault returns a fault in which the reader of a node's log stalls with a full pipe, or closes it.
+func logFault(b faultTarget, gone bool) fault {
+	name, breaks := "stalled log", (*logPipe).stall
 	if gone {
-		name, breaks = "closed log", (*words).leave
+		name, breaks = "closed log", (*logPipe).closeReader
 	}
-	return &affliction{b, name, func(_ *Lab, n *Node) error { return breaks(n.words) }, func(n *Node) error {
-		n.words.goOn()
-		return n.words.hear()
+	return &nodeFault{b, name, func(_ *Lab, n *Node) error { return breaks(n.logPipe) }, func(n *Node) error {
+		n.logPipe.resume()
+		return n.logPipe.startReader()
 	}}
 }
 
@@ -246,9 +246,9 @@ type killAll struct{}
 
 func (*killAll) String() string { return "kill all" }
 
-func (*killAll) do(_ context.Context, l *Lab) error {
+func (*killAll) inject(_ context.Context, l *Lab) error {
 	if !l.victims.take(l.Nodes...) {
-		return errNobody
+		return errNoTarget
 	}
 	var killing sync.WaitGroup
 	for _, n := range l.Nodes {

@@ -107,7 +107,7 @@ type Subject struct {
 	// FirstValue is the value of version 1.
 	FirstValue string
 	// These are the times at which the create was sent and acknowledged.
-	asked, made time.Time
+	createSent, createAcked time.Time
 
 	mu         sync.Mutex
 	known      State

@@ -27,13 +27,13 @@ type Lab struct {
 	Dir    string
 	Config Config
 	Nodes  []*Node
-	// can lists the kinds of fault injection that the binary supports.
-	can capabilities
+	// supports lists the kinds of fault injection that the binary supports.
+	supports capabilities
 
-	// cutting guards the current cuts and links, which mirror the network file that the processes poll.
-	cutting sync.Mutex
-	cuts    []wan.CutLine
-	links   []wan.LinkLine
+	// networkMu guards the current cuts and links, which mirror the network file that the processes poll.
+	networkMu sync.Mutex
+	cuts      []wan.CutRule
+	links     []wan.LinkRule
 	// generation counts the nodes that replaced others.
 	generation int
 
@@ -73,8 +73,8 @@ type capabilities struct {
 	help                string
 }
 
-// known filters flag and value pairs, keeping those that the binary supports.
-func (c capabilities) known(flags []string) (known []string) {
+// supportedFlags filters flag and value pairs, keeping those that the binary supports.
+func (c capabilities) supportedFlags(flags []string) (known []string) {
 	for i := 0; i+1 < len(flags); i += 2 {
 		if strings.Contains(c.help, flags[i]+" ") {
 			known = append(known, flags[i], flags[i+1])
@@ -93,7 +93,7 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 	text := string(out)
 	can := capabilities{wan: strings.Contains(text, "--wan"), disk: strings.Contains(text, "--lab-disk"), help: text}
 	can.wan, can.disk = can.wan && !c.Bare, can.disk && !c.Bare
-	l := &Lab{Dir: dir, Config: c, can: can}
+	l := &Lab{Dir: dir, Config: c, supports: can}
 	for k := range c.Nodes {
 		n, err := newNode(dir, fmt.Sprintf("n%d", k+1))
 		if err != nil {
@@ -105,11 +105,11 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 		n.Binary, n.DataCentre = c.Binary, fmt.Sprintf("dc%d", k%c.centres()+1)
 		mix, err := MixOf(c.Mix)
 		if err == nil && slices.Contains(mix, "log") {
-			if n.words, err = listen(filepath.Join(n.Dir, "log.pipe"), n.logPath()); err != nil {
+			if n.logPipe, err = newLogPipe(filepath.Join(n.Dir, "log.pipe"), n.logPath()); err != nil {
 				return nil, err
 			}
 		}
-		if err := n.become(n.ID, l.arguments(n, n.ID, c.Nodes)); err != nil {
+		if err := n.reset(n.ID, l.arguments(n, n.ID, c.Nodes)); err != nil {
 			return nil, err
 		}
 	}
@@ -120,7 +120,7 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 		return nil, errors.Join(err, l.close())
 	}
 	_, err = l.Status(ctx)
-	l.can.operator = err == nil
+	l.supports.operator = err == nil
 	return l, nil
 }
 
@@ -152,13 +152,13 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.Config.Replicas),
 		"--shards", strconv.Itoa(l.Config.Shards), "--access", "gateway", "--election-timeout", l.Config.ElectionTimeout.String(),
 	}
-	if l.can.wan {
+	if l.supports.wan {
 		arguments = append(arguments, "--wan", l.wanPath())
 	}
-	if l.can.disk {
+	if l.supports.disk {
 		arguments = append(arguments, "--lab-disk", n.disk)
 	}
-	arguments = append([]string{"serve"}, l.can.known(arguments)...)
+	arguments = append([]string{"serve"}, l.supports.supportedFlags(arguments)...)
 	if l.Config.ReadLeases != "" {
 		arguments = append(arguments, "--read-leases="+l.Config.ReadLeases)
 	}
@@ -188,7 +188,7 @@ func (l *Lab) upgrade(ctx context.Context, binary string) error {
 			return err
 		}
 		n.Binary = binary
-		if err := errors.Join(l.StartAll(ctx), l.WaitHealthy(ctx, settledPatience)); err != nil {
+		if err := errors.Join(l.StartAll(ctx), l.WaitHealthy(ctx, settleTimeout)); err != nil {
 			return err
 		}
 	}
@@ -198,15 +198,15 @@ func (l *Lab) upgrade(ctx context.Context, binary string) error {
 // healAll heals all network, disk, pause and log faults.
 func (l *Lab) healAll() error {
 	var faults []error
-	l.cutting.Lock()
+	l.networkMu.Lock()
 	l.cuts = nil
 	faults = append(faults, l.writeCuts())
-	l.cutting.Unlock()
+	l.networkMu.Unlock()
 	for _, n := range l.Nodes {
 		faults = append(faults, n.SetDisk(labdisk.Faults{}), n.Resume())
-		if n.words != nil {
-			n.words.goOn()
-			faults = append(faults, n.words.hear())
+		if n.logPipe != nil {
+			n.logPipe.resume()
+			faults = append(faults, n.logPipe.startReader())
 		}
 	}
 	return errors.Join(faults...)
@@ -235,11 +235,11 @@ func (l *Lab) close() error {
 	return errors.Join(healed, errors.Join(stopping...))
 }
 
-// replaced gives n a new member ID and an empty data directory. If elsewhere is set, it also gets new peer and gossip
+// replaceMember gives n a new member ID and an empty data directory. If elsewhere is set, it also gets new peer and gossip
 // addresses.
-func (l *Lab) replaced(n *Node, elsewhere bool) (member string, err error) {
-	l.cutting.Lock()
-	defer l.cutting.Unlock()
+func (l *Lab) replaceMember(n *Node, elsewhere bool) (member string, err error) {
+	l.networkMu.Lock()
+	defer l.networkMu.Unlock()
 	if elsewhere {
 		row, err := freeport.Reserve(2)
 		if err != nil {
@@ -255,7 +255,7 @@ func (l *Lab) replaced(n *Node, elsewhere bool) (member string, err error) {
 	}
 	l.generation++
 	member = fmt.Sprintf("%s-%d", n.ID, l.generation)
-	if err := n.become(member, l.arguments(n, member, 0)); err != nil {
+	if err := n.reset(member, l.arguments(n, member, 0)); err != nil {
 		return "", err
 	}
 	return member, l.writeCuts()
@@ -270,21 +270,21 @@ func (l *Lab) writeCuts() error {
 	return file.Write(l.wanPath())
 }
 
-// leading returns the number of shards that the node leads, or 0 if it does not respond in time.
-func (n *Node) leading(ctx context.Context) int {
-	if !n.answers() {
+// ledShards returns the number of shards that the node leads, or 0 if it does not respond in time.
+func (n *Node) ledShards(ctx context.Context) int {
+	if !n.responsive() {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	figures, _ := meter.ReadFigures(ctx, n.Admin) // 0 on error
+	figures, _ := meter.ReadMetrics(ctx, n.Admin) // 0 on error
 	return int(figures["vertebra_consensus_leading_shards"])
 }
 
 // RunningNode returns the first node from index k on that is running and not paused.
 func (l *Lab) RunningNode(k int) *Node {
 	for i := range l.Nodes {
-		if n := l.Nodes[(k+i)%len(l.Nodes)]; n.answers() {
+		if n := l.Nodes[(k+i)%len(l.Nodes)]; n.responsive() {
 			return n
 		}
 	}

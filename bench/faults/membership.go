@@ -17,9 +17,9 @@ func (l *Lab) NewNode(dataCentre string) (*Node, error) {
 	}
 	n.Binary, n.DataCentre = l.Config.Binary, dataCentre
 	l.Nodes = append(l.Nodes, n)
-	l.cutting.Lock()
-	defer l.cutting.Unlock()
-	return n, errors.Join(n.become(n.ID, l.arguments(n, n.ID, 0)), l.writeCuts())
+	l.networkMu.Lock()
+	defer l.networkMu.Unlock()
+	return n, errors.Join(n.reset(n.ID, l.arguments(n, n.ID, 0)), l.writeCuts())
 }
 
 // AddNode starts a prepared node and adds it to the cluster.
@@ -34,7 +34,7 @@ func (l *Lab) AddNode(ctx context.Context, n *Node) error {
 	}
 	joining, cancel := context.WithTimeout(ctx, ReadyTimeout)
 	defer cancel()
-	if err := l.insist(joining, "nodes/"+n.ID+"/add", map[string]any{}); err != nil {
+	if err := l.retryCommand(joining, "nodes/"+n.ID+"/add", map[string]any{}); err != nil {
 		return err
 	}
 	return n.WaitReady(ctx)
@@ -42,7 +42,7 @@ func (l *Lab) AddNode(ctx context.Context, n *Node) error {
 
 // RemoveNode drains, removes and stops a node.
 func (l *Lab) RemoveNode(ctx context.Context, n *Node, patience time.Duration) error {
-	if err := l.insist(ctx, "nodes/"+n.ID+"/drain", map[string]any{}); err != nil {
+	if err := l.retryCommand(ctx, "nodes/"+n.ID+"/drain", map[string]any{}); err != nil {
 		return err
 	}
 	err := l.WaitUntil(ctx, patience, n.ID+" is drained", func(s placement.Status) bool {
@@ -52,8 +52,8 @@ func (l *Lab) RemoveNode(ctx context.Context, n *Node, patience time.Duration) e
 	if err != nil {
 		return err
 	}
-	n.excuse() // a removed node exits
-	if err := l.insist(ctx, "nodes/"+n.ID+"/remove", map[string]any{}); err != nil {
+	n.allowExit() // a removed node exits
+	if err := l.retryCommand(ctx, "nodes/"+n.ID+"/remove", map[string]any{}); err != nil {
 		return err
 	}
 	if err := n.Stop(); err != nil {
@@ -72,8 +72,8 @@ func (l *Lab) Standalone(id, dataCentre string) (*Lab, error) {
 		return nil, err
 	}
 	n.Binary, n.DataCentre = l.Config.Binary, dataCentre
-	lone := &Lab{Dir: l.Dir, Config: l.Config, Nodes: []*Node{n}, can: capabilities{help: l.can.help}}
-	if err := n.become(id, lone.arguments(n, id, 1)); err != nil {
+	lone := &Lab{Dir: l.Dir, Config: l.Config, Nodes: []*Node{n}, supports: capabilities{help: l.supports.help}}
+	if err := n.reset(id, lone.arguments(n, id, 1)); err != nil {
 		return nil, errors.Join(err, n.Release())
 	}
 	return lone, nil

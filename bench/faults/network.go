@@ -12,18 +12,18 @@ import (
 	"vertebra/lab/wan"
 )
 
-// Spread replaces the simulated links between the cluster's data centres. Each link has one direction. Without links
+// SetLinks replaces the simulated links between the cluster's data centres. Each link has one direction. Without links
 // there is no added delay. Existing cuts remain.
-func (c *Cluster) Spread(links []measured.Link) error { return c.lab.SetLinks(links) }
+func (c *Cluster) SetLinks(links []measured.Link) error { return c.lab.SetLinks(links) }
 
 // SetLinks replaces the simulated links between data centres.
 func (l *Lab) SetLinks(links []measured.Link) error {
-	lines := make([]wan.LinkLine, len(links))
+	lines := make([]wan.LinkRule, len(links))
 	for i, l := range links {
-		lines[i] = wan.LinkLine{From: l.From, To: l.To, Delay: wan.Duration(spanOf(l.Delay)), Jitter: wan.Duration(spanOf(l.Jitter)), Loss: l.Loss}
+		lines[i] = wan.LinkRule{From: l.From, To: l.To, Delay: wan.Duration(spanOf(l.Delay)), Jitter: wan.Duration(spanOf(l.Jitter)), Loss: l.Loss}
 	}
-	l.cutting.Lock()
-	defer l.cutting.Unlock()
+	l.networkMu.Lock()
+	defer l.networkMu.Unlock()
 	before := l.links
 	l.links = lines
 	if err := l.writeCuts(); err != nil {
@@ -77,13 +77,13 @@ func (l *Lab) centres() (names []string) {
 }
 
 // Cut applies network cuts, and returns a function that heals them.
-func (l *Lab) Cut(lines []wan.CutLine) (heal func() error, err error) {
-	l.cutting.Lock()
-	defer l.cutting.Unlock()
+func (l *Lab) Cut(lines []wan.CutRule) (heal func() error, err error) {
+	l.networkMu.Lock()
+	defer l.networkMu.Unlock()
 	l.cuts = append(l.cuts, lines...)
 	return func() error {
-		l.cutting.Lock()
-		defer l.cutting.Unlock()
+		l.networkMu.Lock()
+		defer l.networkMu.Unlock()
 		for _, line := range lines {
 			if i := slices.Index(l.cuts, line); i >= 0 {
 				l.cuts = slices.Delete(l.cuts, i, i+1)
@@ -97,10 +97,10 @@ func (l *Lab) Cut(lines []wan.CutLine) (heal func() error, err error) {
 func (c *Cluster) Dir() string { return c.lab.Dir }
 
 // CutsOf returns the cuts that stall all traffic to and from a data centre.
-func CutsOf(dataCentre string, all []string) (cuts []wan.CutLine) {
+func CutsOf(dataCentre string, all []string) (cuts []wan.CutRule) {
 	for _, other := range all {
 		if other != dataCentre {
-			cuts = append(cuts, wan.CutLine{From: dataCentre, To: other, Cut: wan.Stall, BothWays: true})
+			cuts = append(cuts, wan.CutRule{From: dataCentre, To: other, Cut: wan.Stall, BothWays: true})
 		}
 	}
 	return cuts

@@ -45,16 +45,16 @@ func Observe(ctx context.Context, c Config, nodes []Endpoint, healed <-chan stru
 	}()
 	load.Work(working)
 	load.readAll(ctx)
-	for _, s := range load.subjects.everybody() {
+	for _, s := range load.subjects.list() {
 		o.Histories = append(o.Histories, History{s.FirstValue, s.born, s.history()})
 	}
 	o.Findings = load.Findings
 	return o, ctx.Err()
 }
 
-// Judge checks the histories, and returns the number of operations and the findings. A check that times out is a
+// Check checks the histories, and returns the number of operations and the findings. A check that times out is a
 // finding.
-func (o Observation) Judge() (operations int, found []Finding) {
+func (o Observation) Check() (operations int, found []Finding) {
 	l := &Workload{kept: map[string]int{}}
 	l.add(o.Findings...)
 	for i, h := range o.Histories {

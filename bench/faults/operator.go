@@ -15,8 +15,8 @@ import (
 	"vertebra/storage/record"
 )
 
-// ErrOperator is returned if an admin request is rejected or gets no response.
-var ErrOperator = errors.New("faults: operator's call")
+// ErrAdminRequest is returned if an admin request is rejected or gets no response.
+var ErrAdminRequest = errors.New("faults: operator's call")
 
 // AdminTimeout bounds an ordinary admin request, and CheckTimeout one that scans all data.
 const (
@@ -39,7 +39,7 @@ func (n *Node) CallAdmin(ctx context.Context, patience time.Duration, method, pa
 	request.Close = true
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrOperator, err)
+		return fmt.Errorf("%w: %w", ErrAdminRequest, err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
@@ -47,16 +47,16 @@ func (n *Node) CallAdmin(ctx context.Context, patience time.Duration, method, pa
 			Error string `json:"error"`
 		}
 		_ = json.NewDecoder(response.Body).Decode(&refusal) // the error text is optional
-		return fmt.Errorf("%w: %s at %s: status %d %s", ErrOperator, path, n.ID, response.StatusCode, refusal.Error)
+		return fmt.Errorf("%w: %s at %s: status %d %s", ErrAdminRequest, path, n.ID, response.StatusCode, refusal.Error)
 	}
 	return read(json.NewDecoder(response.Body))
 }
 
-// ask sends a cluster admin request to each running node until one succeeds.
-func (l *Lab) ask(ctx context.Context, method, path string, body, into any) (err error) {
-	err = ErrOperator
+// callAdmin sends a cluster admin request to each running node until one succeeds.
+func (l *Lab) callAdmin(ctx context.Context, method, path string, body, into any) (err error) {
+	err = ErrAdminRequest
 	for _, n := range l.Nodes {
-		if !n.answers() {
+		if !n.responsive() {
 			continue
 		}
 		if err = n.CallAdmin(ctx, AdminTimeout, method, "/cluster/v1/"+path, body, func(d *json.Decoder) error { return d.Decode(into) }); err == nil {
@@ -68,16 +68,16 @@ func (l *Lab) ask(ctx context.Context, method, path string, body, into any) (err
 
 // Status returns the cluster status from the first node that responds.
 func (l *Lab) Status(ctx context.Context) (s placement.Status, err error) {
-	return s, l.ask(ctx, http.MethodGet, "status", nil, &s)
+	return s, l.callAdmin(ctx, http.MethodGet, "status", nil, &s)
 }
 
 // Command sends a cluster admin command and discards the response.
 func (l *Lab) Command(ctx context.Context, path string, body any) error {
-	return l.ask(ctx, http.MethodPost, path, body, &struct{}{})
+	return l.callAdmin(ctx, http.MethodPost, path, body, &struct{}{})
 }
 
-// insist retries an admin command until it succeeds or ctx is done.
-func (l *Lab) insist(ctx context.Context, path string, body any) error {
+// retryCommand retries an admin command until it succeeds or ctx is done.
+func (l *Lab) retryCommand(ctx context.Context, path string, body any) error {
 	for {
 		err := l.Command(ctx, path, body)
 		if err == nil {
@@ -94,9 +94,9 @@ func (l *Lab) WaitHealthy(ctx context.Context, patience time.Duration) error {
 	return l.WaitUntil(ctx, patience, "all is well", func(s placement.Status) bool { return s.Healthy && s.Settled })
 }
 
-// steadyLooks is the number of consecutive polls that must agree, since a node may not yet know of a change started at
+// stablePolls is the number of consecutive polls that must agree, since a node may not yet know of a change started at
 // another.
-const steadyLooks = 3
+const stablePolls = 3
 
 // WaitUntil waits until the cluster status satisfies a condition for several consecutive polls.
 func (l *Lab) WaitUntil(ctx context.Context, patience time.Duration, wanted string, is func(placement.Status) bool) error {
@@ -113,7 +113,7 @@ func (l *Lab) WaitUntil(ctx context.Context, patience time.Duration, wanted stri
 		if err == nil {
 			last = now.Text()
 		}
-		if looks >= steadyLooks {
+		if looks >= stablePolls {
 			return nil
 		}
 		if Sleep(ctx, 250*time.Millisecond) != nil {
@@ -135,19 +135,19 @@ type transfer struct{ draw int }
 
 func (f *transfer) String() string { return "transfer" }
 
-func (f *transfer) do(ctx context.Context, l *Lab) error {
+func (f *transfer) inject(ctx context.Context, l *Lab) error {
 	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) == 0 {
-		return errNobody // no node responds
+		return errNoTarget // no node responds
 	}
 	shard := status.Shards[f.draw%len(status.Shards)]
 	others := slices.DeleteFunc(holders(shard), func(node string) bool { return node == shard.Leader })
 	if len(others) == 0 {
-		return errNobody
+		return errNoTarget
 	}
 	to := others[f.draw/len(status.Shards)%len(others)]
 	if l.Command(ctx, fmt.Sprintf("shards/%d/transfer", shard.ID), map[string]string{"to": to}) != nil {
-		return errNobody // rejected in the current state
+		return errNoTarget // rejected in the current state
 	}
 	return nil
 }
@@ -159,10 +159,10 @@ type move struct{ draw int }
 
 func (f *move) String() string { return "move" }
 
-func (f *move) do(ctx context.Context, l *Lab) error {
+func (f *move) inject(ctx context.Context, l *Lab) error {
 	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) == 0 {
-		return errNobody
+		return errNoTarget
 	}
 	for i := range status.Shards {
 		shard := status.Shards[(f.draw+i)%len(status.Shards)]
@@ -177,7 +177,7 @@ func (f *move) do(ctx context.Context, l *Lab) error {
 			}
 		}
 	}
-	return errNobody
+	return errNoTarget
 }
 
 func (f *move) heal(context.Context, *Lab) error { return nil }
@@ -189,10 +189,10 @@ const splitFactor = 4
 
 func (f *split) String() string { return "split" }
 
-func (f *split) do(ctx context.Context, l *Lab) error {
+func (f *split) inject(ctx context.Context, l *Lab) error {
 	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) < 2 || len(status.Shards)-1+len(status.Splits) >= splitFactor*l.Config.Shards {
-		return errNobody
+		return errNoTarget
 	}
 	shards := status.Shards[1:]
 	for i := range shards {
@@ -201,7 +201,7 @@ func (f *split) do(ctx context.Context, l *Lab) error {
 			return nil
 		}
 	}
-	return errNobody
+	return errNoTarget
 }
 
 func (f *split) heal(context.Context, *Lab) error { return nil }
@@ -215,18 +215,18 @@ type brokenSplit struct {
 
 func (f *brokenSplit) String() string { return "split and " + f.by.String() }
 
-func (f *brokenSplit) do(ctx context.Context, l *Lab) error {
-	if f.split.do(ctx, l) != nil || Sleep(ctx, f.after) != nil {
-		return errNobody
+func (f *brokenSplit) inject(ctx context.Context, l *Lab) error {
+	if f.split.inject(ctx, l) != nil || Sleep(ctx, f.after) != nil {
+		return errNoTarget
 	}
-	return f.by.do(ctx, l)
+	return f.by.inject(ctx, l)
 }
 
 func (f *brokenSplit) heal(ctx context.Context, l *Lab) error { return f.by.heal(ctx, l) }
 
 // CompareReplicas waits for the cluster to settle, compares the replicas of all shards, and returns the differences.
 func (l *Lab) CompareReplicas(ctx context.Context) (differ []string, err error) {
-	if err := l.WaitHealthy(ctx, settledPatience); err != nil {
+	if err := l.WaitHealthy(ctx, settleTimeout); err != nil {
 		return nil, err
 	}
 	err = l.Nodes[0].CallAdmin(ctx, CheckTimeout, http.MethodPost, "/cluster/v1/check", struct{}{}, func(lines *json.Decoder) error {
@@ -238,13 +238,13 @@ func (l *Lab) CompareReplicas(ctx context.Context) (differ []string, err error) 
 				End    bool     `json:"end"`
 			}
 			if err := lines.Decode(&c); err != nil {
-				return fmt.Errorf("%w: check ended early: %w", ErrOperator, err)
+				return fmt.Errorf("%w: check ended early: %w", ErrAdminRequest, err)
 			}
 			for _, d := range c.Differ {
 				differ = append(differ, fmt.Sprintf("shard %d: %s", c.Shard, d))
 			}
 			if c.Error != "" {
-				return fmt.Errorf("%w: check: shard %d: %s", ErrOperator, c.Shard, c.Error)
+				return fmt.Errorf("%w: check: shard %d: %s", ErrAdminRequest, c.Shard, c.Error)
 			}
 			if c.End {
 				return nil
@@ -254,8 +254,8 @@ func (l *Lab) CompareReplicas(ctx context.Context) (differ []string, err error) 
 	return differ, err
 }
 
-// settledPatience is how long moves may take after everything is healed.
-const settledPatience = 60 * time.Second
+// settleTimeout is how long moves may take after everything is healed.
+const settleTimeout = 60 * time.Second
 
 // Prepare sends a set-up request and checks its status. It does not retry, so call it before injecting faults.
 func Prepare(ctx context.Context, to string, header http.Header, body string, want int) error {

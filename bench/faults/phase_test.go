@@ -55,7 +55,7 @@ func TestPhasesAreComparedWithTheFirst(t *testing.T) {
 	}
 }
 
-func TestNothingSeenIsNoLatency(t *testing.T) {
+func TestEmptyPhaseHasNoLatency(t *testing.T) {
 	p := NewPhaseRecorder("idle")
 	p.End()
 	if got := p.Summary().Reads; got != (Latency{}) {

@@ -32,7 +32,7 @@ type Node struct {
 	Binary    string
 	// If set, words carries the process's log so that log faults can be injected. Otherwise the process writes to the
 	// file directly.
-	words *words
+	logPipe *logPipe
 
 	mu sync.Mutex
 	// member is the current member ID, and arguments its command line.
@@ -54,20 +54,20 @@ type process struct {
 	killed bool
 }
 
-// EndedError reports an unexpected exit of a process.
-type EndedError struct {
+// CrashError reports an unexpected exit of a process.
+type CrashError struct {
 	// Node is the node's ID, and Log the path of its log file.
 	Node, Log string
 	Err       error
 }
 
 // Error implements error.
-func (e *EndedError) Error() string {
+func (e *CrashError) Error() string {
 	return fmt.Sprintf("node %s ended by itself: %v; see %s", e.Node, e.Err, e.Log)
 }
 
 // Unwrap returns the exit error.
-func (e *EndedError) Unwrap() error { return e.Err }
+func (e *CrashError) Unwrap() error { return e.Err }
 
 // DataPath returns the node's data directory.
 func (n *Node) DataPath() string { return filepath.Join(n.Dir, "data") }
@@ -79,9 +79,9 @@ func (n *Node) MemberID() string {
 	return n.member
 }
 
-// become sets the member ID and arguments for the next start, and deletes the data directory. No process may be
+// reset sets the member ID and arguments for the next start, and deletes the data directory. No process may be
 // running.
-func (n *Node) become(member string, arguments []string) error {
+func (n *Node) reset(member string, arguments []string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.member, n.arguments = member, arguments
@@ -91,8 +91,8 @@ func (n *Node) become(member string, arguments []string) error {
 // Release frees the node's ports and log pipe. Call it after the last process has exited.
 func (n *Node) Release() error {
 	err := n.ports.Close()
-	if n.words != nil {
-		err = errors.Join(err, n.words.settle(), n.words.leave())
+	if n.logPipe != nil {
+		err = errors.Join(err, n.logPipe.flush(), n.logPipe.closeReader())
 	}
 	if n.moved != nil {
 		err = errors.Join(err, n.moved.Close())
@@ -153,8 +153,8 @@ func (n *Node) Start() error {
 
 // openLog opens the destination of the process's output.
 func (n *Node) openLog() (*os.File, error) {
-	if n.words != nil {
-		return n.words.open()
+	if n.logPipe != nil {
+		return n.logPipe.open()
 	}
 	return os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 }
@@ -186,8 +186,8 @@ func (n *Node) Kill() {
 	}
 }
 
-// excuse allows the current process to exit without causing a finding.
-func (n *Node) excuse() {
+// allowExit allows the current process to exit without causing a finding.
+func (n *Node) allowExit() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.running() {
@@ -211,15 +211,15 @@ func (n *Node) signal(s syscall.Signal, paused bool) error {
 	return n.process.command.Process.Signal(s)
 }
 
-// answers reports whether the process is running and not paused.
-func (n *Node) answers() bool {
+// responsive reports whether the process is running and not paused.
+func (n *Node) responsive() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.running() && !n.paused
 }
 
-// ended returns an EndedError if the last process exited unexpectedly.
-func (n *Node) ended() error {
+// exitError returns an CrashError if the last process exited unexpectedly.
+func (n *Node) exitError() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.crash()
@@ -230,7 +230,7 @@ func (n *Node) crash() error {
 	if n.process == nil || n.running() || n.process.killed {
 		return nil
 	}
-	return &EndedError{Node: n.ID, Log: n.logPath(), Err: n.process.err}
+	return &CrashError{Node: n.ID, Log: n.logPath(), Err: n.process.err}
 }
 
 // noteCrash records an unexpected exit before the process is replaced. The caller holds n.mu.
@@ -249,8 +249,8 @@ func (n *Node) allCrashes() []error {
 	return n.crashes
 }
 
-// stopPatience bounds a graceful shutdown.
-const stopPatience = 15 * time.Second
+// stopTimeout bounds a graceful shutdown.
+const stopTimeout = 15 * time.Second
 
 // Stop sends SIGTERM, and kills the process if it does not exit in time.
 func (n *Node) Stop() error {
@@ -263,14 +263,14 @@ func (n *Node) Stop() error {
 	p.killed = true // the exit is expected
 	err := p.command.Process.Signal(syscall.SIGTERM)
 	n.mu.Unlock()
-	limit := time.NewTimer(stopPatience)
+	limit := time.NewTimer(stopTimeout)
 	defer limit.Stop()
 	select {
 	case <-p.done:
 		return err
 	case <-limit.C:
 		n.Kill()
-		return fmt.Errorf("faults: node %s did not stop within %v of SIGTERM", n.ID, stopPatience)
+		return fmt.Errorf("faults: node %s did not stop within %v of SIGTERM", n.ID, stopTimeout)
 	}
 }
 
@@ -282,7 +282,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		if n.Ready(ctx) {
 			return nil
 		}
-		if err := n.ended(); err != nil {
+		if err := n.exitError(); err != nil {
 			return err
 		}
 		if err := Sleep(ctx, 20*time.Millisecond); err != nil {

@@ -24,9 +24,9 @@ func (r register) step(o operation) (bool, register) {
 		return r == register{o.Version, o.Got}, r
 	case kindSearch:
 		if o.Version == 0 {
-			return !fits(r.value, o.Value), r
+			return !nameMatches(r.value, o.Value), r
 		}
-		return r == register{o.Version, o.Got}, r // judgeValues checks that the name matches
+		return r == register{o.Version, o.Got}, r // checkValues checks that the name matches
 	}
 	written := register{r.version + 1, o.Value}
 	switch {
@@ -40,8 +40,8 @@ func (r register) step(o operation) (bool, register) {
 	return true, r
 }
 
-// fits reports whether a name matches a search term, which may contain one wildcard.
-func fits(name, wanted string) bool {
+// nameMatches reports whether a name matches a search term, which may contain one wildcard.
+func nameMatches(name, wanted string) bool {
 	front, back, wild := strings.Cut(wanted, "*")
 	if !wild {
 		return name == wanted
@@ -82,20 +82,20 @@ func (o operation) String() string {
 	return fmt.Sprintf("%s: write %s at %d -> %v", o.Node, o.Value, o.Expect, o.Outcome)
 }
 
-// judgePatience bounds Porcupine's check of one history.
-const judgePatience = 20 * time.Second
+// linearizabilityTimeout bounds Porcupine's check of one history.
+const linearizabilityTimeout = 20 * time.Second
 
 // linearizable checks the patient's history with Porcupine.
 func (s *Subject) linearizable() porcupine.CheckResult {
-	return porcupine.CheckOperationsTimeout(model(register{1, s.FirstValue}), s.porcupine(), judgePatience)
+	return porcupine.CheckOperationsTimeout(model(register{1, s.FirstValue}), s.porcupine(), linearizabilityTimeout)
 }
 
-// firstWrong returns the first operation whose response made the history non-linearizable.
-func (s *Subject) firstWrong() operation {
+// firstViolation returns the first operation whose response made the history non-linearizable.
+func (s *Subject) firstViolation() operation {
 	answered := slices.DeleteFunc(byReturn(s.history()), func(o operation) bool { return !o.linearizable() })
 	m := model(register{1, s.FirstValue})
 	at := sort.Search(len(answered)-1, func(last int) bool {
-		return porcupine.CheckOperationsTimeout(m, porcupineOf(until(answered, last)), judgePatience) == porcupine.Illegal
+		return porcupine.CheckOperationsTimeout(m, porcupineOf(until(answered, last)), linearizabilityTimeout) == porcupine.Illegal
 	})
 	return answered[at]
 }

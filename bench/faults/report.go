@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// WriteHead writes the header of the table of runs. The gap and served columns show Result.LongestGap and
+// WriteHeader writes the header of the table of runs. The gap and served columns show Result.LongestGap and
 // Result.ServedGap.
-func WriteHead(w io.Writer) error {
+func WriteHeader(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%-10s %5s %6s %9s %7s %8s %8s %9s %6s %9s %7s %7s  %s\n",
 		"mix", "nodes", "seed", "answered", "per s", "writes", "refused", "ambiguous", "faults", "histories", "gap", "served", "verdict")
 	return err
@@ -21,7 +21,7 @@ func WriteRow(w io.Writer, r Result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-10s %5d %6d %9d %7.0f %8d %8d %9d %6d %9d %7s %7s  %s\n",
 		r.Mix, r.Nodes, r.Seed, r.Answered, r.PerSecond, r.Operations[kindWrite.String()][succeeded.String()],
-		r.count(refused), r.count(ambiguous), len(r.Faults), r.Histories, r.LongestGap.Round(10*time.Millisecond), r.ServedGap.Round(10*time.Millisecond), r.verdictWords())
+		r.count(refused), r.count(ambiguous), len(r.Faults), r.Histories, r.LongestGap.Round(10*time.Millisecond), r.ServedGap.Round(10*time.Millisecond), r.verdictText())
 	if r.Resizing != nil {
 		fmt.Fprintf(&b, "  %v\n", r.Resizing)
 	}
@@ -32,15 +32,15 @@ func WriteRow(w io.Writer, r Result) error {
 	return err
 }
 
-func (r *Result) verdictWords() string {
+func (r *Result) verdictText() string {
 	switch {
 	case r.Verdict == Failed:
 		return fmt.Sprintf("FAILED: %d findings", len(r.Findings))
 	case r.Undecided > 0:
 		return fmt.Sprintf("VOID: %d histories undecided", r.Undecided)
-	case r.Verdict == Void && r.spared() && r.Mix == mixResize:
+	case r.Verdict == Void && r.lacksFaults() && r.Mix == mixResize:
 		return "VOID: the run ended before the last merge"
-	case r.Verdict == Void && r.spared():
+	case r.Verdict == Void && r.lacksFaults():
 		return "VOID: no fault was carried out"
 	case r.Verdict == Void:
 		return fmt.Sprintf("VOID: under %.0f operations a second", r.Minimum)
@@ -88,7 +88,7 @@ func (results Results) WriteText(w io.Writer) error {
 	gaps := map[string][]time.Duration{}
 	for _, r := range results {
 		for _, f := range r.Faults {
-			gaps[f.Sort] = append(gaps[f.Sort], f.LongestGap)
+			gaps[f.Kind] = append(gaps[f.Kind], f.LongestGap)
 		}
 	}
 	fmt.Fprintf(&text, "\n%-32s %6s %12s %12s\n", "faults", "", "median gap", "longest gap")

@@ -42,18 +42,18 @@ func (f *merge) String() string {
 	return "merge and " + f.by.String()
 }
 
-func (f *merge) do(ctx context.Context, l *Lab) error {
+func (f *merge) inject(ctx context.Context, l *Lab) error {
 	status, err := l.Status(ctx)
 	if err != nil || len(status.Shards) < 3 {
-		return errNobody
+		return errNoTarget
 	}
 	if pairs := Neighbours(status); l.Merge(ctx, pairs[f.draw%len(pairs)]) != nil || Sleep(ctx, f.after) != nil {
-		return errNobody
+		return errNoTarget
 	}
 	if f.by == nil {
 		return nil
 	}
-	return f.by.do(ctx, l)
+	return f.by.inject(ctx, l)
 }
 
 func (f *merge) heal(ctx context.Context, l *Lab) error {
@@ -70,9 +70,9 @@ func (resize) String() string { return mixResize }
 
 func (resize) heal(context.Context, *Lab) error { return nil }
 
-// do follows the runbook: it splits the widest shard or merges the narrowest neighbours, and waits for a healthy
+// inject follows the runbook: it splits the widest shard or merges the narrowest neighbours, and waits for a healthy
 // cluster before the next step. The steps are spread over four fifths of the run.
-func (resize) do(ctx context.Context, l *Lab) error {
+func (resize) inject(ctx context.Context, l *Lab) error {
 	first := l.Config.Shards
 	steps := 2 * (splitFactor - 1) * first
 	pace := time.Tick(max(l.Config.Duration*4/5/time.Duration(steps), time.Millisecond))
@@ -99,7 +99,7 @@ func (resize) do(ctx context.Context, l *Lab) error {
 			})
 		}
 		if ctx.Err() != nil {
-			return errNobody
+			return errNoTarget
 		} else if err != nil {
 			return err
 		}
@@ -110,8 +110,8 @@ func (resize) do(ctx context.Context, l *Lab) error {
 	return nil
 }
 
-// Resizing holds the clients' statistics for a run of the resize mix.
-type Resizing struct {
+// ResizeStats holds the clients' statistics for a run of the resize mix.
+type ResizeStats struct {
 	// Took is the time from the first split to the last merge.
 	Took time.Duration `json:"took"`
 	// Failed counts the requests of the whole run whose first attempt got no definite response.
@@ -126,17 +126,17 @@ type Resizing struct {
 }
 
 // String is a line of the report.
-func (r Resizing) String() string {
+func (r ResizeStats) String() string {
 	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %.1f ms before, %.1f ms during (%.1f times), the longest %.0f ms",
 		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed, Milliseconds(r.ReadsBefore), Milliseconds(r.ReadsDuring),
 		Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), Milliseconds(r.Longest))
 }
 
 // resizing sums up the histories around the time of a resize.
-func (l *Workload) resizing(during Fault) *Resizing {
+func (l *Workload) resizing(during Fault) *ResizeStats {
 	var before, meanwhile []time.Duration
 	writes := 0
-	for _, s := range l.subjects.everybody() {
+	for _, s := range l.subjects.list() {
 		for _, o := range s.history() {
 			switch {
 			case o.Call > during.To || o.Outcome != succeeded:
@@ -156,5 +156,5 @@ func (l *Workload) resizing(during Fault) *Resizing {
 		return all[len(all)*99/100]
 	}
 	took := during.To - during.From
-	return &Resizing{took, l.failed.Load(), float64(writes) / took.Seconds(), p99(before), p99(meanwhile), slices.Max(append(meanwhile, 0))}
+	return &ResizeStats{took, l.failed.Load(), float64(writes) / took.Seconds(), p99(before), p99(meanwhile), slices.Max(append(meanwhile, 0))}
 }

@@ -48,7 +48,7 @@ type Result struct {
 	Findings  []Finding `json:"findings"`
 	Verdict   Verdict   `json:"verdict"`
 	// Resizing is set if a run of the resize mix completed its last merge.
-	Resizing *Resizing `json:"resizing,omitempty"`
+	Resizing *ResizeStats `json:"resizing,omitempty"`
 }
 
 // finish computes the statistics and the verdict.
@@ -64,12 +64,12 @@ func (r *Result) finish(l *Workload) {
 		r.Operations[k.String()] = counts
 	}
 	r.PerSecond = float64(r.Answered) / r.Duration.Seconds()
-	everybody := l.subjects.everybody()
+	everybody := l.subjects.list()
 	for i, f := range r.Faults {
 		r.Faults[i].LongestGap = longestGap(everybody, span{f.From, min(f.To+recovery, r.Duration)}, span.length)
 	}
 	voters := l.Config.Replicas
-	outages := l.Lab.victims.many(voters-voters/2, l.Began)
+	outages := l.Lab.victims.intervalsWithAtLeast(voters-voters/2, l.Began)
 	r.LongestGap = longestGap(everybody, span{0, r.Duration}, span.length)
 	r.ServedGap = longestGap(everybody, span{0, r.Duration}, func(gap span) time.Duration {
 		// Subtract the outages, which do not overlap each other.
@@ -83,15 +83,15 @@ func (r *Result) finish(l *Workload) {
 	switch {
 	case len(r.Findings) > 0:
 		r.Verdict = Failed
-	case r.PerSecond < r.Minimum || r.Undecided > 0 || r.spared():
+	case r.PerSecond < r.Minimum || r.Undecided > 0 || r.lacksFaults():
 		r.Verdict = Void
 	default:
 		r.Verdict = Passed
 	}
 }
 
-// spared reports whether the run should have injected faults but injected none.
-func (r *Result) spared() bool { return r.Mix != mixNone && len(r.Faults) == 0 }
+// lacksFaults reports whether the run should have injected faults but injected none.
+func (r *Result) lacksFaults() bool { return r.Mix != mixNone && len(r.Faults) == 0 }
 
 // count returns the number of operations with an outcome.
 func (r *Result) count(o outcome) (total int64) {
@@ -150,8 +150,8 @@ func byReturn(history []operation) []operation {
 	return sorted
 }
 
-// keep saves the patient's history as NDJSON and as a Porcupine visualisation.
-func (s *Subject) keep(dir string) (err error) {
+// saveHistory saves the patient's history as NDJSON and as a Porcupine visualisation.
+func (s *Subject) saveHistory(dir string) (err error) {
 	name := filepath.Join(dir, "subject-"+strconv.Itoa(s.ordinal))
 	file, err := os.Create(name + ".ndjson")
 	if err != nil {
@@ -169,6 +169,6 @@ func (s *Subject) keep(dir string) (err error) {
 		return err
 	}
 	m := model(register{1, s.FirstValue})
-	_, info := porcupine.CheckOperationsVerbose(m, s.porcupine(), judgePatience)
+	_, info := porcupine.CheckOperationsVerbose(m, s.porcupine(), linearizabilityTimeout)
 	return errors.Join(porcupine.Visualize(m, info, picture), picture.Close())
 }

@@ -115,7 +115,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 			return err
 		}
 		load := NewWorkload(l, c)
-		faults, err := load.suffer(ctx, Plan(mix, c.Duration+c.overtime(), c.Seed))
+		faults, err := load.runWithFaults(ctx, Plan(mix, c.Duration+c.overtime(), c.Seed))
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func Run(ctx context.Context, c Config) (r Result, err error) {
 		load.CheckHistories(&r)
 		r.finish(load)
 		l.KeepData = len(r.Findings) > 0
-		return load.keep(l.Dir, &r)
+		return load.saveEvidence(l.Dir, &r)
 	})
 	return r, err
 }
@@ -140,22 +140,22 @@ func (l *Workload) result(faults []Fault) Result {
 	return Result{Nodes: c.Nodes, Seed: c.Seed, Mix: c.Mix, Minimum: c.MinimumLoad, Duration: c.Duration + l.overtime, Answered: l.answered(), Faults: faults}
 }
 
-// SupportedFaults removes from a mix the faults that the binary does not support. It returns ErrUnable if such a fault
+// SupportedFaults removes from a mix the faults that the binary does not support. It returns ErrUnsupported if such a fault
 // was requested by name.
 func (l *Lab) SupportedFaults(mix []string, name string) (able []string, err error) {
 	for _, sort := range mix {
-		lacks := l.can.unable(sort)
+		lacks := l.supports.missingFor(sort)
 		if lacks == "" {
 			able = append(able, sort)
 		} else if sort == name {
-			return nil, fmt.Errorf("%w %s", ErrUnable, lacks)
+			return nil, fmt.Errorf("%w %s", ErrUnsupported, lacks)
 		}
 	}
 	return able, nil
 }
 
-// suffer runs the clients and the fault schedule concurrently until the run is over.
-func (l *Workload) suffer(ctx context.Context, lanes [2][]PlannedFault) (faults []Fault, err error) {
+// runWithFaults runs the clients and the fault schedule concurrently until the run is over.
+func (l *Workload) runWithFaults(ctx context.Context, lanes [2][]PlannedFault) (faults []Fault, err error) {
 	if err := l.CreateSubjects(ctx); err != nil {
 		return nil, err
 	}
@@ -217,9 +217,9 @@ func (l *Workload) Work(ctx context.Context) {
 			defer w.Close()
 			for Sleep(ctx, w.load.Config.Think) == nil {
 				if rest := w.load.Config.Rest; rest != nil {
-					rest(w.dice)
+					rest(w.rng)
 				}
-				if s := w.load.subjects.pick(w.dice); s != nil {
+				if s := w.load.subjects.pick(w.rng); s != nil {
 					w.operate(context.WithoutCancel(ctx), s)
 				}
 			}
@@ -232,7 +232,7 @@ func (l *Workload) Work(ctx context.Context) {
 	for before := int64(0); Sleep(ctx, ProgressInterval) == nil; {
 		answered := l.answered()
 		l.Config.Logf("%v: %d operations answered, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
-			float64(answered-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.everybody()))
+			float64(answered-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.list()))
 		before = answered
 	}
 	working.Wait()
@@ -241,20 +241,20 @@ func (l *Workload) Work(ctx context.Context) {
 // ProgressInterval is the interval between progress messages.
 const ProgressInterval = 5 * time.Second
 
-// judges is the number of histories checked concurrently.
-const judges = 2
+// checkConcurrency is the number of histories checked concurrently.
+const checkConcurrency = 2
 
 // CheckHistories checks every patient's history.
 func (l *Workload) CheckHistories(r *Result) {
 	var mu sync.Mutex
 	var judging errgroup.Group
-	judging.SetLimit(judges)
-	for _, s := range l.subjects.everybody() {
+	judging.SetLimit(checkConcurrency)
+	for _, s := range l.subjects.list() {
 		judging.Go(func() error {
-			found := append(judgeValues(s), judgeFreshness(s)...)
+			found := append(checkValues(s), checkFreshness(s)...)
 			verdict := s.linearizable()
 			if verdict == porcupine.Illegal {
-				found = append(found, Finding{notLinearizable, s.ordinal, fmt.Sprintf("the first of %d that cannot be is %v", len(s.history()), s.firstWrong())})
+				found = append(found, Finding{notLinearizable, s.ordinal, fmt.Sprintf("the first of %d that cannot be is %v", len(s.history()), s.firstViolation())})
 			}
 			l.add(found...)
 			mu.Lock()
@@ -269,8 +269,8 @@ func (l *Workload) CheckHistories(r *Result) {
 	_ = judging.Wait() // none returns an error
 }
 
-// keep saves the nodes' logs and the histories that have findings.
-func (l *Workload) keep(dir string, r *Result) error {
+// saveEvidence saves the nodes' logs and the histories that have findings.
+func (l *Workload) saveEvidence(dir string, r *Result) error {
 	if len(r.Findings) == 0 || l.Config.Out == "" {
 		return nil
 	}
@@ -288,13 +288,13 @@ func (l *Workload) keep(dir string, r *Result) error {
 	}
 	kept := []error{os.WriteFile(filepath.Join(out, "findings"), []byte(lines.String()), 0o600)}
 	for _, n := range l.Lab.Nodes {
-		if n.words != nil {
-			kept = append(kept, n.words.settle())
+		if n.logPipe != nil {
+			kept = append(kept, n.logPipe.flush())
 		}
 		text, err := os.ReadFile(n.logPath())
 		kept = append(kept, err, os.WriteFile(filepath.Join(out, n.ID+".log"), text, 0o600))
 	}
-	everybody := l.subjects.everybody()
+	everybody := l.subjects.list()
 	named := map[int]bool{}
 	for _, f := range r.Findings {
 		if f.Subject >= 0 {
@@ -302,7 +302,7 @@ func (l *Workload) keep(dir string, r *Result) error {
 		}
 	}
 	for ordinal := range named {
-		kept = append(kept, everybody[ordinal].keep(out))
+		kept = append(kept, everybody[ordinal].saveHistory(out))
 	}
 	return errors.Join(kept...)
 }

@@ -89,7 +89,7 @@ func TestANodeStartsBesideADeadShard(t *testing.T) {
 	w := clients.NewWorker(again)
 	defer w.Close()
 	testenv.Eventually(t, "the restarted node answers a read", func() bool {
-		return slices.ContainsFunc(clients.subjects.everybody(), func(s *Subject) bool {
+		return slices.ContainsFunc(clients.subjects.list(), func(s *Subject) bool {
 			_, ok := w.read(t.Context(), s)
 			return ok
 		})
@@ -110,14 +110,14 @@ func TestCloseEndsEveryProcess(t *testing.T) {
 	if err := l.close(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("healed nothing: %v", err)
 	}
-	if n.answers() {
+	if n.responsive() {
 		t.Error("the process goes on")
 		n.Kill()
 	}
 }
 
 // The output directory of a run with findings includes the nodes' logs.
-func TestKeepHasTheLogs(t *testing.T) {
+func TestEvidenceIncludesLogs(t *testing.T) {
 	n, err := newNode(t.TempDir(), "n1")
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestKeepHasTheLogs(t *testing.T) {
 	}
 	out := t.TempDir()
 	l := NewWorkload(&Lab{Nodes: []*Node{n}}, Config{Out: out})
-	if err := l.keep(n.Dir, &Result{Mix: "all", Nodes: 1, Findings: []Finding{{Kind: nodeEnded, Subject: -1}}}); err != nil {
+	if err := l.saveEvidence(n.Dir, &Result{Mix: "all", Nodes: 1, Findings: []Finding{{Kind: nodeCrashed, Subject: -1}}}); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(filepath.Join(out, "all-1-nodes-seed-0", "n1.log")); err != nil || string(text) != "last words" {
@@ -137,7 +137,7 @@ func TestKeepHasTheLogs(t *testing.T) {
 }
 
 // The seed determines the schedule, which covers the whole run.
-func TestPlanIsOfTheSeed(t *testing.T) {
+func TestSeedDeterminesPlan(t *testing.T) {
 	mix, err := MixOf("all")
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestNamesDiffer(t *testing.T) {
 	c, seen := NewNameGenerator(1), map[string]bool{}
 	for range 50_000 {
 		name := c.Name()
-		if seen[name] || !fits(name, withWildcard(name)) {
+		if seen[name] || !nameMatches(name, withWildcard(name)) {
 			t.Fatalf("%s: seen %v", name, seen[name])
 		}
 		seen[name] = true
@@ -192,7 +192,7 @@ func TestNamesDiffer(t *testing.T) {
 
 func TestAnOlderBuildIsNotGivenNewerFlags(t *testing.T) {
 	can := capabilities{help: "      --node-id string   name\n      --peer string      address\n"}
-	got := strings.Join(can.known([]string{"--node-id", "n1", "--peer-window", "3", "--peer", "127.0.0.1:1"}), " ")
+	got := strings.Join(can.supportedFlags([]string{"--node-id", "n1", "--peer-window", "3", "--peer", "127.0.0.1:1"}), " ")
 	if got != "--node-id n1 --peer 127.0.0.1:1" {
 		t.Error(got)
 	}

@@ -22,21 +22,21 @@ type PlannedFault struct {
 	fault       fault
 }
 
-// maker generates random faults of one kind, with their durations.
-type maker struct {
+// faultGenerator generates random faults of one kind, with their durations.
+type faultGenerator struct {
 	sort string
 	draw func(dice *rand.Rand) (fault, time.Duration)
 }
 
-// makers returns a generator for each kind of fault.
-func makers() []maker {
+// faultGenerators returns a generator for each kind of fault.
+func faultGenerators() []faultGenerator {
 	between := func(dice *rand.Rand, low, high time.Duration) time.Duration {
 		return low + time.Duration(dice.Int64N(int64(high-low)))
 	}
-	befalls := func(dice *rand.Rand) befall {
-		return befall{role: role(dice.IntN(3)), draw: dice.IntN(1 << 20)}
+	befalls := func(dice *rand.Rand) faultTarget {
+		return faultTarget{role: role(dice.IntN(3)), draw: dice.IntN(1 << 20)}
 	}
-	return []maker{
+	return []faultGenerator{
 		{"kill", func(dice *rand.Rand) (fault, time.Duration) {
 			return kill(befalls(dice)), between(dice, 0, 2*time.Second)
 		}},
@@ -48,7 +48,7 @@ func makers() []maker {
 		}},
 		{"cut", func(dice *rand.Rand) (fault, time.Duration) {
 			whom, how := befalls(dice), []wan.Cut{wan.Stall, wan.Drop, wan.Reset}[dice.IntN(3)]
-			return cut(whom, how, []string{hears, speaks, bothWays, bothWays}[dice.IntN(4)]), between(dice, 500*time.Millisecond, 5*time.Second)
+			return cut(whom, how, []string{cutOutgoing, cutIncoming, bothWays, bothWays}[dice.IntN(4)]), between(dice, 500*time.Millisecond, 5*time.Second)
 		}},
 		{"disk", func(dice *rand.Rand) (fault, time.Duration) {
 			hold := between(dice, time.Second, 5*time.Second)
@@ -56,7 +56,7 @@ func makers() []maker {
 			case 0:
 				return brokenDisk(befalls(dice), []string{"ENOSPC", "EIO"}[dice.IntN(2)]), hold
 			case 1, 2:
-				left := uint64(leftBytes)
+				left := uint64(fullDiskBytes)
 				return badDisk(befalls(dice), "full disk", labdisk.Faults{AvailableBytes: &left}), hold
 			}
 			return slowDisk(befalls(dice), between(dice, 20*time.Millisecond, 800*time.Millisecond)), hold
@@ -69,13 +69,13 @@ func makers() []maker {
 			return pause(befalls(dice)), between(dice, 5*time.Second, 25*time.Second)
 		}},
 		{"log", func(dice *rand.Rand) (fault, time.Duration) {
-			return deafLog(befalls(dice), dice.IntN(2) == 0), between(dice, 2*time.Second, 12*time.Second)
+			return logFault(befalls(dice), dice.IntN(2) == 0), between(dice, 2*time.Second, 12*time.Second)
 		}},
 		{"old-folder", func(dice *rand.Rand) (fault, time.Duration) {
-			return &oldFolder{befall: befalls(dice)}, between(dice, time.Second, 5*time.Second)
+			return &rollBackData{faultTarget: befalls(dice)}, between(dice, time.Second, 5*time.Second)
 		}},
 		{"empty-folder", func(dice *rand.Rand) (fault, time.Duration) {
-			return &emptyFolder{befalls(dice)}, between(dice, 0, 4*time.Second)
+			return &wipeData{befalls(dice)}, between(dice, 0, 4*time.Second)
 		}},
 		{"transfer", func(dice *rand.Rand) (fault, time.Duration) {
 			return &transfer{draw: dice.IntN(1 << 20)}, between(dice, 0, 500*time.Millisecond)
@@ -128,7 +128,7 @@ func MixOf(name string) ([]string, error) {
 	case "long":
 		return []string{"hang", "hang", "long-pause", "kill", "cut", "move", "transfer"}, nil
 	}
-	if slices.ContainsFunc(makers(), func(m maker) bool { return m.sort == name }) {
+	if slices.ContainsFunc(faultGenerators(), func(m faultGenerator) bool { return m.sort == name }) {
 		return []string{name}, nil
 	}
 	return nil, fmt.Errorf("%w: %q", ErrMix, name)
@@ -137,7 +137,7 @@ func MixOf(name string) ([]string, error) {
 // Mixes lists the names of the mixes of faults, for a command's help.
 func Mixes() []string {
 	names := []string{"all", mixNone, "process", "long", "growth", "reshape", mixResize}
-	for _, m := range makers() {
+	for _, m := range faultGenerators() {
 		names = append(names, m.sort)
 	}
 	return names
@@ -146,11 +146,11 @@ func Mixes() []string {
 // ErrMix is returned for an unknown mix.
 var ErrMix = errors.New("faults: unknown mix")
 
-// ErrUnable is returned if the binary does not support a requested fault.
-var ErrUnable = errors.New("faults: this binary has no")
+// ErrUnsupported is returned if the binary does not support a requested fault.
+var ErrUnsupported = errors.New("faults: this binary has no")
 
-// unable returns the feature that a kind of fault needs and the binary lacks, or "".
-func (c capabilities) unable(sort string) string {
+// missingFor returns the feature that a kind of fault needs and the binary lacks, or "".
+func (c capabilities) missingFor(sort string) string {
 	switch {
 	case sort == "cut" && !c.wan:
 		return "--wan"
@@ -162,8 +162,8 @@ func (c capabilities) unable(sort string) string {
 	return ""
 }
 
-// allCalm is the extra quiet time before all nodes are killed, so that there are recent writes to lose.
-const allCalm = 2 * time.Second
+// killAllDelay is the extra quiet time before all nodes are killed, so that there are recent writes to lose.
+const killAllDelay = 2 * time.Second
 
 // Plan generates a schedule that covers duration. Its two lanes run concurrently, each with one fault at a time.
 func Plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]PlannedFault) {
@@ -179,10 +179,10 @@ func Plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]Planned
 		for covered := time.Duration(0); covered < duration; {
 			p := PlannedFault{after: quiet[lane]/2 + time.Duration(dice.Int64N(int64(quiet[lane])))}
 			sort := mix[dice.IntN(len(mix))]
-			made := makers()[slices.IndexFunc(makers(), func(m maker) bool { return m.sort == sort })]
+			made := faultGenerators()[slices.IndexFunc(faultGenerators(), func(m faultGenerator) bool { return m.sort == sort })]
 			p.fault, p.hold = made.draw(dice)
 			if _, ok := p.fault.(*killAll); ok {
-				p.after += allCalm
+				p.after += killAllDelay
 			}
 			covered += p.after + p.hold
 			lanes[lane] = append(lanes[lane], p)
@@ -193,8 +193,8 @@ func Plan(mix []string, duration time.Duration, seed uint64) (lanes [2][]Planned
 
 // Fault describes a fault that was injected.
 type Fault struct {
-	// Sort names the fault and its target's role. Name also includes the node.
-	Sort string `json:"sort"`
+	// Kind names the fault and its target's role. Name also includes the node.
+	Kind string `json:"sort"`
 	Name string `json:"name"`
 	// From and To are relative to the start of the run.
 	From time.Duration `json:"from"`
@@ -221,13 +221,13 @@ func (l *Lab) RunWithFaults(ctx context.Context, lanes [2][]PlannedFault, began 
 		running.Go(func() error {
 			for _, p := range lane {
 				sort := p.fault.String()
-				was, err := l.suffer(ctx, p.fault, p.after, p.hold, began)
+				was, err := l.injectAndHeal(ctx, p.fault, p.after, p.hold, began)
 				if err != nil {
 					return err
 				}
 				if was != (span{}) {
 					mu.Lock()
-					faults = append(faults, Fault{Sort: sort, Name: p.fault.String(), From: was.from, To: was.to})
+					faults = append(faults, Fault{Kind: sort, Name: p.fault.String(), From: was.from, To: was.to})
 					mu.Unlock()
 				}
 			}
@@ -239,15 +239,15 @@ func (l *Lab) RunWithFaults(ctx context.Context, lanes [2][]PlannedFault, began 
 	return faults, err
 }
 
-// suffer injects a fault after a delay, holds it and heals it. It returns the fault's interval, which is zero if there
+// injectAndHeal injects a fault after a delay, holds it and heals it. It returns the fault's interval, which is zero if there
 // was no target or ctx was done first.
-func (l *Lab) suffer(ctx context.Context, f fault, after, hold time.Duration, began time.Time) (was span, err error) {
+func (l *Lab) injectAndHeal(ctx context.Context, f fault, after, hold time.Duration, began time.Time) (was span, err error) {
 	if Sleep(ctx, after) != nil {
 		return span{}, nil
 	}
 	was.from = time.Since(began)
-	err = f.do(ctx, l)
-	if errors.Is(err, errNobody) {
+	err = f.inject(ctx, l)
+	if errors.Is(err, errNoTarget) {
 		return span{}, nil
 	}
 	if err != nil {

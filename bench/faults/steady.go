@@ -45,7 +45,7 @@ func (l *Workload) writeSteadily(ctx context.Context, first int) {
 			for range due {
 				var batch []*Subject
 				for try := 0; try < 16*SteadyBatch && len(batch) < SteadyBatch && ctx.Err() == nil; try++ {
-					if s := l.subjects.pick(w.dice); s != nil {
+					if s := l.subjects.pick(w.rng); s != nil {
 						if _, taken := busy.LoadOrStore(s, true); !taken {
 							batch = append(batch, s)
 						}
@@ -97,7 +97,7 @@ func (w *Worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, ba
 			o.Outcome = mismatched
 		default:
 			o.Outcome = ambiguous
-			w.load.fail(call.Answer{Status: int(result.GetError().GetHttpStatus()), Body: result.GetError().GetOutcome()})
+			w.load.fail(call.Response{Status: int(result.GetError().GetHttpStatus()), Body: result.GetError().GetOutcome()})
 		}
 		w.end(s, o)
 	}

@@ -41,8 +41,8 @@ func (p *subjects) pick(dice *rand.Rand) *Subject {
 	return p.hot[dice.IntN(len(p.hot))]
 }
 
-// everybody returns all patients of the run. The caller must not modify the slice.
-func (p *subjects) everybody() []*Subject {
+// list returns all patients of the run. The caller must not modify the slice.
+func (p *subjects) list() []*Subject {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.all
@@ -78,13 +78,13 @@ func (s *Subject) retire(now time.Duration) {
 // NameGenerator generates unique names. It is safe for concurrent use.
 type NameGenerator struct {
 	mu    sync.Mutex
-	dice  *rand.Rand
+	rng   *rand.Rand
 	count uint64
 }
 
 // NewNameGenerator returns a generator whose names are determined by seed.
 func NewNameGenerator(seed uint64) *NameGenerator {
-	return &NameGenerator{dice: rand.New(rand.NewPCG(seed, 1))}
+	return &NameGenerator{rng: rand.New(rand.NewPCG(seed, 1))}
 }
 
 // Name returns six random letters, which separate runs against one cluster, followed by a counter in letters, which
@@ -94,9 +94,9 @@ func (c *NameGenerator) Name() string {
 	defer c.mu.Unlock()
 	c.count++
 	const letters = "aeioubdfgklmnprstvz"
-	name := []byte{"BDFGKLMNPRSTV"[c.dice.IntN(13)]}
+	name := []byte{"BDFGKLMNPRSTV"[c.rng.IntN(13)]}
 	for range 5 {
-		name = append(name, letters[c.dice.IntN(len(letters))])
+		name = append(name, letters[c.rng.IntN(len(letters))])
 	}
 	for n := c.count; n > 0; n /= uint64(len(letters)) {
 		name = append(name, letters[n%uint64(len(letters))])
@@ -107,8 +107,8 @@ func (c *NameGenerator) Name() string {
 func (c *NameGenerator) birthDate() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Date(1950, 1, 1+c.dice.IntN(20_000), 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	return time.Date(1950, 1, 1+c.rng.IntN(20_000), 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
 }
 
 // Subjects returns all patients of the workload. The caller must not modify the slice.
-func (l *Workload) Subjects() []*Subject { return l.subjects.everybody() }
+func (l *Workload) Subjects() []*Subject { return l.subjects.list() }

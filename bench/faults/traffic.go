@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// trafficPatience is how long a client retries a request.
-	trafficPatience = 5 * time.Second
+	// trafficTimeout is how long a client retries a request.
+	trafficTimeout = 5 * time.Second
 	// trafficPause is the delay between retries.
 	trafficPause = 25 * time.Millisecond
 	// ReadyInterval is the interval between readiness probes, which imitate a load balancer.
@@ -38,7 +38,7 @@ type Traffic struct {
 	written, Searched []*Subject
 	// Queries holds the search parameters of patients that were loaded from a file.
 	Queries map[*Subject]url.Values
-	coiner  *NameGenerator
+	names   *NameGenerator
 	think   time.Duration
 	seed    uint64
 	working sync.WaitGroup
@@ -50,13 +50,13 @@ type Traffic struct {
 
 // NewTraffic returns clients that pause for think between requests.
 func NewTraffic(seed uint64, think time.Duration) *Traffic {
-	return &Traffic{coiner: NewNameGenerator(seed), think: think, seed: seed}
+	return &Traffic{names: NewNameGenerator(seed), think: think, seed: seed}
 }
 
 // CreatePatients creates patients, half for writes and half for searches.
 func (t *Traffic) CreatePatients(ctx context.Context, l *Lab, count int) error {
 	through := NewWorkload(l, l.Config)
-	through.Names = t.coiner
+	through.Names = t.names
 	people := make([]*Subject, count)
 	making, ctx := errgroup.WithContext(ctx)
 	for maker := range Creators {
@@ -92,7 +92,7 @@ func (t *Traffic) Start(ctx context.Context, first string, nodes []*Node) {
 	count := 0
 	start := func(clients int, operate func(*caller, context.Context)) {
 		for own := range clients {
-			c := &caller{Client: NewClient(RequestTimeout), traffic: t, own: own, unsure: map[*Subject]bool{}, dice: rand.New(rand.NewPCG(t.seed, 200+uint64(count)))}
+			c := &caller{Client: NewClient(RequestTimeout), traffic: t, own: own, unsure: map[*Subject]bool{}, rng: rand.New(rand.NewPCG(t.seed, 200+uint64(count)))}
 			count++
 			t.working.Go(func() {
 				defer c.Close()
@@ -126,8 +126,8 @@ func (t *Traffic) set(n *Node, ready bool) {
 	}
 }
 
-// anyone returns a random ready node, or nil.
-func (t *Traffic) anyone(dice *rand.Rand) *Node {
+// randomReadyNode returns a random ready node, or nil.
+func (t *Traffic) randomReadyNode(dice *rand.Rand) *Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.ready) == 0 {
@@ -168,20 +168,20 @@ type caller struct {
 	Client
 	traffic *Traffic
 	// own is the client's index among those of its kind. Writers use it to partition the patients.
-	own  int
-	dice *rand.Rand
+	own int
+	rng *rand.Rand
 	// unsure marks the patients whose last write failed, so that the version must be read first.
 	unsure map[*Subject]bool
 }
 
 func (c *caller) read(ctx context.Context) {
 	people := c.traffic.written
-	if c.dice.IntN(2) == 0 {
+	if c.rng.IntN(2) == 0 {
 		people = c.traffic.Searched
 	}
-	s := people[c.dice.IntN(len(people))]
+	s := people[c.rng.IntN(len(people))]
 	known := s.Newest().Version
-	c.call(ctx, KindRead, ReadRequest(s), func(a call.Answer) string {
+	c.call(ctx, KindRead, ReadRequest(s), func(a call.Response) string {
 		if a.Version() < known {
 			return "a read that goes back"
 		}
@@ -190,13 +190,13 @@ func (c *caller) read(ctx context.Context) {
 }
 
 func (c *caller) search(ctx context.Context) {
-	s := c.traffic.Searched[c.dice.IntN(len(c.traffic.Searched))]
+	s := c.traffic.Searched[c.rng.IntN(len(c.traffic.Searched))]
 	r := SearchRequest(s, s.FirstValue)
 	if query, other := c.traffic.Queries[s]; other {
 		r = TraceRequest(query)
 	}
-	c.call(ctx, kindSearch, r, func(a call.Answer) string {
-		if _, found := call.Found(a.Body, s.Number); !found {
+	c.call(ctx, kindSearch, r, func(a call.Response) string {
+		if _, found := call.FindResource(a.Body, s.Number); !found {
 			return "a search that does not find"
 		}
 		return ""
@@ -205,16 +205,16 @@ func (c *caller) search(ctx context.Context) {
 
 func (c *caller) write(ctx context.Context) {
 	mine := (len(c.traffic.written) - c.own + steadyWriters - 1) / steadyWriters
-	s := c.traffic.written[c.own+steadyWriters*c.dice.IntN(mine)]
+	s := c.traffic.written[c.own+steadyWriters*c.rng.IntN(mine)]
 	if c.unsure[s] {
-		a, ok := c.call(ctx, KindRead, ReadRequest(s), func(call.Answer) string { return "" })
+		a, ok := c.call(ctx, KindRead, ReadRequest(s), func(call.Response) string { return "" })
 		if !ok {
 			return
 		}
 		s.Observe(State{Version: a.Version()})
 	}
 	expect := s.Newest().Version
-	a, ok := c.call(ctx, kindWrite, WriteRequest(s, expect, c.traffic.coiner.Name()), func(a call.Answer) string {
+	a, ok := c.call(ctx, kindWrite, WriteRequest(s, expect, c.traffic.names.Name()), func(a call.Response) string {
 		if a.Version() != expect+1 {
 			return "a write that makes a wrong version"
 		}
@@ -228,7 +228,7 @@ func (c *caller) write(ctx context.Context) {
 
 // call retries a request at random ready nodes, and records the outcome. judge describes an incorrect response, or
 // returns "".
-func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(call.Answer) string) (call.Answer, bool) {
+func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(call.Response) string) (call.Response, bool) {
 	now, began := c.traffic.phase(), time.Now()
 	for {
 		a, reason, again := c.try(ctx, r)
@@ -239,7 +239,7 @@ func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(ca
 			now.Record(k, time.Since(began))
 			return a, true
 		}
-		if !again || time.Since(began) > trafficPatience {
+		if !again || time.Since(began) > trafficTimeout {
 			now.Fail(k.String() + ": " + reason)
 			return a, false
 		}
@@ -249,8 +249,8 @@ func (c *caller) call(ctx context.Context, k kind, r call.Request, judge func(ca
 }
 
 // try makes one attempt. again reports whether a retry may succeed.
-func (c *caller) try(ctx context.Context, r call.Request) (a call.Answer, reason string, again bool) {
-	n := c.traffic.anyone(c.dice)
+func (c *caller) try(ctx context.Context, r call.Request) (a call.Response, reason string, again bool) {
+	n := c.traffic.randomReadyNode(c.rng)
 	if n == nil {
 		return a, "no node is ready", true
 	}
@@ -261,7 +261,7 @@ func (c *caller) try(ctx context.Context, r call.Request) (a call.Answer, reason
 	case a.Status == http.StatusOK:
 		return a, "", false
 	}
-	return a, fmt.Sprintf("at %s: status %d %s", n.ID, a.Status, a.Code()), !a.Settled()
+	return a, fmt.Sprintf("at %s: status %d %s", n.ID, a.Status, a.Code()), !a.OutcomeKnown()
 }
 
 // WithoutAddress strips the addresses from a network error, so that equal errors are counted together.

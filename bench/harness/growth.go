@@ -22,13 +22,13 @@ type Growth struct {
 	// People lists the sizes in ascending order. All Mixes run at each size.
 	People []int
 	Mixes  []bench.Mix
-	// If set, Asked limits the number of patients requested. A fixed working set separates the cost of size from that
+	// If set, WorkingSet limits the number of patients requested. A fixed working set separates the cost of size from that
 	// of cache misses.
-	Asked int
+	WorkingSet int `json:"Asked"`
 }
 
-// Grown is the result of one mix at one size.
-type Grown struct {
+// GrowthResult is the result of one mix at one size.
+type GrowthResult struct {
 	People int           `json:"people"`
 	Mix    string        `json:"mix"`
 	Phase  outcome.Phase `json:"phase"`
@@ -37,7 +37,7 @@ type Grown struct {
 }
 
 // Grow runs the benchmark and passes each result to the callback. On error it returns the results so far.
-func Grow(ctx context.Context, g Growth, told func(Grown) error) (all []Grown, err error) {
+func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []GrowthResult, err error) {
 	g.Plan.Lab.Bare = true
 	cluster, err := faults.StartCluster(ctx, g.Plan.Lab)
 	if err != nil {
@@ -47,11 +47,11 @@ func Grow(ctx context.Context, g Growth, told func(Grown) error) (all []Grown, e
 	held := 0
 	for _, size := range g.People {
 		began := time.Now()
-		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Crowd.Seed, held, size) }); err != nil {
+		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Load.Seed, held, size) }); err != nil {
 			return all, err
 		}
-		g.Plan.Said(fmt.Sprintf("%d people, %.0f loaded a second", size, float64(size-held)/time.Since(began).Seconds()))
-		if err := rest(ctx, serversOf(cluster), g.Plan.Said); err != nil {
+		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded a second", size, float64(size-held)/time.Since(began).Seconds()))
+		if err := awaitIdle(ctx, serversOf(cluster), g.Plan.OnProgress); err != nil {
 			return all, err
 		}
 		held = size
@@ -82,13 +82,13 @@ func writePeople(w io.Writer, seed uint64, from, to int) error {
 }
 
 // ask runs one mix at the cluster's current size.
-func (g Growth) ask(ctx context.Context, cluster *faults.Cluster, mix bench.Mix, size int) (one Grown, err error) {
+func (g Growth) ask(ctx context.Context, cluster *faults.Cluster, mix bench.Mix, size int) (one GrowthResult, err error) {
 	p := g.Plan
-	p.Crowd.Mix, p.Crowd.People = mix, size
-	if g.Asked > 0 {
-		p.Crowd.People = min(g.Asked, size)
+	p.Load.Mix, p.Load.People = mix, size
+	if g.WorkingSet > 0 {
+		p.Load.People = min(g.WorkingSet, size)
 	}
-	for _, place := range cluster.Places() {
+	for _, place := range cluster.Nodes() {
 		p.Running = append(p.Running, Node{DataCentre: place.DataCentre, HTTP: place.HTTP, GRPC: place.GRPC, Admin: place.Admin})
 	}
 	stage, err := Prepare(ctx, p)
@@ -96,23 +96,23 @@ func (g Growth) ask(ctx context.Context, cluster *faults.Cluster, mix bench.Mix,
 		return one, err
 	}
 	defer func() { err = errors.Join(err, stage.Close()) }()
-	phase, err := stage.Play(ctx, fmt.Sprintf("%d people, %s", size, mix.Name), p.Rate)
+	phase, err := stage.RunPhase(ctx, fmt.Sprintf("%d people, %s", size, mix.Name), p.Rate)
 	if err != nil {
 		return one, err
 	}
-	return Grown{People: size, Mix: mix.Name, Phase: phase, DiskBytes: meter.Folder(cluster.Dir())}, nil
+	return GrowthResult{People: size, Mix: mix.Name, Phase: phase, DiskBytes: meter.DirSize(cluster.Dir())}, nil
 }
 
 const grownFormat = "%10s  %-18s %9s %9s %9s %9s %9s %10s %9s %9s\n"
 
-// WriteGrownHead writes the head of a table that WriteGrown continues.
-func WriteGrownHead(w io.Writer) error {
+// WriteGrowthHeader writes the head of a table that WriteGrowthRow continues.
+func WriteGrowthHeader(w io.Writer) error {
 	_, err := fmt.Fprintf(w, grownFormat, "people", "asked", "ops/s", "p50 ms", "p90 ms", "p99 ms", "wrong", "CPU µs/op", "memory MB", "disk MB")
 	return err
 }
 
-// WriteGrown writes a row for all operations of the mix together.
-func WriteGrown(w io.Writer, g Grown) error {
+// WriteGrowthRow writes a row for all operations of the mix together.
+func WriteGrowthRow(w io.Writer, g GrowthResult) error {
 	latency, memory := g.Phase.Latency(), int64(0)
 	for _, s := range g.Phase.Servers {
 		memory += s.Memory
@@ -120,7 +120,7 @@ func WriteGrown(w io.Writer, g Grown) error {
 	ms := func(percentile float64) string {
 		return fmt.Sprintf("%.3f", float64(latency.At(percentile))/float64(time.Millisecond))
 	}
-	_, err := fmt.Fprintf(w, grownFormat, fmt.Sprint(g.People), g.Mix, fmt.Sprintf("%.0f", float64(g.Phase.Right())/g.Phase.Seconds), ms(50), ms(90), ms(99),
+	_, err := fmt.Fprintf(w, grownFormat, fmt.Sprint(g.People), g.Mix, fmt.Sprintf("%.0f", float64(g.Phase.Successes())/g.Phase.Seconds), ms(50), ms(90), ms(99),
 		fmt.Sprint(g.Phase.Wrong()), fmt.Sprintf("%.1f", outcome.CPUPerOperation(g.Phase)), fmt.Sprint(memory>>20), fmt.Sprint(g.DiskBytes>>20))
 	return err
 }

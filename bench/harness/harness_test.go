@@ -44,7 +44,7 @@ func phase(reads, writes time.Duration, wrong, unsent int64) outcome.Phase {
 }
 
 func TestAim(t *testing.T) {
-	aim := Aim{Reads: 10 * time.Millisecond, Writes: 50 * time.Millisecond}
+	aim := Objective{Reads: 10 * time.Millisecond, Writes: 50 * time.Millisecond}
 	for _, c := range []struct {
 		p    outcome.Phase
 		why  string
@@ -58,7 +58,7 @@ func TestAim(t *testing.T) {
 		{phase(9*time.Millisecond, 51*time.Millisecond, 0, 0), "p99 of writes", false},
 		{outcome.Phase{}, "nothing", false},
 	} {
-		if held, why := aim.Held(c.p); held != c.held || !strings.Contains(why, c.why) {
+		if held, why := aim.Met(c.p); held != c.held || !strings.Contains(why, c.why) {
 			t.Errorf("%t, %q; want %t, %q", held, why, c.held, c.why)
 		}
 	}
@@ -86,11 +86,11 @@ func TestFindings(t *testing.T) {
 
 // The daily curve spans one phase, and the warm-up uses its initial rate.
 func TestPaced(t *testing.T) {
-	mix, err := bench.MixOf(bench.SpineDay)
+	mix, err := bench.LookupMix(bench.SpineDay)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Stage{measure: 24 * time.Second, plan: Plan{Crowd: bench.CrowdSettings{Mix: mix}}}
+	s := &Stage{measure: 24 * time.Second, plan: Plan{Load: bench.LoadSettings{Mix: mix}}}
 	if s.paced(0, time.Second, false).Rate != nil {
 		t.Error("a closed loop has a rate")
 	}

@@ -20,7 +20,7 @@ type Plan struct {
 	// Token is a bearer token for nodes that do not trust gateway headers.
 	Token string
 
-	Crowd bench.CrowdSettings
+	Load bench.LoadSettings `json:"Crowd"`
 	// MaxAge is how old reads may be; 0 is linearizable.
 	MaxAge time.Duration
 	// Rate is the arrival rate per second. Zero selects a closed loop.
@@ -33,10 +33,10 @@ type Plan struct {
 	Settle time.Duration
 	// Links sets the network conditions between data centres after loading.
 	Links []outcome.Link
-	// Breakages are the faults to inject during the first phase.
-	Breakages []faults.Breakage
-	// If set, Said receives progress messages.
-	Said func(line string)
+	// Faults are the faults to inject during the first phase.
+	Faults []faults.FaultSpec `json:"Breakages"`
+	// If set, OnProgress receives progress messages.
+	OnProgress func(line string)
 
 	Environment outcome.Environment
 	Command     []string
@@ -50,13 +50,13 @@ type Node struct {
 
 // settings converts the plan for the result file.
 func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
-	client := string(p.Crowd.Protocol)
-	if p.Crowd.Protocol == bench.Unary {
+	client := string(p.Load.Protocol)
+	if p.Load.Protocol == bench.Unary {
 		client = "unary" // the command-line name
 	}
 	s := outcome.Settings{
-		System: system, Workload: p.Crowd.Mix.Name, Client: client, Clients: p.Crowd.Clients, Rate: p.Rate,
-		People: p.Crowd.People, Seed: p.Crowd.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
+		System: system, Workload: p.Load.Mix.Name, Client: client, Clients: p.Load.Clients, Rate: p.Rate,
+		People: p.Load.People, Seed: p.Load.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
 		Freshness: "linearizable", Links: p.Links, Command: p.Command,
 	}
 	if p.MaxAge > 0 {
@@ -71,7 +71,7 @@ func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 		}
 	}
 	var faults []string
-	for _, b := range p.Breakages {
+	for _, b := range p.Faults {
 		faults = append(faults, fmt.Sprint(b))
 	}
 	s.Faults = strings.Join(faults, ", ")

@@ -8,8 +8,8 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Aim is a latency objective.
-type Aim struct {
+// Objective is a latency objective.
+type Objective struct {
 	// Reads and Writes are p99 limits. Reads includes searches.
 	Reads, Writes time.Duration
 }
@@ -17,10 +17,10 @@ type Aim struct {
 // wrongShare is the highest acceptable error rate.
 const wrongShare = 0.0001
 
-// Held reports whether a phase met both latency limits with no unsent operations and few errors, and if not, why.
-func (a Aim) Held(p outcome.Phase) (held bool, why string) {
+// Met reports whether a phase met both latency limits with no unsent operations and few errors, and if not, why.
+func (a Objective) Met(p outcome.Phase) (held bool, why string) {
 	reads, writes := Latencies(p)
-	count, wrong := p.Right(), p.Wrong()
+	count, wrong := p.Successes(), p.Wrong()
 	switch {
 	case count == 0:
 		return false, "nothing was answered"

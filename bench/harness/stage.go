@@ -23,8 +23,8 @@ type Stage struct {
 	plan     Plan
 	measure  time.Duration   // of a phase
 	cluster  *faults.Cluster // nil for an existing cluster
-	there    []meter.Server  // the nodes of an existing cluster
-	crowd    *bench.Crowd
+	existing []meter.Server  // the nodes of an existing cluster
+	crowd    *bench.LoadGenerator
 	recorder *outcome.Recorder
 	samples  *samples
 	began    time.Time
@@ -35,8 +35,8 @@ type Stage struct {
 
 // Prepare starts the plan's cluster, loads people, and connects clients.
 func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
-	if p.Said == nil {
-		p.Said = func(string) {}
+	if p.OnProgress == nil {
+		p.OnProgress = func(string) {}
 	}
 	s = &Stage{plan: p, measure: p.Measure}
 	defer func() {
@@ -50,7 +50,7 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	}
 	s.began, s.progress = time.Now(), time.Tick(progressEvery)
 	s.recorder = outcome.NewRecorder(s.began)
-	if s.crowd, err = bench.NewCrowd(targets, p.Crowd, s.recorder); err != nil {
+	if s.crowd, err = bench.NewLoadGenerator(targets, p.Load, s.recorder); err != nil {
 		return s, err
 	}
 	if err := s.crowd.OpenServices(ctx, targets[0]); err != nil {
@@ -85,32 +85,32 @@ func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error)
 			t = t.BehindGateway()
 		}
 		targets = append(targets, t)
-		s.there = append(s.there, meter.Server{Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin})
+		s.existing = append(s.existing, meter.Server{Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin})
 	}
 	if targets != nil {
-		return targets, bench.Check(ctx, targets[0], bench.Settings{Patients: s.plan.Crowd.People, Seed: s.plan.Crowd.Seed})
+		return targets, bench.Check(ctx, targets[0], bench.Settings{Patients: s.plan.Load.People, Seed: s.plan.Load.Seed})
 	}
 	lab := s.plan.Lab
-	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Breakages) == 0
+	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Faults) == 0
 	if s.cluster, err = faults.StartCluster(ctx, lab); err != nil {
 		return nil, err
 	}
-	for _, place := range s.cluster.Places() {
+	for _, place := range s.cluster.Nodes() {
 		targets = append(targets, bench.Target{HTTP: place.HTTP, GRPC: place.GRPC, Admin: place.Admin, MaxAge: s.plan.MaxAge, DataCentre: place.DataCentre}.BehindGateway())
 	}
-	if err := s.furnish(ctx); err != nil || len(s.plan.Links) == 0 {
+	if err := s.populate(ctx); err != nil || len(s.plan.Links) == 0 {
 		return targets, err
 	}
-	return targets, s.cluster.Spread(s.plan.Links)
+	return targets, s.cluster.SetLinks(s.plan.Links)
 }
 
-// furnish loads patients, and any other data that the mix needs, into a new cluster.
-func (s *Stage) furnish(ctx context.Context) error {
-	began, mix := time.Now(), s.plan.Crowd.Mix
-	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Crowd) }); err != nil {
+// populate loads patients, and any other data that the mix needs, into a new cluster.
+func (s *Stage) populate(ctx context.Context) error {
+	began, mix := time.Now(), s.plan.Load.Mix
+	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Load) }); err != nil {
 		return err
 	}
-	s.plan.Said(fmt.Sprintf("%d people loaded in %v", s.plan.Crowd.People, time.Since(began).Round(100*time.Millisecond)))
+	s.plan.OnProgress(fmt.Sprintf("%d people loaded in %v", s.plan.Load.People, time.Since(began).Round(100*time.Millisecond)))
 	if mix.NeedsRecords() {
 		if err := s.cluster.Permit(ctx, bench.PointerPermission); err != nil {
 			return err
@@ -122,10 +122,10 @@ func (s *Stage) furnish(ctx context.Context) error {
 		}
 	}
 	const largeLoad = 5000 // smaller runs are quick checks, which the wait would make many times longer
-	if s.plan.Crowd.People >= largeLoad && !meter.AwaitDuplicateChecks(ctx, s.servers(), s.plan.Settle) {
-		s.plan.Said("duplicate checks may still be running")
+	if s.plan.Load.People >= largeLoad && !meter.AwaitDuplicateChecks(ctx, s.servers(), s.plan.Settle) {
+		s.plan.OnProgress("duplicate checks may still be running")
 	}
-	return rest(ctx, s.servers(), s.plan.Said)
+	return awaitIdle(ctx, s.servers(), s.plan.OnProgress)
 }
 
 // fill loads the lines that write writes.
@@ -145,7 +145,7 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 
 // writeLines writes all people, and their records when the mix needs them: people first,
 // since a record needs its person.
-func writeLines(w io.Writer, c bench.CrowdSettings) error {
+func writeLines(w io.Writer, c bench.LoadSettings) error {
 	if err := writePeople(w, c.Seed, 0, c.People); err != nil {
 		return err
 	}
@@ -171,12 +171,12 @@ func writeLines(w io.Writer, c bench.CrowdSettings) error {
 	return buffered.Flush()
 }
 
-// Play warms up and measures one phase, and adds it to the run. A rate of 0 selects a closed loop.
-func (s *Stage) Play(ctx context.Context, name string, rate float64) (outcome.Phase, error) {
-	return s.play(ctx, name, rate, true)
+// RunPhase warms up and measures one phase, and adds it to the run. A rate of 0 selects a closed loop.
+func (s *Stage) RunPhase(ctx context.Context, name string, rate float64) (outcome.Phase, error) {
+	return s.runPhase(ctx, name, rate, true)
 }
 
-func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) (outcome.Phase, error) {
+func (s *Stage) runPhase(ctx context.Context, name string, rate float64, warm bool) (outcome.Phase, error) {
 	var saying sync.WaitGroup
 	played := make(chan struct{})
 	defer func() { close(played); saying.Wait() }()
@@ -187,8 +187,8 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 				return
 			case <-s.progress:
 				now := time.Now()
-				answered, p99, failed := s.recorder.Lately(now)
-				s.plan.Said(fmt.Sprintf("%3.0f s, %s: %d/s answered, worst p99 %.1f ms, %d failed so far", s.recorder.Since(now), name, answered, p99/1000, failed))
+				answered, p99, failed := s.recorder.Progress(now)
+				s.plan.OnProgress(fmt.Sprintf("%3.0f s, %s: %d/s answered, worst p99 %.1f ms, %d failed so far", s.recorder.Since(now), name, answered, p99/1000, failed))
 			}
 		}
 	})
@@ -198,7 +198,7 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 		}
 	}
 	before, ownBefore, began := s.read(ctx), ownCPU(), time.Now()
-	broken := s.breakIt(ctx, began)
+	broken := s.startFaults(ctx, began)
 	s.recorder.Begin()
 	driven, err := drive.Run(ctx, s.crowd.Clients(), s.paced(rate, s.measure, false), s.measure)
 	elapsed := time.Since(began)
@@ -207,7 +207,7 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 	if err = errors.Join(err, broken()); err != nil {
 		return outcome.Phase{}, err
 	}
-	phase := outcome.Phase{Name: name, Began: s.recorder.Since(began), Seconds: elapsed.Seconds(), Rate: rate, Clients: s.plan.Crowd.Clients,
+	phase := outcome.Phase{Name: name, Began: s.recorder.Since(began), Seconds: elapsed.Seconds(), Rate: rate, Clients: s.plan.Load.Clients,
 		Operations: operations, ClientCPU: float64(ownAfter-ownBefore) / float64(time.Microsecond), Unsent: driven.Unsent}
 	if rate > 0 {
 		phase.Lateness = &driven.Lateness
@@ -221,12 +221,12 @@ func (s *Stage) play(ctx context.Context, name string, rate float64, warm bool) 
 
 const progressEvery = 5 * time.Second
 
-// PlayTurns divides the measurement into phases, with a warm-up before the first only.
-func (s *Stage) PlayTurns(ctx context.Context, turns int) error {
+// RunTurns divides the measurement into phases, with a warm-up before the first only.
+func (s *Stage) RunTurns(ctx context.Context, turns int) error {
 	s.measure = s.plan.Measure / time.Duration(turns)
 	for i := range turns {
 		name := fmt.Sprintf("turn %d", i+1)
-		if _, err := s.play(ctx, name, s.plan.Rate, i == 0); err != nil {
+		if _, err := s.runPhase(ctx, name, s.plan.Rate, i == 0); err != nil {
 			return err
 		}
 	}
@@ -234,14 +234,14 @@ func (s *Stage) PlayTurns(ctx context.Context, turns int) error {
 }
 
 // paced returns the pacing of a phase. A warm-up uses the phase's initial rate.
-func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Paced {
-	p := drive.Paced{Seed: s.plan.Crowd.Seed + uint64(len(s.run.Phases))}
+func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Pacing {
+	p := drive.Pacing{Seed: s.plan.Load.Seed + uint64(len(s.run.Phases))}
 	switch {
 	case rate == 0:
 		return p
-	case s.plan.Crowd.Mix.Day && !s.plan.Flat && warmUp:
+	case s.plan.Load.Mix.Day && !s.plan.Flat && warmUp:
 		p.Rate = drive.Steady(drive.Day(rate, s.measure)(0))
-	case s.plan.Crowd.Mix.Day && !s.plan.Flat:
+	case s.plan.Load.Mix.Day && !s.plan.Flat:
 		p.Rate = drive.Day(rate, d)
 	default:
 		p.Rate = drive.Steady(rate)
@@ -249,17 +249,17 @@ func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Paced {
 	return p
 }
 
-// breakIt starts injecting faults in the first phase. The returned function stops them and marks them on the timeline.
-func (s *Stage) breakIt(ctx context.Context, began time.Time) func() error {
-	if len(s.plan.Breakages) == 0 || s.cluster == nil || len(s.run.Phases) > 0 {
+// startFaults starts injecting faults in the first phase. The returned function stops them and marks them on the timeline.
+func (s *Stage) startFaults(ctx context.Context, began time.Time) func() error {
+	if len(s.plan.Faults) == 0 || s.cluster == nil || len(s.run.Phases) > 0 {
 		return func() error { return nil }
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	var marks []outcome.Mark
+	var marks []outcome.FaultMarker
 	ended := make(chan error, 1)
 	go func() {
 		var err error
-		marks, err = s.cluster.Break(ctx, s.plan.Breakages, began)
+		marks, err = s.cluster.InjectFaults(ctx, s.plan.Faults, began)
 		ended <- err
 	}()
 	return func() error {
@@ -283,13 +283,13 @@ func (s *Stage) read(ctx context.Context) (all []meter.Usage) {
 // servers returns the current processes, which change when a fault restarts a node.
 func (s *Stage) servers() []meter.Server {
 	if s.cluster == nil {
-		return s.there
+		return s.existing
 	}
 	return serversOf(s.cluster)
 }
 
 func serversOf(cluster *faults.Cluster) (all []meter.Server) {
-	for _, place := range cluster.Places() {
+	for _, place := range cluster.Nodes() {
 		all = append(all, meter.Server{Name: place.ID, DataCentre: place.DataCentre, Process: place.Process, Admin: place.Admin})
 	}
 	return all

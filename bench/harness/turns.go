@@ -41,7 +41,7 @@ func (i Interleaved) stage(ctx context.Context, plans [2]Plan, runs [2]*outcome.
 		for k := range stages {
 			stage := stages[(k+pair)%2]
 			stage.measure = i.Turn
-			if _, err := stage.play(ctx, fmt.Sprintf("turn %d", pair+1), stage.plan.Rate, pair == 0); err != nil {
+			if _, err := stage.runPhase(ctx, fmt.Sprintf("turn %d", pair+1), stage.plan.Rate, pair == 0); err != nil {
 				return err
 			}
 		}

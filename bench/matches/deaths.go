@@ -43,8 +43,8 @@ func (c Counts) backOffice() string {
 	return fmt.Sprintf("%d (%.2f%%)", left, 100*float64(left)/float64(max(c.Sent, 1)))
 }
 
-// Registered is the result for one kind of registration.
-type Registered struct {
+// RegistrationResult is the result for one kind of registration.
+type RegistrationResult struct {
 	Kind
 	Counts
 	// P50 and P99 measure the time until the response, which waits for the person's record to change.
@@ -52,7 +52,7 @@ type Registered struct {
 }
 
 // String returns a line of the report.
-func (r Registered) String() string {
+func (r RegistrationResult) String() string {
 	return fmt.Sprintf("%-34s %5d sent, %5d matched, %d wrongly, %d identical, back office %14s, %2d cancelled; p50 %v, p99 %v",
 		r.Name, r.Sent, r.Right, r.Wrong, r.Identical, r.backOffice(), r.Cancelled, r.P50, r.P99)
 }
@@ -98,13 +98,13 @@ type registrar struct {
 }
 
 // Deaths sends the given number of registrations from several clients at once, and calls report after each kind.
-func Deaths(ctx context.Context, n Node, registrations, clients int, report func(Registered)) (t Totals, err error) {
+func Deaths(ctx context.Context, n Node, registrations, clients int, report func(RegistrationResult)) (t Totals, err error) {
 	r := &registrar{Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 29))}
 	r.order = r.dice.Perm(n.People)
 	r.client = call.NewClient(http.Header{
 		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}, "Nhsd-Identity-Uuid": {"1"},
 		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8015"}, "Nhsd-Session-Urid": {"1"},
-	}, patience)
+	}, requestTimeout)
 	defer r.client.Close()
 	for _, kind := range kinds() {
 		result, err := r.measure(ctx, kind, registrations*kind.Percent/100, clients)
@@ -122,7 +122,7 @@ func Deaths(ctx context.Context, n Node, registrations, clients int, report func
 }
 
 // measure generates and sends the registrations of one kind.
-func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) (result Registered, err error) {
+func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) (result RegistrationResult, err error) {
 	result.Kind = kind
 	cases := make([]deathCase, count)
 	for i := range cases {

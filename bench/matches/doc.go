@@ -28,8 +28,8 @@ type Node struct {
 	Nonce uint64
 }
 
-// patience is how long one call may take.
-const patience = time.Minute
+// requestTimeout is how long one call may take.
+const requestTimeout = time.Minute
 
 // mistyped deletes, inserts or replaces a letter, or swaps two adjacent ones.
 func mistyped(dice *rand.Rand, name string) string {
@@ -58,7 +58,7 @@ func quantile(times []time.Duration, q float64) time.Duration {
 }
 
 // ask sends a request that has to succeed.
-func ask(ctx context.Context, c *call.Client, address string, r call.Request) (call.Answer, error) {
+func ask(ctx context.Context, c *call.Client, address string, r call.Request) (call.Response, error) {
 	a, err := c.Send(ctx, address, r)
 	if err == nil && a.Status/100 != 2 {
 		err = fmt.Errorf("a %s was answered %d %s", r.Method, a.Status, a.Code())

@@ -19,8 +19,8 @@ import (
 	"vertebra/bench/meter"
 )
 
-// Traced is the result of one batch trace.
-type Traced struct {
+// TraceResult is the result of one batch trace.
+type TraceResult struct {
 	// By is "number" or "misspelt name".
 	By string
 	// Right and Wrong count the correctly and incorrectly matched rows.
@@ -28,14 +28,14 @@ type Traced struct {
 	Took               time.Duration
 	// Idle and Busy are the p99 read latencies before and during the trace.
 	Idle, Busy time.Duration
-	// Grown is the peak growth of the node's memory in bytes.
-	Grown int64
+	// MemoryGrowth is the peak growth of the node's memory in bytes.
+	MemoryGrowth int64
 }
 
 // String is a line of the report.
-func (t Traced) String() string {
+func (t TraceResult) String() string {
 	return fmt.Sprintf("by %-13s %d rows, %d found, %d wrongly; %.0f rows/s; reads' p99 %v, before %v; memory grew by %d MiB",
-		t.By, t.Rows, t.Right, t.Wrong, float64(t.Rows)/t.Took.Seconds(), t.Busy, t.Idle, t.Grown>>20)
+		t.By, t.Rows, t.Right, t.Wrong, float64(t.Rows)/t.Took.Seconds(), t.Busy, t.Idle, t.MemoryGrowth>>20)
 }
 
 const (
@@ -56,14 +56,14 @@ type tracer struct {
 }
 
 // BatchTraces traces one file by NHS number and one by misspelt name, and passes each result to the callback.
-func BatchTraces(ctx context.Context, n Node, rows int, tell func(Traced)) error {
+func BatchTraces(ctx context.Context, n Node, rows int, tell func(TraceResult)) error {
 	t := &tracer{
 		Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 30)),
 		mailbox:   call.Mailbox{ID: fmt.Sprintf("T%08X", uint32(n.Nonce)), Password: uuid.NewString(), Key: uuid.NewString()},
-		owner:     call.NewClient(nil, patience),
-		clinician: call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}}, patience),
+		owner:     call.NewClient(nil, requestTimeout),
+		clinician: call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}}, requestTimeout),
 	}
-	t.owner.MaxAnswer = chunkBytes
+	t.owner.MaxResponseBytes = chunkBytes
 	defer t.owner.Close()
 	defer t.clinician.Close()
 	for _, id := range []string{t.mailbox.ID, traceService} {
@@ -97,8 +97,8 @@ func (t *tracer) file(by string, rows int) []byte {
 	return file
 }
 
-func (t *tracer) trace(ctx context.Context, by string, rows int) (Traced, error) {
-	result, file := Traced{By: by, Rows: rows}, t.file(by, rows)
+func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, error) {
+	result, file := TraceResult{By: by, Rows: rows}, t.file(by, rows)
 	quiet := time.Now().Add(min(time.Duration(rows)*100*time.Microsecond, 20*time.Second))
 	idle, before, err := t.watch(ctx, func() (bool, error) { return time.Now().After(quiet), nil })
 	if err != nil {
@@ -122,7 +122,7 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (Traced, error)
 	if err != nil {
 		return result, err
 	}
-	result.Took, result.Idle, result.Busy, result.Grown = time.Since(began), idle, busy, max(most-before, 0)
+	result.Took, result.Idle, result.Busy, result.MemoryGrowth = time.Since(began), idle, busy, max(most-before, 0)
 	return result, t.judge(ctx, reply, &result)
 }
 
@@ -133,11 +133,11 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 	for pace := time.Tick(readEvery); ; <-pace {
 		read := call.New(http.MethodGet, call.Demographics+"/Patient/"+string(t.Generator.Number(t.dice.IntN(t.People))))
 		began := time.Now()
-		if a, err := t.clinician.Send(ctx, t.HTTP, read); err != nil || !a.Settled() {
+		if a, err := t.clinician.Send(ctx, t.HTTP, read); err != nil || !a.OutcomeKnown() {
 			return 0, 0, errors.Join(err, fmt.Errorf("a read was answered %d", a.Status))
 		}
 		if times = append(times, time.Since(began)); len(times)%200 == 1 {
-			figures, _ := meter.ReadFigures(ctx, t.Admin) // a missed sample is harmless
+			figures, _ := meter.ReadMetrics(ctx, t.Admin) // a missed sample is harmless
 			memory = max(memory, int64(figures["process_resident_memory_bytes"]))
 		}
 		if len(times)%50 == 0 {
@@ -149,7 +149,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 }
 
 // judge downloads a reply, and counts its right and wrong matches.
-func (t *tracer) judge(ctx context.Context, message string, result *Traced) error {
+func (t *tracer) judge(ctx context.Context, message string, result *TraceResult) error {
 	var text []byte
 	for chunk, more := 1, true; more; chunk++ {
 		a, err := t.asOwner(ctx, call.New(http.MethodGet, fmt.Sprint("/inbox/", message, "/", chunk)))
@@ -177,7 +177,7 @@ func (t *tracer) judge(ctx context.Context, message string, result *Traced) erro
 }
 
 // asOwner sends a request whose path is below the mailbox's.
-func (t *tracer) asOwner(ctx context.Context, r call.Request) (call.Answer, error) {
+func (t *tracer) asOwner(ctx context.Context, r call.Request) (call.Response, error) {
 	r.Path = "/messageexchange/" + t.mailbox.ID + r.Path
 	maps.Copy(r.Header, t.mailbox.Owner())
 	return ask(ctx, t.owner, t.HTTP, r)

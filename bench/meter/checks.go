@@ -31,7 +31,7 @@ func AwaitDuplicateChecks(ctx context.Context, nodes []Server, patience time.Dur
 // Timers returns the number of timers that the nodes have run. A node that does not respond counts as none.
 func Timers(ctx context.Context, nodes []Server) (total float64) {
 	for _, node := range nodes {
-		figures, _ := ReadFigures(ctx, node.Admin)
+		figures, _ := ReadMetrics(ctx, node.Admin)
 		total += figures.Sum("vertebra_cluster_timer_lateness_seconds_count")
 	}
 	return total

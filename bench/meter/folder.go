@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Folder returns the total size of the files below dir. It tolerates concurrent changes.
-func Folder(dir string) (bytes int64) {
+// DirSize returns the total size of the files below dir. It tolerates concurrent changes.
+func DirSize(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // gone

@@ -22,8 +22,8 @@ type Usage struct {
 	Process int
 	// CPU and CPUBefore are read after and before the scrape, so that intervals can exclude its cost.
 	CPU, CPUBefore time.Duration
-	// Told reports whether the scrape succeeded. Fsyncs counts log syncs, and Written the bytes written to disk.
-	Told            bool
+	// Scraped reports whether the scrape succeeded. Fsyncs counts log syncs, and Written the bytes written to disk.
+	Scraped         bool
 	Fsyncs, Written int64
 	// Memory is the resident size in bytes.
 	Memory int64
@@ -40,9 +40,9 @@ const (
 // Read returns the server's current usage.
 func (s Server) Read(ctx context.Context) (u Usage) {
 	before, _ := s.CPU()
-	figures, err := ReadFigures(ctx, s.Admin)
+	figures, err := ReadMetrics(ctx, s.Admin)
 	u = Usage{
-		Process: s.Process, Told: err == nil, CPU: time.Duration(figures.Sum(metricCPU) * float64(time.Second)),
+		Process: s.Process, Scraped: err == nil, CPU: time.Duration(figures.Sum(metricCPU) * float64(time.Second)),
 		Memory: int64(figures.Sum(metricMemory)), Fsyncs: int64(figures.Sum(metricFsyncs)), Written: int64(figures.Sum(metricWritten)),
 	}
 	u.CPUBefore = u.CPU
@@ -70,9 +70,9 @@ func (s Server) CPU() (time.Duration, bool) {
 func (s Server) Since(before, after Usage) outcome.Process {
 	p := outcome.Process{Name: s.Name, DataCentre: s.DataCentre, Memory: after.Memory, Restarted: before.Process != after.Process}
 	if p.Restarted {
-		before = Usage{Told: true} // a new process starts from zero
+		before = Usage{Scraped: true} // a new process starts from zero
 	}
-	told := before.Told && after.Told
+	told := before.Scraped && after.Scraped
 	if told || after.Process != 0 {
 		p.CPU = float64(max(after.CPUBefore-before.CPU, 0)) / float64(time.Microsecond)
 	}

@@ -46,10 +46,10 @@ func TestMetricsAreAddedUp(t *testing.T) {
 	defer node.Close()
 	s := Server{Name: "n1", Admin: strings.TrimPrefix(node.URL, "http://")}
 	u := s.Read(t.Context())
-	if want := (Usage{Told: true, CPU: 1500 * time.Millisecond, CPUBefore: 1500 * time.Millisecond, Fsyncs: 7, Written: 1000, Memory: 4096}); u != want {
+	if want := (Usage{Scraped: true, CPU: 1500 * time.Millisecond, CPUBefore: 1500 * time.Millisecond, Fsyncs: 7, Written: 1000, Memory: 4096}); u != want {
 		t.Errorf("read %+v, want %+v", u, want)
 	}
-	p := s.Since(Usage{Told: true, CPU: time.Second, Fsyncs: 5}, u)
+	p := s.Since(Usage{Scraped: true, CPU: time.Second, Fsyncs: 5}, u)
 	if p.CPU != 500_000 || p.Fsyncs != 2 || p.Written != 1000 || p.Name != "n1" {
 		t.Errorf("since: %+v", p)
 	}
@@ -61,8 +61,8 @@ func TestMetricsAreAddedUp(t *testing.T) {
 
 // After a restart, an interval covers only the new process.
 func TestSinceIsOfOneProcess(t *testing.T) {
-	began := Usage{Process: 7, Told: true, CPUBefore: 9 * time.Second, CPU: 10 * time.Second, Fsyncs: 100, Written: 1000}
-	ended := Usage{Process: 7, Told: true, CPUBefore: 12 * time.Second, CPU: 13 * time.Second, Fsyncs: 150, Written: 1800}
+	began := Usage{Process: 7, Scraped: true, CPUBefore: 9 * time.Second, CPU: 10 * time.Second, Fsyncs: 100, Written: 1000}
+	ended := Usage{Process: 7, Scraped: true, CPUBefore: 12 * time.Second, CPU: 13 * time.Second, Fsyncs: 150, Written: 1800}
 	elsewhere := func(u Usage) Usage { u.Process = 0; return u }
 	for _, c := range []struct {
 		name          string
@@ -70,7 +70,7 @@ func TestSinceIsOfOneProcess(t *testing.T) {
 		want          outcome.Process
 	}{
 		{"the readings cost something", began, ended, outcome.Process{CPU: 2e6, Fsyncs: 50, Written: 800}},
-		{"started anew", began, Usage{Process: 8, Told: true, CPUBefore: 11 * time.Second, CPU: 11 * time.Second, Fsyncs: 120, Written: 1100},
+		{"started anew", began, Usage{Process: 8, Scraped: true, CPUBefore: 11 * time.Second, CPU: 11 * time.Second, Fsyncs: 120, Written: 1100},
 			outcome.Process{CPU: 11e6, Fsyncs: 120, Written: 1100, Restarted: true}},
 		{"did not answer at first", Usage{Process: 7, CPU: 10 * time.Second}, ended, outcome.Process{CPU: 2e6}},
 		{"elsewhere", elsewhere(began), elsewhere(ended), outcome.Process{CPU: 2e6, Fsyncs: 50, Written: 800}},
@@ -83,7 +83,7 @@ func TestSinceIsOfOneProcess(t *testing.T) {
 }
 
 func TestFiguresAreSummedOverTheirLabels(t *testing.T) {
-	f, err := parseFigures(strings.NewReader("# HELP a b\na{x=\"1 2\"} 3\na{x=\"2\"} 4\nab 100\n"))
+	f, err := parseMetrics(strings.NewReader("# HELP a b\na{x=\"1 2\"} 3\na{x=\"2\"} 4\nab 100\n"))
 	if err != nil || f.Sum("a") != 7 || f[`a{x="1 2"}`] != 3 {
 		t.Errorf("%v, %v", f, err)
 	}

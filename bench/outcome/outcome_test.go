@@ -16,10 +16,10 @@ var began = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 func runOfTwo() Run {
 	r := NewRecorder(began)
 	c := r.Counter("point-read", KindRead, "dc1")
-	c.Right(began.Add(100*time.Millisecond), time.Second, 1)
+	c.Success(began.Add(100*time.Millisecond), time.Second, 1)
 	r.Begin()
 	for i := range 1000 {
-		c.Right(began.Add(2*time.Second), time.Duration(i+1)*time.Millisecond, 1)
+		c.Success(began.Add(2*time.Second), time.Duration(i+1)*time.Millisecond, 1)
 	}
 	c.Wrong(began.Add(3500*time.Millisecond), "timeout", 2)
 	c.Age(200*time.Millisecond, false)
@@ -29,7 +29,7 @@ func runOfTwo() Run {
 	return Run{
 		Settings: Settings{System: "vertebra", Workload: "reads", Client: "http", Clients: 4, People: 100, Seed: 1, Measure: 3},
 		Phases:   []Phase{phase}, Timeline: Timeline{Operations: r.Series(began.Add(4 * time.Second))},
-		Marks: []Mark{{At: 3.2, Until: 3.9, What: "kill", Where: "n1", Text: "n1 is killed"}},
+		Marks: []FaultMarker{{At: 3.2, Until: 3.9, What: "kill", Where: "n1", Text: "n1 is killed"}},
 	}
 }
 
@@ -120,12 +120,12 @@ func TestLately(t *testing.T) {
 	r := NewRecorder(began)
 	c := r.Counter("read", KindRead, "dc1")
 	c.Wrong(began, "timeout", 1)
-	c.Right(began.Add(time.Second), time.Millisecond, 3)
-	c.Right(began.Add(2*time.Second), time.Second, 1)
-	if answered, p99, failed := r.Lately(began.Add(2500 * time.Millisecond)); answered != 3 || p99 < 990 || p99 > 1010 || failed != 1 {
+	c.Success(began.Add(time.Second), time.Millisecond, 3)
+	c.Success(began.Add(2*time.Second), time.Second, 1)
+	if answered, p99, failed := r.Progress(began.Add(2500 * time.Millisecond)); answered != 3 || p99 < 990 || p99 > 1010 || failed != 1 {
 		t.Errorf("%d answered, p99 %v µs, %d failed", answered, p99, failed)
 	}
-	c.Right(began.Add(2600*time.Millisecond), time.Millisecond, 1)
+	c.Success(began.Add(2600*time.Millisecond), time.Millisecond, 1)
 	if slowest := r.Series(began.Add(3 * time.Second))[0].Max[2]; slowest < 990_000 {
 		t.Errorf("the slowest answer of that second took %v µs", slowest)
 	}

@@ -64,9 +64,9 @@ func (r *Recorder) Series(until time.Time) (series []Series) {
 	return series
 }
 
-// Lately returns the successes and highest p99, in microseconds, of the last full second, and all failures so far.
+// Progress returns the successes and highest p99, in microseconds, of the last full second, and all failures so far.
 // Unlike Series, it may be called while clients are running.
-func (r *Recorder) Lately(now time.Time) (answered int64, p99 float64, failed int64) {
+func (r *Recorder) Progress(now time.Time) (answered int64, p99 float64, failed int64) {
 	for _, c := range r.all() {
 		c.mu.Lock()
 		c.roll(now)
@@ -106,8 +106,8 @@ func newCounts() counts {
 	return counts{latency: NewHistogram(), age: NewHistogram(), errors: map[string]int64{}}
 }
 
-// Right records a successful request that carried the given number of operations.
-func (c *Counter) Right(at time.Time, took time.Duration, operations int64) {
+// Success records a successful request that carried the given number of operations.
+func (c *Counter) Success(at time.Time, took time.Duration, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.roll(at)
@@ -117,8 +117,8 @@ func (c *Counter) Right(at time.Time, took time.Duration, operations int64) {
 	c.series.Count[len(c.series.Count)-1] += operations
 }
 
-// Beside counts the successes of a partly failed batch. It records no latency, because errors are fast.
-func (c *Counter) Beside(at time.Time, operations int64) {
+// PartialSuccess counts the successes of a partly failed batch. It records no latency, because errors are fast.
+func (c *Counter) PartialSuccess(at time.Time, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.roll(at)

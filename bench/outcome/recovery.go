@@ -23,19 +23,19 @@ const (
 
 // Recovery describes the effect of a fault on one kind of operation in one data centre.
 type Recovery struct {
-	Mark       Mark   `json:"mark"`
-	Kind       Kind   `json:"kind"`
-	DataCentre string `json:"data_centre,omitempty"`
+	Mark       FaultMarker `json:"mark"`
+	Kind       Kind        `json:"kind"`
+	DataCentre string      `json:"data_centre,omitempty"`
 	// Errors counts failures until recovery, and Silent the seconds without a success.
 	Errors int64 `json:"errors"`
 	Silent int   `json:"silent_s"`
 	// Worst is the highest one-second p99 until recovery, and Usual the baseline median, in microseconds.
 	Worst float64 `json:"worst_p99_us"`
 	Usual float64 `json:"usual_p99_us"`
-	// Normal is the seconds from the fault's start to recovery, or 0 if it had no effect. Back is false if the run
+	// Normal is the seconds from the fault's start to recovery, or 0 if it had no effect. Recovered is false if the run
 	// ended first.
-	Normal float64 `json:"normal_after_s"`
-	Back   bool    `json:"back"`
+	Normal    float64 `json:"normal_after_s"`
+	Recovered bool    `json:"back"`
 }
 
 // Recoveries returns one entry for each mark, kind and data centre.
@@ -72,7 +72,7 @@ func (s *Series) add(o Series) {
 }
 
 // recovery judges one series.
-func (s Series) recovery(m Mark) Recovery {
+func (s Series) recovery(m FaultMarker) Recovery {
 	r := Recovery{Mark: m, Kind: s.Kind, DataCentre: s.DataCentre}
 	first := min(int(m.At), len(s.Count))
 	calm := max(0, first-calmSeconds)
@@ -90,7 +90,7 @@ func (s Series) recovery(m Mark) Recovery {
 			last, inARow = i, 0
 		}
 		if inARow >= normalSeconds && float64(i) >= m.At+normalSeconds && float64(i) >= m.Until+normalSeconds {
-			r.Back = true
+			r.Recovered = true
 			break
 		}
 	}
@@ -125,7 +125,7 @@ func WriteRecoveries(w io.Writer, r Run) error {
 	fmt.Fprintln(out, "\nwhat was done\tfrom s\tto s\tto clients in\tkind\terrors\tseconds without an answer\tusual p99 ms\tworst p99 ms\tnormal after s")
 	for _, one := range all {
 		back := fmt.Sprintf("%.0f", one.Normal)
-		if !one.Back {
+		if !one.Recovered {
 			back = "not before the end"
 		}
 		fmt.Fprintf(out, "%s\t%.1f\t%.1f\t%s\t%s\t%d\t%d\t%.1f\t%.1f\t%s\n", one.Mark.Text, one.Mark.At, one.Mark.Until, one.DataCentre, one.Kind,

@@ -17,7 +17,7 @@ func seconds(n int) Series {
 }
 
 func recoveryOf(s Series) Recovery {
-	run := Run{Timeline: Timeline{Operations: []Series{s}}, Marks: []Mark{{At: 20.3, Until: 25, What: "kill", Text: "kill leader n1"}}}
+	run := Run{Timeline: Timeline{Operations: []Series{s}}, Marks: []FaultMarker{{At: 20.3, Until: 25, What: "kill", Text: "kill leader n1"}}}
 	return run.Recoveries()[0]
 }
 
@@ -26,15 +26,15 @@ func TestRecovery(t *testing.T) {
 		spoil func(s Series)
 		want  Recovery
 	}{
-		"nobody noticed": {func(Series) {}, Recovery{Back: true, Usual: 1000}},
+		"nobody noticed": {func(Series) {}, Recovery{Recovered: true, Usual: 1000}},
 		"an outage": {func(s Series) {
 			for i := 20; i < 23; i++ {
 				s.Count[i], s.Errors[i], s.P99[i] = 0, 7, 0
 			}
 			s.P99[23] = 1_500_000
-		}, Recovery{Back: true, Usual: 1000, Errors: 21, Silent: 3, Worst: 1_500_000, Normal: 3.7}},
+		}, Recovery{Recovered: true, Usual: 1000, Errors: 21, Silent: 3, Worst: 1_500_000, Normal: 3.7}},
 		"errors when it is taken back": {func(s Series) { s.Errors[26] = 1 },
-			Recovery{Back: true, Usual: 1000, Errors: 1, Worst: 1000, Normal: 6.7}},
+			Recovery{Recovered: true, Usual: 1000, Errors: 1, Worst: 1000, Normal: 6.7}},
 		"fewer answers to the end": {func(s Series) {
 			for i := 20; i < len(s.Count); i++ {
 				s.Count[i] = 40
@@ -56,7 +56,7 @@ func TestRecovery(t *testing.T) {
 func TestRecoveryOfAKind(t *testing.T) {
 	rare := seconds(40)
 	rare.Name, rare.Count[21], rare.P99[21], rare.Errors[22] = "person-read", 2, 9_000_000, 3
-	run := Run{Timeline: Timeline{Operations: []Series{seconds(40), rare}}, Marks: []Mark{{At: 20, Until: 21, Text: "pause follower n2"}}}
+	run := Run{Timeline: Timeline{Operations: []Series{seconds(40), rare}}, Marks: []FaultMarker{{At: 20, Until: 21, Text: "pause follower n2"}}}
 	all := run.Recoveries()
 	if len(all) != 1 || all[0].Errors != 3 || all[0].Worst != 1000 || all[0].Normal != 3 {
 		t.Errorf("%+v", all)

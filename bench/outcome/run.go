@@ -15,7 +15,7 @@ type Run struct {
 	Phases   []Phase  `json:"phases"`
 	Timeline Timeline `json:"timeline"`
 	// Marks lists the injected faults in chronological order.
-	Marks []Mark `json:"marks,omitempty"`
+	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.
 	Findings []string `json:"findings,omitempty"`
 }
@@ -98,8 +98,8 @@ type Phase struct {
 	Lateness *Histogram `json:"lateness_ns,omitempty"`
 }
 
-// Right returns the number of successful operations.
-func (p Phase) Right() (n int64) {
+// Successes returns the number of successful operations.
+func (p Phase) Successes() (n int64) {
 	for _, o := range p.Operations {
 		n += o.Count
 	}
@@ -130,7 +130,7 @@ func CPUPerOperation(phases ...Phase) float64 {
 		for _, s := range p.Servers {
 			used += s.CPU
 		}
-		right += p.Right()
+		right += p.Successes()
 	}
 	return used / float64(max(right, 1))
 }
@@ -211,8 +211,8 @@ type ProcessSeries struct {
 	CPU  []float64 `json:"cpu_cores"`
 }
 
-// Mark records an injected fault or its end.
-type Mark struct {
+// FaultMarker records an injected fault or its end.
+type FaultMarker struct {
 	// At and Until are seconds on the timeline. Until is 0 for an instantaneous event.
 	At    float64 `json:"at_s"`
 	Until float64 `json:"until_s,omitempty"`

@@ -21,7 +21,7 @@ func twoCentres(rates ...float64) outcome.Run {
 	run := outcome.Run{
 		Environment: outcome.Environment{Started: began, Version: "v1", Go: "go1", System: "linux/amd64", CPUs: 2},
 		Settings:    outcome.Settings{System: "vertebra", Workload: "reads", Client: "http", Clients: 4, People: 100, Links: []outcome.Link{{From: "dc1", To: "dc2", Delay: 10}}, Command: []string{"bench", "<script>"}},
-		Marks:       []outcome.Mark{{At: 1, Until: 2, What: "kill", Text: `n1 & <b>"killed"</b>`}},
+		Marks:       []outcome.FaultMarker{{At: 1, Until: 2, What: "kill", Text: `n1 & <b>"killed"</b>`}},
 		Findings:    []string{"a client was <i>late</i>"},
 	}
 	for i, rate := range rates {
@@ -30,7 +30,7 @@ func twoCentres(rates ...float64) outcome.Run {
 			base := map[string]time.Duration{"dc1": time.Millisecond, "dc2": 20 * time.Millisecond}[dc]
 			c := r.Counter("patient-read", outcome.KindRead, dc)
 			for k := range 1000 {
-				c.Right(began.Add(time.Duration(i)*time.Second+time.Millisecond), base+time.Duration(k)*time.Microsecond, 1)
+				c.Success(began.Add(time.Duration(i)*time.Second+time.Millisecond), base+time.Duration(k)*time.Microsecond, 1)
 			}
 			c.Wrong(began.Add(time.Duration(i)*time.Second), "timeout", 1)
 		}

@@ -23,7 +23,7 @@ func resultOf(r outcome.Run) result {
 	var right, failed int64
 	latency := outcome.NewHistogram()
 	for _, p := range r.Phases {
-		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Right(), failed+p.Wrong()+p.Unsent
+		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Successes(), failed+p.Wrong()+p.Unsent
 		latency.Add(p.Latency())
 	}
 	rate := func(n int64) string { return number(roughly(float64(n) / max(seconds, 1e-9))) }

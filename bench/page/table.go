@@ -142,7 +142,7 @@ func differ(phases []outcome.Phase) bool {
 	return slices.ContainsFunc(phases, func(p outcome.Phase) bool { return p.Rate != phases[0].Rate || p.Clients != phases[0].Clients })
 }
 
-func perSecond(p outcome.Phase) float64 { return float64(p.Right()) / max(p.Seconds, 1e-9) }
+func perSecond(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.Seconds, 1e-9) }
 
 // costText formats the server CPU time per operation.
 func costText(phases []outcome.Phase) string {

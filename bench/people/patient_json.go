@@ -36,7 +36,7 @@ func (l *life) person(n fhir.Number) Person {
 	b = l.appendTelecom(b)
 	b = l.appendOrganisations(b)
 	p.Resource = append(b, '}')
-	p.PDS = l.beside()
+	p.PDS = l.pdsJSON()
 	return p
 }
 
@@ -174,8 +174,8 @@ func (l *life) appendOrganisations(b []byte) []byte {
 	return b
 }
 
-// beside returns the "pds" object of the seed format, or nil if it would be empty.
-func (l *life) beside() []byte {
+// pdsJSON returns the "pds" object of the seed format, or nil if it would be empty.
+func (l *life) pdsJSON() []byte {
 	var b []byte
 	if l.formerName != "" || l.formerAddress != nil {
 		b = append(b, `,"history":{`...)

@@ -306,7 +306,7 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		switch {
 		case err != nil:
 			return err
-		case !a.Settled():
+		case !a.OutcomeKnown():
 			continue // excluded from the reported rate
 		case a.Status != http.StatusCreated:
 			return fmt.Errorf("a vaccination was answered %d %s", a.Status, a.Code())

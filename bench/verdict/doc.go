@@ -10,6 +10,6 @@
 //     test.
 //   - It reports the Hodges-Lehmann estimate with an exact confidence interval. With too few turns the interval is
 //     unbounded.
-//   - A difference is significant if the interval excludes a ratio of 1 and the estimate reaches [Rule.Least]. Even two
+//   - A difference is significant if the interval excludes a ratio of 1 and the estimate reaches [Rule.MinDifference]. Even two
 //     processes of one build differ slightly, because of memory layout.
 package verdict

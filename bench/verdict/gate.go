@@ -27,15 +27,15 @@ func ReadLimits(r io.Reader) (limits []Limit, err error) {
 	return limits, nil
 }
 
-// Exceeded is a run over its limit.
-type Exceeded struct {
+// LimitError is a run over its limit.
+type LimitError struct {
 	Limit Limit
 	// CPU is the median over the run's turns.
 	CPU float64
 }
 
 // Error implements error.
-func (e *Exceeded) Error() string {
+func (e *LimitError) Error() string {
 	return fmt.Sprintf("%s over %s: %.1f µs of server CPU an operation, more than %.1f", e.Limit.Workload, e.Limit.Client, e.CPU, e.Limit.CPU)
 }
 
@@ -55,7 +55,7 @@ func Gate(r outcome.Run, limits []Limit) error {
 		return fmt.Errorf("verdict: the run of %s over %s does not tell its CPU", r.Settings.Workload, r.Settings.Client)
 	}
 	if used := medianOf(turns); used > limits[i].CPU {
-		return &Exceeded{limits[i], used}
+		return &LimitError{limits[i], used}
 	}
 	return nil
 }

@@ -23,19 +23,19 @@ const (
 type Rule struct {
 	// Confidence is that of each measure's interval.
 	Confidence float64
-	// Least is the smallest difference that counts, as a share: 0.05 is 5 %.
-	Least float64
+	// MinDifference is the smallest difference that counts, as a share: 0.05 is 5 %.
+	MinDifference float64
 	// Pairs means that turn i of both runs was measured back to back.
 	Pairs bool
 }
 
-// Sensible returns the default rule. Unpaired runs need a larger difference, because a rank test cannot detect drift
+// DefaultRule returns the default rule. Unpaired runs need a larger difference, because a rank test cannot detect drift
 // between them.
-func Sensible(pairs bool) Rule {
+func DefaultRule(pairs bool) Rule {
 	if pairs {
-		return Rule{Confidence: 0.99, Least: 0.05, Pairs: true}
+		return Rule{Confidence: 0.99, MinDifference: 0.05, Pairs: true}
 	}
-	return Rule{Confidence: 0.99, Least: 0.08}
+	return Rule{Confidence: 0.99, MinDifference: 0.08}
 }
 
 // Measure is one thing that turns are compared by.
@@ -55,8 +55,8 @@ type Comparison struct {
 	Measures []Measure
 	// Verdict is that of the conclusive measures, if they agree.
 	Verdict Verdict
-	// Doubts lists reasons to distrust the verdict, such as differing settings.
-	Doubts []string
+	// Warnings lists reasons to distrust the verdict, such as differing settings.
+	Warnings []string
 }
 
 // maxTurns bounds the cost of computing the exact distributions.
@@ -79,10 +79,10 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 			doubts = append(doubts, fmt.Sprintf("the runs were not made alike: %s %v and %v", s.what, s.old, s.new))
 		}
 	}
-	c := Comparison{Verdict: CannotTell, Doubts: doubts}
+	c := Comparison{Verdict: CannotTell, Warnings: doubts}
 	if r.Pairs && len(old.Phases) != len(new.Phases) {
-		r.Pairs, r.Least = false, max(r.Least, Sensible(false).Least)
-		c.Doubts = append(c.Doubts, fmt.Sprintf("%d and %d turns were not made in pairs", len(old.Phases), len(new.Phases)))
+		r.Pairs, r.MinDifference = false, max(r.MinDifference, DefaultRule(false).MinDifference)
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%d and %d turns were not made in pairs", len(old.Phases), len(new.Phases)))
 	}
 	c.Rule = r
 	for _, m := range []struct {
@@ -109,7 +109,7 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 	}{{"old", failed(old)}, {"new", failed(new)}} {
 		if run.failed > 0 { // errors are fast and would skew the result
 			c.Verdict = CannotTell
-			c.Doubts = append(c.Doubts, fmt.Sprintf("%d operations of the %s run were answered wrongly or not at all", run.failed, run.name))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("%d operations of the %s run were answered wrongly or not at all", run.failed, run.name))
 		}
 	}
 	return c
@@ -123,7 +123,7 @@ func failed(r outcome.Run) (n int64) {
 	right := int64(0)
 	for _, p := range r.Phases {
 		n += p.Unsent + p.Wrong()
-		right += p.Right()
+		right += p.Successes()
 	}
 	if float64(n) <= failedShare*float64(right) {
 		return 0
@@ -174,9 +174,9 @@ func (r Rule) measure(name string, old, new []float64) (Measure, bool) {
 
 func (r Rule) judge(ratio Interval) Verdict {
 	switch {
-	case ratio.Low > 1 && ratio.Estimate >= 1+r.Least:
+	case ratio.Low > 1 && ratio.Estimate >= 1+r.MinDifference:
 		return Slower
-	case ratio.High < 1 && ratio.Estimate <= 1/(1+r.Least):
+	case ratio.High < 1 && ratio.Estimate <= 1/(1+r.MinDifference):
 		return Faster
 	}
 	return CannotTell
@@ -195,7 +195,7 @@ func (c Comparison) WriteText(w io.Writer) error {
 		fmt.Fprintf(&b, "%-24s %7.1f µs %7.1f µs %8.3f  %-22s %s\n", m.Name, m.Old, m.New, m.Ratio.Estimate,
 			fmt.Sprintf("%.3f to %.3f", m.Ratio.Low, m.Ratio.High), m.Verdict)
 	}
-	for _, doubt := range c.Doubts {
+	for _, doubt := range c.Warnings {
 		fmt.Fprintf(&b, "doubt: %s\n", doubt)
 	}
 	how := "each turn with each"
@@ -206,7 +206,7 @@ func (c Comparison) WriteText(w io.Writer) error {
 	for _, m := range c.Measures {
 		turns = min(m.OldTurns, m.NewTurns)
 	}
-	fmt.Fprintf(&b, "%s (%d turns, compared %s; differences below %g %% do not count)\n", c.Verdict, turns, how, c.Rule.Least*100)
+	fmt.Fprintf(&b, "%s (%d turns, compared %s; differences below %g %% do not count)\n", c.Verdict, turns, how, c.Rule.MinDifference*100)
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -141,7 +141,7 @@ func TestPlantedDifferencesAreTold(t *testing.T) {
 		right, trials := 0, testenv.Size(40, 200)
 		for range trials {
 			old, new := machine(dice, c.factor)
-			if Compare(old, new, Sensible(true)).Verdict == c.want {
+			if Compare(old, new, DefaultRule(true)).Verdict == c.want {
 				right++
 			}
 		}
@@ -175,7 +175,7 @@ func TestMeasuresThatDisagree(t *testing.T) {
 		{turns(flat(50), last(100*time.Microsecond)), Faster},
 		{turns(flat(51), last(202*time.Microsecond)), CannotTell}, // 2 % is certain, and does not count
 	} {
-		got := Compare(old, c.new, Sensible(true))
+		got := Compare(old, c.new, DefaultRule(true))
 		if got.Verdict != c.want {
 			t.Errorf("%+v: want %q", got, c.want)
 		}
@@ -183,7 +183,7 @@ func TestMeasuresThatDisagree(t *testing.T) {
 	var text strings.Builder
 	other := turns(flat(60), last(200*time.Microsecond))
 	other.Settings.Clients = 5
-	if err := Compare(old, other, Sensible(true)).WriteText(&text); err != nil {
+	if err := Compare(old, other, DefaultRule(true)).WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"slower (10 turns, compared in pairs; differences below 5 % do not count)", "doubt: the runs were not made alike: clients 0 and 5", "1.200"} {
@@ -214,9 +214,9 @@ func TestRunsThatCannotBeCompared(t *testing.T) {
 		old.Settings.Links = []outcome.Link{{From: "a", To: "b", Delay: 1}}
 		new.Settings.Links = old.Settings.Links
 		c.spoil(&new)
-		got := Compare(old, new, Sensible(true))
-		if got.Verdict != c.want || !strings.Contains(strings.Join(got.Doubts, "; "), c.doubt) || (c.doubt == "") != (len(got.Doubts) == 0) {
-			t.Errorf("%q, %q, want %q, %q", got.Verdict, got.Doubts, c.want, c.doubt)
+		got := Compare(old, new, DefaultRule(true))
+		if got.Verdict != c.want || !strings.Contains(strings.Join(got.Warnings, "; "), c.doubt) || (c.doubt == "") != (len(got.Warnings) == 0) {
+			t.Errorf("%q, %q, want %q, %q", got.Verdict, got.Warnings, c.want, c.doubt)
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestGate(t *testing.T) {
 		r.Settings = outcome.Settings{Workload: "reads", Client: "http"}
 		return r
 	}
-	var exceeded *Exceeded
+	var exceeded *LimitError
 	if err := Gate(run(50), limits); err != nil {
 		t.Errorf("under the limit: %v", err)
 	}

@@ -106,7 +106,7 @@ func (r *run) reportDamage(ctx context.Context, backup string, damage archive.Da
 
 // checkConflicts shows a risk if another copy of the cluster has tried to write since the schedule was last set.
 func (r *run) checkConflicts(ctx context.Context, since time.Time) {
-	switch _, last, err := r.at.Conflicts(ctx); {
+	switch _, last, err := r.at.WriterConflictTimes(ctx); {
 	case err != nil: // the next check tries again
 	case last.Before(since):
 		r.health.setRisk(riskConflict, "")

@@ -37,7 +37,7 @@ var (
 )
 
 // issued reports whether this cluster made a claim. A claim that is absent, damaged or too old to check is accepted.
-func (o *ownership) issued(w archive.Writer) bool {
+func (o *ownership) issued(w archive.WriteClaim) bool {
 	return w.Token == "" || w.Serial+maxTokens <= o.Serial || o.Tokens[w.Serial] == w.Token
 }
 
@@ -54,7 +54,7 @@ func (s *Service) updateOwnership(ctx context.Context, change func(*ownership)) 
 
 // checkOwner returns the archive's valid claim, or errForeign if another copy of the cluster made it. For the
 // schedule's archive it returns errUnmarked if earlier claims have disappeared.
-func (s *Service) checkOwner(ctx context.Context, at place, scheduled bool) (archive.Writer, error) {
+func (s *Service) checkOwner(ctx context.Context, at place, scheduled bool) (archive.WriteClaim, error) {
 	current, err := at.Writer(ctx)
 	if err != nil {
 		return current, fmt.Errorf("%s cannot read the archive: %w", nodeOf(s.node.Host.Server), err)
@@ -81,7 +81,7 @@ func (at place) cannotWrite(reason error) error {
 
 // checkNotBehind returns errForeign if the archive has entries that this cluster lacks. This stops a clone from taking
 // the archive from a live cluster whose leader has not changed since the clone was made.
-func (s *Service) checkNotBehind(ctx context.Context, at place, current archive.Writer, archived archive.Cut) error {
+func (s *Service) checkNotBehind(ctx context.Context, at place, current archive.WriteClaim, archived archive.Cut) error {
 	own, err := s.Cut(ctx)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (s *Service) checkNotBehind(ctx context.Context, at place, current archive.
 }
 
 // claimArchive makes the run the archive's only writer.
-func (r *run) claimArchive(ctx context.Context, current archive.Writer) error {
+func (r *run) claimArchive(ctx context.Context, current archive.WriteClaim) error {
 	if current.Epoch != 0 && current == r.writer {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (r *run) claimArchive(ctx context.Context, current archive.Writer) error {
 		if err != nil {
 			return err
 		}
-		r.writer = archive.Writer{Epoch: current.Epoch + 1, Serial: o.Serial, Token: token}
+		r.writer = archive.WriteClaim{Epoch: current.Epoch + 1, Serial: o.Serial, Token: token}
 	}
 	return r.at.Claim(ctx, r.writer)
 }

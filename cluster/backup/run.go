@@ -37,7 +37,7 @@ type run struct {
 	checkNow, pruneNow atomic.Bool
 
 	// The main goroutine owns the fields from here to mu.
-	writer archive.Writer
+	writer archive.WriteClaim
 	// opened is set while the run has a valid claim and has read the archive, which it last did at openedAt.
 	opened   bool
 	openedAt time.Time

@@ -17,7 +17,7 @@ import (
 type Control struct {
 	Host  *shard.Host
 	Table *shard.Table
-	Jobs  *jobs.Manager
+	Jobs  *jobs.Supervisor
 
 	// These parts execute operator commands. They have no state of their own.
 	Operator Operator
@@ -38,7 +38,7 @@ type Control struct {
 }
 
 // New creates a Control and installs its peer transport and directory in h. Call Connect next.
-func New(h *shard.Host, t *shard.Table, all *jobs.Manager, c Config) *Control {
+func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control {
 	g := &Control{Host: h, Table: t, Jobs: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
 	g.Operator, g.Sizing, g.Comparer = Operator{g}, Sizing{g}, Comparer{g}
@@ -87,7 +87,7 @@ func (g *Control) Fail(err error) {
 func (g *Control) Now() time.Time { return g.Host.Clock.Now() }
 
 // AdvanceClock moves the cluster clock forward on every node, then waits for the timers that become due and for their
-// events; see jobs.Manager.RunDue. Only the sandbox calls it.
+// events; see jobs.Supervisor.RunDue. Only the sandbox calls it.
 func (g *Control) AdvanceClock(ctx context.Context, by time.Duration) error {
 	if err := g.setClock(ctx, func(offset time.Duration) time.Duration { return offset + by }); err != nil {
 		return err

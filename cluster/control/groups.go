@@ -64,7 +64,7 @@ func (g *Control) groups() (says groupsResponse) {
 				role = placement.Learner
 			}
 			led.Servers = append(led.Servers, placement.Replica{Shard: led.Shard, Server: server, Role: role})
-			// A returning server may be barred from voting until it has the entry that added it; see consensus.Leave.
+			// A returning server may be barred from voting until it has the entry that added it; see consensus.SaveElectionState.
 			has := r.AsLeader.Matches.In(term, of.ID)
 			if server == self || has >= members.Index && has+shard.CaughtUpBy >= last && r.AsLeader.Reports.CaughtUp(string(of.ID)) {
 				led.CaughtUp = append(led.CaughtUp, server)

@@ -98,7 +98,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
-		now, turned := now.ReverseMerges(groups)
+		now, turned := now.SwapMergeDirections(groups)
 		decision := placement.Plan(now, nodes, settings, n.Now())
 		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, n.Now())
 		return now, changed || turned || decision.Changed || begun

@@ -108,7 +108,7 @@ const (
 )
 
 // Backfilled reports whether the named backfill is complete on every data shard.
-func (a *Manager) Backfilled(ctx context.Context, name string) (bool, error) {
+func (a *Supervisor) Backfilled(ctx context.Context, name string) (bool, error) {
 	for _, s := range a.Shards()[1:] {
 		key := markerKey(s.Claim(), backfillNotes+name)
 		view, err := a.View(ctx, key.Subject, shard.Freshness{})

@@ -63,7 +63,7 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 }
 
 // CollectLoop collects old versions in the shards that this node leads, until ctx is done.
-func (a *Manager) CollectLoop(ctx context.Context) {
+func (a *Supervisor) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
 	for {
 		select {
@@ -101,7 +101,7 @@ func (a *Manager) CollectLoop(ctx context.Context) {
 }
 
 // kept returns the highest collection floor that preserves all retained snapshots.
-func (a *Manager) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
+func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
 	if a.host.Places.Version() < shard.VersionBulk {
 		return math.MaxUint64, nil
 	}

@@ -14,7 +14,7 @@ import (
 // jobs holds one replica's background work. Every replica has one, which is idle unless the replica is the leader.
 type jobs struct {
 	Replica *shard.Replica
-	all     *Manager
+	all     *Supervisor
 	pending pendingWork
 	timers  timers
 	outbox  outbox
@@ -43,9 +43,9 @@ func (j *jobs) claim() shard.Claim { return shard.ClaimOf(j.Replica.ID, j.Replic
 // isFrozen reports whether the shard is frozen for a merge, after which the surviving shard takes over its jobs.
 func (j *jobs) isFrozen() bool { return j.Replica.State.Bounds().MergeTarget != 0 }
 
-// Manager manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
+// Supervisor manages the jobs of all shards on a node. It embeds the routing table because a timer or event may affect
 // subjects in any shard.
-type Manager struct {
+type Supervisor struct {
 	*shard.Table
 	host   *shard.Host
 	config Config
@@ -65,12 +65,12 @@ type Config struct {
 }
 
 // New creates the job manager for a node.
-func New(table *shard.Table, host *shard.Host, config Config) Manager {
-	return Manager{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
+func New(table *shard.Table, host *shard.Host, config Config) Supervisor {
+	return Supervisor{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
 }
 
 // Begin creates the jobs for a replica that is being opened.
-func (a *Manager) Begin(r *shard.Replica) shard.Jobs {
+func (a *Supervisor) Begin(r *shard.Replica) shard.Jobs {
 	j := &jobs{Replica: r, all: a, backfills: map[string]*backfillProgress{}, absorbing: make(chan struct{}, 1)}
 	j.timers.nudged, j.timers.low = make(chan struct{}, 1), never
 	j.outbox.nudged = make(chan struct{}, 1)

@@ -8,9 +8,9 @@ import (
 )
 
 // Collector returns the collector for the jobs' metrics.
-func (a *Manager) Collector() prometheus.Collector { return jobsCollector{a} }
+func (a *Supervisor) Collector() prometheus.Collector { return jobsCollector{a} }
 
-type jobsCollector struct{ all *Manager }
+type jobsCollector struct{ all *Supervisor }
 
 func (c jobsCollector) collectors() []prometheus.Collector {
 	o := &c.all.Outbox

@@ -58,7 +58,7 @@ type OutboxResponse struct {
 }
 
 // DeadLetters returns up to limit dead letters from all shards.
-func (a *Manager) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
+func (a *Supervisor) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
 	for _, s := range a.Shards() {
 		if len(all) >= limit {
 			break
@@ -74,7 +74,7 @@ func (a *Manager) DeadLetters(ctx context.Context, limit int) (all []DeadLetter,
 
 // Replay matches the retained events since a time again, and queues the resulting deliveries for one target. It returns
 // their number.
-func (a *Manager) Replay(ctx context.Context, to record.Subject, since time.Time) (deliveries int, err error) {
+func (a *Supervisor) Replay(ctx context.Context, to record.Subject, since time.Time) (deliveries int, err error) {
 	for behind := (&EventID{}); behind != nil && err == nil; {
 		var some int
 		some, behind, err = a.ReplayPart(ctx, to, since, *behind)
@@ -88,7 +88,7 @@ const ReplayTime = 2 * time.Second
 
 // ReplayPart replays one page of events after the given cursor, which starts as the zero EventID. It returns the next
 // cursor, or nil after the last page.
-func (a *Manager) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
+func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind EventID) (deliveries int, next *EventID, err error) {
 	shards := a.Shards()
 	at := slices.IndexFunc(shards, func(s *shard.Shard) bool { return s.ID == behind.Shard })
 	if at < 0 && a.Claims() != nil {
@@ -105,7 +105,7 @@ func (a *Manager) ReplayPart(ctx context.Context, to record.Subject, since time.
 }
 
 // Resend moves a dead letter back into its target's queue.
-func (a *Manager) Resend(ctx context.Context, id string) error {
+func (a *Supervisor) Resend(ctx context.Context, id string) error {
 	s, key, err := a.parseDeadLetterID(id)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func DeadLetterID(id shard.ShardID, key record.Key) string {
 	return fmt.Sprintf("%d-%s-%s", id, base64.RawURLEncoding.EncodeToString([]byte(key.Subject)), base64.RawURLEncoding.EncodeToString([]byte(key.Rest)))
 }
 
-func (a *Manager) parseDeadLetterID(id string) (*shard.Shard, record.Key, error) {
+func (a *Supervisor) parseDeadLetterID(id string) (*shard.Shard, record.Key, error) {
 	parts := strings.SplitN(id, "-", 2)
 	number, err := strconv.ParseUint(parts[0], 10, 16)
 	if err != nil || len(parts) != 2 {
@@ -182,7 +182,7 @@ func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer Ou
 }
 
 // HandleOutbox handles shard.CallOutbox.
-func (a *Manager) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxResponse, error) {
+func (a *Supervisor) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxResponse, error) {
 	s := a.ShardByID(q.Shard)
 	if s == nil {
 		return OutboxResponse{}, shard.ErrPeerCodec

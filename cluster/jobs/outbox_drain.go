@@ -6,12 +6,12 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// deliveryPasses limits the passes of [Manager.WaitDelivered], since deliveries can emit further events.
+// deliveryPasses limits the passes of [Supervisor.WaitDelivered], since deliveries can emit further events.
 const deliveryPasses = 16
 
 // WaitDelivered blocks until every event acknowledged before the call, and every event that results from those, has been
 // delivered or queued for retry.
-func (a *Manager) WaitDelivered(ctx context.Context) error {
+func (a *Supervisor) WaitDelivered(ctx context.Context) error {
 	for range deliveryPasses {
 		delivered, err := a.drainOutboxes(ctx)
 		if err != nil || !delivered {
@@ -22,7 +22,7 @@ func (a *Manager) WaitDelivered(ctx context.Context) error {
 }
 
 // drainOutboxes drains every shard's outbox and reports whether any had work.
-func (a *Manager) drainOutboxes(ctx context.Context) (delivered bool, err error) {
+func (a *Supervisor) drainOutboxes(ctx context.Context) (delivered bool, err error) {
 	if a.config.Outbox == nil {
 		return false, nil
 	}

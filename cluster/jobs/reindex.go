@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// A release may add composites or terms (index.Composite.Since, index.Term.Since) or change the content of search
+// A release may add composites or terms (index.Composite.Since, index.TermSpec.Since) or change the content of search
 // records (index.Profile.DocumentVersion). Each shard's leader then rewrites the existing records through the log, and stores a
 // marker when it has finished. Until then, searches use plans that do not need the additions.
 
@@ -42,7 +42,7 @@ type reindexing struct {
 }
 
 // ReindexLoop reindexes and backfills the shards that this node leads, one after the other.
-func (a *Manager) ReindexLoop(ctx context.Context) {
+func (a *Supervisor) ReindexLoop(ctx context.Context) {
 	for wait := reindexEvery; ; {
 		select {
 		case <-shard.OnTick(a.host.Clock.Base, wait):

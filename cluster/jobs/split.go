@@ -44,7 +44,7 @@ const (
 
 // SplitLoop advances the splits and merge freezes of the shards that this node leads, one step per shard in turn, until
 // ctx is done. It is woken by changed for placement changes, and by reshaped for splits and merges.
-func (a *Manager) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
+func (a *Supervisor) SplitLoop(ctx context.Context, changed, reshaped <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		busy := false

@@ -19,7 +19,7 @@ var ErrTimersLeft = errors.New("cluster: timers that are due have not all run")
 // RunTimers blocks until all timers due at the time of the call have run on every shard, including any that they set
 // for that time or earlier. It does not wait for timers that have failed repeatedly or for jobs that take more than a
 // few seconds. After a minute it returns ErrTimersLeft.
-func (a *Manager) RunTimers(ctx context.Context) error {
+func (a *Supervisor) RunTimers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	_, err := a.runTimers(ctx)
@@ -31,7 +31,7 @@ func (a *Manager) RunTimers(ctx context.Context) error {
 const advancePasses = 64
 
 // RunDue runs due timers and delivers pending events until neither produces more work.
-func (a *Manager) RunDue(ctx context.Context) error {
+func (a *Supervisor) RunDue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTime)
 	defer cancel()
 	for range advancePasses {
@@ -48,7 +48,7 @@ func (a *Manager) RunDue(ctx context.Context) error {
 }
 
 // runTimers waits for the due timers on all shards and reports whether any fired.
-func (a *Manager) runTimers(ctx context.Context) (ran bool, err error) {
+func (a *Supervisor) runTimers(ctx context.Context) (ran bool, err error) {
 	to := a.host.Clock.Now().UnixMicro()
 	ran, err = a.ForEachShard(func(s *shard.Shard) (bool, error) {
 		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
@@ -89,12 +89,12 @@ func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, he
 }
 
 // HandleDrainTimers handles shard.CallDrain.
-func (a *Manager) HandleDrainTimers(ctx context.Context, s *shard.Shard, to int64) ([]byte, error) {
+func (a *Supervisor) HandleDrainTimers(ctx context.Context, s *shard.Shard, to int64) ([]byte, error) {
 	return handleDrain(s, func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 }
 
 // HandleDrainOutbox handles shard.CallDeliver.
-func (a *Manager) HandleDrainOutbox(ctx context.Context, s *shard.Shard) ([]byte, error) {
+func (a *Supervisor) HandleDrainOutbox(ctx context.Context, s *shard.Shard) ([]byte, error) {
 	return handleDrain(s, func(j *jobs) (bool, error) { return j.drainOutbox(ctx) })
 }
 
@@ -115,7 +115,7 @@ func handleDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error)
 }
 
 // WakeTimers wakes every timer loop. Call it after the cluster clock changes.
-func (a *Manager) WakeTimers() {
+func (a *Supervisor) WakeTimers() {
 	for _, s := range a.Shards() {
 		if r := s.Local.Load(); r != nil {
 			Of(r).timers.wake()

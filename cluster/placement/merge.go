@@ -55,9 +55,9 @@ func (p Placement) WithMerge(merge Merge) (Placement, error) {
 	return p, nil
 }
 
-// ReverseMerges reverses each merge whose surviving shard trails by more than MaxLogGap after a recovery. This is safe
+// SwapMergeDirections reverses each merge whose surviving shard trails by more than MaxLogGap after a recovery. This is safe
 // because a shard is never frozen across such a gap.
-func (p Placement) ReverseMerges(groups []Group) (_ Placement, changed bool) {
+func (p Placement) SwapMergeDirections(groups []Group) (_ Placement, changed bool) {
 	for i, m := range p.Merges {
 		if into := groupOf(p, groups, m.Into).Changed; into > 0 && groupOf(p, groups, m.Shard).Changed > into+MaxLogGap {
 			p, changed = p.clone(), true

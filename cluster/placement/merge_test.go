@@ -68,7 +68,7 @@ func TestTheNumberOfAMergedShardIsNotUsedAgain(t *testing.T) {
 func TestRecoveryReversesMerge(t *testing.T) {
 	p, _ := mergingPlacement(t)
 	for changed, want := range map[uint64]Merge{1 << 20: {Shard: 4, Into: 3}, 1 << 40: {Shard: 3, Into: 4}} {
-		if next, _ := p.ReverseMerges([]Group{{Shard: 3, Changed: 100}, {Shard: 4, Changed: changed}}); !reflect.DeepEqual(next.Merges, []Merge{want}) {
+		if next, _ := p.SwapMergeDirections([]Group{{Shard: 3, Changed: 100}, {Shard: 4, Changed: changed}}); !reflect.DeepEqual(next.Merges, []Merge{want}) {
 			t.Errorf("with a log of %d entries the merge is %+v", changed, next.Merges)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // index queue in the store. One loop for all replicas then repeats these steps:
 //
 //  1. Feed the visible part of each queue to the engine, in batches.
-//  2. Rebuild from the shard's records if the queue does not continue the index (storage.Shard.QueueBaseIndex).
+//  2. Rebuild from the shard's records if the queue does not continue the index (storage.Shard.QueueBaseName).
 //  3. Pause, to stay within the node's budget for background work.
 //
 // A search that needs the index performs step 1 itself, up to its views (catchUp). If the backlog is too large, the
@@ -35,7 +35,7 @@ type Indexer struct {
 	mu sync.Mutex
 	// replicas holds the data shards' replicas. The map is copied on write, under mu.
 	replicas atomic.Pointer[map[ShardID]*Replica]
-	// noting makes reading QueueBaseIndex and setting Searchable atomic.
+	// noting makes reading QueueBaseName and setting Searchable atomic.
 	noting sync.Mutex
 	// damaged is set when a search cannot read the index. The node then exits, and until it does, other nodes serve the
 	// searches.
@@ -121,9 +121,9 @@ func (x *Indexer) open(r *Replica) error {
 	switch has := engine.Indexed(uint16(r.ID)); {
 	case err != nil:
 	case applied == 0:
-		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueBaseIndex(engine.Name(), b.Generation))
+		err = errors.Join(engine.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID)}), r.State.SetQueueBaseName(engine.Name(), b.Generation))
 	case has < dropped: // the index was rolled back
-		err = r.State.SetQueueBaseIndex("", b.Generation)
+		err = r.State.SetQueueBaseName("", b.Generation)
 	default:
 		// Index replayed entries again: an older version of a record may arrive from a queue that a merge had emptied.
 		r.Indexing.ahead = has
@@ -152,11 +152,11 @@ func (x *Indexer) close(r *Replica) {
 	}
 }
 
-// updateSearchable sets Searchable from the store's QueueBaseIndex value. Call it whenever that value changes.
+// updateSearchable sets Searchable from the store's QueueBaseName value. Call it whenever that value changes.
 func (x *Indexer) updateSearchable(r *Replica) error {
 	x.noting.Lock()
 	defer x.noting.Unlock()
-	name, err := r.State.QueueBaseIndex()
+	name, err := r.State.QueueBaseName()
 	if name != x.host.Index.Name() {
 		r.Indexing.epoch.Add(1)
 	}

@@ -39,7 +39,7 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	}
 	r.Indexing.walk = nil
 	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
-	return documents, true, errors.Join(r.State.SetQueueBaseIndex(x.host.Index.Name(), w.generation), x.updateSearchable(r))
+	return documents, true, errors.Join(r.State.SetQueueBaseName(x.host.Index.Name(), w.generation), x.updateSearchable(r))
 }
 
 // walkOn indexes the visible documents of the next few slots, and returns the walk once it is complete. The queue is
@@ -147,7 +147,7 @@ func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 // index that appears complete.
 func (x *Indexer) discard(state *storage.Shard) error {
 	b := state.Bounds()
-	if err := errors.Join(state.SetQueueBaseIndex("", b.Generation), state.Flush()); err != nil {
+	if err := errors.Join(state.SetQueueBaseName("", b.Generation), state.Flush()); err != nil {
 		return err
 	}
 	return FromIndex(x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())}))

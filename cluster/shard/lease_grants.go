@@ -37,9 +37,9 @@ type LeaseGrant struct {
 	Until time.Time
 	has   uint64    // match index
 	moved time.Time // when the server last advanced or was up to date
-	// shunned is the end of the server's suspension from leases. Shun is the length of the next suspension.
-	shunned time.Time
-	Shun    time.Duration
+	// suspendedUntil is the end of the server's suspension from leases. NextSuspension is the length of the next suspension.
+	suspendedUntil time.Time
+	NextSuspension time.Duration `json:"Shun"`
 	// asked is the time of the last lease request. The server's latency is measured for leaseSuspension afterwards, whether
 	// or not it got a lease.
 	asked    time.Time
@@ -181,10 +181,10 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	at := g.of(to)
 	at.asked, at.lateness.allowed = now, roundTrip+lateSlack
 	g.timing.Store(true) // until the visible index next advances
-	has, all, shunned := r.AsLeader.Matches.In(term, to), r.Feed.Fed.Load(), at.shunned
+	has, all, shunned := r.AsLeader.Matches.In(term, to), r.Feed.Fed.Load(), at.suspendedUntil
 	at.time(has, all, now)
 	if !at.keepsUp(has, all, now) {
-		if at.shunned != shunned {
+		if at.suspendedUntil != shunned {
 			r.Host.Counts.shunned.Inc()
 		}
 		return false
@@ -226,7 +226,7 @@ func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has u
 func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
 	at := g.Given[server]
 	if at == nil {
-		at = &LeaseGrant{Shun: leaseSuspension}
+		at = &LeaseGrant{NextSuspension: leaseSuspension}
 		if g.Given == nil {
 			g.Given = map[raft.ServerID]*LeaseGrant{}
 		}
@@ -240,7 +240,7 @@ func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	g, now := &r.AsLeader.Grants, r.Clock.Base.Now()
 	g.Mu.Lock()
 	at := g.of(of)
-	at.shunned = now.Add(leaseSuspension)
+	at.suspendedUntil = now.Add(leaseSuspension)
 	lasts := at.Until.Sub(now)
 	g.Mu.Unlock()
 	if lasts > 0 {
@@ -270,16 +270,16 @@ func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 		at.has, at.moved = has, now
 	}
 	switch {
-	case now.Before(at.shunned):
+	case now.Before(at.suspendedUntil):
 		return false
 	case has == 0 || has+leaseBehind < all:
 		return false // still catching up, so no penalty
 	case now.Sub(at.moved) > leaseSlow:
-		if now.Sub(at.shunned) > maxLeaseSuspension { // the last suspension was long ago
-			at.Shun = leaseSuspension
+		if now.Sub(at.suspendedUntil) > maxLeaseSuspension { // the last suspension was long ago
+			at.NextSuspension = leaseSuspension
 		}
-		at.shunned = now.Add(at.Shun)
-		at.Shun = min(2*at.Shun, maxLeaseSuspension)
+		at.suspendedUntil = now.Add(at.NextSuspension)
+		at.NextSuspension = min(2*at.NextSuspension, maxLeaseSuspension)
 		return false
 	}
 	return true

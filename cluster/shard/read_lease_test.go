@@ -33,7 +33,7 @@ func TestLeaseExpiry(t *testing.T) {
 
 // A holder that does not keep up loses the lease, for longer each time.
 func TestSlowHolderIsSuspended(t *testing.T) {
-	at, now := &LeaseGrant{Shun: leaseSuspension}, time.Now()
+	at, now := &LeaseGrant{NextSuspension: leaseSuspension}, time.Now()
 	ask := func(after time.Duration, has, all uint64) bool {
 		now = now.Add(after)
 		given := at.keepsUp(has, all, now)
@@ -102,7 +102,7 @@ func TestSlotTracker(t *testing.T) {
 // A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
 func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
 	now := time.Now()
-	at := &LeaseGrant{Shun: leaseSuspension, asked: now, Until: now.Add(LeaderLeaseDuration)}
+	at := &LeaseGrant{NextSuspension: leaseSuspension, asked: now, Until: now.Add(LeaderLeaseDuration)}
 	at.keepsUp(5, 5, now)
 	now = now.Add(RefreshInterval)
 	at.time(5, 6, now.Add(-time.Millisecond))

@@ -43,7 +43,7 @@ func (v *View) Get(key record.Key) (record.Record, bool, error) {
 	return r, found, v.readError(err)
 }
 
-// readError translates a read error. The state is opened lazily ([storage.Shard.PointView]), so the replica can be dropped
+// readError translates a read error. The state is opened lazily ([storage.Shard.LazyView]), so the replica can be dropped
 // or replaced before the first read. That is reported as a retryable error.
 func (v *View) readError(err error) error {
 	if errors.Is(err, storage.ErrDropped) || errors.Is(err, storage.ErrCollected) {
@@ -278,7 +278,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 
 // View is like StateView but optimised for reading a few records.
 func (r *Replica) View(ctx context.Context) (*View, error) {
-	v, place, err := r.openVisible(ctx, r.State.PointView)
+	v, place, err := r.openVisible(ctx, r.State.LazyView)
 	if err != nil {
 		return nil, err
 	}

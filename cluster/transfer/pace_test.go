@@ -209,7 +209,7 @@ func TestWideAreaLinks(t *testing.T) {
 		}}
 		for n, cut := range []wan.Cut{wan.Stall, wan.Drop, wan.Reset, wan.Stall} {
 			time.AfterFunc(time.Duration(2+10*n)*time.Second, func() { out.SetCut(cut); back.SetCut(cut) })
-			time.AfterFunc(time.Duration(7+10*n)*time.Second, func() { out.SetCut(wan.Whole); back.SetCut(wan.Whole) })
+			time.AfterFunc(time.Duration(7+10*n)*time.Second, func() { out.SetCut(wan.Intact); back.SetCut(wan.Intact) })
 		}
 		start := time.Now()
 		var last Progress

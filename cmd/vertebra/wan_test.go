@@ -28,7 +28,7 @@ func TestServeFollowsCuts(t *testing.T) {
 	for k := range nodes {
 		awaitLong(t, nodes[k].id+" reads", func() bool { return reads(k) })
 	}
-	file.Cuts = []wan.CutLine{{From: "n3", To: wan.Any, Cut: wan.Stall, BothWays: true}}
+	file.Cuts = []wan.CutRule{{From: "n3", To: wan.Any, Cut: wan.Stall, BothWays: true}}
 	if err := file.Write(path); err != nil {
 		t.Fatal(err)
 	}

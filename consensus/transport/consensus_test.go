@@ -291,7 +291,7 @@ func TestShardsOverTheTransport(t *testing.T) {
 		}
 		leader := s.leads(0, rest...)
 		s.propose(leader, 0)
-		network.Partition(wan.Whole, []string{old}, rest)
+		network.Partition(wan.Intact, []string{old}, rest)
 		s.catchUp(0, leader, old)
 	})
 }

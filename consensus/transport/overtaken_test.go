@@ -53,7 +53,7 @@ func TestUncommittedEntryIsNotApplied(t *testing.T) {
 				t.Error("without a majority something was committed")
 			}
 			leader := s.leads(1, rest...)
-			network.Partition(wan.Whole, []string{old}, rest)
+			network.Partition(wan.Intact, []string{old}, rest)
 			s.catchUp(1, leader, old)
 			if got := s.machines[replicaName{old, 1}].count; got != 1 {
 				t.Errorf("%s has applied %d payloads, and one was committed", old, got)

@@ -309,7 +309,7 @@ func TestAHalfOpenPeerIsNoticed(t *testing.T) {
 		if waited > 1500*time.Millisecond {
 			t.Errorf("in 10 s callers waited for %v", waited)
 		}
-		network.Partition(wan.Whole, []string{"a"}, []string{"b"})
+		network.Partition(wan.Intact, []string{"a"}, []string{"b"})
 		await(t, "a call after the cut", func() bool { _, err := a.Call(t.Context(), "b@1", 1, nil); return err == nil })
 	})
 }

@@ -20,8 +20,8 @@ const (
 // Most is the largest number of ports in a range.
 const Most = slot - 1
 
-// ErrNone is returned when no range is free.
-var ErrNone = errors.New("freeport: no free ports")
+// ErrNoPorts is returned when no range is free.
+var ErrNoPorts = errors.New("freeport: no free ports")
 
 // Row is a reserved range of consecutive ports on 127.0.0.1.
 type Row struct {
@@ -50,7 +50,7 @@ func Reserve(count int) (*Row, error) {
 		}
 		_ = row.Close()
 	}
-	return nil, ErrNone
+	return nil, ErrNoPorts
 }
 
 // Addresses returns the ports as host:port, in ascending order.

@@ -78,7 +78,7 @@ func TestGossipOverLinks(t *testing.T) {
 	})
 	network.Partition(wan.Stall, []string{"n3"}, []string{"n1", "n2"})
 	await(ctx, t, "n3 is lost", func() bool { return seen(nodes[0], "n3").Liveness == membership.Failed })
-	network.Partition(wan.Whole, []string{"n3"}, []string{"n1", "n2"})
+	network.Partition(wan.Intact, []string{"n3"}, []string{"n1", "n2"})
 	await(ctx, t, "n3 is back", func() bool { return seen(nodes[0], "n3").Liveness == membership.Alive })
 }
 

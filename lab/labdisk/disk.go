@@ -95,11 +95,11 @@ type Disk struct {
 	// FS is the file system to give to a store.
 	FS     storage.FS
 	sleep  func(time.Duration)
-	faults atomic.Pointer[spell]
+	faults atomic.Pointer[faultPeriod]
 }
 
-// spell is a period during which the faults do not change.
-type spell struct {
+// faultPeriod is a period during which the faults do not change.
+type faultPeriod struct {
 	Faults
 	over chan struct{} // closed when the period ends
 }
@@ -111,8 +111,8 @@ func New(fs storage.FS, sleep func(time.Duration)) *Disk {
 		fs = vfs.Default
 	}
 	d := &Disk{sleep: sleep}
-	d.faults.Store(&spell{over: make(chan struct{})})
-	d.FS = room{errorfs.Wrap(fs, errorfs.InjectorFunc(d.fault)), d}
+	d.faults.Store(&faultPeriod{over: make(chan struct{})})
+	d.FS = usageFS{errorfs.Wrap(fs, errorfs.InjectorFunc(d.fault)), d}
 	return d
 }
 
@@ -121,7 +121,7 @@ func (d *Disk) Set(f Faults) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	close(d.faults.Swap(&spell{f, make(chan struct{})}).over)
+	close(d.faults.Swap(&faultPeriod{f, make(chan struct{})}).over)
 	return nil
 }
 
@@ -129,7 +129,7 @@ func (d *Disk) Set(f Faults) error {
 func (d *Disk) Faults() Faults { return d.faults.Load().Faults }
 
 // delaySync waits for the FsyncDelay of the current faults.
-func (d *Disk) delaySync(f *spell) {
+func (d *Disk) delaySync(f *faultPeriod) {
 	if d.sleep != nil {
 		d.sleep(time.Duration(f.FsyncDelay))
 		return
@@ -166,14 +166,14 @@ func (d *Disk) fault(op errorfs.Op) error {
 	return nil
 }
 
-// room makes the reported free space consistent with the faults.
-type room struct {
+// usageFS makes the reported free space consistent with the faults.
+type usageFS struct {
 	storage.FS
 	disk *Disk
 }
 
 // GetDiskUsage implements vfs.FS.
-func (r room) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+func (r usageFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	usage, err := r.FS.GetDiskUsage(path)
 	available := usage.AvailBytes
 	f := r.disk.faults.Load()
@@ -189,4 +189,4 @@ func (r room) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 }
 
 // Unwrap implements vfs.FS.
-func (r room) Unwrap() vfs.FS { return r.FS }
+func (r usageFS) Unwrap() vfs.FS { return r.FS }

@@ -32,7 +32,7 @@ func TestServicesUseTransactions(t *testing.T) {
 	with := func(dir, value string) map[string]string {
 		return map[string]string{dir + "/a.go": "package p\n\nvar _ = " + value + "\n"}
 	}
-	hold(t, preconditionRule, []plant{
+	checkRule(t, preconditionRule, []ruleCase{
 		{"the framework", with("api/framework/txn", "record.Read{}"), ""},
 		{"a write", with("api/services/a", "[]record.Write{{}}"), ""},
 		{"a read set", with("api/services/a/b", "[]record.Read{{}}"), "use txn.Tx"},
@@ -94,7 +94,7 @@ func TestFrameworkInterfacesAreSmall(t *testing.T) {
 			"api/framework/p/a.go": "package p\n\ntype eight interface{ q.Five; F(); G(); H() }\n\ntype All interface{ eight; " + more + " }\n",
 		}
 	}
-	hold(t, interfaceRule, []plant{
+	checkRule(t, interfaceRule, []ruleCase{
 		{"ten", with("I(); J()"), ""},
 		{"eleven", with("I(); J(); K()"), "p.All has 11 methods"},
 	})
@@ -112,7 +112,7 @@ func layoutRule(t *tree) (violations []string) {
 }
 
 func TestAPILayout(t *testing.T) {
-	hold(t, layoutRule, []plant{
+	checkRule(t, layoutRule, []ruleCase{
 		{"a service", map[string]string{"api/services/p/a.go": "package p\n"}, ""},
 		{"a new folder", map[string]string{"api/p/a.go": "package p\n"}, "existing folders"},
 	})

@@ -168,7 +168,7 @@ func TestImportDiagram(t *testing.T) {
 	importing := func(name, to string) map[string]string {
 		return map[string]string{name: "package p\n\nimport _ " + strconv.Quote(to) + "\n"}
 	}
-	hold(t, importRule, []plant{
+	checkRule(t, importRule, []ruleCase{
 		{"allowed", importing("cmd/vertebra/a.go", "vertebra/cluster"), ""},
 		{"the nouns", importing("api/services/demographics/a.go", "vertebra/storage/record"), ""},
 		{"within a part", importing("storage/a.go", "vertebra/storage/record"), ""},
@@ -245,7 +245,7 @@ func TestServicesAreKnownToTheListAlone(t *testing.T) {
 			name:                                "package p\n\nimport _ \"vertebra/api/services/summaries\"\n",
 		}
 	}
-	hold(t, listRule, []plant{
+	checkRule(t, listRule, []ruleCase{
 		{"the list", naming("api/services.go"), ""},
 		{"the service", naming("api/services/summaries/a.go"), ""},
 		{"a test", naming("api/a_test.go"), ""},
@@ -280,7 +280,7 @@ func TestOnePackageKnowsMergedNumbers(t *testing.T) {
 	reading := func(name, field string) map[string]string {
 		return map[string]string{name: "package p\n\nvar _ = x." + field + "\n"}
 	}
-	hold(t, linkRule, []plant{
+	checkRule(t, linkRule, []ruleCase{
 		{"its package", reading("api/framework/people/numbers.go", "MergedNumbers"), ""},
 		{"a service", reading("api/services/pointers/a.go", "MergedNumbers"), "use package people"},
 		{"the edge", reading("api/a.go", "MergedInto"), "use package people"},

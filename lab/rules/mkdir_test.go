@@ -32,7 +32,7 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	in := func(path, function string) map[string]string {
 		return map[string]string{path: "package a\n\nfunc " + function + "() { fs.MkdirAll(dir, 0o700) }\n"}
 	}
-	hold(t, mkdirRule, []plant{
+	checkRule(t, mkdirRule, []ruleCase{
 		{"storage", in("storage/a.go", "copyStore"), "not durable"},
 		{"MakeDir", in("storage/a.go", "MakeDir"), ""},
 		{"test", in("storage/a_test.go", "copyStore"), ""},

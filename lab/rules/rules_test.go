@@ -35,8 +35,8 @@ type source struct {
 // rule finds violations in a tree. Each begins with the name of the file.
 type rule func(*tree) []string
 
-// plant is a tree with one violation in it; an empty want means that there is none.
-type plant struct {
+// ruleCase is a tree with one violation in it; an empty want means that there is none.
+type ruleCase struct {
 	name  string
 	files map[string]string
 	want  string
@@ -140,8 +140,8 @@ var readRepository = sync.OnceValues(func() (*tree, error) {
 	return treeOf(files)
 })
 
-// hold checks that a rule passes on the repository and detects each injected violation.
-func hold(t *testing.T, check rule, plants []plant) {
+// checkRule checks that a rule passes on the repository and detects each injected violation.
+func checkRule(t *testing.T, check rule, plants []ruleCase) {
 	t.Helper()
 	for _, violation := range check(repository(t)) {
 		t.Error(violation)

@@ -211,7 +211,7 @@ func TestTypesAreSmall(t *testing.T) {
 	outer := func(field, method string) map[string]string {
 		return plus(with(maxMethods), "p/b.go", "package p\ntype outer struct{ "+field+" }\nfunc (outer) "+method+"() {}\n")
 	}
-	hold(t, methodsRule, []plant{
+	checkRule(t, methodsRule, []ruleCase{
 		{"enough", with(maxMethods), ""},
 		{"too many", with(maxMethods + 1), "p.all has 61 methods"},
 		{"embedded", outer("*all", "extra"), "p.outer has 61 methods"},
@@ -243,7 +243,7 @@ func TestSharedTypesAreNarrow(t *testing.T) {
 		}
 		return map[string]string{"p/a.go": text + more}
 	}
-	hold(t, fieldsRule, []plant{
+	checkRule(t, fieldsRule, []ruleCase{
 		{"enough", with(maxFields-1, "\tmu sync.Mutex\n}\n"), ""},
 		{"values", with(maxFields+1, "}\n\nfunc (a *all) sum() int { return a.f1 }\n"), ""},
 		{"a lock", with(maxFields, "\tmu sync.Mutex\n}\n"), "has 26 fields"},

@@ -238,7 +238,7 @@ func TestNoTestSleeps(t *testing.T) {
 	file := func(text string) map[string]string { return map[string]string{"a/a_test.go": "package a\n\n" + text} }
 	test := func(body string) map[string]string { return file("func TestA(t *testing.T) {\n" + body + "\n}\n") }
 	const pause, sleeps = "func pause() { <-time.After(1) }\n", "a test sleeps"
-	hold(t, sleepRule, []plant{
+	checkRule(t, sleepRule, []ruleCase{
 		{"product code", map[string]string{"a/a.go": "package a\n\nfunc TestA() { time.Sleep(1) }\n"}, ""},
 		{"benchmark", file("func BenchmarkA() { pause() }\n" + pause), ""},
 		{"bubble", test("synctest.Test(t, func(t *testing.T) { time.Sleep(1) })"), ""},

@@ -155,7 +155,7 @@ func isStateValue(value ast.Expr) bool {
 
 func TestPackagesHaveNoState(t *testing.T) {
 	in := func(text string) map[string]string { return map[string]string{"a/a.go": "package a\n\n" + text} }
-	hold(t, stateRule, []plant{
+	checkRule(t, stateRule, []ruleCase{
 		{"values", in("import (\"errors\"; \"regexp\")\n\nvar errX = errors.New(\"x\")\nvar p = regexp.MustCompile(\"x\")\nvar table = map[string]int{\"a\": 1}\nvar _ fmt.Stringer = T{}\n"), ""},
 		{"local of the same name", in("var table = []int{1}\n\nfunc f() { table := []int{}; table[0] = 1; _ = &table }\n"), ""},
 		{"assigned", in("var n = 1\n\nfunc f() { n = 2 }\n"), "n is a package variable and is changed"},

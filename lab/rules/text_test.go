@@ -33,7 +33,7 @@ func machineRule(t *tree) (violations []string) {
 }
 
 func TestNothingNamesAMachine(t *testing.T) {
-	hold(t, machineRule, []plant{
+	checkRule(t, machineRule, []ruleCase{
 		{"URLs and FHIR paths", map[string]string{"a.md": "GET /personal-demographics/FHIR/R4, see https://digital.nhs.uk/home/page, /address/0/home\n"}, ""},
 		{"home", map[string]string{"a.md": "see /ho" + "me/alice/notes\n"}, "machine-specific"},
 		{"work", map[string]string{"a.sh": "cd \"/wo" + "rk/main\"\n"}, "machine-specific"},
@@ -53,7 +53,7 @@ func formatRule(t *tree) (violations []string) {
 }
 
 func TestFormat(t *testing.T) {
-	hold(t, formatRule, []plant{
+	checkRule(t, formatRule, []ruleCase{
 		{"formatted", map[string]string{"a/a.go": "package a\n"}, ""},
 		{"not", map[string]string{"a/a.go": "package a\n\n\n\nvar  x = 1\n"}, "gofmt"},
 	})
@@ -188,7 +188,7 @@ func TestDocumentsNameOnlyWhatExists(t *testing.T) {
 			"storage/key_test.go": "package storage\n\nfunc FuzzKey() {}\n",
 		}
 	}
-	hold(t, documentRule, []plant{
+	checkRule(t, documentRule, []ruleCase{
 		{"what is there", with("`storage/`, `storage/doc.go`, every `doc.go`, [a](docs/a.md#top), `vertebra dev --nodes 1`, `FuzzKey`, `n/a`, `application/json`, `GET /a/b.go`\n"), ""},
 		{"a block", with("```sh\ngo run ./cmd/vertebra dev --nodes 1 & curl --fail x\n```\n"), ""},
 		{"file", with("see `storage/keys.go`\n"), "storage/keys.go does not exist"},
@@ -219,7 +219,7 @@ func TestPageShowsTheExample(t *testing.T) {
 	with := func(page string) map[string]string {
 		return map[string]string{contributing: page, "api/example_test.go": "package api\n\ntype a int\n\ntype b int\n"}
 	}
-	hold(t, exampleRule, []plant{
+	checkRule(t, exampleRule, []ruleCase{
 		{"the same", with("```go\ntype b int\n```\n"), ""},
 		{"changed", with("```go\ntype a int\n```\n\n```go\ntype b string\n```\n"), `"type b string" is not in`},
 	})

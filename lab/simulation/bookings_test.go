@@ -66,7 +66,7 @@ func (b *bookings) work(w *world, ready func()) {
 		if slot.ID = gjson.GetBytes(offered.Body, "entry.0.resource.id").Str; !c.expect(http.StatusOK, "an offer", offered) {
 			return
 		}
-		var answers [bookingRivals]call.Answer
+		var answers [bookingRivals]call.Response
 		var all sync.WaitGroup
 		for i, rival := range rivals {
 			all.Go(func() { answers[i] = rival.send(httpPort, slot.Book(number(i))) })
@@ -95,7 +95,7 @@ func (b *bookings) work(w *world, ready func()) {
 		}
 	}
 	c.until("all messages to the clinic", func(*machine) error {
-		if c.empty(to.Mailbox, func(message []byte) { b.Mailed = append(b.Mailed, care.ChangeIn(message)) }); len(b.Mailed) < len(b.Acknowledged) {
+		if c.empty(to.Mailbox, func(message []byte) { b.Mailed = append(b.Mailed, care.ParseChange(message)) }); len(b.Mailed) < len(b.Acknowledged) {
 			return fmt.Errorf("%d of %d have come", len(b.Mailed), len(b.Acknowledged))
 		}
 		return nil
@@ -119,7 +119,7 @@ func (b *bookings) check(v *verdict) {
 			v.report("slot shown wrongly", "slot %d has %d bookings, and %d of its time are busy", n, slot.Stands, slot.Busy)
 		}
 	}
-	for _, wrong := range care.Undelivered(b.Acknowledged, b.Mailed) {
+	for _, wrong := range care.CheckDelivery(b.Acknowledged, b.Mailed) {
 		v.report("not once and in order", "%s", wrong)
 	}
 }

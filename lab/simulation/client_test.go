@@ -80,7 +80,7 @@ type client struct {
 // client returns a client with the given identity headers. The name seeds its random numbers. The caller must close it.
 func (w *world) client(name string, who http.Header) *client {
 	c := &client{Client: call.NewClient(who, requestTimeout), w: w, name: name, rng: newRand(w.plan.Seed, name)}
-	c.DialBy(w.dial)
+	c.SetDialer(w.dial)
 	return c
 }
 
@@ -156,7 +156,7 @@ func (c *client) until(what string, try func(*machine) error) bool {
 
 // send repeats a request with the same id until a node processes it, and returns the zero response if none does. It
 // discards one in eight responses to writes, to force retries.
-func (c *client) send(port int, r call.Request) (a call.Answer) {
+func (c *client) send(port int, r call.Request) (a call.Response) {
 	c.until(r.Method, func(m *machine) (err error) {
 		if a, err = c.try(m, port, r); err == nil && r.Method != http.MethodGet && c.rng.IntN(8) == 0 {
 			a, err = c.try(oneOf(c.rng, c.w.machines...), port, r)
@@ -167,24 +167,24 @@ func (c *client) send(port int, r call.Request) (a call.Answer) {
 }
 
 // try sends a request once, and returns an error unless the node processed it.
-func (c *client) try(m *machine, port int, r call.Request) (call.Answer, error) {
+func (c *client) try(m *machine, port int, r call.Request) (call.Response, error) {
 	var sent atomic.Int32
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Add(1) }}
 	a, err := c.Send(httptrace.WithClientTrace(c.w.ctx, trace), m.address(port), r)
 	if a.Status == http.StatusForbidden && sent.Load() > 1 {
-		return call.Answer{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
+		return call.Response{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
 	}
 	if a.Status == http.StatusInternalServerError {
 		c.w.report("status 500", "%s: %s at %s: %s", c.name, r.Method, m.name, a.Body)
 	}
-	if err == nil && !a.Settled() {
-		return call.Answer{}, fmt.Errorf("status %d %s", a.Status, a.Body)
+	if err == nil && !a.OutcomeKnown() {
+		return call.Response{}, fmt.Errorf("status %d %s", a.Status, a.Body)
 	}
 	return a, err
 }
 
 // expect reports whether a response has the given status, and records a finding otherwise.
-func (c *client) expect(status int, what string, a call.Answer) bool {
+func (c *client) expect(status int, what string, a call.Response) bool {
 	if a.Status != status && a.Status != 0 {
 		c.w.report("wrong answer", "%s: %s at %s: status %d %.400s", c.name, what, c.last.name, a.Status, a.Body)
 	}

@@ -78,7 +78,7 @@ func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at strin
 	within := func(address string) call.Request {
 		return call.New(http.MethodGet, address[strings.Index(address, bulkData):])
 	}
-	var a call.Answer
+	var a call.Response
 	done := c.until("a job", func(m *machine) (err error) {
 		if a, err = c.Send(c.w.ctx, m.address(httpPort), within(job)); err == nil && !bytes.Contains(a.Body, []byte("no longer kept")) && a.Status != http.StatusOK {
 			err = errors.New(http.StatusText(a.Status))

@@ -30,7 +30,7 @@ func (h *handovers) work(w *world, ready func()) {
 	for version := 1; c.rest(2 * time.Minute); version++ {
 		gender, m := [...]string{"male", "female"}[version%2], oneOf(c.rng, w.machines...)
 		query := url.Values{"family": {p.family()}, "gender": {gender}, "birthdate": {"1980-01-01"}}
-		search := func() (call.Answer, error) {
+		search := func() (call.Response, error) {
 			return c.try(m, httpPort, call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode()))
 		}
 		for range 2 {
@@ -42,7 +42,7 @@ func (h *handovers) work(w *world, ready func()) {
 			return
 		}
 		if a, err := search(); err == nil && c.expect(http.StatusOK, "a search", a) {
-			_, found := call.Found(a.Body, p.number())
+			_, found := call.FindResource(a.Body, p.number())
 			h.Searches = append(h.Searches, handover{w.bus.Now(), m.name, found})
 		}
 	}

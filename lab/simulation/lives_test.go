@@ -90,7 +90,7 @@ func (l *lives) look(c *client, asked patient) bool {
 	if a = c.send(httpPort, call.New(http.MethodGet, call.Demographics+"/Patient?"+query.Encode())); !c.expect(http.StatusOK, "a search", a) {
 		return false
 	}
-	_, saw.ByPostcode = call.Found(a.Body, saw.number())
+	_, saw.ByPostcode = call.FindResource(a.Body, saw.number())
 	step.Saw = &saw
 	l.Steps = append(l.Steps, step)
 	return true

@@ -29,7 +29,7 @@ func (r *records) work(w *world, ready func()) {
 
 func (r *records) check(v *verdict) {
 	var found []faults.Finding
-	v.checked, found = r.Judge()
+	v.checked, found = r.Check()
 	for _, f := range found {
 		v.report(f.Kind, "subject %d: %s", f.Subject, f.Detail)
 	}

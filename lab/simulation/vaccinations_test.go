@@ -55,7 +55,7 @@ func (v *vaccinations) work(w *world, ready func()) {
 	}
 	ready()
 	for nth := 0; c.rest(time.Minute); nth++ {
-		var answers [2]call.Answer
+		var answers [2]call.Response
 		of := func(i int) care.Vaccination {
 			return care.Vaccination{Number: number(i), Identifier: fmt.Sprint(nth), Nth: nth}
 		}

@@ -207,13 +207,13 @@ func (d *direction) pop(p []byte, limit *deadline) (int, error) {
 			d.wake()
 		}
 		// After Close nothing waits for a cut to heal.
-		if d.ended != nil && (len(d.chunks) == 0 && !d.lost || conditions.Cut != Whole && d.ended == net.ErrClosed || d.lost && d.ended == net.ErrClosed) {
+		if d.ended != nil && (len(d.chunks) == 0 && !d.lost || conditions.Cut != Intact && d.ended == net.ErrClosed || d.lost && d.ended == net.ErrClosed) {
 			err := d.ended
 			d.mu.Unlock()
 			return 0, err
 		}
 		var due <-chan time.Time
-		if len(d.chunks) > 0 && conditions.Cut == Whole {
+		if len(d.chunks) > 0 && conditions.Cut == Intact {
 			wait := time.Until(d.chunks[0].due)
 			if wait <= 0 {
 				n := copy(p, d.chunks[0].data)

@@ -45,8 +45,8 @@ const Any = "*"
 type File struct {
 	// Nodes by their ids.
 	Nodes map[string]Place `json:"nodes,omitempty"`
-	Links []LinkLine       `json:"links,omitempty"`
-	Cuts  []CutLine        `json:"cuts,omitempty"`
+	Links []LinkRule       `json:"links,omitempty"`
+	Cuts  []CutRule        `json:"cuts,omitempty"`
 }
 
 // Place holds a node's data centre and addresses.
@@ -56,8 +56,8 @@ type Place struct {
 	Gossip     string `json:"gossip,omitempty"`
 }
 
-// LinkLine sets the conditions of the matching links.
-type LinkLine struct {
+// LinkRule sets the conditions of the matching links.
+type LinkRule struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 	// Delay is one way. Up to Jitter is added to it, at random.
@@ -71,8 +71,8 @@ type LinkLine struct {
 	BothWays bool `json:"bothWays,omitempty"`
 }
 
-// CutLine interrupts the traffic from From to To, and in the reverse direction too if BothWays is set.
-type CutLine struct {
+// CutRule interrupts the traffic from From to To, and in the reverse direction too if BothWays is set.
+type CutRule struct {
 	From     string `json:"from"`
 	To       string `json:"to"`
 	Cut      Cut    `json:"cut"`
@@ -106,7 +106,7 @@ func (c Cut) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (c *Cut) UnmarshalText(text []byte) error {
-	for known := Whole; known <= Reset; known++ {
+	for known := Intact; known <= Reset; known++ {
 		if known.String() == string(text) {
 			*c = known
 			return nil
@@ -245,7 +245,7 @@ func Preset(name string, dataCentres []string) (f File, err error) {
 			if a, b := i%3, j%3; a != b {
 				delay = time.Duration(delays[a+b-1]) * time.Millisecond // 0+1, 0+2, 1+2
 			}
-			f.Links = append(f.Links, LinkLine{From: to, To: from, Delay: Duration(delay), Jitter: Duration(delay / 10), BothWays: true})
+			f.Links = append(f.Links, LinkRule{From: to, To: from, Delay: Duration(delay), Jitter: Duration(delay / 10), BothWays: true})
 		}
 	}
 	return f, nil

@@ -13,8 +13,8 @@ type Cut int
 
 // The kinds of cut.
 const (
-	// Whole means that the link works.
-	Whole Cut = iota
+	// Intact means that the link works.
+	Intact Cut = iota
 	// Stall delays data until the link is restored, as TCP retransmission does.
 	Stall
 	// Drop silently and permanently discards the data of existing connections, like a firewall that has lost its state.
@@ -164,7 +164,7 @@ const maxQueued = time.Second
 // Send calls deliver at most once, on its own goroutine, when a packet of the given size arrives. The packet is
 // silently lost if the link is cut on departure or arrival. Packets may be reordered.
 func (l *Link) Send(size int, deliver func()) {
-	if l.Conditions().Cut != Whole || l.backlog() > maxQueued {
+	if l.Conditions().Cut != Intact || l.backlog() > maxQueued {
 		return
 	}
 	due, lost := l.packet(size)
@@ -172,7 +172,7 @@ func (l *Link) Send(size int, deliver func()) {
 		return
 	}
 	time.AfterFunc(time.Until(due), func() {
-		if l.Conditions().Cut == Whole {
+		if l.Conditions().Cut == Intact {
 			deliver()
 		}
 	})

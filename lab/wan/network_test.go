@@ -74,7 +74,7 @@ func TestPackets(t *testing.T) {
 		send()
 		link.SetCut(Stall) // under way
 		send()             // sent into the cut
-		time.AfterFunc(time.Second, func() { link.SetCut(Whole) })
+		time.AfterFunc(time.Second, func() { link.SetCut(Intact) })
 		<-time.After(2 * time.Second)
 		if len(arrived) > 0 {
 			t.Errorf("%d packets crossed a cut", len(arrived))

@@ -120,7 +120,7 @@ func TestCuts(t *testing.T) {
 			near, far, out, _ := pair(t, Conditions{Delay: time.Millisecond}, Conditions{})
 			out.SetCut(Stall)
 			send(t, near, "late")
-			time.AfterFunc(time.Second, func() { out.SetCut(Whole) })
+			time.AfterFunc(time.Second, func() { out.SetCut(Intact) })
 			if took := receive(t, far, "late"); took != time.Second {
 				t.Errorf("took %v, want 1s", took)
 			}
@@ -141,7 +141,7 @@ func TestCuts(t *testing.T) {
 			send(t, near, "before")
 			out.SetCut(Drop)
 			synctest.Wait()
-			out.SetCut(Whole)
+			out.SetCut(Intact)
 			send(t, near, "after")
 			_ = far.SetReadDeadline(time.Now().Add(time.Minute))
 			if n, err := far.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -205,7 +205,7 @@ func TestPartition(t *testing.T) {
 			t.Errorf("conditions %+v", c)
 		}
 	}
-	if n.Link("b", "c").Conditions().Cut != Whole {
+	if n.Link("b", "c").Conditions().Cut != Intact {
 		t.Error("b and c are cut")
 	}
 }

@@ -109,7 +109,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 		},
 		// Terms serve what postings cannot, such as a mistyped family name with a similar-sounding given name over a
 		// date range. A term costs forty times as much as a posting, so there are few.
-		Terms: []index.Term{
+		Terms: []index.TermSpec{
 			{Field: fieldGivenSound, Kind: index.TermExact},
 			{Field: fieldFamilySound, Kind: index.TermExact},
 			{Field: fieldBirth, Kind: index.TermDate},
@@ -131,13 +131,13 @@ var profile = sync.OnceValue(func() *index.Profile {
 })
 
 // narrowing returns a term that indexes field f under the field as.
-func narrowing(f, as index.Field, kind index.TermKind) index.Term {
-	return index.Term{Field: f, Kind: kind, As: as, Since: sinceNarrowed}
+func narrowing(f, as index.Field, kind index.TermKind) index.TermSpec {
+	return index.TermSpec{Field: f, Kind: kind, As: as, Since: sinceNarrowed}
 }
 
 // district returns a term for the start of a postcode. That is selective enough together with a name, and has 3,000
 // distinct values instead of 1,700,000.
-func district(f index.Field) index.Term {
+func district(f index.Field) index.TermSpec {
 	t := narrowing(f, fieldPostcode, index.TermExact)
 	t.PrefixLen = 4
 	return t

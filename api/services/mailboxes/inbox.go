@@ -19,8 +19,8 @@ const (
 	maxScanned = 100_000
 )
 
-// Listing is a request for a page of an inbox.
-type Listing struct {
+// InboxQuery is a request for a page of an inbox.
+type InboxQuery struct {
 	// Limit is the page size.
 	Limit  int
 	filter filter
@@ -29,23 +29,23 @@ type Listing struct {
 }
 
 // ParseListing parses the parameters of a listing, all of which are optional.
-func ParseListing(maxResults, continueFrom, workflowFilter string) (Listing, error) {
+func ParseListing(maxResults, continueFrom, workflowFilter string) (InboxQuery, error) {
 	f := filter{all: workflowFilter == ""}
 	f.text, f.not = strings.CutPrefix(workflowFilter, "!")
 	f.text, f.ahead = strings.CutPrefix(f.text, "*")
 	f.text, f.behind = strings.CutSuffix(f.text, "*")
 	limit, ok := params.Limit(maxResults, defaultPageSize, maxPageSize)
 	if !ok || limit < minPageSize {
-		return Listing{}, BadParameter("max_results")
+		return InboxQuery{}, BadParameter("max_results")
 	}
-	l := Listing{Limit: limit, filter: f}
+	l := InboxQuery{Limit: limit, filter: f}
 	if _, isID := recipientOf(continueFrom); isID {
 		l.afterID = continueFrom
 		return l, nil
 	}
 	from, err := hex.DecodeString(continueFrom)
 	if err != nil || len(from) > record.MaxRestBytes {
-		return Listing{}, BadParameter("continue_from")
+		return InboxQuery{}, BadParameter("continue_from")
 	}
 	l.from = string(from)
 	return l, nil
@@ -62,7 +62,7 @@ type Page struct {
 }
 
 // List returns a page of an inbox. v must be a view of the mailbox.
-func List(v record.Reader, mailbox string, l Listing) (Page, error) {
+func List(v record.Reader, mailbox string, l InboxQuery) (Page, error) {
 	page, looked := Page{IDs: []string{}}, 0
 	from, err := l.begin(v, mailbox)
 	if err != nil {
@@ -88,7 +88,7 @@ func List(v record.Reader, mailbox string, l Listing) (Page, error) {
 
 // begin returns the position at which the page starts. A message's position is unknown if it expired, or was
 // acknowledged under an older release. The page then starts at the oldest message, so that none is skipped.
-func (l Listing) begin(v record.Reader, mailbox string) (string, error) {
+func (l InboxQuery) begin(v record.Reader, mailbox string) (string, error) {
 	if l.afterID == "" {
 		return l.from, nil
 	}

@@ -41,7 +41,7 @@ const (
 
 // profile indexes one term for a day, not the three of index.TermDate, because every node pays for each term.
 func profile() *index.Profile {
-	return &index.Profile{Number: 201, Name: "recall", Format: documentFormat, Terms: []index.Term{
+	return &index.Profile{Number: 201, Name: "recall", Format: documentFormat, Terms: []index.TermSpec{
 		{Field: fieldLot, Kind: index.TermExact},
 		{Field: fieldCode, Kind: index.TermExact},
 		{Field: fieldDay, Kind: index.TermExact},

@@ -134,7 +134,7 @@ func (q criteria) query() *index.Query {
 		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
 		Certain: len(all) == 1 && q.from == "" && q.to == "",
 		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.matches(d) },
-		Owner:   &index.Owner{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
+		Owner:   &index.SubjectCheck{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
 	}
 }
 

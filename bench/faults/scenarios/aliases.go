@@ -24,8 +24,8 @@ const (
 	// span many faults.
 	pairWorkers = 4
 	pairRest    = 1500 * time.Millisecond
-	// pairPatience is how long a client retries a request.
-	pairPatience = 45 * time.Second
+	// pairTimeout is how long a client retries a request.
+	pairTimeout = 45 * time.Second
 	// pairPeople is the number of patients that the pointers refer to.
 	pairPeople = 64
 )
@@ -56,7 +56,7 @@ func Aliases(ctx context.Context, c faults.Config, pairs int) (AliasResult, erro
 	r := &aliasRun{config: c, result: AliasResult{Nodes: c.Nodes, Seed: c.Seed, Pairs: pairs}}
 	err := faults.WithLab(ctx, c, "aliases", func(l *faults.Lab) (err error) {
 		r.lab, r.began = l, time.Now()
-		r.result.Faults, err = l.RunWithFaults(ctx, faults.Plan(roughMix(), pairFaults, c.Seed), r.began, func() {
+		r.result.Faults, err = l.RunWithFaults(ctx, faults.Plan(basicMix(), scheduleLength, c.Seed), r.began, func() {
 			var workers sync.WaitGroup
 			for k := range pairWorkers {
 				workers.Go(func() { r.work(ctx, k, pairs) })
@@ -68,7 +68,7 @@ func Aliases(ctx context.Context, c faults.Config, pairs int) (AliasResult, erro
 		}
 		r.audit(ctx)
 		for _, crash := range l.Crashes() {
-			r.find("%v", crash)
+			r.addFinding("%v", crash)
 		}
 		r.result.Took = time.Since(r.began)
 		l.KeepData = len(r.list()) > 0
@@ -95,8 +95,8 @@ type aliasRun struct {
 type pair struct {
 	id     string
 	people [2]string
-	// told holds each client's final HTTP status, or 0 after a timeout.
-	told [2]int
+	// statuses holds each client's final HTTP status, or 0 after a timeout.
+	statuses [2]int
 	// seen is set once the pointer was read or acknowledged. about is the patient that a read returned.
 	seen  atomic.Bool
 	about atomic.Value
@@ -115,7 +115,7 @@ func (r *aliasRun) work(ctx context.Context, worker, pairs int) {
 		p := &pair{id: fmt.Sprintf("%s-%d-%d", pointerOrganisation, r.config.Seed, n),
 			people: [2]string{string(generator.Number(one)), string(generator.Number((one + 1 + dice.IntN(pairPeople-1)) % pairPeople))}}
 		r.make(ctx, p, dice)
-		r.judge(p)
+		r.check(p)
 		if n%100 == 0 {
 			r.config.Logf("%d pairs, %v", n, time.Since(r.began).Round(time.Second))
 		}
@@ -134,7 +134,7 @@ func (r *aliasRun) make(ctx context.Context, p *pair, dice *rand.Rand) {
 		at, seed := (first+i)%len(nodes), dice.Uint64()
 		both.Go(func() {
 			<-start
-			p.told[i], disturbed[i] = r.create(ctx, p, i, at, rand.New(rand.NewPCG(seed, 1)))
+			p.statuses[i], disturbed[i] = r.create(ctx, p, i, at, rand.New(rand.NewPCG(seed, 1)))
 		})
 	}
 	at := dice.IntN(len(nodes))
@@ -155,18 +155,18 @@ func (r *aliasRun) make(ctx context.Context, p *pair, dice *rand.Rand) {
 func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Rand) (told int, disturbed bool) {
 	c := newPointerClient()
 	defer c.Close()
-	a, again := c.Retry(ctx, pointerRequest(http.MethodPut, p.id, p.people[i]), pairPatience, 100*time.Millisecond, func() *faults.Node {
+	a, again := c.Retry(ctx, pointerRequest(http.MethodPut, p.id, p.people[i]), pairTimeout, 100*time.Millisecond, func() *faults.Node {
 		n := r.lab.Nodes[at]
 		at = dice.IntN(len(r.lab.Nodes))
 		return n
 	})
 	switch {
-	case !a.Settled():
+	case !a.OutcomeKnown():
 		return 0, true
 	case a.Status == http.StatusCreated || a.Status == http.StatusConflict:
 		p.seen.Store(true) // a conflict also proves that the pointer exists
 	default:
-		r.find("%s: create was answered %d %s", p.id, a.Status, a.Code())
+		r.addFinding("%s: create was answered %d %s", p.id, a.Status, a.Code())
 	}
 	return a.Status, again > 0
 }
@@ -188,14 +188,14 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 		switch {
 		case a.Status == http.StatusOK:
 			answered++
-			r.see(p, a.Body)
+			r.checkRead(p, a.Body)
 		case a.Status == http.StatusNotFound:
 			answered++
 			if before {
-				r.find("%s: read as absent after it was there", p.id)
+				r.addFinding("%s: read as absent after it was there", p.id)
 			}
-		case a.Settled():
-			r.find("%s: a read was answered %d %s", p.id, a.Status, a.Code())
+		case a.OutcomeKnown():
+			r.addFinding("%s: a read was answered %d %s", p.id, a.Status, a.Code())
 		default:
 			at++
 			_ = faults.Sleep(ctx, faults.RetryDelay)
@@ -206,44 +206,44 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 	r.result.Reads, r.result.Answered = r.result.Reads+reads, r.result.Answered+answered
 }
 
-// see checks a read response against earlier ones.
-func (r *aliasRun) see(p *pair, body []byte) {
+// checkRead checks a read response against earlier ones.
+func (r *aliasRun) checkRead(p *pair, body []byte) {
 	about := gjson.GetBytes(body, "subject.identifier.value").Str
 	if gjson.GetBytes(body, "id").Str != p.id || about != p.people[0] && about != p.people[1] {
-		r.find("%s: a read shows another pointer", p.id)
+		r.addFinding("%s: a read shows another pointer", p.id)
 		return
 	}
 	if before := p.about.Swap(about); before != nil && before != about {
-		r.find("%s: reads show pointers about both people", p.id)
+		r.addFinding("%s: reads show pointers about both people", p.id)
 	}
 	p.seen.Store(true)
 }
 
-// judge checks that exactly one create won, and that reads agree with it.
-func (r *aliasRun) judge(p *pair) {
+// check checks that exactly one create won, and that reads agree with it.
+func (r *aliasRun) check(p *pair) {
 	won := 0
-	for i, told := range p.told {
+	for i, told := range p.statuses {
 		switch told {
 		case http.StatusCreated:
 			won++
 			if about := p.about.Load(); about != nil && about != p.people[i] {
-				r.find("%s: the one who won is not the one whose pointer was read", p.id)
+				r.addFinding("%s: the one who won is not the one whose pointer was read", p.id)
 			}
 		case 0:
-			r.find("%s: a client was told nothing for %v", p.id, pairPatience)
+			r.addFinding("%s: a client was told nothing for %v", p.id, pairTimeout)
 		}
 	}
 	if won != 1 {
-		r.find("%s: %d were told that they made it: %v", p.id, won, p.told)
+		r.addFinding("%s: %d were told that they made it: %v", p.id, won, p.statuses)
 	}
 }
 
 // audit heals the cluster and looks up every pair's pointer through every node.
 func (r *aliasRun) audit(ctx context.Context) {
-	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
+	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := r.lab.Recover(settling); err != nil {
-		r.find("the nodes do not come back: %v", err)
+		r.addFinding("the nodes do not come back: %v", err)
 		return
 	}
 	var nodes sync.WaitGroup
@@ -257,10 +257,10 @@ func (r *aliasRun) auditNode(ctx context.Context, n *faults.Node) {
 	c := newPointerClient()
 	defer c.Close()
 	audited := 0
-	ask := func(q call.Request) (call.Answer, bool) {
-		a, _ := c.Retry(ctx, q, comeBackPatience, 100*time.Millisecond, func() *faults.Node { return n })
-		if !a.Settled() {
-			r.find("%s does not answer", n.ID)
+	ask := func(q call.Request) (call.Response, bool) {
+		a, _ := c.Retry(ctx, q, recoveryTimeout, 100*time.Millisecond, func() *faults.Node { return n })
+		if !a.OutcomeKnown() {
+			r.addFinding("%s does not answer", n.ID)
 			return a, false
 		}
 		audited++
@@ -285,7 +285,7 @@ func (r *aliasRun) auditNode(ctx context.Context, n *faults.Node) {
 	}
 	for _, p := range r.pairs {
 		winner, loser := p.people[0], p.people[1]
-		if p.told[1] == http.StatusCreated {
+		if p.statuses[1] == http.StatusCreated {
 			winner, loser = loser, winner
 		}
 		for _, path := range []string{consumerPath, producerPath} {
@@ -294,16 +294,16 @@ func (r *aliasRun) auditNode(ctx context.Context, n *faults.Node) {
 				return
 			}
 			if about := gjson.GetBytes(a.Body, "subject.identifier.value").Str; a.Status != http.StatusOK || about != winner {
-				r.find("%s: through %s it is read with %d, about the winner %t", p.id, n.ID, a.Status, about == winner)
+				r.addFinding("%s: through %s it is read with %d, about the winner %t", p.id, n.ID, a.Status, about == winner)
 			}
 		}
 		if !found[winner][p.id] || found[loser][p.id] {
-			r.find("%s: through %s a search finds it about the winner %t, about the loser %t", p.id, n.ID, found[winner][p.id], found[loser][p.id])
+			r.addFinding("%s: through %s a search finds it about the winner %t, about the loser %t", p.id, n.ID, found[winner][p.id], found[loser][p.id])
 		}
 	}
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r AliasResult) Wrong() string {
 	if len(r.Findings) == 0 {
 		return ""
@@ -311,7 +311,7 @@ func (r AliasResult) Wrong() string {
 	return fmt.Sprintf("%d things were wrong", len(r.Findings))
 }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r AliasResult) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d nodes, seed %d: %d pairs in %v, %d of them asked again; %d faults; %d of %d reads meanwhile answered; %d reads and searches afterwards\n",

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAliasJudge(t *testing.T) {
+func TestAliasChecks(t *testing.T) {
 	const ann, bob = "9990000018", "9990000026"
 	body := pointerBody
 	for _, c := range []struct {
@@ -24,11 +24,11 @@ func TestAliasJudge(t *testing.T) {
 		{[2]int{201, 409}, [][]byte{body("F-2", ann)}, "another pointer"},
 		{[2]int{201, 409}, [][]byte{[]byte(`{"id":"F-1"}`)}, "another pointer"},
 	} {
-		r, p := &aliasRun{}, &pair{id: "F-1", people: [2]string{ann, bob}, told: c.told}
+		r, p := &aliasRun{}, &pair{id: "F-1", people: [2]string{ann, bob}, statuses: c.told}
 		for _, a := range c.reads {
-			r.see(p, a)
+			r.checkRead(p, a)
 		}
-		r.judge(p)
+		r.check(p)
 		found := strings.Join(r.list(), "; ")
 		if (c.want == "") != (found == "") || !strings.Contains(found, c.want) {
 			t.Errorf("told %v, %d reads: found %q, want %q", c.told, len(c.reads), found, c.want)

@@ -57,8 +57,8 @@ const (
 	desks = 5
 	// One slot in rebookedOneIn is cancelled and booked again.
 	rebookedOneIn = 4
-	// bookingPatience is longer than an interrupted request can hold a slot.
-	bookingPatience = 2 * time.Minute
+	// bookingTimeout is longer than an interrupted request can hold a slot.
+	bookingTimeout = 2 * time.Minute
 	// bookingsEach is the approximate maximum of bookings per patient, well below the service's limit.
 	bookingsEach = 10
 )
@@ -109,7 +109,7 @@ func Bookings(ctx context.Context, c faults.Config, run BookingRun) (BookingResu
 // bookingFaults returns a schedule of one fault at a time, mostly kills. With overlapping faults, a majority would
 // rarely last long enough to respond to all clients that compete for a slot.
 func bookingFaults(seed uint64) [2][]faults.PlannedFault {
-	return [2][]faults.PlannedFault{faults.Plan([]string{"kill", "kill", "kill", "pause", "cut"}, 10*pairFaults, seed)[0]}
+	return [2][]faults.PlannedFault{faults.Plan([]string{"kill", "kill", "kill", "pause", "cut"}, 10*scheduleLength, seed)[0]}
 }
 
 // bookingBench is the state of one run of [Bookings]. The first patients are referred, and the others book slots.
@@ -161,8 +161,8 @@ func (b *bookingBench) prepare(ctx context.Context) error {
 }
 
 // ask retries a request through random nodes until its outcome is known.
-func (b *bookingBench) ask(ctx context.Context, c faults.Client, r call.Request) call.Answer {
-	a, again := c.Retry(ctx, r, bookingPatience, 100*time.Millisecond, func() *faults.Node { return b.lab.Nodes[rand.IntN(len(b.lab.Nodes))] })
+func (b *bookingBench) ask(ctx context.Context, c faults.Client, r call.Request) call.Response {
+	a, again := c.Retry(ctx, r, bookingTimeout, 100*time.Millisecond, func() *faults.Node { return b.lab.Nodes[rand.IntN(len(b.lab.Nodes))] })
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.result.Requests, b.result.Disturbed = b.result.Requests+1, b.result.Disturbed+min(again, 1)
@@ -173,7 +173,7 @@ func (b *bookingBench) ask(ctx context.Context, c faults.Client, r call.Request)
 func (b *bookingBench) expect(ctx context.Context, c faults.Client, what string, r call.Request) (answer gjson.Result, ok bool) {
 	a := b.ask(ctx, c, r)
 	if a.Status != http.StatusOK && ctx.Err() == nil {
-		b.find("%s was answered %d %s", what, a.Status, a.Code())
+		b.addFinding("%s was answered %d %s", what, a.Status, a.Code())
 	}
 	return gjson.ParseBytes(a.Body), a.Status == http.StatusOK
 }
@@ -262,14 +262,14 @@ func (b *bookingBench) contend(ctx context.Context, clients []faults.Client, slo
 			case a.Status == http.StatusOK:
 				won <- care.Change{Number: number, ID: gjson.GetBytes(a.Body, "id").Str, Status: "booked"}
 			case a.Status != http.StatusConflict && ctx.Err() == nil:
-				b.find("slot %d: a booking was answered %d %s", n, a.Status, a.Code())
+				b.addFinding("slot %d: a booking was answered %d %s", n, a.Status, a.Code())
 			}
 		})
 	}
 	all.Wait()
 	close(won)
 	if ok = len(won) == 1; !ok && ctx.Err() == nil {
-		b.find("slot %d: %d clients were told that they have it", n, len(won))
+		b.addFinding("slot %d: %d clients were told that they have it", n, len(won))
 	}
 	for booking = range won {
 		b.acknowledge(booking)
@@ -279,29 +279,29 @@ func (b *bookingBench) contend(ctx context.Context, clients []faults.Client, slo
 
 // awaitFree waits until a slot whose booking was cancelled is shown as free.
 func (b *bookingBench) awaitFree(ctx context.Context, c faults.Client, slot care.Slot) bool {
-	for limit := time.Now().Add(bookingPatience); time.Now().Before(limit); {
+	for limit := time.Now().Add(bookingTimeout); time.Now().Before(limit); {
 		found, ok := b.expect(ctx, c, "a search for slots", slot.Search("free"))
 		if !ok || found.Get("total").Int() == 1 || faults.Sleep(ctx, faults.RetryDelay) != nil {
 			return ok && ctx.Err() == nil
 		}
 	}
-	b.find("a slot is not free %v after its booking was cancelled", bookingPatience)
+	b.addFinding("a slot is not free %v after its booking was cancelled", bookingTimeout)
 	return false
 }
 
 // audit heals the cluster and compares its state with the acknowledged changes.
 func (b *bookingBench) audit(ctx context.Context) {
-	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
+	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := b.lab.Recover(settling); err != nil {
-		b.find("the nodes do not come back: %v", err)
+		b.addFinding("the nodes do not come back: %v", err)
 		return
 	}
 	c := bookingClient()
 	defer c.Close()
 	for _, slot := range b.slots {
 		if found, ok := b.expect(ctx, c, "a search for slots", slot.Search("busy")); ok && found.Get("total").Int() != 1 {
-			b.find("slot %s is booked and not busy", slot.ID)
+			b.addFinding("slot %s is booked and not busy", slot.ID)
 		}
 	}
 	standing := map[string][]string{}
@@ -311,38 +311,38 @@ func (b *bookingBench) audit(ctx context.Context) {
 		}
 	}
 	for place := referrers; place < referrers+b.patients(); place++ {
-		found, ok := b.expect(ctx, c, "a search for bookings", b.to.Of(b.number(place), "Appointment"))
+		found, ok := b.expect(ctx, c, "a search for bookings", b.to.SearchPatient(b.number(place), "Appointment"))
 		var booked []string
 		for _, id := range found.Get(`entry.#(resource.status=="booked")#.resource.id`).Array() {
 			booked = append(booked, id.Str)
 		}
 		want := standing[b.number(place)]
 		if slices.Sort(booked); ok && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
-			b.find("a person has the bookings %v, and was told of %v", booked, want)
+			b.addFinding("a person has the bookings %v, and was told of %v", booked, want)
 		}
 	}
-	messages, err := inbox{b.lab, c, b.to.Mailbox}.await(ctx, len(b.acknowledged), time.Now().Add(drainPatience))
+	messages, err := inbox{b.lab, c, b.to.Mailbox}.await(ctx, len(b.acknowledged), time.Now().Add(drainTimeout))
 	if err != nil {
-		b.find("the mailbox: %v", err)
+		b.addFinding("the mailbox: %v", err)
 		return
 	}
 	var mailed []care.Change
 	for _, message := range messages {
-		mailed = append(mailed, care.ChangeIn(message))
+		mailed = append(mailed, care.ParseChange(message))
 	}
 	b.result.Mailed = len(mailed)
-	for _, wrong := range care.Undelivered(b.acknowledged, mailed) {
-		b.find("%s", wrong)
+	for _, wrong := range care.CheckDelivery(b.acknowledged, mailed) {
+		b.addFinding("%s", wrong)
 	}
 	for _, crash := range b.lab.Crashes() {
-		b.find("%v", crash)
+		b.addFinding("%v", crash)
 	}
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r BookingResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r BookingResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d slots wanted by %d clients each, %d of them cancelled and booked again; %d referrals\n"+
 		"%d requests, %d asked again; %d faults in %v; %d messages in the mailbox\n%d findings\n",

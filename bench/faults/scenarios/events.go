@@ -72,11 +72,11 @@ const (
 	// personalMailboxes is the number of mailboxes shared by the individual subscriptions.
 	personalMailboxes = 10
 	eventWorkers      = 32
-	// eventPatience is how long a client retries a change, and drainPatience how long deliveries may take after the
+	// eventTimeout is how long a client retries a change, and drainTimeout how long deliveries may take after the
 	// last change.
-	eventPatience = 90 * time.Second
-	drainPatience = 3 * time.Minute
-	eventASID     = "200000000115"
+	eventTimeout = 90 * time.Second
+	drainTimeout = 3 * time.Minute
+	eventASID    = "200000000115"
 )
 
 // Events changes patients and checks the notifications. Every acknowledged change must reach each subscribed mailbox
@@ -90,7 +90,7 @@ func Events(ctx context.Context, c faults.Config, run EventRun) (EventResult, er
 			return err
 		}
 		hooks := &hookBench{bench: b, keys: map[string][]byte{}, last: map[string]map[string]uint64{}}
-		hooks.server = httptest.NewServer(http.HandlerFunc(hooks.take))
+		hooks.server = httptest.NewServer(http.HandlerFunc(hooks.handle))
 		for k := range b.run.Webhooks {
 			path := "/" + strconv.Itoa(k)
 			body, err := json.Marshal(map[string]string{"criteria": "eventType=pds-record-change-2 AND gpcode=" + practiceOf(k), "url": hooks.server.URL + path})
@@ -113,8 +113,8 @@ func Events(ctx context.Context, c faults.Config, run EventRun) (EventResult, er
 		if err := b.change(ctx); err != nil {
 			return err
 		}
-		b.judge(ctx)
-		hooks.judge(ctx)
+		b.check(ctx)
+		hooks.check(ctx)
 		l.KeepData = len(b.list()) > 0
 		return ctx.Err()
 	})
@@ -130,15 +130,15 @@ type eventBench struct {
 	run    EventRun
 	// reader reads the mailboxes.
 	reader faults.Client
-	people []changed
+	people []changedPatient
 	made   atomic.Int64
 
 	mu     sync.Mutex
 	result EventResult
 }
 
-// changed is a patient that a single worker changes.
-type changed struct {
+// changedPatient is a patient that a single worker changes.
+type changedPatient struct {
 	number  string
 	version uint64
 }
@@ -149,7 +149,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	generator := people.New(b.config.Seed)
 	for i := range b.run.People {
 		number := string(generator.Number(i))
-		b.people = append(b.people, changed{number, 1})
+		b.people = append(b.people, changedPatient{number, 1})
 		lines.WriteString(plainPerson(number, practiceOf(i)))
 	}
 	if _, err := b.lab.Nodes[0].Load(ctx, &lines, nil); err != nil {
@@ -206,10 +206,10 @@ func organisationBox(k int) string { return fmt.Sprintf("ORG%04d", k) }
 func (b *eventBench) change(ctx context.Context) (err error) {
 	var mix []string
 	if b.run.Faults {
-		mix = roughMix()
+		mix = basicMix()
 	}
 	began := time.Now()
-	b.result.Faults, err = b.lab.RunWithFaults(ctx, faults.Plan(mix, pairFaults, b.config.Seed), began, func() {
+	b.result.Faults, err = b.lab.RunWithFaults(ctx, faults.Plan(mix, scheduleLength, b.config.Seed), began, func() {
 		var workers sync.WaitGroup
 		for k := range eventWorkers {
 			workers.Go(func() { b.work(ctx, k, began) })
@@ -243,10 +243,10 @@ func (b *eventBench) work(ctx context.Context, worker int, began time.Time) {
 }
 
 // changeOne retries one change with the same request ID until it is acknowledged.
-func (b *eventBench) changeOne(ctx context.Context, c faults.Client, who *changed, dice *rand.Rand) {
+func (b *eventBench) changeOne(ctx context.Context, c faults.Client, who *changedPatient, dice *rand.Rand) {
 	gender := [...]string{"male", "female"}[(who.version)%2]
 	r := call.Patch(who.number, strconv.FormatUint(who.version, 10), fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender))
-	a, again := c.Retry(ctx, r, eventPatience, faults.RetryDelay, func() *faults.Node { return b.lab.Nodes[dice.IntN(len(b.lab.Nodes))] })
+	a, again := c.Retry(ctx, r, eventTimeout, faults.RetryDelay, func() *faults.Node { return b.lab.Nodes[dice.IntN(len(b.lab.Nodes))] })
 	switch {
 	case a.Status == http.StatusOK:
 		who.version++
@@ -256,10 +256,10 @@ func (b *eventBench) changeOne(ctx context.Context, c faults.Client, who *change
 		if again > 0 {
 			b.result.Disturbed++
 		}
-	case a.Settled():
-		b.find("a change was answered %d", a.Status)
+	case a.OutcomeKnown():
+		b.addFinding("a change was answered %d", a.Status)
 	default:
-		b.find("a change was not acknowledged in %v", eventPatience)
+		b.addFinding("a change was not acknowledged in %v", eventTimeout)
 	}
 }
 
@@ -268,18 +268,18 @@ type arrival struct {
 	number, version string
 }
 
-// judge waits for the expected number of messages, and checks them.
-func (b *eventBench) judge(ctx context.Context) {
-	settling, cancel := context.WithTimeout(ctx, comeBackPatience)
+// check waits for the expected number of messages, and checks them.
+func (b *eventBench) check(ctx context.Context) {
+	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := b.lab.Recover(settling); err != nil {
-		b.find("the nodes do not come back: %v", err)
+		b.addFinding("the nodes do not come back: %v", err)
 		return
 	}
 	began := time.Now()
 	// wanted maps each mailbox to its patients and their current versions.
 	wanted := map[string]map[string]uint64{}
-	add := func(mailbox string, p changed) {
+	add := func(mailbox string, p changedPatient) {
 		if wanted[mailbox] == nil {
 			wanted[mailbox] = map[string]uint64{}
 		}
@@ -299,9 +299,9 @@ func (b *eventBench) judge(ctx context.Context) {
 			expected += int(version) - 1
 		}
 		b.result.Expected += expected
-		got, err := inbox{b.lab, b.reader, mailbox}.await(ctx, expected, began.Add(drainPatience))
+		got, err := inbox{b.lab, b.reader, mailbox}.await(ctx, expected, began.Add(drainTimeout))
 		if err != nil {
-			b.find("%s: %v", mailbox, err)
+			b.addFinding("%s: %v", mailbox, err)
 			continue
 		}
 		b.result.Arrived += len(got)
@@ -310,7 +310,7 @@ func (b *eventBench) judge(ctx context.Context) {
 	b.result.Drained = time.Since(began)
 	b.result.P50, b.result.P99 = b.latency(ctx)
 	for _, crash := range b.lab.Crashes() {
-		b.find("%v", crash)
+		b.addFinding("%v", crash)
 	}
 }
 
@@ -330,21 +330,21 @@ func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]b
 		a := arrivalIn(body)
 		var version uint64
 		if _, err := fmt.Sscan(a.version, &version); err != nil || wanted[a.number] == 0 {
-			b.find("%s: something arrived that was not asked for", mailbox)
+			b.addFinding("%s: something arrived that was not asked for", mailbox)
 			continue
 		}
 		before := max(last[a.number], 1)
 		switch {
 		case version <= before:
-			b.find("%s: version %d came after version %d: twice, or out of order", mailbox, version, before)
+			b.addFinding("%s: version %d came after version %d: twice, or out of order", mailbox, version, before)
 		case version != before+1:
-			b.find("%s: version %d came after version %d: lost, or out of order", mailbox, version, before)
+			b.addFinding("%s: version %d came after version %d: lost, or out of order", mailbox, version, before)
 		}
 		last[a.number] = max(version, before)
 	}
 	for number, version := range wanted {
 		if max(last[number], 1) != version {
-			b.find("%s: a person's changes end with version %d of %d", mailbox, max(last[number], 1), version)
+			b.addFinding("%s: a person's changes end with version %d of %d", mailbox, max(last[number], 1), version)
 		}
 	}
 }
@@ -353,7 +353,7 @@ func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]b
 func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
 	buckets := map[float64]float64{}
 	for _, n := range b.lab.Nodes {
-		figures, _ := meter.ReadFigures(ctx, n.Admin) // skip a node that does not respond
+		figures, _ := meter.ReadMetrics(ctx, n.Admin) // skip a node that does not respond
 		for name, count := range figures {
 			var bound float64
 			if _, err := fmt.Sscanf(name, `vertebra_cluster_event_delivery_seconds_bucket{le="%g"}`, &bound); err == nil {
@@ -376,10 +376,10 @@ func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
 	return at(0.5), at(0.99)
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r EventResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r EventResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d changes in %v (%.0f/s), %d asked again, %d faults\n%d arrivals expected, %d there after %v more; change to delivery p50 <= %v, p99 <= %v\n%d taken by webhooks, %d of them again, %d refused\n%d findings\n",
 		r.Nodes, r.Seed, r.Changes, r.Took.Round(time.Millisecond), float64(r.Changes)/max(r.Took.Seconds(), 0.001), r.Disturbed, len(r.Faults),

@@ -20,8 +20,8 @@ import (
 	"vertebra/bench/faults"
 )
 
-// hookPatience is how long webhook deliveries may take after the last change. Each rejection adds at least a second.
-const hookPatience = 4 * time.Minute
+// hookTimeout is how long webhook deliveries may take after the last change. Each rejection adds at least a second.
+const hookTimeout = 4 * time.Minute
 
 // hookBench is a webhook receiver that rejects requests at random and records the rest.
 type hookBench struct {
@@ -33,8 +33,8 @@ type hookBench struct {
 	last map[string]map[string]uint64
 }
 
-// take handles one delivery, checking its signature and order.
-func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
+// handle handles one delivery, checking its signature and order.
+func (h *hookBench) handle(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -46,7 +46,7 @@ func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
 	mac := hmac.New(sha256.New, h.keys[r.URL.Path])
 	fmt.Fprintf(mac, "%s.%s.%s", r.Header.Get("webhook-id"), r.Header.Get("webhook-timestamp"), body)
 	if r.Header.Get("webhook-signature") != "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)) {
-		h.bench.find("a webhook was not signed as it should be")
+		h.bench.addFinding("a webhook was not signed as it should be")
 	}
 	version, _ := strconv.ParseUint(strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`), 10, 64)
 	last, number := h.last[r.URL.Path], gjson.GetBytes(body, "subject").Str
@@ -55,23 +55,23 @@ func (h *hookBench) take(w http.ResponseWriter, r *http.Request) {
 	case version <= before:
 		h.bench.result.Repeated++ // delivery is at least once
 	case version != before+1:
-		h.bench.find("a webhook was told of version %d after version %d", version, before)
+		h.bench.addFinding("a webhook was told of version %d after version %d", version, before)
 		fallthrough
 	default:
 		last[number] = version
 	}
 }
 
-// judge waits until every webhook has received the last change of each of its patients.
-func (h *hookBench) judge(ctx context.Context) {
-	until := time.Now().Add(hookPatience)
+// check waits until every webhook has received the last change of each of its patients.
+func (h *hookBench) check(ctx context.Context) {
+	until := time.Now().Add(hookTimeout)
 	for ctx.Err() == nil {
 		missing := h.missing()
 		if missing == 0 {
 			return
 		}
 		if time.Now().After(until) {
-			h.bench.find("%d people's last change did not reach a webhook", missing)
+			h.bench.addFinding("%d people's last change did not reach a webhook", missing)
 			return
 		}
 		_ = faults.Sleep(ctx, 200*time.Millisecond)

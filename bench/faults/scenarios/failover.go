@@ -19,18 +19,18 @@ import (
 const (
 	// probeEvery is the interval between write attempts on each shard, and so the resolution of the measurement.
 	probeEvery = 25 * time.Millisecond
-	// probePatience bounds one attempt. An attempt that hangs on a paused leader blocks only its own patient, and the
+	// probeTimeout bounds one attempt. An attempt that hangs on a paused leader blocks only its own patient, and the
 	// next attempt uses another.
-	probePatience = time.Second
+	probeTimeout = time.Second
 	// probedPerShard is large enough that one patient is always free.
-	probedPerShard = int(probePatience/probeEvery) + 2
+	probedPerShard = int(probeTimeout/probeEvery) + 2
 	// outageLimit is how long a shard may take to recover.
 	outageLimit = 60 * time.Second
-	// diskFollowed is how long a node takes to notice a disk fault, for which it polls every 100 ms. An earlier write
+	// diskFaultDelay is how long a node takes to notice a disk fault, for which it polls every 100 ms. An earlier write
 	// would end the measurement before the outage began. The wait counts as part of the outage.
-	diskFollowed = 500 * time.Millisecond
-	// calm is the quiet time before each outage.
-	calm = 2 * time.Second
+	diskFaultDelay = 500 * time.Millisecond
+	// outageInterval is the quiet time before each outage.
+	outageInterval = 2 * time.Second
 )
 
 // ErrOutage is returned if shards do not accept writes again in time.
@@ -127,7 +127,7 @@ func shardOf(position string, shards int) (uint32, error) {
 
 // lose fails a leader, measures the outage and heals the node.
 func (f *failover) lose(ctx context.Context) (o Outage, err error) {
-	if err := faults.Sleep(ctx, calm); err != nil {
+	if err := faults.Sleep(ctx, outageInterval); err != nil {
 		return o, err
 	}
 	leads := f.load.Lab.Leaders(ctx)
@@ -138,7 +138,7 @@ func (f *failover) lose(ctx context.Context) (o Outage, err error) {
 	case "stop":
 		err = victim.Pause()
 	case "hang":
-		err = errors.Join(victim.SetDisk(labdisk.Faults{Hangs: true}), faults.Sleep(ctx, diskFollowed))
+		err = errors.Join(victim.SetDisk(labdisk.Faults{Hangs: true}), faults.Sleep(ctx, diskFaultDelay))
 	default:
 		victim.Kill()
 	}
@@ -213,7 +213,7 @@ func (p *probe) try(ctx context.Context, l *faults.Workload, through *faults.Nod
 		return false
 	}
 	defer p.busy.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	c := faults.NewClient(faults.RequestTimeout)
 	defer c.Close()
@@ -240,7 +240,7 @@ func (o Outage) String() string {
 // Outages is the result of [Failover].
 type Outages []Outage
 
-// Wrong implements [faults.Seen]. There is no threshold for the length of an outage.
+// Wrong implements [faults.Report]. There is no threshold for the length of an outage.
 func (outages Outages) Wrong() string { return "" }
 
 // WriteText writes the median, p99 and maximum. With fewer than 100 outages, p99 is the maximum.

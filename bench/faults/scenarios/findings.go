@@ -12,13 +12,13 @@ type findings struct {
 	all []string
 }
 
-// mostFindings limits the findings kept. Later ones rarely add information.
-const mostFindings = 100
+// maxFindings limits the findings kept. Later ones rarely add information.
+const maxFindings = 100
 
-func (f *findings) find(format string, values ...any) {
+func (f *findings) addFinding(format string, values ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.all) < mostFindings {
+	if len(f.all) < maxFindings {
 		f.all = append(f.all, fmt.Sprintf(format, values...))
 	}
 }

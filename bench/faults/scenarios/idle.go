@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// idleCalm is the wait before the measurement, which lets elections and start-up work finish.
-	idleCalm = 10 * time.Second
+	// idleWarmUp is the wait before the measurement, which lets elections and start-up work finish.
+	idleWarmUp = 10 * time.Second
 	// tcpEstablished is the state of a connection in the kernel's table.
 	tcpEstablished = "01"
 )
 
-// Idle is the resource usage of a node that receives no requests.
-type Idle struct {
+// IdleUsage is the resource usage of a node that receives no requests.
+type IdleUsage struct {
 	Node    string  `json:"node"`
 	Seconds float64 `json:"seconds"`
 	// Cores is the average CPU usage.
@@ -39,12 +39,12 @@ type Idle struct {
 }
 
 // MeasureIdle starts a cluster and measures each node's resource usage without load.
-func MeasureIdle(ctx context.Context, c faults.Config, alone time.Duration) (seen Idles, err error) {
+func MeasureIdle(ctx context.Context, c faults.Config, alone time.Duration) (seen IdleResult, err error) {
 	err = faults.WithLab(ctx, c, "idle", func(l *faults.Lab) error {
-		if err := faults.Sleep(ctx, idleCalm); err != nil {
+		if err := faults.Sleep(ctx, idleWarmUp); err != nil {
 			return err
 		}
-		before := make([]spending, len(l.Nodes))
+		before := make([]usageSample, len(l.Nodes))
 		for i, n := range l.Nodes {
 			if before[i], err = sampleUsage(ctx, n); err != nil {
 				return err
@@ -69,24 +69,24 @@ func MeasureIdle(ctx context.Context, c faults.Config, alone time.Duration) (see
 	return seen, err
 }
 
-// spending is a sample of a process's cumulative resource usage.
-type spending struct {
+// usageSample is a sample of a process's cumulative resource usage.
+type usageSample struct {
 	at      time.Time
 	cpu     time.Duration
-	figures meter.Figures
+	figures meter.Metrics
 }
 
-func sampleUsage(ctx context.Context, n *faults.Node) (s spending, err error) {
+func sampleUsage(ctx context.Context, n *faults.Node) (s usageSample, err error) {
 	// Read the CPU time first, to exclude the cost of this metrics request.
 	s.cpu, _ = meter.Server{Process: n.ProcessID()}.CPU()
 	s.at = time.Now()
-	s.figures, err = meter.ReadFigures(ctx, n.Admin)
+	s.figures, err = meter.ReadMetrics(ctx, n.Admin)
 	return s, err
 }
 
-func idleUsage(n *faults.Node, before, after spending) (Idle, error) {
+func idleUsage(n *faults.Node, before, after usageSample) (IdleUsage, error) {
 	took := after.at.Sub(before.at)
-	idle := Idle{
+	idle := IdleUsage{
 		Node: n.ID, Seconds: took.Seconds(), Cores: (after.cpu - before.cpu).Seconds() / took.Seconds(),
 		ResidentBytes: int64(after.figures["process_resident_memory_bytes"]), HeapBytes: int64(after.figures["go_memstats_heap_inuse_bytes"]),
 		Goroutines: int(after.figures["go_goroutines"]), Leads: int(after.figures["vertebra_consensus_leading_shards"]),
@@ -138,19 +138,19 @@ func establishedAt(table io.Reader, addresses ...string) (map[string]int, error)
 	return counts, lines.Err()
 }
 
-// Idles is the result of [MeasureIdle].
-type Idles []Idle
+// IdleResult is the result of [MeasureIdle].
+type IdleResult []IdleUsage
 
-// Wrong implements [faults.Seen]. There is no threshold for resource usage.
-func (seen Idles) Wrong() string { return "" }
+// Wrong implements [faults.Report]. There is no threshold for resource usage.
+func (seen IdleResult) Wrong() string { return "" }
 
 // WriteText writes the usage of each node and the total.
-func (seen Idles) WriteText(w io.Writer) error {
+func (seen IdleResult) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-6s %8s %10s %9s %11s %12s %12s %6s\n",
 		"node", "cores", "RSS MB", "heap MB", "goroutines", "connections", "gossip conns", "leads")
-	total := Idle{Node: "all"}
-	line := func(i Idle) {
+	total := IdleUsage{Node: "all"}
+	line := func(i IdleUsage) {
 		fmt.Fprintf(&b, "%-6s %8.3f %10.1f %9.1f %11d %12d %12d %6d\n", i.Node, i.Cores, float64(i.ResidentBytes)/1e6,
 			float64(i.HeapBytes)/1e6, i.Goroutines, i.Accepted, i.Gossip, i.Leads)
 	}

@@ -67,7 +67,7 @@ type isolationBench struct {
 
 func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolationWork) error {
 	b.lab = l
-	if err := b.furnish(ctx); err != nil {
+	if err := b.prepare(ctx); err != nil {
 		return err
 	}
 	defer b.clients.close()
@@ -106,8 +106,8 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 	return errors.Join(err, ctx.Err(), errors.Join(l.Crashes()...))
 }
 
-// furnish loads the patients while no requests arrive.
-func (b *isolationBench) furnish(ctx context.Context) error {
+// prepare loads the patients while no requests arrive.
+func (b *isolationBench) prepare(ctx context.Context) error {
 	if err := b.lab.WaitHealthy(ctx, faults.ReadyTimeout); err != nil {
 		return err
 	}

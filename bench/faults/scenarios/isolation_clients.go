@@ -42,7 +42,7 @@ func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int)
 	var requests sync.WaitGroup
 	var inProgress atomic.Int64
 	latencies, began := measured.NewHistogram(), time.Now()
-	arrivals := drive.NewSchedule(drive.Paced{Rate: drive.Steady(rate), Seed: seed}, 24*time.Hour)
+	arrivals := drive.NewSchedule(drive.Pacing{Rate: drive.Steady(rate), Seed: seed}, 24*time.Hour)
 	for i := 0; ctx.Err() == nil; i++ {
 		due, more := arrivals.Next()
 		if early := due - time.Since(began); !more || early > 0 && faults.Sleep(ctx, early) != nil {

@@ -115,7 +115,7 @@ func (f isolationFigure) text() string {
 	return fmt.Sprintf("%.2f", f.value)
 }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (all IsolationTurns) WriteText(w io.Writer) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, kind := range IsolationKinds() {
@@ -138,7 +138,7 @@ func (all IsolationTurns) WriteText(w io.Writer) error {
 	return out.Flush()
 }
 
-// Wrong implements [faults.Seen]. The old binary is only compared with, so its failures do not count.
+// Wrong implements [faults.Report]. The old binary is only compared with, so its failures do not count.
 func (all IsolationTurns) Wrong() string {
 	reads, changes := 0, 0
 	for _, t := range all {

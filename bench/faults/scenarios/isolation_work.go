@@ -27,8 +27,8 @@ import (
 
 const (
 	kindOverload, kindLoad, kindQuality = "overload", "load", "quality"
-	// stepPatience bounds one step of background work.
-	stepPatience = 30 * time.Minute
+	// stepTimeout bounds one step of background work.
+	stepTimeout = 30 * time.Minute
 	// traceService is the mailbox that accepts batch traces.
 	traceService = "X26HC037"
 	// qualityDelay is how long after a load the duplicate checks begin.
@@ -104,11 +104,11 @@ func (b *isolationBench) checks(ctx context.Context) (int, error) {
 
 // export exports all patients, and downloads the files.
 func (b *isolationBench) export(ctx context.Context) (resources int, err error) {
-	x := &extractBench{Lab: b.lab, client: call.NewClient(http.Header{
+	x := &exportBench{Lab: b.lab, client: call.NewClient(http.Header{
 		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {uuid.NewString()}, "Nhsd-Scopes": {"bulk:export"},
-	}, stepPatience)}
+	}, stepTimeout)}
 	defer x.client.Close()
-	x.client.MaxAnswer = 1 << 30
+	x.client.MaxResponseBytes = 1 << 30
 	job, err := x.extract(ctx, "")
 	if err == nil {
 		err = x.lines(ctx, job, func([]byte) { resources++ })
@@ -147,11 +147,11 @@ func (b *isolationBench) trace(ctx context.Context) (int, error) {
 
 // exchange sends a file to a service's mailbox, and returns the reply.
 func (b *isolationBench) exchange(ctx context.Context, to, workflow string, file []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	owner := &submitBench{lab: b.lab, client: call.NewClient(nil, 0)}
 	defer owner.client.Close()
-	owner.client.MaxAnswer = 1 << 30
+	owner.client.MaxResponseBytes = 1 << 30
 	r := call.New(http.MethodPost, "/outbox")
 	r.Body, r.Header = file, http.Header{
 		"Mex-To": {to}, "Mex-Workflowid": {workflow}, "Mex-Localid": {uuid.NewString()}, "Mex-Subject": {"bench"},
@@ -172,7 +172,7 @@ func (b *isolationBench) exchange(ctx context.Context, to, workflow string, file
 
 // backUp takes a full backup.
 func (b *isolationBench) backUp(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, stepPatience)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	operate := func(method, path string, body, into any) error {
 		return b.lab.Nodes[0].CallAdmin(ctx, faults.RequestTimeout, method, path, body, func(d *json.Decoder) error { return d.Decode(into) })
@@ -200,7 +200,7 @@ func (b *isolationBench) backUp(ctx context.Context) (int, error) {
 func (b *isolationBench) splitAndMerge(ctx context.Context) (int, error) {
 	var status placement.Status
 	await := func(shards int) error {
-		return b.lab.WaitUntil(ctx, stepPatience, fmt.Sprint("there are ", shards, " shards"), func(s placement.Status) bool {
+		return b.lab.WaitUntil(ctx, stepTimeout, fmt.Sprint("there are ", shards, " shards"), func(s placement.Status) bool {
 			status = s
 			return len(s.Shards)-1 == shards && s.Healthy && s.Settled
 		})
@@ -231,8 +231,8 @@ func (b *isolationBench) addAndRemoveNode(ctx context.Context) (int, error) {
 	if err := b.lab.AddNode(ctx, n); err != nil {
 		return 0, err
 	}
-	if err := b.lab.WaitHealthy(ctx, stepPatience); err != nil {
+	if err := b.lab.WaitHealthy(ctx, stepTimeout); err != nil {
 		return 0, err
 	}
-	return 1, b.lab.RemoveNode(ctx, n, stepPatience)
+	return 1, b.lab.RemoveNode(ctx, n, stepTimeout)
 }

@@ -132,7 +132,7 @@ func (b *mailboxBench) do(ctx context.Context) (MailboxResult, error) {
 		return b.result, err
 	}
 	for _, n := range b.lab.Nodes {
-		b.result.Disk += meter.Folder(n.DataPath())
+		b.result.Disk += meter.DirSize(n.DataPath())
 	}
 	unwatch()
 	watchers.Wait()
@@ -291,7 +291,7 @@ func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into
 	return err
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r MailboxResult) Wrong() string {
 	if r.Equal {
 		return ""

@@ -136,7 +136,7 @@ func (r *FreshResult) once(ctx context.Context, l *faults.Lab, clients []faults.
 	return ctx.Err()
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r FreshResult) Wrong() string {
 	if r.Missed+r.Failed == 0 {
 		return ""
@@ -144,7 +144,7 @@ func (r FreshResult) Wrong() string {
 	return "not everything was found at once"
 }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r FreshResult) WriteText(w io.Writer) error {
 	at := func(sorted []time.Duration, share float64) time.Duration {
 		if len(sorted) == 0 {

@@ -19,8 +19,8 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// HighStreet configures [Release].
-type HighStreet struct {
+// PharmacyConfig configures [Release].
+type PharmacyConfig struct {
 	// Each pharmacy has Tills clients, which release the prescriptions nominated to it.
 	Pharmacies, Tills int
 	// Patients is the number of patients. Each starts with one prescription, and surgeries order more during the run.
@@ -55,8 +55,8 @@ type ReleaseResult struct {
 
 // Release makes pharmacies release nominated prescriptions through all nodes while faults are injected. Each
 // prescription must reach exactly one till, and its history on every node must follow the service's state transitions.
-func Release(ctx context.Context, c faults.Config, who HighStreet) (r ReleaseResult, err error) {
-	mix := roughMix()
+func Release(ctx context.Context, c faults.Config, who PharmacyConfig) (r ReleaseResult, err error) {
+	mix := basicMix()
 	if c.Mix != "" {
 		if mix, err = faults.MixOf(c.Mix); err != nil {
 			return r, err
@@ -71,7 +71,7 @@ func Release(ctx context.Context, c faults.Config, who HighStreet) (r ReleaseRes
 		if err != nil {
 			return err
 		}
-		high := &highStreet{signer: signer, lab: l, HighStreet: who, known: map[string]*tracked{}, orders: measured.NewHistogram(), releases: measured.NewHistogram(),
+		high := &releaseBench{signer: signer, lab: l, PharmacyConfig: who, known: map[string]*trackedPrescription{}, orders: measured.NewHistogram(), releases: measured.NewHistogram(),
 			series: prescribing.Series{Seed: uint64(time.Now().UnixNano()), Patients: who.Patients, Pharmacies: who.Pharmacies},
 		}
 		if err := high.open(ctx); err != nil {
@@ -97,10 +97,10 @@ func Release(ctx context.Context, c faults.Config, who HighStreet) (r ReleaseRes
 	return r, err
 }
 
-// highStreet is the state of one run of [Release].
-type highStreet struct {
+// releaseBench is the state of one run of [Release].
+type releaseBench struct {
 	findings
-	HighStreet
+	PharmacyConfig
 	lab    *faults.Lab
 	series prescribing.Series
 	signer *prescribing.Signer
@@ -110,12 +110,12 @@ type highStreet struct {
 	retried atomic.Int64
 
 	mu               sync.Mutex
-	known            map[string]*tracked
+	known            map[string]*trackedPrescription
 	orders, releases measured.Histogram
 }
 
-// tracked is the clients' view of one prescription.
-type tracked struct {
+// trackedPrescription is the clients' view of one prescription.
+type trackedPrescription struct {
 	prescribing.Prescription
 	// acknowledged is set once the order is accepted.
 	acknowledged bool
@@ -126,7 +126,7 @@ type tracked struct {
 }
 
 // open orders a prescription for each patient before faults begin.
-func (h *highStreet) open(ctx context.Context) error {
+func (h *releaseBench) open(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for number := range faults.Creators {
 		group.Go(func() error {
@@ -150,7 +150,7 @@ func (h *highStreet) open(ctx context.Context) error {
 }
 
 // work runs all tills and surgeries until bounded is done. Each completes its last request, unless ctx is done.
-func (h *highStreet) work(ctx, bounded context.Context) {
+func (h *releaseBench) work(ctx, bounded context.Context) {
 	var working sync.WaitGroup
 	work := func(number int, do func(*staff, context.Context)) {
 		working.Go(func() {
@@ -176,10 +176,10 @@ func (h *highStreet) work(ctx, bounded context.Context) {
 }
 
 // close heals the cluster, and makes each pharmacy release its remaining prescriptions.
-func (h *highStreet) close(ctx context.Context) error {
+func (h *releaseBench) close(ctx context.Context) error {
 	err := h.lab.Recover(ctx)
 	for _, crash := range h.lab.Crashes() {
-		h.find("a node ended: %v", crash)
+		h.addFinding("a node ended: %v", crash)
 	}
 	if err != nil {
 		return err
@@ -199,9 +199,9 @@ func (h *highStreet) close(ctx context.Context) error {
 }
 
 // audit checks the responses to tills and surgeries against each other and against the tracker.
-func (h *highStreet) audit(ctx context.Context) {
+func (h *releaseBench) audit(ctx context.Context) {
 	h.mu.Lock()
-	all := make([]*tracked, 0, len(h.known))
+	all := make([]*trackedPrescription, 0, len(h.known))
 	for _, p := range h.known {
 		all = append(all, p)
 	}
@@ -211,15 +211,15 @@ func (h *highStreet) audit(ctx context.Context) {
 	for i, p := range all {
 		switch {
 		case len(p.given) > 1:
-			h.find("%s was given %d times", p.ID, len(p.given))
+			h.addFinding("%s was given %d times", p.ID, len(p.given))
 		case p.acknowledged && len(p.given) == 0:
-			h.find("%s was ordered and never given to anybody", p.ID)
+			h.addFinding("%s was ordered and never given to anybody", p.ID)
 		}
 		group.Go(func() error {
 			s := h.newStaff(2000 + i)
 			defer s.Close()
 			if shown := s.track(ctx, p.Prescription); shown != p.status && (p.acknowledged || len(p.given) > 0) {
-				h.find("%s is shown as %q, and must be %s", p.ID, shown, p.status)
+				h.addFinding("%s is shown as %q, and must be %s", p.ID, shown, p.status)
 			}
 			return nil
 		})
@@ -228,13 +228,13 @@ func (h *highStreet) audit(ctx context.Context) {
 }
 
 // check compares the replicas, and makes each node validate its stored prescription histories.
-func (h *highStreet) check(ctx context.Context) (records int64) {
+func (h *releaseBench) check(ctx context.Context) (records int64) {
 	differ, err := h.lab.CompareReplicas(ctx)
 	if err != nil {
-		h.find("replicas cannot be compared: %v", err)
+		h.addFinding("replicas cannot be compared: %v", err)
 	}
 	for _, d := range differ {
-		h.find("replicas differ: %s", d)
+		h.addFinding("replicas differ: %s", d)
 	}
 	for _, n := range h.lab.Nodes {
 		var answer struct {
@@ -243,17 +243,17 @@ func (h *highStreet) check(ctx context.Context) (records int64) {
 		}
 		err := n.CallAdmin(ctx, faults.CheckTimeout, http.MethodPost, "/admin/v1/audit", struct{}{}, func(d *json.Decoder) error { return d.Decode(&answer) })
 		if err != nil || answer.Records == 0 {
-			h.find("%s audits nothing: %v", n.ID, err)
+			h.addFinding("%s audits nothing: %v", n.ID, err)
 		}
 		for _, w := range answer.Findings {
-			h.find("%s: %s", n.ID, w)
+			h.addFinding("%s: %s", n.ID, w)
 		}
 		records += answer.Records
 	}
 	return records
 }
 
-func (h *highStreet) result() ReleaseResult {
+func (h *releaseBench) result() ReleaseResult {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	r := ReleaseResult{
@@ -278,10 +278,10 @@ func (h *highStreet) result() ReleaseResult {
 	return r
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r ReleaseResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r ReleaseResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d pharmacies with %d tills each, %d patients, %d nodes, seed %d, %v, %d faults\n"+
 		"ordered %d, of which released %d, handed over %d, given back %d; orders without answer %d; tries again %d\n"+

@@ -25,35 +25,35 @@ const (
 )
 
 const (
-	// staffPatience bounds one attempt. It is long because a release updates many patients.
-	staffPatience = 10 * time.Second
-	// staffInsists is how long a request is retried. It outlasts every fault.
-	staffInsists = 90 * time.Second
+	// staffTimeout bounds one attempt. It is long because a release updates many patients.
+	staffTimeout = 10 * time.Second
+	// staffRetryTimeout is how long a request is retried. It outlasts every fault.
+	staffRetryTimeout = 90 * time.Second
 )
 
 // staff is a client at a surgery or till, used by one goroutine. It tries its home node first, and then the following
 // nodes.
 type staff struct {
 	faults.Client
-	street *highStreet
-	dice   *rand.Rand
-	home   int
+	bench *releaseBench
+	dice  *rand.Rand
+	home  int
 }
 
-func (h *highStreet) newStaff(number int) *staff {
-	return &staff{Client: faults.Client{Client: call.NewClient(prescribing.Caller(), staffPatience)}, street: h, dice: rand.New(rand.NewPCG(h.lab.Config.Seed, 5000+uint64(number))), home: number}
+func (h *releaseBench) newStaff(number int) *staff {
+	return &staff{Client: faults.Client{Client: call.NewClient(prescribing.Caller(), staffTimeout)}, bench: h, dice: rand.New(rand.NewPCG(h.lab.Config.Seed, 5000+uint64(number))), home: number}
 }
 
 // order orders the next prescription.
 func (s *staff) order(ctx context.Context) {
-	h := s.street
-	p := &tracked{Prescription: h.series.At(int(h.next.Add(1) - 1)), status: statusOrdered}
+	h := s.bench
+	p := &trackedPrescription{Prescription: h.series.At(int(h.next.Add(1) - 1)), status: statusOrdered}
 	h.mu.Lock()
 	h.known[p.ID] = p
 	h.mu.Unlock()
 	body, err := p.Order(h.signer, time.Now())
 	if err != nil {
-		h.find("%v", err)
+		h.addFinding("%v", err)
 		return
 	}
 	a, ok := s.ask(ctx, http.MethodPost, prescribing.MessagePath, body, &h.orders)
@@ -64,13 +64,13 @@ func (s *staff) order(ctx context.Context) {
 		p.acknowledged = true
 		h.mu.Unlock()
 	default:
-		h.find("an order is refused: %d %s", a.Status, a.Code())
+		h.addFinding("an order is refused: %d %s", a.Status, a.Code())
 	}
 }
 
 // collect releases and processes the prescriptions nominated to a pharmacy, and returns their number.
 func (s *staff) collect(ctx context.Context, pharmacy string) int {
-	h := s.street
+	h := s.bench
 	a, ok := s.ask(ctx, http.MethodPost, prescribing.ReleasePath, prescribing.Collect(uuid.NewString(), pharmacy), &h.releases)
 	if !ok {
 		return 0
@@ -78,7 +78,7 @@ func (s *staff) collect(ctx context.Context, pharmacy string) int {
 	response := gjson.GetBytes(a.Body, "id").Str
 	if a.Status != http.StatusOK || gjson.GetBytes(a.Body, "resourceType").Str == "OperationOutcome" {
 		if a.Code() != "NO_MORE_PRESCRIPTIONS" {
-			h.find("a release is refused: %d %s", a.Status, a.Code())
+			h.addFinding("a release is refused: %d %s", a.Status, a.Code())
 		}
 		return 0
 	}
@@ -93,11 +93,11 @@ func (s *staff) collect(ctx context.Context, pharmacy string) int {
 		h.mu.Unlock()
 		switch {
 		case p == nil:
-			h.find("%s was given and never ordered", id)
+			h.addFinding("%s was given and never ordered", id)
 		case p.Pharmacy != pharmacy:
-			h.find("%s was given to a pharmacy that it is not nominated to", id)
+			h.addFinding("%s was given to a pharmacy that it is not nominated to", id)
 		default:
-			s.deal(ctx, p, response, pharmacy)
+			s.process(ctx, p, response, pharmacy)
 		}
 	}
 	return len(ids)
@@ -118,8 +118,8 @@ func releasedIn(body []byte) map[string]bool {
 	return ids
 }
 
-// deal randomly dispenses, returns or keeps a prescription.
-func (s *staff) deal(ctx context.Context, p *tracked, response, pharmacy string) {
+// process randomly dispenses, returns or keeps a prescription.
+func (s *staff) process(ctx context.Context, p *trackedPrescription, response, pharmacy string) {
 	now := time.Now()
 	becomes, path, body := "", "", []byte(nil)
 	switch s.dice.IntN(8) {
@@ -132,11 +132,11 @@ func (s *staff) deal(ctx context.Context, p *tracked, response, pharmacy string)
 	}
 	a, ok := s.ask(ctx, http.MethodPost, path, body, nil)
 	if !ok || a.Status != http.StatusOK {
-		s.street.find("a pharmacy cannot deal with what it was given: %d %s", a.Status, a.Code())
+		s.bench.addFinding("a pharmacy cannot deal with what it was given: %d %s", a.Status, a.Code())
 		return
 	}
-	s.street.mu.Lock()
-	defer s.street.mu.Unlock()
+	s.bench.mu.Lock()
+	defer s.bench.mu.Unlock()
 	p.status = becomes
 }
 
@@ -155,18 +155,18 @@ func (s *staff) track(ctx context.Context, p prescribing.Prescription) string {
 }
 
 // ask retries a request until its outcome is known, and records the latency. A timeout is a finding.
-func (s *staff) ask(ctx context.Context, method, path string, body []byte, took *measured.Histogram) (a call.Answer, ok bool) {
-	h, began, at := s.street, time.Now(), s.home
+func (s *staff) ask(ctx context.Context, method, path string, body []byte, took *measured.Histogram) (a call.Response, ok bool) {
+	h, began, at := s.bench, time.Now(), s.home
 	r := call.New(method, path)
 	r.Body = body
-	a, again := s.Retry(ctx, r, staffInsists, faults.RetryDelay, func() *faults.Node {
+	a, again := s.Retry(ctx, r, staffRetryTimeout, faults.RetryDelay, func() *faults.Node {
 		at++
 		return h.lab.Nodes[(at-1)%len(h.lab.Nodes)]
 	})
 	h.retried.Add(int64(again))
-	if !a.Settled() {
+	if !a.OutcomeKnown() {
 		if ctx.Err() == nil {
-			h.find("a call is never answered: %s: %d", path[:min(len(path), 45)], a.Status)
+			h.addFinding("a call is never answered: %s: %d", path[:min(len(path), 45)], a.Status)
 		}
 		return a, false
 	}

@@ -41,8 +41,8 @@ const (
 	// backupsOfACluster limits the backups per cluster, because each restore is checked against the cluster's whole
 	// history.
 	backupsOfACluster = 10
-	// backupPatience is how long a backup may take under faults, and the shipping of the log after them.
-	backupPatience = 3 * time.Minute
+	// backupTimeout is how long a backup may take under faults, and the shipping of the log after them.
+	backupTimeout = 3 * time.Minute
 	// faultsPerBackup limits how long faults are injected. On a slow machine they follow each other faster than the nodes
 	// recover, so a backup may only finish after they stop.
 	faultsPerBackup = time.Minute
@@ -83,11 +83,11 @@ type restoreBench struct {
 	result  *RestoresResult
 	archive string
 	dice    *rand.Rand
-	guarded []guarded
+	guarded []restrictedPatient
 }
 
-// guarded is a patient whose only change is a restriction.
-type guarded struct {
+// restrictedPatient is a patient whose only change is a restriction.
+type restrictedPatient struct {
 	number string
 	// asked and acknowledged are the times of the restriction, or zero before it.
 	asked, acknowledged time.Time
@@ -121,7 +121,7 @@ func (b *restoreBench) run(ctx context.Context, count int) error {
 		return err
 	}
 	for _, f := range injected {
-		name, _, _ := strings.Cut(f.Sort, " ")
+		name, _, _ := strings.Cut(f.Kind, " ")
 		b.result.Faults[name]++
 	}
 	ended := time.Now()
@@ -155,7 +155,7 @@ func (b *restoreBench) run(ctx context.Context, count int) error {
 
 func (b *restoreBench) prepare(ctx context.Context) error {
 	for i := range guardedPeople {
-		b.guarded = append(b.guarded, guarded{number: string(people.New(b.Config.Seed).Number(i))})
+		b.guarded = append(b.guarded, restrictedPatient{number: string(people.New(b.Config.Seed).Number(i))})
 		if err := b.label(ctx, b.Lab.Nodes[0], b.guarded[i].number, "U"); err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func (b *restoreBench) prepare(ctx context.Context) error {
 	if err := errors.Join(b.Lab.CreateMailbox(ctx, box), b.Lab.Subscribe(ctx, box, "eventType='pds-record-change-2'"), b.CreateSubjects(ctx)); err != nil {
 		return err
 	}
-	if err := b.persist(ctx, func(ctx context.Context, n *faults.Node) error {
+	if err := b.retry(ctx, func(ctx context.Context, n *faults.Node) error {
 		return n.CallAdmin(ctx, faults.AdminTimeout, http.MethodPost, "/admin/v1/backup/schedule", backup.Schedule{Archive: b.archive, Every: time.Hour, Keep: time.Hour},
 			func(*json.Decoder) error { return nil })
 	}); err != nil {
@@ -186,16 +186,16 @@ func (b *restoreBench) label(ctx context.Context, n *faults.Node, number, code s
 	return err
 }
 
-func (b *restoreBench) restrict(ctx context.Context, g *guarded) error {
+func (b *restoreBench) restrict(ctx context.Context, g *restrictedPatient) error {
 	g.asked = time.Now()
-	err := b.persist(ctx, func(ctx context.Context, n *faults.Node) error { return b.label(ctx, n, g.number, "R") })
+	err := b.retry(ctx, func(ctx context.Context, n *faults.Node) error { return b.label(ctx, n, g.number, "R") })
 	g.acknowledged = time.Now()
 	return err
 }
 
-// persist calls try with each node in rotation until it succeeds or times out.
-func (b *restoreBench) persist(ctx context.Context, try func(context.Context, *faults.Node) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, backupPatience)
+// retry calls try with each node in rotation until it succeeds or times out.
+func (b *restoreBench) retry(ctx context.Context, try func(context.Context, *faults.Node) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	for i := 0; ; i++ {
 		if err = try(ctx, b.Lab.RunningNode(i%len(b.Lab.Nodes))); err == nil || faults.Sleep(ctx, 200*time.Millisecond) != nil {
@@ -205,11 +205,11 @@ func (b *restoreBench) persist(ctx context.Context, try func(context.Context, *f
 }
 
 func (b *restoreBench) awaitReport(ctx context.Context, wanted func(backup.Report) bool) (r backup.Report, err error) {
-	err = b.persist(ctx, func(ctx context.Context, n *faults.Node) error {
+	err = b.retry(ctx, func(ctx context.Context, n *faults.Node) error {
 		r = backup.Report{}
 		err := n.CallAdmin(ctx, faults.RequestTimeout, http.MethodGet, "/admin/v1/backup", nil, func(d *json.Decoder) error { return d.Decode(&r) })
 		if err == nil && !wanted(r) {
-			err = fmt.Errorf("faults: waited %v for backups, which stand at %+v, %+v", backupPatience, r.Plan, r.Progress)
+			err = fmt.Errorf("faults: waited %v for backups, which stand at %+v, %+v", backupTimeout, r.Plan, r.Progress)
 		}
 		return err
 	})
@@ -222,7 +222,7 @@ func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error)
 		return o, err
 	}
 	job := backup.Job{Archive: b.archive, Full: b.dice.IntN(3) == 0}
-	err = b.persist(ctx, func(ctx context.Context, n *faults.Node) error {
+	err = b.retry(ctx, func(ctx context.Context, n *faults.Node) error {
 		return n.CallAdmin(ctx, faults.RequestTimeout, http.MethodPost, "/admin/v1/backup/create", job, func(d *json.Decoder) error { return d.Decode(&job) })
 	})
 	if err != nil {
@@ -240,10 +240,10 @@ func (b *restoreBench) backUp(ctx context.Context) (o backup.Outcome, err error)
 	return o, err
 }
 
-// Wrong implements [faults.Seen].
+// Wrong implements [faults.Report].
 func (r RestoresResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText implements [faults.Seen].
+// WriteText implements [faults.Report].
 func (r RestoresResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d backups, %d of them full, and %d given up; faults: %s\n"+
 		"%d restored clusters, in which %d people, %d events and %d restrictions were compared\n%d findings\n",

@@ -9,25 +9,25 @@ import (
 	"vertebra/bench/faults"
 )
 
-// Growth configures [Scale].
-type Growth struct {
+// ScaleConfig configures [Scale].
+type ScaleConfig struct {
 	// If set, Old is the binary that every second node runs until the rolling restart.
 	Old string
 	// People is the number of patients, and Think the delay between a client's requests.
 	People int
 	Think  time.Duration
-	// Steady is the length of the quiet phases. Patience bounds replica moves.
-	Steady, Patience time.Duration
+	// Steady is the length of the quiet phases. Timeout bounds replica moves.
+	Steady, Timeout time.Duration
 }
 
 // Scale adds two nodes under load, drains and removes the first node, and performs a rolling restart. It returns the
 // clients' statistics for each phase, including the phases before an error.
-func Scale(ctx context.Context, c faults.Config, g Growth) (phases faults.Phases, err error) {
+func Scale(ctx context.Context, c faults.Config, g ScaleConfig) (phases faults.Phases, err error) {
 	binary := c.Binary
 	if g.Old != "" {
 		c.Binary = g.Old // use only the flags that both binaries support
 	}
-	s := &scaling{config: c, growth: g, binary: binary, traffic: faults.NewTraffic(c.Seed, g.Think)}
+	s := &scaleBench{config: c, growth: g, binary: binary, traffic: faults.NewTraffic(c.Seed, g.Think)}
 	err = faults.WithLab(ctx, c, "scale", func(l *faults.Lab) error {
 		s.lab = l
 		// Every second node gets the newer binary.
@@ -55,11 +55,11 @@ func Scale(ctx context.Context, c faults.Config, g Growth) (phases faults.Phases
 	return phases, err
 }
 
-// scaling is the state of one run of [Scale].
-type scaling struct {
+// scaleBench is the state of one run of [Scale].
+type scaleBench struct {
 	lab     *faults.Lab
 	config  faults.Config
-	growth  Growth
+	growth  ScaleConfig
 	binary  string
 	traffic *faults.Traffic
 	// calling is the clients' context.
@@ -67,7 +67,7 @@ type scaling struct {
 }
 
 // grow runs the phases. The first has already begun.
-func (s *scaling) grow(ctx context.Context) error {
+func (s *scaleBench) grow(ctx context.Context) error {
 	first := s.lab.Nodes[0]
 	steps := []struct {
 		name string
@@ -75,7 +75,7 @@ func (s *scaling) grow(ctx context.Context) error {
 	}{
 		{fmt.Sprintf("%d to %d nodes", len(s.lab.Nodes), len(s.lab.Nodes)+2), s.addTwo},
 		{"settled", s.steady},
-		{"drain and remove " + first.ID, func(ctx context.Context) error { return s.lab.RemoveNode(ctx, first, s.growth.Patience) }},
+		{"drain and remove " + first.ID, func(ctx context.Context) error { return s.lab.RemoveNode(ctx, first, s.growth.Timeout) }},
 		{"settled", s.steady},
 		{"rolling restart", func(ctx context.Context) error { // also upgrades every node
 			for _, n := range s.lab.Nodes {
@@ -105,10 +105,10 @@ func (s *scaling) grow(ctx context.Context) error {
 	return nil
 }
 
-func (s *scaling) steady(ctx context.Context) error { return faults.Sleep(ctx, s.growth.Steady) }
+func (s *scaleBench) steady(ctx context.Context) error { return faults.Sleep(ctx, s.growth.Steady) }
 
 // addTwo joins two nodes, the first of them with the older binary.
-func (s *scaling) addTwo(ctx context.Context) error {
+func (s *scaleBench) addTwo(ctx context.Context) error {
 	for i := range 2 {
 		n, err := s.lab.NewNode(fmt.Sprintf("dc%d", len(s.lab.Nodes)+1))
 		if err != nil {
@@ -122,11 +122,11 @@ func (s *scaling) addTwo(ctx context.Context) error {
 		}
 		s.traffic.AddNode(s.calling, n)
 	}
-	return s.lab.WaitHealthy(ctx, s.growth.Patience)
+	return s.lab.WaitHealthy(ctx, s.growth.Timeout)
 }
 
 // restart gracefully restarts a node with the newer binary, and waits for a healthy cluster.
-func (s *scaling) restart(ctx context.Context, n *faults.Node) error {
+func (s *scaleBench) restart(ctx context.Context, n *faults.Node) error {
 	if err := n.Stop(); err != nil {
 		return err
 	}
@@ -137,5 +137,5 @@ func (s *scaling) restart(ctx context.Context, n *faults.Node) error {
 	if err := n.WaitReady(ctx); err != nil {
 		return err
 	}
-	return s.lab.WaitHealthy(ctx, s.growth.Patience)
+	return s.lab.WaitHealthy(ctx, s.growth.Timeout)
 }

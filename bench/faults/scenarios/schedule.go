@@ -8,14 +8,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// pairFaults is the length of the fault schedule for a run that ends when its work is done.
-const pairFaults = time.Hour
+// scheduleLength is the length of the fault schedule for a run that ends when its work is done.
+const scheduleLength = time.Hour
 
-// comeBackPatience is how long the nodes may take to become ready after the last fault.
-const comeBackPatience = time.Minute
+// recoveryTimeout is how long the nodes may take to become ready after the last fault.
+const recoveryTimeout = time.Minute
 
-// roughMix returns the default faults for scenarios that test a single service.
-func roughMix() []string { return []string{"kill", "pause", "cut"} }
+// basicMix returns the default faults for scenarios that test a single service.
+func basicMix() []string { return []string{"kill", "pause", "cut"} }
 
 // killLeaderOf kills the leader of a mailbox's shard and restarts it a second later. It returns the node's ID, or "" if
 // no node was killed.

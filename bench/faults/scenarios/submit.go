@@ -34,8 +34,8 @@ type SubmitRun struct {
 	Steady time.Duration
 }
 
-// Submitted is the result of [Submit].
-type Submitted struct {
+// SubmitResult is the result of [Submit].
+type SubmitResult struct {
 	Lines int `json:"lines"`
 	// Took is the time from the first byte to the report. CPU is the total of all nodes, or 0 if one was killed.
 	Took   time.Duration `json:"took"`
@@ -50,8 +50,8 @@ type Submitted struct {
 // publishedPeak is the published peak ingestion rate of a national spine, in records per second.
 const publishedPeak = 4088
 
-// WriteText implements [faults.Seen].
-func (s Submitted) WriteText(w io.Writer) error {
+// WriteText implements [faults.Report].
+func (s SubmitResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d lines in %v: %.0f a second (the published peak is %d)", s.Lines, s.Took.Round(10*time.Millisecond), float64(s.Lines)/s.Took.Seconds(), publishedPeak)
 	if s.CPU > 0 {
 		text += fmt.Sprintf(", %v of CPU a line on all nodes", (s.CPU / time.Duration(s.Lines)).Round(time.Microsecond))
@@ -63,8 +63,8 @@ func (s Submitted) WriteText(w io.Writer) error {
 	return err
 }
 
-// Wrong implements [faults.Seen].
-func (s Submitted) Wrong() string { return strings.Join(s.Findings, "; ") }
+// Wrong implements [faults.Report].
+func (s SubmitResult) Wrong() string { return strings.Join(s.Findings, "; ") }
 
 const (
 	submitter, submissionService = "BENCHS", "X26HC038"
@@ -72,8 +72,8 @@ const (
 	// In every twenty lines, one identifies its patient by name, and one reuses the identifier from movedFrom lines
 	// earlier, which is in an earlier batch.
 	namedLine, movingLine, movedFrom = 3, 19, 1509
-	// submitPatience is the longest allowed time without progress.
-	submitPatience = 2 * time.Minute
+	// submitTimeout is the longest allowed time without progress.
+	submitTimeout = 2 * time.Minute
 )
 
 // submitBench is the state of one run of [Submit].
@@ -86,33 +86,33 @@ type submitBench struct {
 	living []people.Person
 	holder []int32
 	moved  int
-	result Submitted
+	result SubmitResult
 }
 
 // Submit sends a file of activity to a new cluster, and checks its report and what the nodes have stored.
-func Submit(ctx context.Context, c faults.Config, r SubmitRun) (Submitted, error) {
-	b := &submitBench{run: r, client: call.NewClient(nil, 2*time.Minute), result: Submitted{Lines: r.Lines}}
+func Submit(ctx context.Context, c faults.Config, r SubmitRun) (SubmitResult, error) {
+	b := &submitBench{run: r, client: call.NewClient(nil, 2*time.Minute), result: SubmitResult{Lines: r.Lines}}
 	defer b.client.Close()
 	c.Bare = true
 	err := faults.WithLab(ctx, c, "submit", func(l *faults.Lab) error {
 		b.lab = l
-		if err := b.furnish(ctx); err != nil {
+		if err := b.prepare(ctx); err != nil {
 			return err
 		}
 		report, err := b.submit(ctx, b.file())
 		if err != nil {
 			return err
 		}
-		b.judgeReport(report)
-		err = b.judgeFolders(ctx)
+		b.checkReport(report)
+		err = b.checkReplicas(ctx)
 		l.KeepData = len(b.result.Findings) > 0
 		return errors.Join(err, errors.Join(l.Crashes()...))
 	})
 	return b.result, err
 }
 
-// furnish creates the mailboxes and loads the patients.
-func (b *submitBench) furnish(ctx context.Context) error {
+// prepare creates the mailboxes and loads the patients.
+func (b *submitBench) prepare(ctx context.Context) error {
 	first := b.lab.Nodes[0]
 	err := errors.Join(b.lab.CreateMailbox(ctx, mailboxOf(submitter)), faults.Prepare(ctx, "http://"+first.Admin+"/admin/v1/mailboxes", http.Header{},
 		fmt.Sprintf(`{"mailbox_id":%q,"ods_code":"X26","password":"password","shared_key":"key","service":true}`, submissionService), http.StatusOK))
@@ -207,7 +207,7 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 		}
 	}
 	done, moved := 0, time.Now()
-	for try := 0; time.Since(moved) < submitPatience; try++ {
+	for try := 0; time.Since(moved) < submitTimeout; try++ {
 		if err := faults.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return nil, err
 		}
@@ -227,13 +227,13 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 			return b.asOwner(ctx, try, call.New(http.MethodGet, "/inbox/"+id))
 		}
 	}
-	return nil, fmt.Errorf("faults: no report has come, and no line was dealt with for %v", submitPatience)
+	return nil, fmt.Errorf("faults: no report has come, and no line was dealt with for %v", submitTimeout)
 }
 
 // linesDone returns the number of lines that the running processes have handled.
 func (b *submitBench) linesDone(ctx context.Context) (lines int) {
 	for _, n := range b.lab.Nodes {
-		figures, _ := meter.ReadFigures(ctx, n.Admin) // a node that is down has counted nothing
+		figures, _ := meter.ReadMetrics(ctx, n.Admin) // a node that is down has counted nothing
 		lines += int(figures.Sum("vertebra_submissions_lines_total"))
 	}
 	return lines
@@ -243,8 +243,8 @@ func (b *submitBench) find(format string, arguments ...any) {
 	b.result.Findings = append(b.result.Findings, fmt.Sprintf(format, arguments...))
 }
 
-// judgeReport checks the report's counts. A line with only a name may be unmatched, and must then not be stored.
-func (b *submitBench) judgeReport(report []byte) {
+// checkReport checks the report's counts. A line with only a name may be unmatched, and must then not be stored.
+func (b *submitBench) checkReport(report []byte) {
 	var faults string
 	b.result.Report, faults, _ = strings.Cut(string(report), "\n")
 	unmatched := 0
@@ -259,8 +259,8 @@ func (b *submitBench) judgeReport(report []byte) {
 	}
 }
 
-// judgeFolders stops the nodes, and checks each shard at the replica with the highest applied index.
-func (b *submitBench) judgeFolders(ctx context.Context) error {
+// checkReplicas stops the nodes, and checks each shard at the replica with the highest applied index.
+func (b *submitBench) checkReplicas(ctx context.Context) error {
 	if err := b.lab.WaitHealthy(ctx, faults.ReadyTimeout); err != nil {
 		return err
 	}

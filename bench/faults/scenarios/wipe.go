@@ -18,18 +18,18 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Wipe configures [WipeNode].
-type Wipe struct {
+// WipeConfig configures [WipeNode].
+type WipeConfig struct {
 	// File holds one patient per line. Clients use Sample of them, and pause for Think between requests.
 	File   string
 	Sample int
 	Think  time.Duration
-	// Steady is the quiet time before and after the wipe. Patience bounds the recovery.
-	Steady, Patience time.Duration
+	// Steady is the quiet time before and after the wipe. Timeout bounds the recovery.
+	Steady, Timeout time.Duration
 }
 
-// Wiped is the result of [WipeNode]. Recovery times count from the restart with an empty data directory.
-type Wiped struct {
+// WipeResult is the result of [WipeNode]. Recovery times count from the restart with an empty data directory.
+type WipeResult struct {
 	People        int64   `json:"people"`
 	LoadSeconds   float64 `json:"loadSeconds"`
 	LoadPerSecond float64 `json:"loadPerSecond"`
@@ -50,8 +50,8 @@ type Wiped struct {
 }
 
 // WipeNode loads patients, deletes the last node's data, and measures its recovery.
-func WipeNode(ctx context.Context, c faults.Config, w Wipe) (seen Wiped, err error) {
-	m := &wiping{config: c, wipe: w, traffic: faults.NewTraffic(c.Seed, w.Think)}
+func WipeNode(ctx context.Context, c faults.Config, w WipeConfig) (seen WipeResult, err error) {
+	m := &wipeBench{config: c, wipe: w, traffic: faults.NewTraffic(c.Seed, w.Think)}
 	err = faults.WithLab(ctx, c, "wipe", func(l *faults.Lab) error {
 		m.lab, m.lost = l, l.Nodes[len(l.Nodes)-1]
 		if err := m.load(ctx); err != nil {
@@ -67,18 +67,18 @@ func WipeNode(ctx context.Context, c faults.Config, w Wipe) (seen Wiped, err err
 	return m.seen, err
 }
 
-// wiping is the state of one run of [WipeNode].
-type wiping struct {
+// wipeBench is the state of one run of [WipeNode].
+type wipeBench struct {
 	lab     *faults.Lab
 	config  faults.Config
-	wipe    Wipe
+	wipe    WipeConfig
 	lost    *faults.Node
 	traffic *faults.Traffic
-	seen    Wiped
+	seen    WipeResult
 }
 
 // load loads the file and waits until it is indexed.
-func (m *wiping) load(ctx context.Context) error {
+func (m *wipeBench) load(ctx context.Context) error {
 	told := time.Now()
 	file, err := os.Open(m.wipe.File)
 	if err != nil {
@@ -95,11 +95,11 @@ func (m *wiping) load(ctx context.Context) error {
 		return err
 	}
 	m.seen.People, m.seen.LoadSeconds, m.seen.LoadPerSecond = summary.Loaded, summary.Elapsed.Seconds(), summary.PerSecond()
-	if err := m.lab.WaitHealthy(ctx, m.wipe.Patience); err != nil {
+	if err := m.lab.WaitHealthy(ctx, m.wipe.Timeout); err != nil {
 		return err
 	}
 	for _, n := range m.lab.Nodes {
-		if err := m.waitFigures(ctx, n, func(f meter.Figures) bool { return f.Sum("vertebra_index_queue_documents") == 0 }); err != nil {
+		if err := m.waitFigures(ctx, n, func(f meter.Metrics) bool { return f.Sum("vertebra_index_queue_documents") == 0 }); err != nil {
 			return fmt.Errorf("the index of %s: %w", n.ID, err)
 		}
 	}
@@ -111,11 +111,11 @@ func (m *wiping) load(ctx context.Context) error {
 	return m.traffic.UsePatients(ctx, m.lab, drawn)
 }
 
-func (m *wiping) waitFigures(ctx context.Context, n *faults.Node, are func(meter.Figures) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, m.wipe.Patience)
+func (m *wipeBench) waitFigures(ctx context.Context, n *faults.Node, are func(meter.Metrics) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, m.wipe.Timeout)
 	defer cancel()
 	for {
-		f, err := meter.ReadFigures(ctx, n.Admin)
+		f, err := meter.ReadMetrics(ctx, n.Admin)
 		if err == nil && are(f) {
 			return nil
 		}
@@ -125,7 +125,7 @@ func (m *wiping) waitFigures(ctx context.Context, n *faults.Node, are func(meter
 	}
 }
 
-func (m *wiping) comeBack(ctx context.Context) error {
+func (m *wipeBench) comeBack(ctx context.Context) error {
 	if err := faults.Sleep(ctx, m.wipe.Steady); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (m *wiping) comeBack(ctx context.Context) error {
 	if err := m.lost.Stop(); err != nil {
 		return err
 	}
-	m.seen.DiskBytes = meter.Folder(m.lost.DataPath())
+	m.seen.DiskBytes = meter.DirSize(m.lost.DataPath())
 	if err := os.RemoveAll(m.lost.DataPath()); err != nil {
 		return err
 	}
@@ -144,28 +144,28 @@ func (m *wiping) comeBack(ctx context.Context) error {
 	if err := m.follow(ctx, time.Now()); err != nil {
 		return err
 	}
-	m.seen.DiskBytesAfter = meter.Folder(m.lost.DataPath())
+	m.seen.DiskBytesAfter = meter.DirSize(m.lost.DataPath())
 	m.enter("after")
 	return faults.Sleep(ctx, m.wipe.Steady)
 }
 
-func (m *wiping) enter(name string) {
+func (m *wipeBench) enter(name string) {
 	m.traffic.StartPhase(name)
 	m.config.Logf("%s", name)
 }
 
 // follow polls the node until it is ready, votes in all shards and serves searches.
-func (m *wiping) follow(ctx context.Context, began time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, m.wipe.Patience)
+func (m *wipeBench) follow(ctx context.Context, began time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, m.wipe.Timeout)
 	defer cancel()
-	pull := pulling{}
+	pull := transferProgress{}
 	done := func(at *float64, is bool) {
 		if *at == 0 && is {
 			*at = time.Since(began).Seconds()
 		}
 	}
 	for told := time.Now(); m.seen.Ready*m.seen.Held*m.seen.Searchable == 0; {
-		if f, err := meter.ReadFigures(ctx, m.lost.Admin); err == nil {
+		if f, err := meter.ReadMetrics(ctx, m.lost.Admin); err == nil {
 			pull.look(f, time.Now())
 		}
 		m.seen.PulledBytes, m.seen.PullSeconds = pull.bytes(), pull.last.Sub(pull.first).Seconds()
@@ -183,13 +183,13 @@ func (m *wiping) follow(ctx context.Context, began time.Time) error {
 	return nil
 }
 
-// pulling tracks the peak of each shard's snapshot transfer gauge, which resets when a transfer restarts.
-type pulling struct {
+// transferProgress tracks the peak of each shard's snapshot transfer gauge, which resets when a transfer restarts.
+type transferProgress struct {
 	shards      map[string]float64
 	first, last time.Time
 }
 
-func (p *pulling) look(f meter.Figures, now time.Time) {
+func (p *transferProgress) look(f meter.Metrics, now time.Time) {
 	const pulled = "vertebra_cluster_snapshot_pulled_bytes{"
 	before := p.bytes()
 	if p.shards == nil {
@@ -210,7 +210,7 @@ func (p *pulling) look(f meter.Figures, now time.Time) {
 	}
 }
 
-func (p *pulling) bytes() (total float64) {
+func (p *transferProgress) bytes() (total float64) {
 	for _, bytes := range p.shards {
 		total += bytes
 	}
@@ -218,7 +218,7 @@ func (p *pulling) bytes() (total float64) {
 }
 
 // held reports whether the node votes in every shard, no shard lists its former incarnation, and no replica is moving.
-func (m *wiping) held(ctx context.Context) bool {
+func (m *wipeBench) held(ctx context.Context) bool {
 	s, err := m.lab.Status(ctx)
 	if err != nil || !s.Healthy || !s.Settled {
 		return false
@@ -236,8 +236,8 @@ func (m *wiping) held(ctx context.Context) bool {
 
 // searches reports whether the node serves a search locally. A node forwards searches of shards whose indexes are
 // incomplete.
-func (m *wiping) searches(ctx context.Context) bool {
-	before, err := meter.ReadFigures(ctx, m.lost.Admin)
+func (m *wipeBench) searches(ctx context.Context) bool {
+	before, err := meter.ReadMetrics(ctx, m.lost.Admin)
 	if err != nil {
 		return false
 	}
@@ -248,21 +248,21 @@ func (m *wiping) searches(ctx context.Context) bool {
 	if err != nil || a.Status != http.StatusOK {
 		return false
 	}
-	after, err := meter.ReadFigures(ctx, m.lost.Admin)
+	after, err := meter.ReadMetrics(ctx, m.lost.Admin)
 	if err != nil {
 		return false
 	}
-	nearBefore, farBefore := crossings(before)
-	nearAfter, farAfter := crossings(after)
-	_, found := call.Found(a.Body, s.Number)
+	nearBefore, farBefore := forwardedReads(before)
+	nearAfter, farAfter := forwardedReads(after)
+	_, found := call.FindResource(a.Body, s.Number)
 	return found && nearBefore+farBefore == nearAfter+farAfter
 }
 
-// Wrong implements [faults.Seen].
-func (seen Wiped) Wrong() string { return seen.Phases.Wrong() }
+// Wrong implements [faults.Report].
+func (seen WipeResult) Wrong() string { return seen.Phases.Wrong() }
 
 // WriteText writes the recovery times and the clients' statistics.
-func (seen Wiped) WriteText(w io.Writer) error {
+func (seen WipeResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, `%-44s %12d
 %-44s %12.1f s, %.0f/s
 %-44s %12.1f MB

@@ -339,7 +339,7 @@ func TestAFolder(t *testing.T) {
 func checkClaims(t *testing.T, c Cluster) {
 	ctx, errs := t.Context(), make([]error, 8)
 	check(t, forEach(ctx, len(errs), len(errs), func(ctx context.Context, i int) error {
-		errs[i] = c.Claim(ctx, Writer{Epoch: 1, Token: fmt.Sprint(i)})
+		errs[i] = c.Claim(ctx, WriteClaim{Epoch: 1, Token: fmt.Sprint(i)})
 		return nil
 	}))
 	winner := must(c.Writer(ctx))
@@ -348,7 +348,7 @@ func checkClaims(t *testing.T, c Cluster) {
 			t.Errorf("writer %d got %v, and %+v won", i, err, winner)
 		}
 	}
-	check(t, c.Claim(ctx, Writer{Epoch: 2, Token: "next"}))
+	check(t, c.Claim(ctx, WriteClaim{Epoch: 2, Token: "next"}))
 	if err := c.CheckClaim(ctx, winner); !errors.Is(err, ErrSuperseded) {
 		t.Errorf("the previous writer got %v", err)
 	}

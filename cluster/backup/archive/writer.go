@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Writer is a leader's claim to a cluster's part of the archive. Only the claim with the highest epoch is valid, and a
+// WriteClaim is a leader's claim to a cluster's part of the archive. Only the claim with the highest epoch is valid, and a
 // conditional write ensures that each epoch has one owner.
-type Writer struct {
+type WriteClaim struct {
 	Epoch uint64 `json:"epoch"`
 	// Serial and Token are recorded in the cluster before the claim is written. A clone of the cluster does not know
 	// the tokens that were issued after it was copied.
@@ -38,20 +38,20 @@ func (c Cluster) epochs(ctx context.Context) (epochs []uint64, err error) {
 }
 
 // Writer returns the valid claim, or the zero value if there is none. A damaged claim has only its epoch.
-func (c Cluster) Writer(ctx context.Context) (w Writer, err error) {
+func (c Cluster) Writer(ctx context.Context) (w WriteClaim, err error) {
 	epochs, err := c.epochs(ctx)
 	if len(epochs) == 0 {
 		return w, err
 	}
 	newest := epochs[len(epochs)-1]
 	if err = c.unencrypted().getJSON(ctx, c.writerName(newest), &w); errors.Is(err, ErrDamaged) {
-		return Writer{Epoch: newest}, nil
+		return WriteClaim{Epoch: newest}, nil
 	}
 	return w, err
 }
 
 // Claim writes a claim. It returns ErrSuperseded if another writer took the epoch first.
-func (c Cluster) Claim(ctx context.Context, w Writer) error {
+func (c Cluster) Claim(ctx context.Context, w WriteClaim) error {
 	if err := c.unencrypted().putJSON(ctx, c.writerName(w.Epoch), w); err != nil && !errors.Is(err, ErrExists) {
 		return err
 	}
@@ -60,13 +60,13 @@ func (c Cluster) Claim(ctx context.Context, w Writer) error {
 
 // CheckClaim returns ErrSuperseded if a claim has a successor, has disappeared, or was overwritten on a server that
 // ignores conditions.
-func (c Cluster) CheckClaim(ctx context.Context, w Writer) error {
+func (c Cluster) CheckClaim(ctx context.Context, w WriteClaim) error {
 	if _, err := c.archive.store.get(ctx, c.writerName(w.Epoch+1)); err == nil {
 		return ErrSuperseded
 	} else if !errors.Is(err, ErrMissing) {
 		return err
 	}
-	var stored Writer
+	var stored WriteClaim
 	err := c.unencrypted().getJSON(ctx, c.writerName(w.Epoch), &stored)
 	if IsDamage(err) || err == nil && stored != w {
 		return ErrSuperseded
@@ -88,8 +88,8 @@ func (c Cluster) PutConflict(ctx context.Context, now time.Time) error {
 	return c.archive.putJSON(ctx, path.Join(c.ID, "conflicts", NewID(now)), struct{}{})
 }
 
-// Conflicts returns the times of the first and last recorded conflicts, or zero times.
-func (c Cluster) Conflicts(ctx context.Context) (first, last time.Time, err error) {
+// WriterConflictTimes returns the times of the first and last recorded conflicts, or zero times.
+func (c Cluster) WriterConflictTimes(ctx context.Context) (first, last time.Time, err error) {
 	ids, err := c.ids(ctx, "conflicts")
 	if len(ids) == 0 {
 		return first, last, err
@@ -99,7 +99,7 @@ func (c Cluster) Conflicts(ctx context.Context) (first, last time.Time, err erro
 
 // checkUndisputed returns ErrSeveral if two copies of the cluster may have been running at the given time.
 func (c Cluster) checkUndisputed(ctx context.Context, at time.Time) error {
-	first, _, err := c.Conflicts(ctx)
+	first, _, err := c.WriterConflictTimes(ctx)
 	if first.IsZero() || at.Before(first.Add(-clockMargin)) {
 		return err
 	}

@@ -104,7 +104,7 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 // runBench checks that the node holds the expected patients and then measures it.
 func (p *benchProgram) runBench(ctx context.Context, s benchSettings, workloads []bench.Workload) error {
 	err := bench.Check(ctx, s.target(), s.runSettings(time.Now()))
-	if errors.Is(err, bench.ErrOtherPeople) {
+	if errors.Is(err, bench.ErrPatientsNotLoaded) {
 		return fmt.Errorf("%s: %w: --patients and --seed must match the loaded data", s.HTTP, err)
 	}
 	if err != nil {

@@ -33,7 +33,7 @@ type scenario struct {
 	numbers []numberFlag
 	flags   func(f *pflag.FlagSet)
 	check   func(s *scenarioSettings, f *cli.SettingErrors)
-	run     func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error)
+	run     func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error)
 	// If set, file returns the base name of the report in --out. The default is the command's name.
 	file func(s scenarioSettings) string
 }
@@ -128,7 +128,7 @@ func (p *benchProgram) scenarioCommand(one scenario) *cobra.Command {
 	cmd.RunE = cli.WithSettings(p.Program, describe, func(ctx context.Context, s scenarioSettings, config faultlab.Config) error {
 		config.Progress = func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }
 		seen, err := one.run(ctx, s, config)
-		if errors.Is(err, faultlab.ErrMix) || errors.Is(err, faultlab.ErrUnable) {
+		if errors.Is(err, faultlab.ErrMix) || errors.Is(err, faultlab.ErrUnsupported) {
 			return &cli.StatusError{Status: cli.ExitUsage, Err: &cli.SettingError{Name: "mix", Reason: err.Error()}}
 		}
 		if seen == nil || reflect.ValueOf(seen).IsZero() { // the run failed before it had any results

@@ -115,9 +115,9 @@ Exit status: 0 faster or inconclusive, 1 error, 2 invalid usage, 3 slower.`,
 }
 
 func (s compareSettings) rule(pairs bool) verdict.Rule {
-	rule := verdict.Sensible(pairs)
+	rule := verdict.DefaultRule(pairs)
 	if s.Least > 0 {
-		rule.Least = s.Least
+		rule.MinDifference = s.Least
 	}
 	return rule
 }
@@ -135,7 +135,7 @@ func (p *benchProgram) compareBinaries(ctx context.Context, s compareSettings) e
 		if err != nil {
 			return &cli.StatusError{Status: cli.ExitUsage, Err: err}
 		}
-		plan.Said = nil
+		plan.OnProgress = nil
 		plan.Environment.Servers = map[string]string{"vertebra": filepath.Base(binary)}
 		plans[k] = plan
 	}

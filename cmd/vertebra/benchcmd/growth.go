@@ -60,11 +60,11 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 }
 
 func (p *benchProgram) runGrowth(ctx context.Context, s growthSettings, growth harness.Growth) error {
-	growth.Plan.Said = func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }
-	if err := harness.WriteGrownHead(p.Stdout); err != nil {
+	growth.Plan.OnProgress = func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }
+	if err := harness.WriteGrowthHeader(p.Stdout); err != nil {
 		return err
 	}
-	all, err := harness.Grow(ctx, growth, func(g harness.Grown) error { return harness.WriteGrown(p.Stdout, g) })
+	all, err := harness.Grow(ctx, growth, func(g harness.GrowthResult) error { return harness.WriteGrowthRow(p.Stdout, g) })
 	if s.JSON == "" || len(all) == 0 {
 		return err
 	}
@@ -83,17 +83,17 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 	f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
 	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 	for _, name := range s.Workload {
-		mix, err := bench.MixOf(name)
+		mix, err := bench.LookupMix(name)
 		f.Check(err == nil && !mix.NeedsRecords() && !mix.NeedsMailbox(), "workload", "%q is not a demographics-only workload", name)
 		g.Mixes = append(g.Mixes, mix)
 	}
 	config, err := labConfig(s.Binary)
 	f.Check(err == nil, "binary", "%v", err)
 	config.Nodes, config.Shards, config.Replicas, config.Seed = s.Nodes, s.Shards, min(config.Replicas, s.Nodes), s.Seed
-	g.People, g.Asked = s.People, s.Asked
+	g.People, g.WorkingSet = s.People, s.Asked
 	g.Plan = harness.Plan{
 		Lab: config, WarmUp: s.WarmUp, Measure: s.Measure, Environment: runEnvironment(),
-		Crowd: bench.CrowdSettings{Protocol: bench.HTTP, Clients: s.Clients, Seed: s.Seed, Uniform: true, Nonce: uint64(time.Now().UnixNano())},
+		Load: bench.LoadSettings{Protocol: bench.HTTP, Clients: s.Clients, Seed: s.Seed, Uniform: true, Nonce: uint64(time.Now().UnixNano())},
 	}
 	return g, errors.Join(f...)
 }

@@ -54,7 +54,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 				f.Check(slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
 			}
 		},
-		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 			// The kernel divides the cores by thread. With too few threads, requests queue here instead of at the nodes.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
 			return scenarios.Isolation(ctx, c, scenarios.IsolationRun{

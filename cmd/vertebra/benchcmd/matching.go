@@ -81,7 +81,7 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node matches.Node) error {
 	err := bench.Check(ctx, bench.Target{HTTP: s.HTTP}.BehindGateway(), bench.Settings{Patients: s.Patients, Seed: s.Seed})
 	if err == nil && s.Rows > 0 {
-		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.Traced) { fmt.Fprintln(p.Stdout, t) })
+		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.TraceResult) { fmt.Fprintln(p.Stdout, t) })
 	}
 	if err != nil || s.Registrations == 0 {
 		return err
@@ -89,7 +89,7 @@ func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node
 	if node.GRPC == "" {
 		fmt.Fprintln(p.Stderr, "vertebra: skipping the hard cases that load a relative; name the node's gRPC address with --grpc")
 	}
-	totals, err := matches.Deaths(ctx, node, s.Registrations, s.Clients, func(r matches.Registered) { fmt.Fprintln(p.Stdout, r) })
+	totals, err := matches.Deaths(ctx, node, s.Registrations, s.Clients, func(r matches.RegistrationResult) { fmt.Fprintln(p.Stdout, r) })
 	if err != nil {
 		return err
 	}

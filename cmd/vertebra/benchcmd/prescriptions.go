@@ -61,7 +61,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 }
 
 // validate validates the settings and converts them to a benchmark configuration.
-func (s *prescriptionSettings) validate() (bench.Prescribing, error) {
+func (s *prescriptionSettings) validate() (bench.PrescriptionSettings, error) {
 	var f cli.SettingErrors
 	f.Check(s.Held >= 1 && s.Held <= 100_000_000, "held", "%d is not between 1 and 100000000", s.Held)
 	f.Check(s.From >= 0 && s.From <= s.Held, "load-from", "%d is not between 0 and what is held", s.From)
@@ -71,14 +71,14 @@ func (s *prescriptionSettings) validate() (bench.Prescribing, error) {
 	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.Check(s.Seconds >= 0 && s.Seconds <= 3600, "seconds", "%d is not between 0 and 3600", s.Seconds)
 	f.Check(s.WarmUp >= 0 && s.WarmUp <= 3600, "warm-up", "%d is not between 0 and 3600", s.WarmUp)
-	return bench.Prescribing{
+	return bench.PrescriptionSettings{
 		HTTP: s.HTTP, Held: s.Held, Released: s.Released, Clients: s.Clients,
 		Series: prescribing.Series{Seed: s.Seed, Patients: s.Patients, Pharmacies: s.Pharmacies},
 		WarmUp: time.Duration(s.WarmUp) * time.Second, Measure: time.Duration(s.Seconds) * time.Second,
 	}, errors.Join(f...)
 }
 
-func (p *benchProgram) runPrescriptions(ctx context.Context, s prescriptionSettings, how bench.Prescribing) (err error) {
+func (p *benchProgram) runPrescriptions(ctx context.Context, s prescriptionSettings, how bench.PrescriptionSettings) (err error) {
 	if how.Signer, err = prescribing.NewSigner(time.Now()); err != nil {
 		return err
 	}
@@ -93,10 +93,10 @@ func (p *benchProgram) runPrescriptions(ctx context.Context, s prescriptionSetti
 		return nil
 	}
 	rows, err := bench.MeasurePrescriptions(ctx, how)
-	if errors.Is(err, bench.ErrNotHeld) {
+	if errors.Is(err, bench.ErrPrescriptionsNotLoaded) {
 		return fmt.Errorf("%s: %w: --load orders them; --seed, --people and --pharmacies must match the loaded data", s.HTTP, err)
 	}
-	if err = errors.Join(err, bench.WritePrescribed(p.Stdout, rows)); err != nil {
+	if err = errors.Join(err, bench.WritePrescriptionResults(p.Stdout, rows)); err != nil {
 		return err
 	}
 	if s.JSON != "" {

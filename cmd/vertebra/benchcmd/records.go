@@ -71,7 +71,7 @@ const recordPermission = `{"seed":{"nrlPermissions":[{"appId":"sandbox","odsCode
 func prepareSandbox(ctx context.Context, address string) (token string, err error) {
 	c := call.NewClient(http.Header{"Content-Type": {"application/json"}}, 0)
 	defer c.Close()
-	var answer call.Answer
+	var answer call.Response
 	for _, ask := range [][2]string{{"seed", recordPermission}, {"token", `{"persona":"healthcare-worker"}`}} {
 		answer, err = c.Send(ctx, address, call.Request{Method: http.MethodPost, Path: "/sandbox/v1/" + ask[0], Body: []byte(ask[1])})
 		if err == nil && answer.Status >= 300 {

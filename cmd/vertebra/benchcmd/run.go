@@ -65,7 +65,7 @@ type runSettings struct {
 func (p *benchProgram) benchRunCommand() *cobra.Command {
 	var mixes strings.Builder
 	for _, m := range bench.Mixes() {
-		fmt.Fprintf(&mixes, "  %-16s %s\n", m.Name, m.Says)
+		fmt.Fprintf(&mixes, "  %-16s %s\n", m.Name, m.Description)
 	}
 	cmd := &cobra.Command{
 		Use:   "run",
@@ -154,9 +154,9 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 	f.Check(s.Voters >= 1 && s.Voters <= cli.MaxNodes, "replicas", "%d is not between 1 and %d", s.Voters, cli.MaxNodes)
 	f.Check(!s.Search || s.Rate > 0, "search", "requires a starting --rate")
-	mix, err := bench.MixOf(s.Workload)
+	mix, err := bench.LookupMix(s.Workload)
 	f.Check(err == nil, "workload", "%v", err)
-	protocol, err := bench.ProtocolOf(s.Client)
+	protocol, err := bench.ParseProtocol(s.Client)
 	f.Check(err == nil, "client", "%v", err)
 	config, err := labConfig(s.Binary)
 	f.Check(err == nil, "binary", "%v", err)
@@ -164,9 +164,9 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	plan = harness.Plan{
 		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
 		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
-		Crowd: bench.CrowdSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
+		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform},
-		Said: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
+		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
 	}
 	f.Check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
 	for i := range min(len(s.HTTP), len(s.GRPC)) {
@@ -187,11 +187,11 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		plan.Links = append(plan.Links, both...)
 	}
 	for _, text := range s.Break {
-		b, err := faultlab.ParseBreakage(text)
+		b, err := faultlab.ParseFaultSpec(text)
 		f.Check(err == nil, "break", "%v", err)
-		plan.Breakages = append(plan.Breakages, b)
+		plan.Faults = append(plan.Faults, b)
 	}
-	f.Check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Breakages) == 0, "break", "faults and simulated links cannot be used with --http")
+	f.Check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Faults) == 0, "break", "faults and simulated links cannot be used with --http")
 	return plan, errors.Join(f...)
 }
 
@@ -235,13 +235,13 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
 	switch {
 	case s.Search:
-		aim := harness.Aim{Reads: s.Reads, Writes: s.Writes}
+		aim := harness.Objective{Reads: s.Reads, Writes: s.Writes}
 		highest, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
-			phase, err := stage.Play(ctx, fmt.Sprintf("%.0f/s", rate), rate)
+			phase, err := stage.RunPhase(ctx, fmt.Sprintf("%.0f/s", rate), rate)
 			if err != nil {
 				return false, err
 			}
-			held, why := aim.Held(phase)
+			held, why := aim.Met(phase)
 			result := "held"
 			if !held {
 				result = "not held: " + why
@@ -264,17 +264,17 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 			if err != nil {
 				return err
 			}
-			if _, err := stage.Play(ctx, text+"/s", rate); err != nil {
+			if _, err := stage.RunPhase(ctx, text+"/s", rate); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	turns := s.Turns
-	if plan.Crowd.Mix.Day && !s.Flat && s.Rate > 0 || len(s.Break) > 0 {
+	if plan.Load.Mix.Day && !s.Flat && s.Rate > 0 || len(s.Break) > 0 {
 		turns = 1
 	}
-	return stage.PlayTurns(ctx, turns)
+	return stage.RunTurns(ctx, turns)
 }
 
 // maxRate is the upper limit of --rate. One machine cannot generate more.

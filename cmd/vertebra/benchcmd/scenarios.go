@@ -87,7 +87,7 @@ restrictions must be kept unless --exactly was used.
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			defaults: map[string]string{"nodes": "4", "shards": "2"},
 			numbers:  []numberFlag{{"times", 100, 1, 10_000, "number of backups"}},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Restores(ctx, c, s.Times)
 			},
 		},
@@ -105,8 +105,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 				f.Duration("for", 30*time.Second, "how long to measure reads before the first export")
 			},
 			check: atLeastASecond,
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return scenarios.Extracts(ctx, c, scenarios.ExtractRun{People: s.People, Writes: s.Writes, Steady: s.For})
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
+				return scenarios.Exports(ctx, c, scenarios.ExportRun{People: s.People, Writes: s.Writes, Steady: s.For})
 			},
 		},
 		isolationScenario(atLeastASecond, oldBinary),
@@ -121,7 +121,7 @@ result is the time from the failure until every shard has acknowledged a write.`
 			check: func(s *scenarioSettings, f *cli.SettingErrors) {
 				f.Check(slices.Contains([]string{"kill", "stop", "hang"}, s.How), "how", "%q is not kill, stop or hang", s.How)
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Failover(ctx, c, s.How, s.Times, func(o scenarios.Outage) { fmt.Fprintln(p.Stdout, o) })
 			},
 			file: func(s scenarioSettings) string { return "failover-" + s.How },
@@ -147,8 +147,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				times(s, f)
 				oldBinary(s, f)
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return scenarios.Scale(ctx, c, scenarios.Growth{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Patience: s.Patience})
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
+				return scenarios.Scale(ctx, c, scenarios.ScaleConfig{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Timeout: s.Patience})
 			},
 		},
 		{
@@ -169,8 +169,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				times(s, f)
 				f.Check(s.File != "", "file", "is required: create one with vertebra generate")
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return scenarios.WipeNode(ctx, c, scenarios.Wipe{File: s.File, Sample: s.Sample, Think: s.Think, Steady: s.Steady, Patience: s.Patience})
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
+				return scenarios.WipeNode(ctx, c, scenarios.WipeConfig{File: s.File, Sample: s.Sample, Think: s.Think, Steady: s.Steady, Timeout: s.Patience})
 			},
 		},
 		{
@@ -191,8 +191,8 @@ Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.
 				f.Duration("cut", 20*time.Second, "how long dc3 is partitioned")
 			},
 			check: times,
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
-				return scenarios.MeasureDistance(ctx, c, scenarios.Distance{Each: s.Each, Cut: s.Cut, Patience: s.Patience})
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
+				return scenarios.MeasureWAN(ctx, c, scenarios.WANConfig{Each: s.Each, Cut: s.Cut, Timeout: s.Patience})
 			},
 		},
 		{
@@ -206,7 +206,7 @@ only the flags that it supports.`,
 				f.Duration("for", 30*time.Second, "how long to measure")
 			},
 			check: times,
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.MeasureIdle(ctx, c, s.For)
 			},
 		},
@@ -228,7 +228,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 the download differs.`,
 				f.Check(s.Chunk >= 1 && s.Chunk <= 100, "chunk-mib", "%d is not between 1 and 100", s.Chunk)
 				f.Check(s.MiB >= 1 && s.MiB <= 100<<10, "mib", "%d is not between 1 and 102400", s.MiB)
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Mailbox(ctx, c, scenarios.MailboxRun{Bytes: s.MiB << 20, ChunkBytes: s.Chunk << 20, Kill: s.Kill})
 			},
 		},
@@ -258,7 +258,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 lost, duplicated or reordere
 				f.Check(s.Rate >= 0, "rate", "%d is negative", s.Rate)
 				f.Check(s.Refusing >= 0 && s.Refusing < 1, "refusing", "%v is not between 0 and 1", s.Refusing)
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Events(ctx, c, scenarios.EventRun{Changes: s.Changes, People: s.People, Personal: s.Personal,
 					Organisations: s.Organisations, Rate: s.Rate, Faults: s.Faults, Webhooks: s.Webhooks, Refusing: s.Refusing})
 			},
@@ -284,9 +284,9 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 				f.String("mix", "", "fault mix, as in 'bench faults' (default kill, pause and cut)")
 			},
 			check: atLeastASecond,
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				c.Duration, c.Mix = s.For, s.Mix
-				return scenarios.Release(ctx, c, scenarios.HighStreet{Pharmacies: s.Pharmacies, Tills: s.Tills, Patients: s.People})
+				return scenarios.Release(ctx, c, scenarios.PharmacyConfig{Pharmacies: s.Pharmacies, Tills: s.Tills, Patients: s.People})
 			},
 		},
 		{
@@ -299,7 +299,7 @@ patients.
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Aliases(ctx, c, s.Times)
 			},
 		},
@@ -315,7 +315,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{{"times", 1000, 1, 100_000, "number of slots"}, {"clients", 200, 2, 1000, "number of clients that compete for each slot"}},
 			flags:   func(f *pflag.FlagSet) { f.Duration("for", time.Minute, "minimum duration of the referrals and faults") },
 			check:   atLeastASecond,
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Bookings(ctx, c, scenarios.BookingRun{Slots: s.Times, Clients: s.Clients, For: s.For})
 			},
 		},
@@ -340,7 +340,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 				f.Check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
 				f.Check(!s.Kill || s.Nodes >= 3 && s.Voters >= 3, "kill", "needs three nodes and three replicas")
 			},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.Submit(ctx, c, scenarios.SubmitRun{Lines: s.Lines, People: s.People, Kill: s.Kill, Steady: s.Steady})
 			},
 		},
@@ -352,7 +352,7 @@ every node.
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a pointer was not found.`,
 			numbers: []numberFlag{{"times", 1000, 1, 1_000_000, "number of pointers"}},
-			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 				return scenarios.FreshPointers(ctx, c, s.Times)
 			},
 		},
@@ -360,14 +360,14 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a pointer was not found.`,
 }
 
 // runFaults performs the fault runs, printing and saving each result as it completes.
-func (p *benchProgram) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Seen, error) {
+func (p *benchProgram) runFaults(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 	c.Duration, c.Mix, c.Clients, c.MinimumLoad, c.ReadLeases = s.For, s.Mix, s.Clients, s.MinLoad, s.Leases.Chosen()
 	c.Upgraded = s.OldBinary
 	if c.Writes = s.Writes; c.Writes > 0 {
 		// Spread the writes over more patients, because a long history is slow to check.
 		c.Subjects, c.Life = max(2*faultlab.SteadySubjects, c.Writes), 2*time.Minute
 	}
-	if err := faultlab.WriteHead(p.Stdout); err != nil {
+	if err := faultlab.WriteHeader(p.Stdout); err != nil {
 		return nil, err
 	}
 	var results faultlab.Results

@@ -37,14 +37,14 @@ func TestLabFollowsItsFiles(t *testing.T) {
 	if place, _ := l.Network.Place("127.0.0.1:3"); place != "n2" || l.fs() == nil {
 		t.Errorf("the peer address of n2 is at %q", place)
 	}
-	file.Cuts = []wan.CutLine{{From: "n1", To: "n2", Cut: wan.Drop}}
+	file.Cuts = []wan.CutRule{{From: "n1", To: "n2", Cut: wan.Drop}}
 	if err := file.Write(s.WAN); err != nil {
 		t.Fatal(err)
 	}
 	cmdtest.ReplaceFile(t, s.LabDisk, "\ufeff"+`{"fsyncDelay":"200ms"}`)
 	testenv.Eventually(t, "the cut", func() bool { return l.Network.Link("n1", "n2").Conditions().Cut == wan.Drop })
 	testenv.Eventually(t, "the slow disk", func() bool { return time.Duration(l.Disk.Faults().FsyncDelay) == 200*time.Millisecond })
-	if l.Network.Link("n2", "n1").Conditions().Cut != wan.Whole {
+	if l.Network.Link("n2", "n1").Conditions().Cut != wan.Intact {
 		t.Error("the way back is cut too")
 	}
 	cmdtest.ReplaceFile(t, s.WAN, `{"cuts":"all"}`)

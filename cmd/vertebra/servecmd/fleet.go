@@ -316,7 +316,7 @@ func (f *fleet) change() {
 	now.Cuts = slices.Clone(f.file.Cuts)
 	for _, other := range f.Nodes {
 		if other.isolated {
-			now.Cuts = append(now.Cuts, wan.CutLine{From: other.settings.NodeID, To: wan.Any, Cut: wan.Stall, BothWays: true})
+			now.Cuts = append(now.Cuts, wan.CutRule{From: other.settings.NodeID, To: wan.Any, Cut: wan.Stall, BothWays: true})
 		}
 	}
 	f.Network.Change(now.Conditions)

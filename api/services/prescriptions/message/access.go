@@ -10,13 +10,13 @@ import (
 	"vertebra/api/framework/access"
 )
 
-// Use classifies a request for authorisation.
-type Use uint8
+// RequestClass classifies a request for authorisation.
+type RequestClass uint8
 
 // The classes of request. All require a healthcare worker, except where noted.
 const (
 	// Prescribing covers orders and cancellations.
-	Prescribing Use = iota + 1
+	Prescribing RequestClass = iota + 1
 	// Dispensing covers notifications, returns, withdrawals, claims and attended releases.
 	Dispensing
 	// Collecting covers the releases that an application may request.
@@ -33,13 +33,13 @@ const (
 	Unreadable
 )
 
-var useNames = map[Use]string{
+var useNames = map[RequestClass]string{
 	Prescribing: "Prescribing", Preparing: "Prescribing", Dispensing: "Dispensing", Collecting: "Dispensing", Tracking: "Tracker", Viewing: "Tracker", Reporting: "Dispensing",
 	Unreadable: "Prescribing",
 }
 
 // Permit authorises a caller. It checks the access mode, then the scope, then the role.
-func Permit(use Use, caller access.Caller) error {
+func Permit(use RequestClass, caller access.Caller) error {
 	user := caller.Mode == access.HealthcareWorker
 	unattended := use == Collecting || use == Reporting
 	application := caller.Mode == access.Application || caller.Mode == access.PrivilegedApplication
@@ -64,10 +64,10 @@ func Permit(use Use, caller access.Caller) error {
 }
 
 // requiredScopes holds the scope that each class requires.
-var requiredScopes = map[Use]string{Prescribing: "prescribing", Preparing: "prescribing", Dispensing: "dispensing", Collecting: "dispensing", Reporting: "dispensing"}
+var requiredScopes = map[RequestClass]string{Prescribing: "prescribing", Preparing: "prescribing", Dispensing: "dispensing", Collecting: "dispensing", Reporting: "dispensing"}
 
 // activities lists the RBAC activities for each class. The user's role needs one of them, if any are listed.
-var activities = map[Use][]string{
+var activities = map[RequestClass][]string{
 	Prescribing: {"B0420", "B0058"},
 	Preparing:   {"B0420", "B0058", "B0278"},
 	Dispensing:  {"B0570", "B0572"}, Collecting: {"B0570", "B0572"}, Reporting: {"B0570", "B0572"},

@@ -20,7 +20,7 @@ const (
 )
 
 // Use returns the authorisation class of the event. For an unknown event only the access mode is checked.
-func (e Event) Use() Use {
+func (e Event) Use() RequestClass {
 	switch e {
 	case OrderEvent, UpdateEvent:
 		return Prescribing

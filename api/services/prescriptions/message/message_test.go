@@ -161,7 +161,7 @@ func TestPermissions(t *testing.T) {
 	app := func(scopes ...string) access.Caller { return access.Caller{Mode: access.Application, Scopes: scopes} }
 	patient := access.Caller{Mode: access.Patient}
 	for _, c := range []struct {
-		use     Use
+		use     RequestClass
 		caller  access.Caller
 		refused string
 	}{

@@ -29,9 +29,9 @@ func britishDateTime(t time.Time) string {
 	return t.In(time.FixedZone("", int(fhir.BritishTime(t).Sub(t).Seconds()))).Format(time.RFC3339)
 }
 
-// PacksBackfill returns a backfill that stores the products and lots that releases before the cluster version since
+// ProductLotBackfill returns a backfill that stores the products and lots that releases before the cluster version since
 // omitted from dispensed prescriptions. The name is stored on disk, and a backfill of one name runs only once.
-func PacksBackfill(name string, since int) service.Backfill {
+func ProductLotBackfill(name string, since int) service.Backfill {
 	read := func(body []byte) []prescriptions.NotifiedItem {
 		b, err := message.ReadBundle(body)
 		if err != nil {

@@ -22,7 +22,7 @@ type Config struct {
 	Signatures message.Signatures
 	// Version is the software version in the CapabilityStatement.
 	Version string
-	// Backfills come from PacksBackfill.
+	// Backfills come from ProductLotBackfill.
 	Backfills []service.Backfill
 }
 

@@ -49,7 +49,7 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 	which := fmt.Sprintf("restored to %s, exactly %v", stamp[1], exactly)
 	reader := faults.NewClient(faults.CheckTimeout)
 	defer reader.Close()
-	read := func(number string) call.Answer {
+	read := func(number string) call.Response {
 		a, _ := reader.Retry(ctx, faults.ReadRequest(&faults.Subject{Number: number}), faults.AuditTimeout, faults.RetryDelay, func() *faults.Node { return n })
 		if a.Status != http.StatusOK && a.Status != http.StatusNotFound {
 			b.AddFinding(faults.WrongResponse, nil, "%s: status %d", which, a.Status)

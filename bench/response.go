@@ -15,8 +15,8 @@ import (
 	"vertebra/bench/call"
 )
 
-// answer is the response for one patient in a request: a body or a fault.
-type answer struct {
+// patientResponse is the response for one patient in a request: a body or a fault.
+type patientResponse struct {
 	body  []byte
 	fault string
 	// code is the service's error code, if any.
@@ -70,19 +70,19 @@ type verdict struct {
 	gone bool
 }
 
-// judge checks the response for the request's ith patient.
-func (q question) judge(i int, a answer) verdict {
+// check checks the response for the request's ith patient.
+func (q readRequest) check(i int, a patientResponse) verdict {
 	switch {
 	case a.fault != "":
 		return verdict{fault: a.fault}
 	case q.record != nil:
-		return q.record.judge(a.body)
+		return q.record.check(a.body)
 	case q.query != nil:
 		if bytes.HasPrefix(a.body, []byte(`{"resourceType":"OperationOutcome"`)) &&
 			gjson.GetBytes(a.body, "issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES" {
 			return verdict{tooMany: true}
 		}
-		if _, ok := call.Found(a.body, q.numbers[i]); !ok {
+		if _, ok := call.FindResource(a.body, q.numbers[i]); !ok {
 			return verdict{fault: faultMissing}
 		}
 		return verdict{}

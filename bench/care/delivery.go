@@ -13,17 +13,17 @@ type Change struct {
 	Number, ID, Status string
 }
 
-// ChangeIn returns the change that a mailbox message reports.
-func ChangeIn(message []byte) Change {
+// ParseChange returns the change that a mailbox message reports.
+func ParseChange(message []byte) Change {
 	return Change{
 		gjson.GetBytes(message, `entry.#(resource.resourceType=="Patient").resource.identifier.0.value`).Str,
 		gjson.GetBytes(message, FocusID).Str, gjson.GetBytes(message, "entry.1.resource.status").Str,
 	}
 }
 
-// Undelivered checks that a mailbox received exactly the acknowledged changes, in order for each patient. It returns
+// CheckDelivery checks that a mailbox received exactly the acknowledged changes, in order for each patient. It returns
 // one message for each patient whose changes differ.
-func Undelivered(acknowledged, mailed []Change) (wrong []string) {
+func CheckDelivery(acknowledged, mailed []Change) (wrong []string) {
 	var people []string
 	lists := map[string]*[2][]string{}
 	for side, changes := range [][]Change{acknowledged, mailed} {

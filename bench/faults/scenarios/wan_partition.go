@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	// cutAway is the data centre that is partitioned from the others.
-	cutAway = "dc3"
-	// cutPatience is the client timeout in that data centre. It exceeds the node's, so that clients see the rejection.
-	cutPatience = 15 * time.Second
+	// isolatedCentre is the data centre that is partitioned from the others.
+	isolatedCentre = "dc3"
+	// cutTimeout is the client timeout in that data centre. It exceeds the node's, so that clients see the rejection.
+	cutTimeout = 15 * time.Second
 	// cutPause is the delay between a client's requests.
 	cutPause = 20 * time.Millisecond
-	// cutCalm is how long clients run before the partition.
-	cutCalm = 3 * time.Second
+	// partitionWarmUp is how long clients run before the partition.
+	partitionWarmUp = 3 * time.Second
 	// longBoundSeconds is a max-age that outlasts the partition.
 	longBoundSeconds = 300
 )
 
-// CutOff describes the partition of one data centre and the recovery from it.
-type CutOff struct {
+// PartitionResult describes the partition of one data centre and the recovery from it.
+type PartitionResult struct {
 	Seconds float64 `json:"seconds"`
 	// Writes counts the writes that the majority acknowledged. Gaps holds each shard's longest time without one, in
 	// milliseconds.
 	Writes int64              `json:"writes"`
 	Gaps   map[uint32]float64 `json:"longestGapMs"`
 	// Bounded and Linearizable describe the reads in the isolated data centre.
-	Bounded      []CutReads `json:"bounded"`
-	Linearizable CutReads   `json:"linearizable"`
+	Bounded      []PartitionReads `json:"bounded"`
+	Linearizable PartitionReads   `json:"linearizable"`
 	// These are the seconds from healing until the data centre can read linearizably from all shards, until it can
 	// write to all, and until the cluster is healthy.
 	HealedRead  float64 `json:"healedReadSeconds"`
@@ -45,8 +45,8 @@ type CutOff struct {
 	HealedWell  float64 `json:"healedWellSeconds"`
 }
 
-// CutReads describes the reads in an isolated data centre.
-type CutReads struct {
+// PartitionReads describes the reads in an isolated data centre.
+type PartitionReads struct {
 	// Bound is the max-age in seconds; 0 is linearizable.
 	Bound int `json:"bound"`
 	// Served counts successful reads, and Stale those that violated the bound. LastServed is the time from the start of
@@ -61,21 +61,21 @@ type CutReads struct {
 	Took       faults.Latency   `json:"refusedAfter"`
 }
 
-// acknowledged records when each version of a patient was acknowledged. It is safe for concurrent use.
-type acknowledged struct {
+// ackHistory records when each version of a patient was acknowledged. It is safe for concurrent use.
+type ackHistory struct {
 	mu       sync.Mutex
 	at       []time.Time
 	versions []uint64
 }
 
-func (k *acknowledged) add(version uint64) {
+func (k *ackHistory) add(version uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.at, k.versions = append(k.at, time.Now()), append(k.versions, version)
 }
 
 // by returns the newest version acknowledged by the given time, or 0.
-func (k *acknowledged) by(then time.Time) (version uint64) {
+func (k *ackHistory) by(then time.Time) (version uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for i, at := range k.at {
@@ -88,7 +88,7 @@ func (k *acknowledged) by(then time.Time) (version uint64) {
 }
 
 // longestGap returns the longest interval without an acknowledgement that ends between began and ended.
-func (k *acknowledged) longestGap(began, ended time.Time) (longest time.Duration) {
+func (k *ackHistory) longestGap(began, ended time.Time) (longest time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := began
@@ -101,20 +101,20 @@ func (k *acknowledged) longestGap(began, ended time.Time) (longest time.Duration
 	return longest
 }
 
-// cutting is the state of a partition in progress.
-type cutting struct {
-	*distant
-	acknowledged map[uint32]*acknowledged
+// partitionBench is the state of a partition in progress.
+type partitionBench struct {
+	*wanBench
+	acknowledged map[uint32]*ackHistory
 	began        time.Time
-	whole        func() error // heals the partition
+	reconnect    func() error // heals the partition
 	mu           sync.Mutex
 }
 
 // cutOff partitions a data centre under load, and then heals it.
-func (m *distant) cutOff(ctx context.Context) (seen CutOff, err error) {
-	c := &cutting{distant: m, acknowledged: map[uint32]*acknowledged{}}
+func (m *wanBench) cutOff(ctx context.Context) (seen PartitionResult, err error) {
+	c := &partitionBench{wanBench: m, acknowledged: map[uint32]*ackHistory{}}
 	for shard := uint32(1); int(shard) <= m.config.Shards; shard++ {
-		c.acknowledged[shard] = &acknowledged{}
+		c.acknowledged[shard] = &ackHistory{}
 	}
 	limited, end := context.WithCancel(ctx)
 	defer end()
@@ -122,18 +122,18 @@ func (m *distant) cutOff(ctx context.Context) (seen CutOff, err error) {
 	for shard := range c.acknowledged {
 		working.Go(func() { c.write(limited, shard) })
 	}
-	if err := faults.Sleep(ctx, cutCalm); err != nil {
+	if err := faults.Sleep(ctx, partitionWarmUp); err != nil {
 		return seen, err
 	}
-	m.config.Logf("%s is cut off", cutAway)
+	m.config.Logf("%s is cut off", isolatedCentre)
 	c.began = time.Now()
-	if c.whole, err = m.lab.Cut(faults.CutsOf(cutAway, dataCentres[:])); err != nil {
+	if c.reconnect, err = m.lab.Cut(faults.CutsOf(isolatedCentre, dataCentres[:])); err != nil {
 		return seen, err
 	}
 	if err := faults.Sleep(ctx, faults.NetworkUpdateDelay); err != nil {
 		return seen, err
 	}
-	seen.Bounded = []CutReads{{Bound: boundSeconds}, {Bound: longBoundSeconds}}
+	seen.Bounded = []PartitionReads{{Bound: boundSeconds}, {Bound: longBoundSeconds}}
 	for i := range seen.Bounded {
 		working.Go(func() { c.read(limited, &seen.Bounded[i], m.shards()) })
 	}
@@ -156,7 +156,7 @@ func (m *distant) cutOff(ctx context.Context) (seen CutOff, err error) {
 	return seen, err
 }
 
-func (m *distant) shards() (all []uint32) {
+func (m *wanBench) shards() (all []uint32) {
 	for shard := range m.config.Shards {
 		all = append(all, uint32(shard+1))
 	}
@@ -164,10 +164,10 @@ func (m *distant) shards() (all []uint32) {
 }
 
 // write repeatedly writes one patient of a shard through the majority side.
-func (c *cutting) write(ctx context.Context, shard uint32) {
+func (c *partitionBench) write(ctx context.Context, shard uint32) {
 	s := c.subjects[place{"", shard}][0]
 	dice := rand.New(rand.NewPCG(c.config.Seed, uint64(shard)))
-	stay := slices.DeleteFunc(slices.Clone(c.lab.Nodes), func(n *faults.Node) bool { return n.DataCentre == cutAway })
+	stay := slices.DeleteFunc(slices.Clone(c.lab.Nodes), func(n *faults.Node) bool { return n.DataCentre == isolatedCentre })
 	caller := faults.NewClient(faults.RequestTimeout)
 	defer caller.Close()
 	for faults.Sleep(ctx, cutPause) == nil {
@@ -185,8 +185,8 @@ func (c *cutting) write(ctx context.Context, shard uint32) {
 }
 
 // read reads, in the isolated data centre, the patients that the majority side writes.
-func (c *cutting) read(ctx context.Context, seen *CutReads, shards []uint32) {
-	caller, inside, took := faults.NewClient(cutPatience), c.inside(), measured.NewHistogram()
+func (c *partitionBench) read(ctx context.Context, seen *PartitionReads, shards []uint32) {
+	caller, inside, took := faults.NewClient(cutTimeout), c.inside(), measured.NewHistogram()
 	defer caller.Close()
 	for i := 0; faults.Sleep(ctx, cutPause) == nil; i++ {
 		shard := shards[i%len(shards)]
@@ -214,7 +214,7 @@ func (c *cutting) read(ctx context.Context, seen *CutReads, shards []uint32) {
 }
 
 // enter counts a response.
-func (c *cutting) enter(seen *CutReads, a call.Answer, err error, least uint64) {
+func (c *partitionBench) enter(seen *PartitionReads, a call.Response, err error, least uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a.Status == http.StatusOK {
@@ -240,33 +240,33 @@ func (c *cutting) enter(seen *CutReads, a call.Answer, err error, least uint64) 
 }
 
 // inside returns a node of the isolated data centre.
-func (c *cutting) inside() *faults.Node {
-	i := slices.IndexFunc(c.lab.Nodes, func(n *faults.Node) bool { return n.DataCentre == cutAway })
+func (c *partitionBench) inside() *faults.Node {
+	i := slices.IndexFunc(c.lab.Nodes, func(n *faults.Node) bool { return n.DataCentre == isolatedCentre })
 	return c.lab.Nodes[i]
 }
 
 // heal ends the partition, and measures how long the data centre takes to read and write all shards again.
-func (c *cutting) heal(ctx context.Context, seen *CutOff) error {
-	c.config.Logf("%s is whole again", cutAway)
+func (c *partitionBench) heal(ctx context.Context, seen *PartitionResult) error {
+	c.config.Logf("%s is whole again", isolatedCentre)
 	began := time.Now()
-	if err := c.whole(); err != nil {
+	if err := c.reconnect(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.distance.Patience)
+	ctx, cancel := context.WithTimeout(ctx, c.distance.Timeout)
 	defer cancel()
 	inside := c.inside()
 	if err := c.untilAll(ctx, inside, faults.ReadRequest); err != nil {
-		return fmt.Errorf("linearizable reads in %s: %w", cutAway, err)
+		return fmt.Errorf("linearizable reads in %s: %w", isolatedCentre, err)
 	}
 	seen.HealedRead = time.Since(began).Seconds()
 	write := func(s *faults.Subject) call.Request {
 		return faults.WriteRequest(s, s.Newest().Version, c.coiner.Name())
 	}
 	if err := c.untilAll(ctx, inside, write); err != nil {
-		return fmt.Errorf("writes in %s: %w", cutAway, err)
+		return fmt.Errorf("writes in %s: %w", isolatedCentre, err)
 	}
 	seen.HealedWrite = time.Since(began).Seconds()
-	if err := c.lab.WaitHealthy(ctx, c.distance.Patience); err != nil {
+	if err := c.lab.WaitHealthy(ctx, c.distance.Timeout); err != nil {
 		return err
 	}
 	seen.HealedWell = time.Since(began).Seconds()
@@ -274,7 +274,7 @@ func (c *cutting) heal(ctx context.Context, seen *CutOff) error {
 }
 
 // untilAll sends one request for every shard, and retries each until it succeeds.
-func (c *cutting) untilAll(ctx context.Context, through *faults.Node, request func(*faults.Subject) call.Request) error {
+func (c *partitionBench) untilAll(ctx context.Context, through *faults.Node, request func(*faults.Subject) call.Request) error {
 	var calling sync.WaitGroup
 	for _, shard := range c.shards() {
 		calling.Go(func() {
@@ -294,13 +294,13 @@ func (c *cutting) untilAll(ctx context.Context, through *faults.Node, request fu
 }
 
 // writeCutOff writes the results of the partition.
-func writeCutOff(b *strings.Builder, seen CutOff) {
+func writeCutOff(b *strings.Builder, seen PartitionResult) {
 	longest := 0.0
 	for _, gap := range seen.Gaps {
 		longest = max(longest, gap)
 	}
 	fmt.Fprintf(b, "\n%s cut off for %.1f s\n  the others: %d writes, longest time without one in a shard %.0f ms (the others carry on)\n",
-		cutAway, seen.Seconds, seen.Writes, longest)
+		isolatedCentre, seen.Seconds, seen.Writes, longest)
 	for _, reads := range append(slices.Clone(seen.Bounded), seen.Linearizable) {
 		name, expected := "linearizable reads", "refused, with Retry-After"
 		if reads.Bound > 0 {

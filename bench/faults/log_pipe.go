@@ -9,14 +9,14 @@ import (
 	"syscall"
 )
 
-// words imitates a container's log driver. A node logs into a named pipe, and a reader copies the pipe to the log file.
+// logPipe imitates a container's log driver. A node logs into a named pipe, and a reader copies the pipe to the log file.
 // The reader can stall or close the pipe.
-type words struct {
+type logPipe struct {
 	pipe, log string
 
 	mu sync.Mutex
-	// moved is signalled when the fields below change.
-	moved *sync.Cond
+	// changed is signalled when the fields below change.
+	changed *sync.Cond
 	// reader is nil while the pipe is closed. stalled asks the reader to stop after its next read, and parked is set
 	// once it has.
 	reader          *os.File
@@ -26,18 +26,18 @@ type words struct {
 	marked, read int
 }
 
-// listen creates the pipe and starts reading it.
-func listen(pipe, log string) (*words, error) {
+// newLogPipe creates the pipe and starts reading it.
+func newLogPipe(pipe, log string) (*logPipe, error) {
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		return nil, err
 	}
-	w := &words{pipe: pipe, log: log}
-	w.moved = sync.NewCond(&w.mu)
-	return w, w.hear()
+	w := &logPipe{pipe: pipe, log: log}
+	w.changed = sync.NewCond(&w.mu)
+	return w, w.startReader()
 }
 
 // open returns a write end for a node's process. Writes block while the pipe is full.
-func (w *words) open() (*os.File, error) {
+func (w *logPipe) open() (*os.File, error) {
 	fd, err := syscall.Open(w.pipe, syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (w *words) open() (*os.File, error) {
 }
 
 // stall stops the reader and fills the pipe, so that the next write blocks.
-func (w *words) stall() error {
+func (w *logPipe) stall() error {
 	w.mu.Lock()
 	w.stalled = true
 	w.mu.Unlock()
@@ -58,22 +58,22 @@ func (w *words) stall() error {
 	}
 	w.mu.Lock()
 	for w.reader != nil && !w.parked {
-		w.moved.Wait()
+		w.changed.Wait()
 	}
 	w.mu.Unlock()
 	return w.mark(true)
 }
 
-// goOn resumes a stalled reader.
-func (w *words) goOn() {
+// resume resumes a stalled reader.
+func (w *logPipe) resume() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stalled = false
-	w.moved.Broadcast()
+	w.changed.Broadcast()
 }
 
-// leave closes the read end, discarding any unread output.
-func (w *words) leave() error {
+// closeReader closes the read end, discarding any unread output.
+func (w *logPipe) closeReader() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.reader == nil {
@@ -81,15 +81,15 @@ func (w *words) leave() error {
 	}
 	err := w.reader.Close()
 	w.stalled = false
-	w.moved.Broadcast()
+	w.changed.Broadcast()
 	for w.reader != nil {
-		w.moved.Wait()
+		w.changed.Wait()
 	}
 	return err
 }
 
-// hear starts the reader unless it is running.
-func (w *words) hear() error {
+// startReader starts the reader unless it is running.
+func (w *logPipe) startReader() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.reader != nil {
@@ -110,7 +110,7 @@ func (w *words) hear() error {
 }
 
 // copy reads until the reader is closed.
-func (w *words) copy(reader io.Reader, log io.WriteCloser) {
+func (w *logPipe) copy(reader io.Reader, log io.WriteCloser) {
 	piece := make([]byte, 64<<10)
 	for {
 		n, err := reader.Read(piece)
@@ -122,15 +122,15 @@ func (w *words) copy(reader io.Reader, log io.WriteCloser) {
 		w.read += n - len(said)
 		for w.stalled && err == nil {
 			w.parked = true
-			w.moved.Broadcast()
-			w.moved.Wait()
+			w.changed.Broadcast()
+			w.changed.Wait()
 		}
 		w.parked = false
 		if err != nil {
 			_ = log.Close() // a failed write loses output without affecting the node
 			w.reader = nil
 		}
-		w.moved.Broadcast()
+		w.changed.Broadcast()
 		w.mu.Unlock()
 		if err != nil {
 			return
@@ -139,7 +139,7 @@ func (w *words) copy(reader io.Reader, log io.WriteCloser) {
 }
 
 // mark writes one mark or, if full is set, fills the pipe with marks.
-func (w *words) mark(full bool) error {
+func (w *logPipe) mark(full bool) error {
 	fd, err := syscall.Open(w.pipe, syscall.O_WRONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if errors.Is(err, syscall.ENXIO) {
 		return nil // nothing reads it
@@ -170,16 +170,16 @@ func (w *words) mark(full bool) error {
 	return nil
 }
 
-// settle waits until all output so far is in the log file.
-func (w *words) settle() error {
-	w.goOn()
+// flush waits until all output so far is in the log file.
+func (w *logPipe) flush() error {
+	w.resume()
 	if err := w.mark(false); err != nil {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.reader != nil && w.read < w.marked {
-		w.moved.Wait()
+		w.changed.Wait()
 	}
 	return nil
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // A stalled pipe is full and a closed pipe fails writes. Afterwards the log holds all successful writes.
-func TestWordsStallAndGo(t *testing.T) {
+func TestLogPipeStallsAndCloses(t *testing.T) {
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
-	w, err := listen(filepath.Join(dir, "pipe"), log)
+	w, err := newLogPipe(filepath.Join(dir, "pipe"), log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,19 +39,19 @@ func TestWordsStallAndGo(t *testing.T) {
 	if _, err := syscall.Write(probe, []byte("x")); !errors.Is(err, syscall.EAGAIN) {
 		t.Errorf("a stalled pipe: %v", err)
 	}
-	w.goOn()
+	w.resume()
 	say("two\n")
-	if err := errors.Join(w.settle(), w.leave()); err != nil {
+	if err := errors.Join(w.flush(), w.closeReader()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := end.WriteString("lost\n"); !errors.Is(err, syscall.EPIPE) {
 		t.Errorf("a pipe without a reader: %v", err)
 	}
-	if err := w.hear(); err != nil {
+	if err := w.startReader(); err != nil {
 		t.Fatal(err)
 	}
 	say("three\n")
-	if err := errors.Join(w.settle(), w.leave()); err != nil {
+	if err := errors.Join(w.flush(), w.closeReader()); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(log); err != nil || string(text) != "one\ntwo\nthree\n" {

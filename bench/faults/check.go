@@ -31,18 +31,18 @@ const (
 	wentBack         = "went back"
 	acknowledgedLost = "acknowledged write lost"
 	WrongResponse    = "wrong answer"
-	answeredAnew     = "retry answered anew"
+	retryDiffers     = "retry answered anew"
 	notFound         = "searched and not found"
 	requestsFailed   = "requests failed"
-	hitMisfits       = "hit does not fit"
+	hitMismatch      = "hit does not fit"
 	replicasDiffer   = "replicas differ"
-	nodeEnded        = "node ended"
+	nodeCrashed      = "node ended"
 	notHealed        = "not healed"
 )
 
-// judgeValues checks that every value read, at any freshness, was written as that version by a write that had already
+// checkValues checks that every value read, at any freshness, was written as that version by a write that had already
 // started. Porcupine sees only linearizable reads.
-func judgeValues(s *Subject) (found []Finding) {
+func checkValues(s *Subject) (found []Finding) {
 	history := s.history()
 	acknowledged := map[uint64]string{1: s.FirstValue}
 	begun := map[register]time.Duration{{1, s.FirstValue}: 0}
@@ -65,8 +65,8 @@ func judgeValues(s *Subject) (found []Finding) {
 		if o.Version == 0 || o.Kind == kindWrite || o.Kind == kindCompare {
 			continue
 		}
-		if o.Kind == kindSearch && !fits(o.Got, o.Value) {
-			found = append(found, Finding{hitMisfits, s.ordinal, o.String()})
+		if o.Kind == kindSearch && !nameMatches(o.Got, o.Value) {
+			found = append(found, Finding{hitMismatch, s.ordinal, o.String()})
 		}
 		seen := register{o.Version, o.Got}
 		if value, ok := acknowledged[o.Version]; ok && value != o.Got {
@@ -78,19 +78,19 @@ func judgeValues(s *Subject) (found []Finding) {
 	return found
 }
 
-// judgeFreshness checks that reads are not too stale. A bounded read must include every version observed before its
+// checkFreshness checks that reads are not too stale. A bounded read must include every version observed before its
 // bound, a positioned read the version of its position, and a linearizable read every version observed before it
 // started.
-func judgeFreshness(s *Subject) (found []Finding) {
+func checkFreshness(s *Subject) (found []Finding) {
 	// Record when each version was first observed, starting with the create.
-	shown := showing{{s.born, 1}}
+	shown := versionFloors{{s.born, 1}}
 	for _, o := range byReturn(s.history()) {
 		version := o.Version
 		if o.Kind == kindWrite || o.Kind == kindCompare {
 			version = o.Expect + 1
 		}
 		if o.Outcome == succeeded && version > shown[len(shown)-1].version {
-			shown = append(shown, shownFrom{o.Return, version})
+			shown = append(shown, versionFloor{o.Return, version})
 		}
 	}
 	for _, o := range s.history() {
@@ -110,17 +110,17 @@ func judgeFreshness(s *Subject) (found []Finding) {
 	return found
 }
 
-// shownFrom is the minimum version that reads must return after a given time.
-type shownFrom struct {
+// versionFloor is the minimum version that reads must return after a given time.
+type versionFloor struct {
 	at      time.Duration
 	version uint64
 }
 
-// showing is sorted by time and by version.
-type showing []shownFrom
+// versionFloors is sorted by time and by version.
+type versionFloors []versionFloor
 
 // before returns the highest version observed before a time.
-func (s showing) before(at time.Duration) (version uint64) {
+func (s versionFloors) before(at time.Duration) (version uint64) {
 	for _, one := range s {
 		if one.at >= at {
 			break
@@ -136,8 +136,8 @@ const TimestampSlack = time.Millisecond
 // CheckAt explains why the patient cannot have had a version and value at the given time, or returns "" if it can.
 // Version 0 means that the patient does not exist. Times in the history are relative to began.
 func (s *Subject) CheckAt(at, began time.Time, version uint64, value string) string {
-	least, written := uint64(0), version == 0 || version == 1 && value == s.FirstValue && s.asked.Before(at)
-	if s.made.Before(at.Add(-TimestampSlack)) {
+	least, written := uint64(0), version == 0 || version == 1 && value == s.FirstValue && s.createSent.Before(at)
+	if s.createAcked.Before(at.Add(-TimestampSlack)) {
 		least = 1
 	}
 	moment := at.Sub(began)

@@ -23,8 +23,8 @@ import (
 	"vertebra/bench/people"
 )
 
-// ExtractRun configures [Extracts].
-type ExtractRun struct {
+// ExportRun configures [Exports].
+type ExportRun struct {
 	People, Writes int
 	// If set, Reads replaces the default number of reads per second.
 	Reads int
@@ -32,8 +32,8 @@ type ExtractRun struct {
 	Steady time.Duration
 }
 
-// ExtractResult is the result of [Extracts].
-type ExtractResult struct {
+// ExportResult is the result of [Exports].
+type ExportResult struct {
 	Nodes  int `json:"nodes"`
 	People int `json:"people"`
 	// Resources and Took describe the first export, which runs without faults. WritesPerSecond is the concurrent write
@@ -55,11 +55,11 @@ type ExtractResult struct {
 	Findings   []string      `json:"findings"`
 }
 
-// Wrong implements [faults.Seen].
-func (r ExtractResult) Wrong() string { return countOf(r.Findings) }
+// Wrong implements [faults.Report].
+func (r ExportResult) Wrong() string { return countOf(r.Findings) }
 
-// WriteText implements [faults.Seen].
-func (r ExtractResult) WriteText(w io.Writer) error {
+// WriteText implements [faults.Report].
+func (r ExportResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
 		"p99 of reads %.1f ms before, %.1f ms during (%.2f times); the nodes used %.2f cores before, %.2f during\n"+
 		"two extracts through %d kills in %v; without names %d people, %d opt-outs left out\n%d findings\n",
@@ -79,29 +79,29 @@ const (
 	killEvery = 12 * time.Second
 )
 
-// extractBench is the state of one run of [Extracts].
-type extractBench struct {
+// exportBench is the state of one run of [Exports].
+type exportBench struct {
 	*faults.Lab
 	findings
-	run    ExtractRun
+	run    ExportRun
 	began  time.Time
 	client *call.Client
 	// given maps the patients of an identifiable export to their first versions. plain lists the unrestricted ones.
 	given map[string]uint64
 	plain []string
-	clinic
+	clientHistory
 }
 
-// Extracts runs bulk exports while clients read, change and opt out patients. It measures one export, and then runs an
+// Exports runs bulk exports while clients read, change and opt out patients. It measures one export, and then runs an
 // identifiable and a pseudonymised one while nodes are killed in rotation. Each must be a snapshot taken during its
 // kick-off request, with no patient duplicated or missing.
-func Extracts(ctx context.Context, c faults.Config, run ExtractRun) (r ExtractResult, err error) {
+func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResult, err error) {
 	c.Bare = true
-	b := &extractBench{run: run, given: map[string]uint64{}, client: call.NewClient(http.Header{
+	b := &exportBench{run: run, given: map[string]uint64{}, client: call.NewClient(http.Header{
 		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"warehouse"},
 		"Nhsd-Scopes": {"bulk:export bulk:export:" + extractDomain + " deid:pseudonymise:" + extractDomain},
 	}, 2*time.Minute)}
-	b.client.MaxAnswer = 1 << 30
+	b.client.MaxResponseBytes = 1 << 30
 	defer b.client.Close()
 	r.Nodes, r.People = c.Nodes, run.People
 	err = faults.WithLab(ctx, c, "export", func(l *faults.Lab) error {
@@ -125,11 +125,11 @@ func Extracts(ctx context.Context, c faults.Config, run ExtractRun) (r ExtractRe
 		}
 		stop()
 		clients.Wait()
-		if r.Resources, err = b.judgeNamed(ctx, measured); err == nil {
-			_, err = b.judgeNamed(ctx, named)
+		if r.Resources, err = b.checkIdentifiable(ctx, measured); err == nil {
+			_, err = b.checkIdentifiable(ctx, named)
 		}
 		if err == nil {
-			r.Released, r.OptedOut, err = b.judgeAnonymous(ctx, anonymous)
+			r.Released, r.OptedOut, err = b.checkPseudonymised(ctx, anonymous)
 		}
 		r.Findings = b.list()
 		l.KeepData = len(r.Findings) > 0
@@ -138,9 +138,9 @@ func Extracts(ctx context.Context, c faults.Config, run ExtractRun) (r ExtractRe
 	return r, err
 }
 
-func (b *extractBench) now() time.Duration { return time.Since(b.began) }
+func (b *exportBench) now() time.Duration { return time.Since(b.began) }
 
-func (b *extractBench) loadPeople(ctx context.Context) error {
+func (b *exportBench) loadPeople(ctx context.Context) error {
 	lines, to := io.Pipe()
 	var making sync.WaitGroup
 	making.Go(func() {
@@ -169,10 +169,10 @@ func (b *extractBench) loadPeople(ctx context.Context) error {
 }
 
 // ask retries a request at each node in rotation until its outcome is known.
-func (b *extractBench) ask(ctx context.Context, r call.Request) (call.Answer, error) {
+func (b *exportBench) ask(ctx context.Context, r call.Request) (call.Response, error) {
 	for try, late := 0, time.Now().Add(2*time.Minute); ; try++ {
 		a, err := b.client.Send(ctx, b.Nodes[try%len(b.Nodes)].HTTP, r)
-		if err == nil && a.Settled() {
+		if err == nil && a.OutcomeKnown() {
 			return a, nil
 		}
 		if a.Status == http.StatusInternalServerError || time.Now().After(late) || faults.Sleep(ctx, 100*time.Millisecond) != nil {
@@ -190,7 +190,7 @@ type bulkJob struct {
 // pathOf strips the host from a URL of the service, since every node serves the path.
 func pathOf(address string) string { return address[max(strings.Index(address, bulkData), 0):] }
 
-func (b *extractBench) extract(ctx context.Context, query string) (j bulkJob, err error) {
+func (b *exportBench) extract(ctx context.Context, query string) (j bulkJob, err error) {
 	j.asked = b.now()
 	a, err := b.ask(ctx, call.New(http.MethodGet, bulkData+"/Patient/$export?_type=Patient"+query))
 	j.begun = b.now()
@@ -205,7 +205,7 @@ func (b *extractBench) extract(ctx context.Context, query string) (j bulkJob, er
 }
 
 // measure runs one export under client load, without faults.
-func (b *extractBench) measure(ctx context.Context, r *ExtractResult) (bulkJob, error) {
+func (b *exportBench) measure(ctx context.Context, r *ExportResult) (bulkJob, error) {
 	used := func() (cpu time.Duration) {
 		for _, n := range b.Nodes {
 			one, _ := meter.Server{Process: n.ProcessID()}.CPU()
@@ -229,7 +229,7 @@ func (b *extractBench) measure(ctx context.Context, r *ExtractResult) (bulkJob, 
 	return j, err
 }
 
-func (b *extractBench) underKills(ctx context.Context, r *ExtractResult) (named, anonymous bulkJob, err error) {
+func (b *exportBench) underKills(ctx context.Context, r *ExportResult) (named, anonymous bulkJob, err error) {
 	var jobs, killing errgroup.Group
 	jobs.Go(func() (err error) { named, err = b.extract(ctx, ""); return err })
 	jobs.Go(func() (err error) { anonymous, err = b.extract(ctx, "&_purpose=research"); return err })
@@ -253,14 +253,14 @@ func (b *extractBench) underKills(ctx context.Context, r *ExtractResult) (named,
 }
 
 // lines visits all resources of a job.
-func (b *extractBench) lines(ctx context.Context, j bulkJob, visit func(line []byte)) error {
+func (b *exportBench) lines(ctx context.Context, j bulkJob, visit func(line []byte)) error {
 	for _, file := range j.manifest.Get("output").Array() {
 		a, err := b.ask(ctx, call.New(http.MethodGet, pathOf(file.Get("url").Str)))
 		if err != nil {
 			return err
 		}
 		if count := bytes.Count(a.Body, []byte("\n")); a.Status != http.StatusOK || int64(count) != file.Get("count").Int() {
-			b.find("a file has status %d and %d lines, not %d", a.Status, count, file.Get("count").Int())
+			b.addFinding("a file has status %d and %d lines, not %d", a.Status, count, file.Get("count").Int())
 		}
 		for line := range bytes.Lines(a.Body) {
 			visit(line)
@@ -269,11 +269,11 @@ func (b *extractBench) lines(ctx context.Context, j bulkJob, visit func(line []b
 	return nil
 }
 
-// instant bounds the time of an export's snapshot: after every included change was sent, and before any omitted change
+// snapshotBounds bounds the time of an export's snapshot: after every included change was sent, and before any omitted change
 // was acknowledged.
-type instant struct{ after, before time.Duration }
+type snapshotBounds struct{ after, before time.Duration }
 
-func (c *instant) heed(change change, has bool) {
+func (c *snapshotBounds) narrow(change change, has bool) {
 	if has {
 		c.after = max(c.after, change.sent)
 	} else {
@@ -281,38 +281,38 @@ func (c *instant) heed(change change, has bool) {
 	}
 }
 
-func (b *extractBench) judgeInstant(c instant) {
+func (b *exportBench) checkBounds(c snapshotBounds) {
 	if c.after > c.before {
-		b.find("an extract is of no moment within its kick-off: it must be after %v and before %v", c.after, c.before)
+		b.addFinding("an extract is of no moment within its kick-off: it must be after %v and before %v", c.after, c.before)
 	}
 }
 
-func (b *extractBench) judgeNamed(ctx context.Context, j bulkJob) (resources int, err error) {
-	seen, moment := map[string]bool{}, instant{j.asked, j.begun}
+func (b *exportBench) checkIdentifiable(ctx context.Context, j bulkJob) (resources int, err error) {
+	seen, moment := map[string]bool{}, snapshotBounds{j.asked, j.begun}
 	err = b.lines(ctx, j, func(line []byte) {
 		number, version := gjson.GetBytes(line, "id").Str, gjson.GetBytes(line, "meta.versionId").Uint()
 		first, given := b.given[number]
 		changes := b.changes[number]
 		if !given || seen[number] || version < first || version > first+uint64(len(changes)) {
-			b.find("an extract has a person twice, or one that it must not have, or a version that nobody wrote")
+			b.addFinding("an extract has a person twice, or one that it must not have, or a version that nobody wrote")
 		}
 		seen[strings.Clone(number)] = true
 		for i, change := range changes {
-			moment.heed(change, first+uint64(i) < version)
+			moment.narrow(change, first+uint64(i) < version)
 		}
 	})
-	if b.judgeInstant(moment); len(seen) != len(b.given) {
-		b.find("an extract has %d of %d people", len(seen), len(b.given))
+	if b.checkBounds(moment); len(seen) != len(b.given) {
+		b.addFinding("an extract has %d of %d people", len(seen), len(b.given))
 	}
 	return len(seen), err
 }
 
-func (b *extractBench) judgeAnonymous(ctx context.Context, j bulkJob) (released, optedOut int, err error) {
-	seen, moment := map[string]bool{}, instant{j.asked, j.begun}
+func (b *exportBench) checkPseudonymised(ctx context.Context, j bulkJob) (released, optedOut int, err error) {
+	seen, moment := map[string]bool{}, snapshotBounds{j.asked, j.begun}
 	err = b.lines(ctx, j, func(line []byte) {
 		pseudonym := gjson.GetBytes(line, "identifier.0.value").Str
 		if seen[pseudonym] || bytes.Contains(line, []byte(`"name"`)) {
-			b.find("an extract without names has a person twice, or a name")
+			b.addFinding("an extract without names has a person twice, or a name")
 		}
 		seen[strings.Clone(pseudonym)] = true
 	})
@@ -330,13 +330,13 @@ func (b *extractBench) judgeAnonymous(ctx context.Context, j bulkJob) (released,
 			return 0, 0, errors.Join(fmt.Errorf("pseudonyms: status %d: %.300s", a.Status, a.Body), failed)
 		}
 		for i, pseudonym := range pseudonyms {
-			if moment.heed(some[i].change, !seen[pseudonym.Str]); !seen[pseudonym.Str] {
+			if moment.narrow(some[i].change, !seen[pseudonym.Str]); !seen[pseudonym.Str] {
 				optedOut++
 			}
 		}
 	}
-	if b.judgeInstant(moment); len(seen)+optedOut != len(b.plain) {
-		b.find("an extract without names has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
+	if b.checkBounds(moment); len(seen)+optedOut != len(b.plain) {
+		b.addFinding("an extract without names has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
 	}
 	return len(seen), optedOut, err
 }

@@ -15,9 +15,9 @@ const (
 	restMost    = 3 * time.Minute
 )
 
-// rest waits for the compactions and index merges that follow a load, which would otherwise be charged to the workload.
+// awaitIdle waits for the compactions and index merges that follow a load, which would otherwise be charged to the workload.
 // It returns immediately if CPU time is unavailable.
-func rest(ctx context.Context, servers []meter.Server, said func(string)) error {
+func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) error {
 	began, second := time.Now(), time.NewTicker(time.Second)
 	defer second.Stop()
 	last := make([]time.Duration, len(servers))

@@ -16,50 +16,50 @@ import (
 	"vertebra/lab/wan"
 )
 
-// Breakage is a fault that the user schedules during a benchmark. Times are relative to the start of the schedule.
-type Breakage struct {
+// FaultSpec is a fault that the user schedules during a benchmark. Times are relative to the start of the schedule.
+type FaultSpec struct {
 	// What is kill, pause, cut or slow-disk.
 	What string
-	// Whom is the target: "leader" (the node that leads most shards), "follower" (fewest), a node ID or, for a cut, a
+	// Target is the target: "leader" (the node that leads most shards), "follower" (fewest), a node ID or, for a cut, a
 	// data centre.
-	Whom string
+	Target string `json:"Whom"`
 	// The fault starts at At and is healed after For. Healing restarts a killed node.
 	At, For time.Duration
 }
 
-// ErrBreakage is returned for an invalid fault specification.
-var ErrBreakage = errors.New("faults: a fault is kill, pause, cut or slow-disk, of leader, follower, a node or a data centre, as in kill:leader:30s:5s")
+// ErrFaultSpec is returned for an invalid fault specification.
+var ErrFaultSpec = errors.New("faults: a fault is kill, pause, cut or slow-disk, of leader, follower, a node or a data centre, as in kill:leader:30s:5s")
 
-// ParseBreakage parses "kind:target:start:duration", such as "cut:dc3:40s:15s".
-func ParseBreakage(text string) (b Breakage, err error) {
+// ParseFaultSpec parses "kind:target:start:duration", such as "cut:dc3:40s:15s".
+func ParseFaultSpec(text string) (b FaultSpec, err error) {
 	parts := strings.Split(text, ":")
 	if len(parts) != 4 || parts[1] == "" || !slices.Contains([]string{"kill", "pause", "cut", "slow-disk"}, parts[0]) {
-		return b, fmt.Errorf("%w: %q", ErrBreakage, text)
+		return b, fmt.Errorf("%w: %q", ErrFaultSpec, text)
 	}
 	at, badAt := time.ParseDuration(parts[2])
 	lasts, badFor := time.ParseDuration(parts[3])
 	if badAt != nil || badFor != nil || at < 0 || lasts <= 0 {
-		return b, fmt.Errorf("%w: %q", ErrBreakage, text)
+		return b, fmt.Errorf("%w: %q", ErrFaultSpec, text)
 	}
-	return Breakage{What: parts[0], Whom: parts[1], At: at, For: lasts}, nil
+	return FaultSpec{What: parts[0], Target: parts[1], At: at, For: lasts}, nil
 }
 
-// String formats b as ParseBreakage expects it.
-func (b Breakage) String() string { return fmt.Sprintf("%s:%s:%v:%v", b.What, b.Whom, b.At, b.For) }
+// String formats b as ParseFaultSpec expects it.
+func (b FaultSpec) String() string { return fmt.Sprintf("%s:%s:%v:%v", b.What, b.Target, b.At, b.For) }
 
 // slowFsync is how long each fsync of a slow disk takes.
 const slowFsync = 200 * time.Millisecond
 
 // fault returns the fault that implements b.
-func (b Breakage) fault(l *Lab) fault {
-	who := befall{role: anybody}
-	switch b.Whom {
+func (b FaultSpec) fault(l *Lab) fault {
+	who := faultTarget{role: anyNode}
+	switch b.Target {
 	case "leader":
 		who.role = leader
 	case "follower":
 		who.role = follower
 	default:
-		who.only = b.Whom
+		who.only = b.Target
 	}
 	switch {
 	case b.What == "kill":
@@ -68,8 +68,8 @@ func (b Breakage) fault(l *Lab) fault {
 		return pause(who)
 	case b.What == "slow-disk":
 		return slowDisk(who, slowFsync)
-	case slices.Contains(l.centres(), b.Whom):
-		return &cutCentre{centre: b.Whom}
+	case slices.Contains(l.centres(), b.Target):
+		return &cutCentre{centre: b.Target}
 	}
 	return cut(who, wan.Stall, bothWays)
 }
@@ -82,33 +82,33 @@ type cutCentre struct {
 
 func (f *cutCentre) String() string { return "cut off " + f.centre }
 
-func (f *cutCentre) do(_ context.Context, l *Lab) (err error) {
+func (f *cutCentre) inject(_ context.Context, l *Lab) (err error) {
 	f.whole, err = l.Cut(CutsOf(f.centre, l.centres()))
 	return err
 }
 
 func (f *cutCentre) heal(context.Context, *Lab) error { return f.whole() }
 
-// Break injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
+// InjectFaults injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
 // are healed at once. A fault without an available target is skipped and has no mark.
-func (c *Cluster) Break(ctx context.Context, schedule []Breakage, began time.Time) (marks []measured.Mark, err error) {
+func (c *Cluster) InjectFaults(ctx context.Context, schedule []FaultSpec, began time.Time) (marks []measured.FaultMarker, err error) {
 	var mu sync.Mutex
 	var going errgroup.Group
 	for _, b := range schedule {
 		going.Go(func() error {
 			f := b.fault(c.lab)
-			was, err := c.lab.suffer(ctx, f, time.Until(began.Add(b.At)), b.For, began)
+			was, err := c.lab.injectAndHeal(ctx, f, time.Until(began.Add(b.At)), b.For, began)
 			if err != nil || was == (span{}) {
 				return err
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			words := strings.Fields(f.String()) // the last is the node, or the data centre
-			marks = append(marks, measured.Mark{At: was.from.Seconds(), Until: was.to.Seconds(), What: b.What, Where: words[len(words)-1], Text: f.String()})
+			marks = append(marks, measured.FaultMarker{At: was.from.Seconds(), Until: was.to.Seconds(), What: b.What, Where: words[len(words)-1], Text: f.String()})
 			return nil
 		})
 	}
 	err = going.Wait()
-	slices.SortFunc(marks, func(a, b measured.Mark) int { return cmp.Compare(a.At, b.At) })
+	slices.SortFunc(marks, func(a, b measured.FaultMarker) int { return cmp.Compare(a.At, b.At) })
 	return marks, err
 }

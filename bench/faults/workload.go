@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	// settlePatience is how long an unacknowledged write is retried. It outlasts any election and most restarts of the
+	// writeRetryTimeout is how long an unacknowledged write is retried. It outlasts any election and most restarts of the
 	// whole cluster.
-	settlePatience = 6 * time.Second
-	// settlePause is the delay between those retries.
-	settlePause = 100 * time.Millisecond
+	writeRetryTimeout = 6 * time.Second
+	// writeRetryDelay is the delay between those retries.
+	writeRetryDelay = 100 * time.Millisecond
 	// subjectLife is the minimum time for which a patient stays in use.
 	subjectLife = 4 * time.Second
 	// One acknowledged write in retriedOneIn is sent again.
 	retriedOneIn = 20
 	// maxFindings limits the findings kept of each kind. Later ones rarely add information.
 	maxFindings = 50
-	// toldFailures is how many failed requests a finding describes.
-	toldFailures = 10
+	// maxReportedFailures is how many failed requests a finding describes.
+	maxReportedFailures = 10
 )
 
 // Workload runs the clients of a run, and holds their histories and findings.
@@ -60,8 +60,8 @@ func NewWorkload(l *Lab, c Config) *Workload {
 func (l *Workload) now() time.Duration { return time.Since(l.Began) }
 
 // fail counts a request whose first attempt got no definite response.
-func (l *Workload) fail(a call.Answer) {
-	if l.failed.Add(1) > toldFailures {
+func (l *Workload) fail(a call.Response) {
+	if l.failed.Add(1) > maxReportedFailures {
 		return
 	}
 	l.mu.Lock()
@@ -102,25 +102,25 @@ type Worker struct {
 	load   *Workload
 	number int
 	Home   *Node
-	dice   *rand.Rand
+	rng    *rand.Rand
 }
 
 // NewWorker returns a client whose number determines its home node and its random choices.
 func (l *Workload) NewWorker(number int) *Worker {
 	c := NewClient(RequestTimeout)
 	if l.Config.Dial != nil {
-		c.DialBy(l.Config.Dial)
+		c.SetDialer(l.Config.Dial)
 	}
 	return &Worker{Client: c, load: l, number: number, Home: l.Lab.Nodes[number%len(l.Lab.Nodes)],
-		dice: rand.New(rand.NewPCG(l.Config.Seed, 100+uint64(number)))}
+		rng: rand.New(rand.NewPCG(l.Config.Seed, 100+uint64(number)))}
 }
 
-// anywhere returns a random node.
-func (w *Worker) anywhere() *Node { return w.load.Lab.Nodes[w.dice.IntN(len(w.load.Lab.Nodes))] }
+// randomNode returns a random node.
+func (w *Worker) randomNode() *Node { return w.load.Lab.Nodes[w.rng.IntN(len(w.load.Lab.Nodes))] }
 
 // operate performs one operation of a random kind.
 func (w *Worker) operate(ctx context.Context, s *Subject) {
-	switch roll := w.dice.IntN(100); {
+	switch roll := w.rng.IntN(100); {
 	case roll < 38:
 		w.read(ctx, s)
 	case roll < 63:
@@ -134,15 +134,15 @@ func (w *Worker) operate(ctx context.Context, s *Subject) {
 		// Search for the newest name or for the first, which is usually outdated, with or without a wildcard. Postings
 		// serve both forms.
 		family := s.Newest().value
-		if w.dice.IntN(4) == 0 {
+		if w.rng.IntN(4) == 0 {
 			family = s.FirstValue
 		}
-		if w.dice.IntN(2) == 0 {
+		if w.rng.IntN(2) == 0 {
 			family = withWildcard(family)
 		}
 		w.searchFor(ctx, s, family)
 	case roll < 91:
-		seconds := 1 + w.dice.IntN(5)
+		seconds := 1 + w.rng.IntN(5)
 		o := w.begin(kindBounded)
 		o.MaxAge = time.Duration(seconds) * time.Second
 		w.finishRead(ctx, s, o, BoundedRequest(s, seconds))
@@ -160,10 +160,10 @@ func (w *Worker) end(s *Subject, o operation) {
 	s.record(o)
 }
 
-// ask sends a request to the worker's own node.
-func (w *Worker) ask(ctx context.Context, r call.Request) call.Answer {
+// sendHome sends a request to the worker's own node.
+func (w *Worker) sendHome(ctx context.Context, r call.Request) call.Response {
 	a, err := w.SendTo(ctx, w.Home, r)
-	if !a.Settled() {
+	if !a.OutcomeKnown() {
 		w.load.fail(a)
 	}
 	if err != nil {
@@ -172,11 +172,11 @@ func (w *Worker) ask(ctx context.Context, r call.Request) call.Answer {
 	return a
 }
 
-func (w *Worker) read(ctx context.Context, s *Subject) (call.Answer, bool) {
+func (w *Worker) read(ctx context.Context, s *Subject) (call.Response, bool) {
 	return w.finishRead(ctx, s, w.begin(KindRead), ReadRequest(s))
 }
 
-func (w *Worker) readPositioned(ctx context.Context, s *Subject) (call.Answer, bool) {
+func (w *Worker) readPositioned(ctx context.Context, s *Subject) (call.Response, bool) {
 	known := s.Newest()
 	o := w.begin(kindPositioned)
 	o.AtLeast = known.Version
@@ -186,8 +186,8 @@ func (w *Worker) readPositioned(ctx context.Context, s *Subject) (call.Answer, b
 }
 
 // finishRead sends a read and records the result. A missing patient is recorded as version 0, which no register has.
-func (w *Worker) finishRead(ctx context.Context, s *Subject, o operation, r call.Request) (call.Answer, bool) {
-	a := w.ask(ctx, r)
+func (w *Worker) finishRead(ctx context.Context, s *Subject, o operation, r call.Request) (call.Response, bool) {
+	a := w.sendHome(ctx, r)
 	o.Return, o.Outcome = w.load.now(), refused
 	switch {
 	case a.Status == http.StatusOK:
@@ -202,14 +202,14 @@ func (w *Worker) finishRead(ctx context.Context, s *Subject, o operation, r call
 		s.Observe(State{o.Version, o.Got, positionOf(a)})
 	case a.Status == http.StatusNotFound:
 		o.Outcome = succeeded
-	case a.Settled():
+	case a.OutcomeKnown():
 		w.load.AddFinding(WrongResponse, s, "%v at %s: status %d %s", o.Kind, o.Node, a.Status, a.Code())
 	}
 	w.end(s, o)
 	return a, o.Outcome == succeeded
 }
 
-func positionOf(a call.Answer) string { return a.Header.Get("Vertebra-Position") }
+func positionOf(a call.Response) string { return a.Header.Get("Vertebra-Position") }
 
 // withWildcard replaces four letters of a name with a wildcard, which the API allows from the third letter on.
 func withWildcard(family string) string { return family[:2] + "*" + family[6:] }
@@ -217,9 +217,9 @@ func withWildcard(family string) string { return family[:2] + "*" + family[6:] }
 func (w *Worker) searchFor(ctx context.Context, s *Subject, family string) (found bool) {
 	o := w.begin(kindSearch)
 	o.Value = family
-	a := w.ask(ctx, SearchRequest(s, family))
+	a := w.sendHome(ctx, SearchRequest(s, family))
 	o.Return, o.Outcome = w.load.now(), refused
-	if a.Settled() {
+	if a.OutcomeKnown() {
 		if a.Status == http.StatusOK && gjson.GetBytes(a.Body, "resourceType").Str == "Bundle" {
 			o.Outcome = succeeded
 		} else {
@@ -235,12 +235,12 @@ func (w *Worker) finishWrite(ctx context.Context, s *Subject, k kind, expect uin
 	o := w.begin(k)
 	o.Expect, o.Value = expect, w.load.Names.Name()
 	r := WriteRequest(s, o.Expect, o.Value)
-	a := w.settle(ctx, r)
+	a := w.retryWrite(ctx, r)
 	o.Return = w.load.now()
 	switch {
 	case a.Status == http.StatusTooManyRequests:
 		o.Outcome = refused
-	case !a.Settled():
+	case !a.OutcomeKnown():
 		o.Outcome = ambiguous
 	case a.Status == http.StatusConflict && a.Code() == codeMismatch:
 		o.Outcome = mismatched
@@ -251,56 +251,56 @@ func (w *Worker) finishWrite(ctx context.Context, s *Subject, k kind, expect uin
 		s.Observe(State{a.Version(), o.Value, positionOf(a)})
 	}
 	w.end(s, o)
-	if o.Outcome == succeeded && w.dice.IntN(retriedOneIn) == 0 {
+	if o.Outcome == succeeded && w.rng.IntN(retriedOneIn) == 0 {
 		// Repeating an acknowledged write at any node must return the original response.
-		at := w.anywhere()
+		at := w.randomNode()
 		again, _ := w.SendTo(ctx, at, r)
 		outcome := refused
-		if again.Settled() {
+		if again.OutcomeKnown() {
 			outcome = succeeded
 			if again.Status != a.Status || again.Version() != a.Version() || !bytes.Equal(again.Body, a.Body) {
-				w.load.AddFinding(answeredAnew, s, "at %s: status %d version %d, first %d version %d", at.ID, again.Status, again.Version(), a.Status, a.Version())
+				w.load.AddFinding(retryDiffers, s, "at %s: status %d version %d, first %d version %d", at.ID, again.Status, again.Version(), a.Status, a.Version())
 			}
 		}
 		w.load.counts[kindRetry][outcome].Add(1)
 	}
 }
 
-// settle retries a write until its outcome is known, first at the home node and then at random nodes. It returns a 429
+// retryWrite retries a write until its outcome is known, first at the home node and then at random nodes. It returns a 429
 // only from the first attempt, since a later one does not prove that earlier attempts had no effect.
-func (w *Worker) settle(ctx context.Context, r call.Request) call.Answer {
+func (w *Worker) retryWrite(ctx context.Context, r call.Request) call.Response {
 	began := time.Now()
 	a, _ := w.SendTo(ctx, w.Home, r)
-	if a.Settled() {
+	if a.OutcomeKnown() {
 		return a
 	}
 	if w.load.fail(a); a.Status == http.StatusTooManyRequests {
 		_ = Sleep(ctx, RetryDelay)
 		return a
 	}
-	_ = Sleep(ctx, settlePause)
-	if a, _ = w.Retry(ctx, r, settlePatience-time.Since(began), settlePause, w.anywhere); !a.Settled() {
-		return call.Answer{}
+	_ = Sleep(ctx, writeRetryDelay)
+	if a, _ = w.Retry(ctx, r, writeRetryTimeout-time.Since(began), writeRetryDelay, w.randomNode); !a.OutcomeKnown() {
+		return call.Response{}
 	}
 	return a
 }
 
 // Create creates a patient. It reports false without an acknowledgement, because the NHS number is then unknown.
 func (w *Worker) Create(ctx context.Context) (*Subject, bool) {
-	s := &Subject{FirstValue: w.load.Names.Name(), birthDate: w.load.Names.birthDate(), asked: time.Now()}
-	a := w.settle(ctx, createRequest(s.FirstValue, s.birthDate))
+	s := &Subject{FirstValue: w.load.Names.Name(), birthDate: w.load.Names.birthDate(), createSent: time.Now()}
+	a := w.retryWrite(ctx, createRequest(s.FirstValue, s.birthDate))
 	o := succeeded
 	switch {
 	case a.Status == http.StatusTooManyRequests:
 		o = refused
-	case !a.Settled():
+	case !a.OutcomeKnown():
 		o = ambiguous
 	case a.Status != http.StatusCreated:
 		o = refused
 		w.load.AddFinding(WrongResponse, nil, "create: status %d %s", a.Status, a.Code())
 	default:
 		s.Number, s.nameID = gjson.GetBytes(a.Body, "id").String(), gjson.GetBytes(a.Body, "name.0.id").String()
-		s.known, s.made = State{a.Version(), s.FirstValue, positionOf(a)}, time.Now()
+		s.known, s.createAcked = State{a.Version(), s.FirstValue, positionOf(a)}, time.Now()
 	}
 	w.load.counts[kindCreate][o].Add(1)
 	return s, o == succeeded
@@ -312,7 +312,7 @@ func (w *Worker) renew(ctx context.Context) {
 	wanted := w.load.Config.Subjects
 	for Sleep(ctx, max(subjectLife, w.load.Config.Life)/time.Duration(wanted)) == nil {
 		for missing := 1 + w.load.subjects.dropExhausted(w.load.now()); missing > 0 && ctx.Err() == nil; missing-- {
-			w.Home = w.anywhere()
+			w.Home = w.randomNode()
 			if s, ok := w.Create(context.WithoutCancel(ctx)); ok {
 				w.searchNew(context.WithoutCancel(ctx), s)
 				w.load.subjects.add(s, wanted, w.load.now())
@@ -324,9 +324,9 @@ func (w *Worker) renew(ctx context.Context) {
 // searchNew checks, through a random node, that bleve finds a newly created patient. A later search would prove less:
 // any indexed version leads to the patient, whose current name is then compared.
 func (w *Worker) searchNew(ctx context.Context, s *Subject) {
-	w.Home = w.anywhere()
-	a := w.ask(ctx, mistypedRequest(s, s.FirstValue))
-	if !a.Settled() {
+	w.Home = w.randomNode()
+	a := w.sendHome(ctx, mistypedRequest(s, s.FirstValue))
+	if !a.OutcomeKnown() {
 		w.load.counts[kindSearch][refused].Add(1)
 		return
 	}

@@ -6,29 +6,29 @@ import (
 	"time"
 )
 
-func TestParseBreakage(t *testing.T) {
-	b, err := ParseBreakage("cut:dc3:40s:15s")
-	if want := (Breakage{"cut", "dc3", 40 * time.Second, 15 * time.Second}); err != nil || b != want {
+func TestParseFaultSpec(t *testing.T) {
+	b, err := ParseFaultSpec("cut:dc3:40s:15s")
+	if want := (FaultSpec{"cut", "dc3", 40 * time.Second, 15 * time.Second}); err != nil || b != want {
 		t.Errorf("%+v, %v", b, err)
 	}
-	if again, err := ParseBreakage(b.String()); err != nil || again != b {
+	if again, err := ParseFaultSpec(b.String()); err != nil || again != b {
 		t.Errorf("%q is read as %+v, %v", b, again, err)
 	}
 	for _, text := range []string{"", "kill", "kill:leader", "kill:leader:1s", "melt:leader:1s:1s", "kill::1s:1s", "kill:leader:-1s:1s", "kill:leader:1s:0s", "kill:leader:1:1", "kill:leader:1s:1s:1s"} {
-		if _, err := ParseBreakage(text); !errors.Is(err, ErrBreakage) {
+		if _, err := ParseFaultSpec(text); !errors.Is(err, ErrFaultSpec) {
 			t.Errorf("%q is read: %v", text, err)
 		}
 	}
 }
 
 // The target of a fault is a node, except that a cut may name a data centre.
-func TestBreakageOfWhom(t *testing.T) {
+func TestFaultSpecTarget(t *testing.T) {
 	l := &Lab{Nodes: []*Node{{ID: "n1", DataCentre: "dc1"}, {ID: "n2", DataCentre: "dc2"}}}
 	for text, want := range map[string]string{
 		"kill:leader:0s:1s": "kill leader", "pause:n2:0s:1s": "pause any", "slow-disk:follower:0s:1s": "slow disk follower",
 		"cut:dc2:0s:1s": "cut off dc2", "cut:n2:0s:1s": "cut both ways stall any",
 	} {
-		b, err := ParseBreakage(text)
+		b, err := ParseFaultSpec(text)
 		if err != nil {
 			t.Fatal(err)
 		}

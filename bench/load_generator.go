@@ -14,8 +14,8 @@ import (
 	"vertebra/bench/prescribing"
 )
 
-// CrowdSettings configures a [Crowd].
-type CrowdSettings struct {
+// LoadSettings configures a [LoadGenerator].
+type LoadSettings struct {
 	Mix      Mix
 	Protocol Protocol
 	// Clients is the number of clients. They are assigned to targets round-robin and share no connections.
@@ -31,77 +31,77 @@ type CrowdSettings struct {
 	Uniform bool
 }
 
-// Crowd generates the load of a mix. It provides the clients for drive.Run and holds their shared state.
-type Crowd struct {
-	settings CrowdSettings
+// LoadGenerator generates the load of a mix. It provides the clients for drive.Run and holds their shared state.
+type LoadGenerator struct {
+	settings LoadSettings
 	people   population
 	recorder *outcome.Recorder
-	clients  []*member
+	clients  []*loadClient
 	// acknowledged holds the last acknowledged version by patient index, to detect stale reads.
 	acknowledged []acknowledged
-	// If changes is set, one patient in changedOf may be updated, and searches avoid those patients.
+	// If changes is set, one patient in updatedOneIn may be updated, and searches avoid those patients.
 	changes bool
 	// loaded counts the patients that this run has added.
 	loaded atomic.Uint64
 	// registered counts the deaths.
-	registered atomic.Uint64
-	street     *street
+	registered    atomic.Uint64
+	prescriptions *prescriptionQueues
 }
 
 type acknowledged struct{ version, at atomic.Int64 }
 
-// street queues prescriptions between order, release and dispensing.
-type street struct {
+// prescriptionQueues queues prescriptions between order, release and dispensing.
+type prescriptionQueues struct {
 	series         prescribing.Series
 	signer         *prescribing.Signer
 	made           atomic.Int64
-	ordered, given chan handled
+	ordered, given chan queuedPrescription
 }
 
-// handled is a prescription's index in the series and, once it is released, the id of the release response.
-type handled struct {
+// queuedPrescription is a prescription's index in the series and, once it is released, the id of the release response.
+type queuedPrescription struct {
 	place   int
 	release string
 }
 
-// streetCapacity is the capacity of each prescription queue.
-const streetCapacity = 1 << 16
+// queueCapacity is the capacity of each prescription queue.
+const queueCapacity = 1 << 16
 
-func newStreet(series prescribing.Series, signer *prescribing.Signer) *street {
-	return &street{series: series, signer: signer, ordered: make(chan handled, streetCapacity), given: make(chan handled, streetCapacity)}
+func newPrescriptionQueues(series prescribing.Series, signer *prescribing.Signer) *prescriptionQueues {
+	return &prescriptionQueues{series: series, signer: signer, ordered: make(chan queuedPrescription, queueCapacity), given: make(chan queuedPrescription, queueCapacity)}
 }
 
-// NewCrowd creates the clients of a mix. They connect on first use.
-func NewCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder) (*Crowd, error) {
-	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters, opBook, opCancelBooking) && s.People < changedOf*s.Clients {
-		return nil, fmt.Errorf("bench: there have to be %d people for %d clients to change them", changedOf*s.Clients, s.Clients)
+// NewLoadGenerator creates the clients of a mix. They connect on first use.
+func NewLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder) (*LoadGenerator, error) {
+	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters, opBook, opCancelBooking) && s.People < updatedOneIn*s.Clients {
+		return nil, fmt.Errorf("bench: there have to be %d people for %d clients to change them", updatedOneIn*s.Clients, s.Clients)
 	}
 	signer, err := prescribing.NewSigner(time.Now())
 	if err != nil {
 		return nil, err
 	}
 	known := operations()
-	draws := make([]drawing, len(s.Mix.Shares))
+	draws := make([]operationFunc, len(s.Mix.Shares))
 	for i, share := range s.Mix.Shares {
 		if draws[i] = known[share.Operation]; draws[i] == nil {
 			return nil, fmt.Errorf("bench: the mix %s has an operation %q that there is not", s.Mix.Name, share.Operation)
 		}
 	}
-	c := newCrowd(targets, s, r, draws)
+	c := newLoadGenerator(targets, s, r, draws)
 	c.changes = true
-	c.street = newStreet(prescribing.Series{Seed: s.Nonce, Patients: min(s.People, 500_000), Pharmacies: 1000}, signer)
+	c.prescriptions = newPrescriptionQueues(prescribing.Series{Seed: s.Nonce, Patients: min(s.People, 500_000), Pharmacies: 1000}, signer)
 	return c, nil
 }
 
-// newCrowd creates the clients. draws has one generator for each share of the mix.
-func newCrowd(targets []Target, s CrowdSettings, r *outcome.Recorder, draws []drawing) *Crowd {
-	c := &Crowd{settings: s, recorder: r, people: newPopulation(Settings{Seed: s.Seed, Patients: s.People}), acknowledged: make([]acknowledged, s.People)}
+// newLoadGenerator creates the clients. draws has one generator for each share of the mix.
+func newLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder, draws []operationFunc) *LoadGenerator {
+	c := &LoadGenerator{settings: s, recorder: r, people: newPopulation(Settings{Seed: s.Seed, Patients: s.People}), acknowledged: make([]acknowledged, s.People)}
 	for i := range s.Clients {
-		m := &member{crowd: c, target: targets[i%len(targets)], number: i, dice: randomOf(s.Seed, s.Mix.Name, i), versions: map[int]ownKnowledge{}, sessions: map[Protocol]session{}}
-		m.zipf = rand.NewZipf(m.dice, zipfExponent, zipfFlat, uint64(s.People-1))
+		m := &loadClient{crowd: c, target: targets[i%len(targets)], number: i, rng: randomOf(s.Seed, s.Mix.Name, i), versions: map[int]patientState{}, sessions: map[Protocol]session{}}
+		m.zipf = rand.NewZipf(m.rng, zipfExponent, zipfFlat, uint64(s.People-1))
 		for k, share := range s.Mix.Shares {
 			m.total += share.Weight
-			m.shares = append(m.shares, drawn{m.total, draws[k], r.Counter(share.Operation, kindOf(share.Operation), m.target.DataCentre)})
+			m.shares = append(m.shares, weightedOperation{m.total, draws[k], r.Counter(share.Operation, kindOf(share.Operation), m.target.DataCentre)})
 		}
 		c.clients = append(c.clients, m)
 	}
@@ -116,7 +116,7 @@ const (
 )
 
 // Clients returns the clients to pass to drive.Run.
-func (c *Crowd) Clients() (clients []drive.Client) {
+func (c *LoadGenerator) Clients() (clients []drive.Client) {
 	for _, m := range c.clients {
 		clients = append(clients, m)
 	}
@@ -124,20 +124,20 @@ func (c *Crowd) Clients() (clients []drive.Client) {
 }
 
 // Close closes all connections.
-func (c *Crowd) Close() {
+func (c *LoadGenerator) Close() {
 	for _, m := range c.clients {
 		m.close()
 	}
 }
 
-// member is one client of a [Crowd]. It is not safe for concurrent use.
-type member struct {
-	crowd  *Crowd
+// loadClient is one client of a [LoadGenerator]. It is not safe for concurrent use.
+type loadClient struct {
+	crowd  *LoadGenerator
 	target Target
 	number int
-	dice   *rand.Rand
+	rng    *rand.Rand
 	zipf   *rand.Zipf
-	shares []drawn
+	shares []weightedOperation
 	total  int
 
 	// sessions holds the lazily opened connections. The next three fields are typed references to its entries.
@@ -147,66 +147,66 @@ type member struct {
 	stream   *streamSession
 
 	// versions caches the state of the patients that only this client updates.
-	versions map[int]ownKnowledge
-	open     errands
+	versions map[int]patientState
+	open     openResources
 
 	// now is the current operation, and counter records its result.
 	now     operation
 	counter *outcome.Counter
-	answers []answer
+	answers []patientResponse
 	sent    time.Time
 }
 
-// ownKnowledge is the last known state of a patient that the client updates.
-type ownKnowledge struct {
+// patientState is the last known state of a patient that the client updates.
+type patientState struct {
 	version uint64
 	gender  string
 }
 
-// drawn is a share of the mix with its cumulative weight.
-type drawn struct {
+// weightedOperation is a share of the mix with its cumulative weight.
+type weightedOperation struct {
 	upTo    int
-	draw    drawing
+	draw    operationFunc
 	counter *outcome.Counter
 }
 
-func (m *member) close() {
+func (m *loadClient) close() {
 	for _, s := range m.sessions {
 		s.close()
 	}
 }
 
-// anyone picks an unrestricted patient and also returns the patient's index.
-func (m *member) anyone() (place int, p people.Person, err error) {
+// randomPatient picks an unrestricted patient and also returns the patient's index.
+func (m *loadClient) randomPatient() (place int, p people.Person, err error) {
 	return m.crowd.people.draw(m.place)
 }
 
 // stride is a prime that scatters Zipf ranks over patient indexes.
 const stride = 1_000_003
 
-func (m *member) place() int {
+func (m *loadClient) place() int {
 	count := m.crowd.people.count
 	if m.crowd.settings.Uniform {
-		return m.dice.IntN(count)
+		return m.rng.IntN(count)
 	}
 	return int(m.zipf.Uint64() * stride % uint64(count))
 }
 
-// A mix may update one patient in changedOf.
-const changedOf = 4
+// A mix may update one patient in updatedOneIn.
+const updatedOneIn = 4
 
-// mine returns the index of a patient near place that only this client updates.
-func (m *member) mine(place int) int {
+// ownedIndex returns the index of a patient near place that only this client updates.
+func (m *loadClient) ownedIndex(place int) int {
 	clients := m.crowd.settings.Clients
-	k := place / changedOf
-	if k = k - k%clients + m.number; k*changedOf >= m.crowd.people.count {
+	k := place / updatedOneIn
+	if k = k - k%clients + m.number; k*updatedOneIn >= m.crowd.people.count {
 		k -= clients
 	}
-	return max(k, 0) * changedOf
+	return max(k, 0) * updatedOneIn
 }
 
 // httpClient is the client's connection for FHIR over HTTP.
-func (m *member) httpClient() *httpSession {
+func (m *loadClient) httpClient() *httpSession {
 	if m.http == nil {
 		m.http = newHTTPSession(m.target)
 		m.sessions[HTTP] = m.http
@@ -231,7 +231,7 @@ func (t Target) BehindGateway() Target {
 }
 
 // staleness returns how long before the request a newer version had been acknowledged, or 0 if none had.
-func (c *Crowd) staleness(place int, version uint64, asked time.Time) time.Duration {
+func (c *LoadGenerator) staleness(place int, version uint64, asked time.Time) time.Duration {
 	a := &c.acknowledged[place]
 	newest, at := a.version.Load(), a.at.Load()
 	if version == 0 || int64(version) >= newest || at >= asked.UnixNano() {
@@ -242,13 +242,13 @@ func (c *Crowd) staleness(place int, version uint64, asked time.Time) time.Durat
 
 // nextLoaded returns the index of a patient that is not loaded yet. Each run starts at its own offset, because
 // reloading the patients of an earlier run would write nothing.
-func (c *Crowd) nextLoaded() int {
+func (c *LoadGenerator) nextLoaded() int {
 	others := uint64(max(people.MaxPeople-c.people.count, 1))
 	return c.people.count + int((c.settings.Nonce%others+c.loaded.Add(1))%others)
 }
 
-// ProtocolOf parses a protocol name from the command line: http, grpc, unary or stream.
-func ProtocolOf(name string) (Protocol, error) {
+// ParseProtocol parses a protocol name from the command line: http, grpc, unary or stream.
+func ParseProtocol(name string) (Protocol, error) {
 	if name == "unary" {
 		return Unary, nil
 	}

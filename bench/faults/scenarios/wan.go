@@ -20,13 +20,13 @@ import (
 	"vertebra/cluster/placement"
 )
 
-// Distance configures [MeasureDistance]. Nodes beyond the third share the three data centres, each of which has one
+// WANConfig configures [MeasureWAN]. Nodes beyond the third share the three data centres, each of which has one
 // voter per shard.
-type Distance struct {
+type WANConfig struct {
 	// Each is how long each kind of request is measured, and Cut how long a data centre is partitioned.
 	Each, Cut time.Duration
-	// Patience bounds replica moves and the recovery from the partition.
-	Patience time.Duration
+	// Timeout bounds replica moves and the recovery from the partition.
+	Timeout time.Duration
 }
 
 // dataCentres names the three simulated data centres.
@@ -126,8 +126,8 @@ func writeExpected(from, leader string) (time.Duration, string) {
 	return roundTrip(from, leader) + nearest(leader), "a round trip to the leader's, and its to the nearest majority"
 }
 
-// Distant is the measured cost of one kind of request from one data centre.
-type Distant struct {
+// WANLatency is the measured cost of one kind of request from one data centre.
+type WANLatency struct {
 	From string `json:"from"`
 	Kind string `json:"kind"`
 	// Leader is the data centre that leads the requested shards, or empty if all shards were used.
@@ -139,8 +139,8 @@ type Distant struct {
 	Near   float64 `json:"near"`
 	Far    float64 `json:"far"`
 	Proofs float64 `json:"proofs"`
-	// Beside is the baseline latency without network delays, over all leaders.
-	Beside faults.Latency `json:"beside"`
+	// Baseline is the baseline latency without network delays, over all leaders.
+	Baseline faults.Latency `json:"beside"`
 	// ExpectedMs is the latency due to the network alone, and Expected explains it.
 	ExpectedMs float64 `json:"expectedMs"`
 	Expected   string  `json:"expected"`
@@ -148,17 +148,17 @@ type Distant struct {
 	Moved bool `json:"moved,omitempty"`
 }
 
-// Wide is the result of [MeasureDistance].
-type Wide struct {
-	Calls []Distant `json:"calls"`
-	Cut   CutOff    `json:"cutOff"`
+// WANResult is the result of [MeasureWAN].
+type WANResult struct {
+	Calls []WANLatency    `json:"calls"`
+	Cut   PartitionResult `json:"cutOff"`
 }
 
-// MeasureDistance measures requests in three data centres, and then partitions one from the others.
-func MeasureDistance(ctx context.Context, c faults.Config, d Distance) (seen Wide, err error) {
+// MeasureWAN measures requests in three data centres, and then partitions one from the others.
+func MeasureWAN(ctx context.Context, c faults.Config, d WANConfig) (seen WANResult, err error) {
 	beside := c.Nodes - len(dataCentres)
 	c.Nodes = len(dataCentres)
-	m := &distant{config: c, distance: d, coiner: faults.NewNameGenerator(c.Seed), subjects: map[place][]*faults.Subject{}}
+	m := &wanBench{config: c, distance: d, coiner: faults.NewNameGenerator(c.Seed), subjects: map[place][]*faults.Subject{}}
 	err = faults.WithLab(ctx, c, "wan", func(l *faults.Lab) error {
 		m.lab = l
 		for i := range beside {
@@ -170,14 +170,14 @@ func MeasureDistance(ctx context.Context, c faults.Config, d Distance) (seen Wid
 				return err
 			}
 		}
-		if err := m.lab.WaitHealthy(ctx, m.distance.Patience); err != nil {
+		if err := m.lab.WaitHealthy(ctx, m.distance.Timeout); err != nil {
 			return err
 		}
 		if err := m.populate(ctx); err != nil {
 			return err
 		}
 		for _, writes := range []bool{false, true} {
-			calls, err := m.measureBeside(ctx, writes)
+			calls, err := m.measureWithBaseline(ctx, writes)
 			seen.Calls = append(seen.Calls, calls...)
 			if err != nil {
 				return err
@@ -190,11 +190,11 @@ func MeasureDistance(ctx context.Context, c faults.Config, d Distance) (seen Wid
 	return seen, err
 }
 
-// distant is the state of one run of [MeasureDistance].
-type distant struct {
+// wanBench is the state of one run of [MeasureWAN].
+type wanBench struct {
 	lab      *faults.Lab
 	config   faults.Config
-	distance Distance
+	distance WANConfig
 	coiner   *faults.NameGenerator
 	// subjects holds the patients of each node's client, by shard. Those of node "" are written during the partition.
 	subjects map[place][]*faults.Subject
@@ -205,8 +205,8 @@ type place struct {
 	shard uint32
 }
 
-// stretch enables or disables the delays between data centres.
-func (m *distant) stretch(ctx context.Context, apart bool) error {
+// setDelays enables or disables the delays between data centres.
+func (m *wanBench) setDelays(ctx context.Context, apart bool) error {
 	links := ThreeCentres()
 	if !apart {
 		links = nil
@@ -219,13 +219,13 @@ func (m *distant) stretch(ctx context.Context, apart bool) error {
 	if err := faults.Sleep(ctx, 2*boundSeconds*time.Second); err != nil {
 		return err
 	}
-	return m.lab.WaitHealthy(ctx, m.distance.Patience)
+	return m.lab.WaitHealthy(ctx, m.distance.Timeout)
 }
 
-// measureBeside measures either the writes or the reads, first without and then with network delays.
-func (m *distant) measureBeside(ctx context.Context, writes bool) (seen []Distant, err error) {
+// measureWithBaseline measures either the writes or the reads, first without and then with network delays.
+func (m *wanBench) measureWithBaseline(ctx context.Context, writes bool) (seen []WANLatency, err error) {
 	kinds := slices.DeleteFunc(callKinds(), func(k callKind) bool { return k.writes != writes })
-	if err := m.stretch(ctx, false); err != nil {
+	if err := m.setDelays(ctx, false); err != nil {
 		return nil, err
 	}
 	beside := map[string]faults.Latency{}
@@ -239,13 +239,13 @@ func (m *distant) measureBeside(ctx context.Context, writes bool) (seen []Distan
 			beside[d.From+d.Kind] = d.Latency
 		}
 	}
-	if err := m.stretch(ctx, true); err != nil {
+	if err := m.setDelays(ctx, true); err != nil {
 		return nil, err
 	}
 	for _, k := range kinds {
 		calls, err := m.measure(ctx, k)
 		for _, d := range calls {
-			d.Beside = beside[d.From+d.Kind]
+			d.Baseline = beside[d.From+d.Kind]
 			seen = append(seen, d)
 		}
 		if err != nil {
@@ -256,7 +256,7 @@ func (m *distant) measureBeside(ctx context.Context, writes bool) (seen []Distan
 }
 
 // populate creates patients until each node has its own in every shard.
-func (m *distant) populate(ctx context.Context) error {
+func (m *wanBench) populate(ctx context.Context) error {
 	owners := []string{""}
 	for _, n := range m.lab.Nodes {
 		owners = append(owners, n.ID)
@@ -287,7 +287,7 @@ func (m *distant) populate(ctx context.Context) error {
 }
 
 // leaders returns the data centre of each shard's leader.
-func (m *distant) leaders(ctx context.Context) (map[uint32]string, error) {
+func (m *wanBench) leaders(ctx context.Context) (map[uint32]string, error) {
 	s, err := m.lab.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -300,7 +300,7 @@ func (m *distant) leaders(ctx context.Context) (map[uint32]string, error) {
 }
 
 // centreOf returns a node's data centre, or "" if the node is unknown.
-func (m *distant) centreOf(node string) string {
+func (m *wanBench) centreOf(node string) string {
 	for _, n := range m.lab.Nodes {
 		if n.ID == node {
 			return n.DataCentre
@@ -311,8 +311,8 @@ func (m *distant) centreOf(node string) string {
 
 // ledIn returns the leaders' locations and the shards led in a data centre, or all shards for "". Leadership follows
 // the writers, so the data centre may lead none. In that case ledIn first transfers a shard to it.
-func (m *distant) ledIn(ctx context.Context, dataCentre string) (led map[uint32]string, shards []uint32, err error) {
-	ctx, cancel := context.WithTimeout(ctx, m.distance.Patience)
+func (m *wanBench) ledIn(ctx context.Context, dataCentre string) (led map[uint32]string, shards []uint32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, m.distance.Timeout)
 	defer cancel()
 	for {
 		if led, err = m.leaders(ctx); err != nil {
@@ -330,7 +330,7 @@ func (m *distant) ledIn(ctx context.Context, dataCentre string) (led map[uint32]
 }
 
 // handTo tries to transfer the leadership of one shard to a voter in the data centre.
-func (m *distant) handTo(ctx context.Context, dataCentre string) {
+func (m *wanBench) handTo(ctx context.Context, dataCentre string) {
 	s, _ := m.lab.Status(ctx) // the caller retries
 	for _, shard := range s.Shards {
 		for _, r := range shard.Replicas {
@@ -343,7 +343,7 @@ func (m *distant) handTo(ctx context.Context, dataCentre string) {
 }
 
 // measure measures one kind of request from every data centre and, if it matters, for every leader location.
-func (m *distant) measure(ctx context.Context, k callKind) (seen []Distant, err error) {
+func (m *wanBench) measure(ctx context.Context, k callKind) (seen []WANLatency, err error) {
 	leading := []string{""}
 	if k.led {
 		leading = dataCentres[:]
@@ -356,18 +356,18 @@ func (m *distant) measure(ctx context.Context, k callKind) (seen []Distant, err 
 			return seen, err
 		}
 	}
-	slices.SortStableFunc(seen, func(a, b Distant) int {
+	slices.SortStableFunc(seen, func(a, b WANLatency) int {
 		return slices.Index(dataCentres[:], a.From) - slices.Index(dataCentres[:], b.From)
 	})
 	return seen, nil
 }
 
-func (m *distant) measureAll(ctx context.Context, k callKind, leader string) (seen []Distant, err error) {
+func (m *wanBench) measureAll(ctx context.Context, k callKind, leader string) (seen []WANLatency, err error) {
 	led, shards, err := m.ledIn(ctx, leader)
 	if err != nil {
 		return nil, err
 	}
-	calls := make([]Distant, len(dataCentres))
+	calls := make([]WANLatency, len(dataCentres))
 	var measuring errgroup.Group
 	if k.alone {
 		measuring.SetLimit(1)
@@ -389,9 +389,9 @@ func (m *distant) measureAll(ctx context.Context, k callKind, leader string) (se
 }
 
 // measureFrom runs the clients of one data centre.
-func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader string, shards []uint32) (d Distant, err error) {
+func (m *wanBench) measureFrom(ctx context.Context, k callKind, from, leader string, shards []uint32) (d WANLatency, err error) {
 	expected, how := k.expected(from, leader)
-	d = Distant{From: from, Kind: k.name, Leader: leader, ExpectedMs: faults.Milliseconds(expected), Expected: how}
+	d = WANLatency{From: from, Kind: k.name, Leader: leader, ExpectedMs: faults.Milliseconds(expected), Expected: how}
 	before, err := m.figuresOf(ctx, from)
 	if err != nil {
 		return d, err
@@ -422,33 +422,33 @@ func (m *distant) measureFrom(ctx context.Context, k callKind, from, leader stri
 	return d, err
 }
 
-// farFigures counts the requests that a data centre's nodes sent to other nodes.
-type farFigures struct{ near, far, proofs float64 }
+// remoteCounts counts the requests that a data centre's nodes sent to other nodes.
+type remoteCounts struct{ near, far, proofs float64 }
 
-func (m *distant) figuresOf(ctx context.Context, dataCentre string) (sum farFigures, err error) {
+func (m *wanBench) figuresOf(ctx context.Context, dataCentre string) (sum remoteCounts, err error) {
 	for _, n := range m.lab.Nodes {
 		if n.DataCentre != dataCentre {
 			continue
 		}
-		f, err := meter.ReadFigures(ctx, n.Admin)
+		f, err := meter.ReadMetrics(ctx, n.Admin)
 		if err != nil {
 			return sum, err
 		}
-		near, far := crossings(f)
+		near, far := forwardedReads(f)
 		sum.near, sum.far = sum.near+near, sum.far+far
 		sum.proofs += f.Sum("vertebra_consensus_proof_seconds_count")
 	}
 	return sum, nil
 }
 
-// crossings returns how many reads a node forwarded within its data centre, and to other data centres.
-func crossings(f meter.Figures) (near, far float64) {
+// forwardedReads returns how many reads a node forwarded within its data centre, and to other data centres.
+func forwardedReads(f meter.Metrics) (near, far float64) {
 	const readings = "vertebra_cluster_readings_total"
 	return f[readings+`{answered="near"}`], f[readings+`{answered="far"}`]
 }
 
 // call sends requests to the nodes in rotation until ctx is done. It completes the last request.
-func (m *distant) call(ctx context.Context, through []*faults.Node, k callKind, shards []uint32, p *faults.PhaseRecorder, dice *rand.Rand) {
+func (m *wanBench) call(ctx context.Context, through []*faults.Node, k callKind, shards []uint32, p *faults.PhaseRecorder, dice *rand.Rand) {
 	c := faults.NewClient(faults.RequestTimeout)
 	defer c.Close()
 	for i := 0; faults.Sleep(ctx, 2*time.Millisecond) == nil; i++ {
@@ -469,8 +469,8 @@ func (m *distant) call(ctx context.Context, through []*faults.Node, k callKind, 
 	}
 }
 
-// Wrong implements [faults.Seen].
-func (seen Wide) Wrong() string {
+// Wrong implements [faults.Report].
+func (seen WANResult) Wrong() string {
 	stale := seen.Cut.Linearizable.Stale
 	for _, reads := range seen.Cut.Bounded {
 		stale += reads.Stale
@@ -482,7 +482,7 @@ func (seen Wide) Wrong() string {
 }
 
 // WriteText writes the measured and expected latencies, and the results of the partition.
-func (seen Wide) WriteText(w io.Writer) error {
+func (seen WANResult) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-5s %-19s %-7s %7s %8s %8s %8s | %8s %8s %6s %6s | %6s %6s %6s %6s %9s  %s\n",
 		"from", "call", "led in", "calls", "p50 ms", "p99 ms", "max ms", "no dist.", "p99 ms", "p50 x", "p99 x", "failed", "near", "far", "proofs", "expected", "which is")
@@ -492,7 +492,7 @@ func (seen Wide) WriteText(w io.Writer) error {
 			leader += "*"
 		}
 		fmt.Fprintf(&b, "%-5s %-19s %-7s %7d %8.2f %8.2f %8.2f | %8.2f %8.2f %6.1f %6.1f | %6d %6.0f %6.0f %6.0f %6.0f ms  %s\n", d.From, d.Kind, leader,
-			d.Latency.Count, d.Latency.P50, d.Latency.P99, d.Latency.Max, d.Beside.P50, d.Beside.P99, faults.Ratio(d.Latency.P50, d.Beside.P50), faults.Ratio(d.Latency.P99, d.Beside.P99), faults.Sum(d.Failed), d.Near, d.Far, d.Proofs, d.ExpectedMs, d.Expected)
+			d.Latency.Count, d.Latency.P50, d.Latency.P99, d.Latency.Max, d.Baseline.P50, d.Baseline.P99, faults.Ratio(d.Latency.P50, d.Baseline.P50), faults.Ratio(d.Latency.P99, d.Baseline.P99), faults.Sum(d.Failed), d.Near, d.Far, d.Proofs, d.ExpectedMs, d.Expected)
 		faults.WriteReasons(&b, "  failed", d.Failed)
 	}
 	if seen.Cut.Seconds > 0 { // otherwise the run failed before the partition

@@ -2,8 +2,8 @@ package faults
 
 import "io"
 
-// Seen is the result of a scenario. It can also be encoded as JSON.
-type Seen interface {
+// Report is the result of a scenario. It can also be encoded as JSON.
+type Report interface {
 	// WriteText writes a human-readable report.
 	WriteText(w io.Writer) error
 	// Wrong summarises the violations, or returns "" if there are none.

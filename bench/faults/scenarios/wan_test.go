@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestWhatTheDistancesMakeOfACall(t *testing.T) {
+func TestExpectedWANLatency(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		from, leader string
@@ -45,16 +45,16 @@ func TestTheLongestGapMayStillBeOpen(t *testing.T) {
 		{at(-30, 5), 35 * time.Second},
 		{at(1, 2, 3, 4, 5, 6, 7, 8, 9, 30), time.Second},
 	} {
-		k := acknowledged{at: c.at}
+		k := ackHistory{at: c.at}
 		if got := k.longestGap(began, began.Add(10*time.Second)); got != c.want {
 			t.Errorf("%v: %v, not %v", c.at, got, c.want)
 		}
 	}
 }
 
-func TestWhatWasAcknowledgedByThen(t *testing.T) {
+func TestVersionAcknowledgedByTime(t *testing.T) {
 	began := time.Unix(1000, 0)
-	k := acknowledged{at: []time.Time{began, began.Add(time.Second), began.Add(2 * time.Second)}, versions: []uint64{2, 3, 4}}
+	k := ackHistory{at: []time.Time{began, began.Add(time.Second), began.Add(2 * time.Second)}, versions: []uint64{2, 3, 4}}
 	for after, want := range map[time.Duration]uint64{-1: 0, 0: 2, 1500 * time.Millisecond: 3, time.Hour: 4} {
 		if got := k.by(began.Add(after)); got != want {
 			t.Errorf("after %v: %d, not %d", after, got, want)

@@ -103,7 +103,7 @@ func (t *Traffic) UsePatients(ctx context.Context, l *Lab, drawn []sampled) erro
 		if err != nil {
 			return err
 		}
-		if _, there := call.Found(found.Body, s.Number); there {
+		if _, there := call.FindResource(found.Body, s.Number); there {
 			t.Searched = append(t.Searched, s)
 			t.Queries[s] = d.query
 		}

@@ -15,7 +15,7 @@ func TestUndelivered(t *testing.T) {
 		"two lost":                {[]Change{sent}, 2},
 		"one that was refused":    {[]Change{sent, revoked, other, {"3", "c", "booked"}}, 1},
 	} {
-		if wrong := Undelivered([]Change{sent, revoked, other}, c.mailed); len(wrong) != c.wrong {
+		if wrong := CheckDelivery([]Change{sent, revoked, other}, c.mailed); len(wrong) != c.wrong {
 			t.Errorf("%s: %q", name, wrong)
 		}
 	}

@@ -7,35 +7,35 @@ import (
 	"time"
 )
 
-// isWhole reports whether every shard has all its voters and no replica is moving. Settled alone is not enough: a node
+// isHealthy reports whether every shard has all its voters and no replica is moving. Settled alone is not enough: a node
 // that has not yet learnt of the last replacement plans no moves, because it expects the old node to return.
-func (l *Lab) isWhole(ctx context.Context) bool {
+func (l *Lab) isHealthy(ctx context.Context) bool {
 	status, err := l.Status(ctx)
 	return err == nil && status.Healthy && status.Settled
 }
 
 // takeForLoss reserves a node that will lose data. It requires a healthy cluster in which no other node has lost data,
 // because three replicas cannot survive two losses. The caller unlocks l.replacing after healing.
-func (b *befall) takeForLoss(ctx context.Context, l *Lab) error {
+func (b *faultTarget) takeForLoss(ctx context.Context, l *Lab) error {
 	if !l.replacing.TryLock() {
-		return errNobody
+		return errNoTarget
 	}
-	if !l.isWhole(ctx) || b.take(ctx, l) != nil {
+	if !l.isHealthy(ctx) || b.take(ctx, l) != nil {
 		l.replacing.Unlock()
-		return errNobody
+		return errNoTarget
 	}
 	return nil
 }
 
-// replacePatience is how long a cluster may take to admit a new node while other faults continue.
-const replacePatience = 60 * time.Second
+// replaceTimeout is how long a cluster may take to admit a new node while other faults continue.
+const replaceTimeout = 60 * time.Second
 
-// emptyFolder deletes a node's data and restarts it with the same settings, even if it is a bootstrap node.
-type emptyFolder struct{ befall }
+// wipeData deletes a node's data and restarts it with the same settings, even if it is a bootstrap node.
+type wipeData struct{ faultTarget }
 
-func (f *emptyFolder) String() string { return f.named("empty folder") }
+func (f *wipeData) String() string { return f.named("empty folder") }
 
-func (f *emptyFolder) do(ctx context.Context, l *Lab) error {
+func (f *wipeData) inject(ctx context.Context, l *Lab) error {
 	if err := f.takeForLoss(ctx, l); err != nil {
 		return err
 	}
@@ -44,28 +44,28 @@ func (f *emptyFolder) do(ctx context.Context, l *Lab) error {
 }
 
 // heal waits until the node has recovered. A timeout is not an error, since other faults may delay the recovery.
-func (f *emptyFolder) heal(ctx context.Context, l *Lab) error {
+func (f *wipeData) heal(ctx context.Context, l *Lab) error {
 	defer l.replacing.Unlock()
 	defer l.victims.release(f.node)
 	if err := f.node.Start(); err != nil {
 		return err
 	}
-	_ = l.WaitHealthy(ctx, replacePatience)
+	_ = l.WaitHealthy(ctx, replaceTimeout)
 	return nil
 }
 
-// oldFolder rolls a node's data directory back to an earlier copy, so that it forgets votes and acknowledged entries.
+// rollBackData rolls a node's data directory back to an earlier copy, so that it forgets votes and acknowledged entries.
 // No other fault runs until it has caught up, because an entry may now exist on only one disk.
-type oldFolder struct {
-	befall
+type rollBackData struct {
+	faultTarget
 	copied string
 }
 
-func (f *oldFolder) String() string { return f.named("old folder") }
+func (f *rollBackData) String() string { return f.named("old folder") }
 
-// do kills the node, copies its data directory and restarts it. l.replacing stays locked until the rollback, so that
+// inject kills the node, copies its data directory and restarts it. l.replacing stays locked until the rollback, so that
 // the copy still belongs to this node.
-func (f *oldFolder) do(ctx context.Context, l *Lab) error {
+func (f *rollBackData) inject(ctx context.Context, l *Lab) error {
 	if err := f.takeForLoss(ctx, l); err != nil {
 		return err
 	}
@@ -76,10 +76,10 @@ func (f *oldFolder) do(ctx context.Context, l *Lab) error {
 }
 
 // heal performs the rollback, provided that the cluster becomes healthy in time.
-func (f *oldFolder) heal(ctx context.Context, l *Lab) error {
+func (f *rollBackData) heal(ctx context.Context, l *Lab) error {
 	defer l.replacing.Unlock()
 	defer os.RemoveAll(f.copied)
-	if !l.takeAllWhole(ctx) {
+	if !l.reserveAllWhenHealthy(ctx) {
 		return nil
 	}
 	defer l.victims.release(l.Nodes...)
@@ -90,20 +90,20 @@ func (f *oldFolder) heal(ctx context.Context, l *Lab) error {
 	if err := errors.Join(os.RemoveAll(f.node.DataPath()), os.Rename(f.copied, f.node.DataPath()), f.node.Start()); err != nil {
 		return err
 	}
-	_ = l.WaitHealthy(ctx, replacePatience)
+	_ = l.WaitHealthy(ctx, replaceTimeout)
 	return nil
 }
 
 // othersCatchUp is long enough for the entries that the killed node acknowledged to reach all other nodes.
 const othersCatchUp = 2 * time.Second
 
-// takeAllWhole reserves all nodes, once none has a fault and the cluster is healthy.
-func (l *Lab) takeAllWhole(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, replacePatience/2)
+// reserveAllWhenHealthy reserves all nodes, once none has a fault and the cluster is healthy.
+func (l *Lab) reserveAllWhenHealthy(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, replaceTimeout/2)
 	defer cancel()
 	for {
 		if l.victims.take(l.Nodes...) {
-			if l.isWhole(ctx) {
+			if l.isHealthy(ctx) {
 				return true
 			}
 			l.victims.release(l.Nodes...)
@@ -116,7 +116,7 @@ func (l *Lab) takeAllWhole(ctx context.Context) bool {
 
 // replace permanently loses a node and its disk, and adds a new node at the same or a different address.
 type replace struct {
-	befall
+	faultTarget
 	elsewhere bool
 }
 
@@ -127,7 +127,7 @@ func (f *replace) String() string {
 	return f.named("replace in place")
 }
 
-func (f *replace) do(ctx context.Context, l *Lab) error {
+func (f *replace) inject(ctx context.Context, l *Lab) error {
 	if err := f.takeForLoss(ctx, l); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (f *replace) heal(ctx context.Context, l *Lab) error {
 	defer l.replacing.Unlock()
 	defer l.victims.release(f.node)
 	lost := f.node.MemberID()
-	member, err := l.replaced(f.node, f.elsewhere)
+	member, err := l.replaceMember(f.node, f.elsewhere)
 	if err != nil {
 		return err
 	}
@@ -149,10 +149,10 @@ func (f *replace) heal(ctx context.Context, l *Lab) error {
 	if err := f.node.Start(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, replacePatience)
+	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
-	if err := l.insist(ctx, "nodes/"+member+"/add", map[string]any{}); err != nil {
+	if err := l.retryCommand(ctx, "nodes/"+member+"/add", map[string]any{}); err != nil {
 		return err
 	}
-	return l.insist(ctx, "nodes/"+lost+"/remove", map[string]any{"lost": true, "force": true})
+	return l.retryCommand(ctx, "nodes/"+lost+"/remove", map[string]any{"lost": true, "force": true})
 }

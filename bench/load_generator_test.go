@@ -14,16 +14,16 @@ import (
 )
 
 // crowdOf connects a crowd to a fake node.
-func crowdOf(t *testing.T, mix string, clients int) (*fakeNode, *Crowd, *outcome.Recorder) {
+func crowdOf(t *testing.T, mix string, clients int) (*fakeNode, *LoadGenerator, *outcome.Recorder) {
 	t.Helper()
 	s := Settings{Patients: 200, Seed: 7}
 	node, target := startNode(t, s)
-	m, err := MixOf(mix)
+	m, err := LookupMix(mix)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := outcome.NewRecorder(time.Now())
-	c, err := NewCrowd([]Target{target}, CrowdSettings{Mix: m, Protocol: HTTP, Clients: clients, People: s.Patients, Seed: s.Seed, Nonce: 1}, r)
+	c, err := NewLoadGenerator([]Target{target}, LoadSettings{Mix: m, Protocol: HTTP, Clients: clients, People: s.Patients, Seed: s.Seed, Nonce: 1}, r)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,19 +32,19 @@ func crowdOf(t *testing.T, mix string, clients int) (*fakeNode, *Crowd, *outcome
 }
 
 // once has the first client carry out one operation.
-func (c *Crowd) once(t *testing.T) {
+func (c *LoadGenerator) once(t *testing.T) {
 	t.Helper()
 	m := c.clients[0]
-	if err := m.Draw(t.Context()); err != nil {
+	if err := m.Prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	err := m.Send(t.Context())
-	m.Settle(time.Now(), time.Millisecond, err)
+	m.Record(time.Now(), time.Millisecond, err)
 }
 
 func TestCrowdCountsRightAndWrong(t *testing.T) {
 	node, c, r := crowdOf(t, "reads", 2)
-	if _, err := drive.Run(t.Context(), c.Clients(), drive.Paced{}, 20*time.Millisecond); err != nil {
+	if _, err := drive.Run(t.Context(), c.Clients(), drive.Pacing{}, 20*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
 	o := r.End()[0]
@@ -85,7 +85,7 @@ func TestCrowdObservesStaleness(t *testing.T) {
 	m := c.clients[0]
 	stale := func(version uint64, maxAge time.Duration) outcome.Operation {
 		m.target.MaxAge = maxAge
-		if err := m.Draw(t.Context()); err != nil {
+		if err := m.Prepare(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		m.sent = time.Unix(0, long).Add(3 * time.Second)
@@ -95,7 +95,7 @@ func TestCrowdObservesStaleness(t *testing.T) {
 		}
 		answers[0].version, answers[0].age = version, call.NoAge
 		m.answers = answers
-		m.Settle(time.Now(), time.Millisecond, nil)
+		m.Record(time.Now(), time.Millisecond, nil)
 		return r.End()[0]
 	}
 	if o := stale(1, 0); o.Stale != 1 || o.Errors[faultStale] != 1 {
@@ -128,10 +128,10 @@ func TestMixes(t *testing.T) {
 		}
 	}
 	var unknown *UnknownMixError
-	if _, err := MixOf("nothing"); !errors.As(err, &unknown) || !strings.Contains(err.Error(), SpineDay) {
+	if _, err := LookupMix("nothing"); !errors.As(err, &unknown) || !strings.Contains(err.Error(), SpineDay) {
 		t.Errorf("an unknown mix: %v", err)
 	}
-	if m, err := MixOf("trace-exact"); err != nil || len(m.Shares) != 1 {
+	if m, err := LookupMix("trace-exact"); err != nil || len(m.Shares) != 1 {
 		t.Errorf("an operation alone: %v", err)
 	}
 }
@@ -145,8 +145,8 @@ func TestCrowdDrawsPeople(t *testing.T) {
 			place := m.place()
 			asked[place]++
 			draws++
-			mine := m.mine(place)
-			if before, ok := owner[mine]; ok && before != i || mine%changedOf != 0 || mine >= 200 {
+			mine := m.ownedIndex(place)
+			if before, ok := owner[mine]; ok && before != i || mine%updatedOneIn != 0 || mine >= 200 {
 				t.Fatalf("%d is changed by %d and %d", mine, before, i)
 			}
 			owner[mine] = i
@@ -173,11 +173,11 @@ func TestCrowdIsRepeatable(t *testing.T) {
 }
 
 func TestTooFewPeopleToChange(t *testing.T) {
-	m, err := MixOf("compare-and-set")
+	m, err := LookupMix("compare-and-set")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NewCrowd([]Target{{}}, CrowdSettings{Mix: m, Protocol: HTTP, Clients: 64, People: 100}, outcome.NewRecorder(time.Now())); err == nil {
+	if _, err := NewLoadGenerator([]Target{{}}, LoadSettings{Mix: m, Protocol: HTTP, Clients: 64, People: 100}, outcome.NewRecorder(time.Now())); err == nil {
 		t.Error("64 clients share 25 people")
 	}
 }
@@ -187,7 +187,7 @@ func TestEachRunLoadsOthers(t *testing.T) {
 	const runs, each = 20, 50
 	seen := map[int]int{}
 	for run := range runs {
-		c := &Crowd{settings: CrowdSettings{Nonce: uint64(run) * 1_000_003_000_007}, people: newPopulation(Settings{Seed: 1, Patients: 200})}
+		c := &LoadGenerator{settings: LoadSettings{Nonce: uint64(run) * 1_000_003_000_007}, people: newPopulation(Settings{Seed: 1, Patients: 200})}
 		for range each {
 			place := c.nextLoaded()
 			if place < 200 || place >= people.MaxPeople {

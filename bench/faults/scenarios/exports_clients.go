@@ -20,8 +20,8 @@ import (
 	"vertebra/bench/faults"
 )
 
-// clinic is the history of the clients that run during exports.
-type clinic struct {
+// clientHistory is the history of the clients that run during exports.
+type clientHistory struct {
 	history sync.Mutex
 	// changes holds one entry per patient for each version after the first. Only the last may be unacknowledged.
 	changes map[string][]change
@@ -44,7 +44,7 @@ const clinicReads, clinicOptOuts = 200, 5
 const clinicReaders = 96
 
 // beginClinic starts clients that write, read and opt out until the context ends.
-func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) {
+func (b *exportBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) {
 	b.changes = map[string][]change{}
 	// paced calls work at a fixed total rate. While all workers are busy, it queues up to one second of calls.
 	paced := func(perSecond float64, workers int, work func(worker int, due time.Duration)) {
@@ -70,7 +70,7 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 	for _, n := range b.Nodes {
 		conn, err := grpc.NewClient("passthrough:///"+n.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err != nil {
-			b.find("no client for %s: %v", n.ID, err)
+			b.addFinding("no client for %s: %v", n.ID, err)
 			return
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
@@ -84,8 +84,8 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 	context.AfterFunc(ctx, clerk.Close)
 	paced(float64(cmp.Or(b.run.Reads, clinicReads)), clinicReaders, func(worker int, due time.Duration) {
 		a, _ := clerk.Send(ctx, b.Nodes[worker%len(b.Nodes)].HTTP, call.New(http.MethodGet, call.Demographics+"/Patient/"+b.plain[rand.IntN(len(b.plain))]))
-		if a.Status != http.StatusOK && a.Settled() {
-			b.find("a read has status %d: %.300s", a.Status, a.Body)
+		if a.Status != http.StatusOK && a.OutcomeKnown() {
+			b.addFinding("a read has status %d: %.300s", a.Status, a.Body)
 		}
 		b.history.Lock()
 		defer b.history.Unlock()
@@ -101,8 +101,8 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 		for try, r := 0, care.OptOut(o.number); o.acknowledged == never && ctx.Err() == nil; try++ {
 			if a, _ := clerk.Send(ctx, b.Nodes[try%len(b.Nodes)].HTTP, r); a.Status == http.StatusCreated {
 				o.acknowledged = b.now()
-			} else if a.Settled() {
-				b.find("an opt-out has status %d: %.300s", a.Status, a.Body)
+			} else if a.OutcomeKnown() {
+				b.addFinding("an opt-out has status %d: %.300s", a.Status, a.Body)
 				break
 			} else {
 				_ = faults.Sleep(ctx, 100*time.Millisecond)
@@ -113,7 +113,7 @@ func (b *extractBench) beginClinic(ctx context.Context, clients *sync.WaitGroup)
 }
 
 // changeSome updates a batch of patients, retrying with the same request IDs until each outcome is known.
-func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.LocatorClient, node int) {
+func (b *exportBench) changeSome(ctx context.Context, locators []vertebrav1.LocatorClient, node int) {
 	request := &vertebrav1.StreamRequest{Id: 1}
 	b.history.Lock()
 	for try := 0; try < 4*faults.SteadyBatch && len(request.Operations) < faults.SteadyBatch && ctx.Err() == nil; try++ {
@@ -139,7 +139,7 @@ func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.Loc
 			switch {
 			case i < len(results) && results[i].GetHeld() != nil:
 				changes[len(changes)-1].acknowledged = b.now()
-			case i < len(results) && (call.Answer{Status: int(results[i].GetError().GetHttpStatus())}).Settled(): // rejected: stop changing this patient
+			case i < len(results) && (call.Response{Status: int(results[i].GetError().GetHttpStatus())}).OutcomeKnown(): // rejected: stop changing this patient
 			default:
 				left = append(left, o)
 			}
@@ -152,7 +152,7 @@ func (b *extractBench) changeSome(ctx context.Context, locators []vertebrav1.Loc
 }
 
 // readsP99 returns the p99 latency of the reads that were due between two times.
-func (c *clinic) readsP99(from, to time.Duration) time.Duration {
+func (c *clientHistory) readsP99(from, to time.Duration) time.Duration {
 	c.history.Lock()
 	defer c.history.Unlock()
 	took := []time.Duration{0}
@@ -166,7 +166,7 @@ func (c *clinic) readsP99(from, to time.Duration) time.Duration {
 }
 
 // written counts the changes that were acknowledged between two times.
-func (c *clinic) written(from, to time.Duration) (n int) {
+func (c *clientHistory) written(from, to time.Duration) (n int) {
 	c.history.Lock()
 	defer c.history.Unlock()
 	for _, changes := range c.changes {

@@ -38,8 +38,8 @@ func searched(from, to int, wanted string, version uint64, got string) operation
 	return operation{Kind: kindSearch, Call: at(from), Return: at(to), Value: wanted, Version: version, Got: got}
 }
 
-// TestJudges runs the checkers on valid histories, and on one with each kind of violation.
-func TestJudges(t *testing.T) {
+// TestCheckers runs the checkers on valid histories, and on one with each kind of violation.
+func TestCheckers(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		history []operation
@@ -60,10 +60,10 @@ func TestJudges(t *testing.T) {
 		{"open and done too late", []operation{left(10, 1, "Bad"), wrote(20, 30, 1, "Cad"), read(40, 50, 2, "Bad")}, notLinearizable},
 		{"searched and not found", []operation{wrote(10, 20, 1, "Bad"), searched(21, 22, "Bad", 0, "")}, notLinearizable},
 		{"found by a name that is gone", []operation{wrote(10, 20, 1, "Bad"), searched(21, 22, "Aaa", 1, "Aaa")}, notLinearizable},
-		{"found with a name that came later", []operation{wrote(10, 20, 1, "Bad"), searched(8, 22, "Aaa", 2, "Bad")}, hitMisfits},
+		{"found with a name that came later", []operation{wrote(10, 20, 1, "Bad"), searched(8, 22, "Aaa", 2, "Bad")}, hitMismatch},
 		{"found by a part", []operation{wrote(10, 20, 1, "Bad"), searched(21, 22, "B*d", 2, "Bad")}, ""},
 		{"not found by a part", []operation{wrote(10, 20, 1, "Bad"), searched(21, 22, "B*d", 0, "")}, notLinearizable},
-		{"found by another's part", []operation{searched(21, 22, "B*d", 1, "Aaa")}, hitMisfits},
+		{"found by another's part", []operation{searched(21, 22, "B*d", 1, "Aaa")}, hitMismatch},
 		{"old within the bound", []operation{wrote(10, 20, 1, "Bad"), bounded(50, 60, 40, 1, "Aaa")}, ""},
 		{"older than the bound", []operation{wrote(10, 20, 1, "Bad"), bounded(50, 60, 20, 1, "Aaa")}, boundExceeded},
 		{"older than what was shown", []operation{left(10, 1, "Bad"), read(15, 20, 2, "Bad"), bounded(50, 60, 20, 1, "Aaa")}, boundExceeded},
@@ -93,7 +93,7 @@ func TestJudges(t *testing.T) {
 // kindsOf returns the kinds of findings that the checkers report for a history.
 func kindsOf(s *Subject) map[string]bool {
 	found := map[string]bool{}
-	for _, f := range append(judgeValues(s), judgeFreshness(s)...) {
+	for _, f := range append(checkValues(s), checkFreshness(s)...) {
 		found[f.Kind] = true
 	}
 	if s.linearizable() != porcupine.Ok {
@@ -103,14 +103,14 @@ func kindsOf(s *Subject) map[string]bool {
 }
 
 // The first impossible response is identified, even if a write in flight may already have taken effect.
-func TestFirstWrong(t *testing.T) {
+func TestFirstViolation(t *testing.T) {
 	s := &Subject{FirstValue: "Aaa"}
 	for _, o := range []operation{
 		wrote(10, 50, 1, "Bad"), read(20, 25, 2, "Bad"), wrote(30, 35, 2, "Cad"), read(40, 45, 2, "Bad"), read(60, 65, 1, "Aaa"), read(70, 75, 3, "Cad"),
 	} {
 		s.record(o)
 	}
-	if got := s.firstWrong(); got.Call != at(40) {
+	if got := s.firstViolation(); got.Call != at(40) {
 		t.Errorf("%v", got)
 	}
 }
@@ -134,7 +134,7 @@ func TestAGapEndsWithTheClients(t *testing.T) {
 	s := &Subject{FirstValue: "Aaa"}
 	s.record(wrote(600, 700, 1, "Bad"))
 	l.subjects.add(s, 1, 0)
-	r := l.result([]Fault{{Sort: "replace", From: at(500), To: at(50_000)}})
+	r := l.result([]Fault{{Kind: "replace", From: at(500), To: at(50_000)}})
 	r.finish(l)
 	if got := r.Faults[0].LongestGap; got != at(300) {
 		t.Errorf("a gap of %v, want 300ms", got)
@@ -181,10 +181,10 @@ func TestFindingsAreBoundedByKind(t *testing.T) {
 	}
 }
 
-func TestAsItWas(t *testing.T) {
+func TestCheckAt(t *testing.T) {
 	const s = time.Second
 	began := time.Now()
-	person := &Subject{FirstValue: "a", asked: began.Add(1 * s), made: began.Add(3 * s), operations: []operation{
+	person := &Subject{FirstValue: "a", createSent: began.Add(1 * s), createAcked: began.Add(3 * s), operations: []operation{
 		{Kind: kindWrite, Call: 5 * s, Return: 7 * s, Expect: 1, Value: "b"},
 		{Kind: kindWrite, Call: 5 * s, Return: 7 * s, Expect: 1, Value: "refused", Outcome: mismatched},
 		{Kind: kindWrite, Call: 9 * s, Return: forever, Expect: 2, Value: "c", Outcome: ambiguous},

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Figures are a node's metrics by name and labels, as its admin port shows them.
-type Figures map[string]float64
+// Metrics are a node's metrics by name and labels, as its admin port shows them.
+type Metrics map[string]float64
 
 // Size and time limits of a scrape.
 const (
@@ -20,8 +20,8 @@ const (
 	patience        = 2 * time.Second
 )
 
-// ReadFigures scrapes the admin port at host:port. It returns nil for an empty address.
-func ReadFigures(ctx context.Context, admin string) (Figures, error) {
+// ReadMetrics scrapes the admin port at host:port. It returns nil for an empty address.
+func ReadMetrics(ctx context.Context, admin string) (Metrics, error) {
 	if admin == "" {
 		return nil, nil
 	}
@@ -40,12 +40,12 @@ func ReadFigures(ctx context.Context, admin string) (Figures, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("meter: metrics: %s", response.Status)
 	}
-	return parseFigures(io.LimitReader(response.Body, maxFiguresBytes))
+	return parseMetrics(io.LimitReader(response.Body, maxFiguresBytes))
 }
 
-// parseFigures parses the Prometheus text format, skipping malformed lines.
-func parseFigures(r io.Reader) (Figures, error) {
-	f := Figures{}
+// parseMetrics parses the Prometheus text format, skipping malformed lines.
+func parseMetrics(r io.Reader) (Metrics, error) {
+	f := Metrics{}
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
@@ -62,7 +62,7 @@ func parseFigures(r io.Reader) (Figures, error) {
 }
 
 // Sum adds a metric up over its labels.
-func (f Figures) Sum(name string) (total float64) {
+func (f Metrics) Sum(name string) (total float64) {
 	for key, value := range f {
 		if key == name || strings.HasPrefix(key, name+"{") {
 			total += value
