@@ -113,7 +113,7 @@ type writer struct {
 func (w *writer) renameOne(ctx context.Context, person people.Person) error {
 	name, err := w.usualName(ctx, string(person.Number))
 	if errors.Is(err, errNotRenamed) {
-		w.counters[0].Wrong(time.Now(), faultOther, 1)
+		w.counters[0].Failure(time.Now(), faultOther, 1)
 		return nil
 	}
 	if err != nil {
@@ -170,7 +170,7 @@ func (w *writer) rename(ctx context.Context, n *storedName, family string) bool 
 		a.fault = faultOf(err)
 	}
 	if a.fault != "" {
-		w.counters[0].Wrong(time.Now(), a.fault, 1)
+		w.counters[0].Failure(time.Now(), a.fault, 1)
 		return false
 	}
 	n.version = gjson.GetBytes(a.body, "meta.versionId").Str
@@ -190,7 +190,7 @@ func (w *writer) find(ctx context.Context, way freshSearch, c *outcome.Counter, 
 	answers, err := w.session.ask(ctx, readRequest{numbers: []string{string(person.Number)}, query: query})
 	took := time.Since(began)
 	if err != nil {
-		c.Wrong(time.Now(), faultOf(err), 1)
+		c.Failure(time.Now(), faultOf(err), 1)
 		return
 	}
 	fault := answers[0].fault
@@ -203,7 +203,7 @@ func (w *writer) find(ctx context.Context, way freshSearch, c *outcome.Counter, 
 		}
 	}
 	if fault != "" {
-		c.Wrong(time.Now(), fault, 1)
+		c.Failure(time.Now(), fault, 1)
 		return
 	}
 	c.Success(time.Now(), took, 1)

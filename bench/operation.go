@@ -358,7 +358,7 @@ func Mailbox() call.Mailbox {
 }
 
 func (m *loadClient) drawInbox(context.Context) (operation, error) {
-	return m.request(call.Request{Method: http.MethodGet, Path: "/messageexchange/" + Mailbox().ID + "/inbox?max_results=10", Header: Mailbox().Owner()}), nil
+	return m.request(call.Request{Method: http.MethodGet, Path: "/messageexchange/" + Mailbox().ID + "/inbox?max_results=10", Header: Mailbox().AuthHeader()}), nil
 }
 
 // sessionFor returns the client's connection for a protocol, creating it on first use.
@@ -404,7 +404,7 @@ func (m *loadClient) Send(ctx context.Context) (err error) {
 // Record implements drive.Client.
 func (m *loadClient) Record(at time.Time, took time.Duration, err error) {
 	if err != nil {
-		m.counter.Wrong(at, faultOf(err), int64(m.now.parts))
+		m.counter.Failure(at, faultOf(err), int64(m.now.parts))
 		m.settled(false)
 		return
 	}
@@ -414,10 +414,10 @@ func (m *loadClient) Record(at time.Time, took time.Duration, err error) {
 		case v.gone:
 			return
 		case v.fault != "":
-			m.counter.Wrong(at, strings.TrimSpace(v.fault+" "+a.code), 1)
+			m.counter.Failure(at, strings.TrimSpace(v.fault+" "+a.code), 1)
 			wrong++
 		case v.tooMany:
-			m.counter.TooMany()
+			m.counter.CountTooManyMatches()
 		}
 	}
 	if wrong == 0 {

@@ -96,8 +96,8 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 			t.Helper()
 			found, err := n.Search(t.Context(), &index.Query{
 				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
-				Check: func(index.Document) (index.Match, bool) { return index.Match{}, true },
-				Owner: &index.SubjectCheck{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
+				Check:        func(index.Document) (index.Match, bool) { return index.Match{}, true },
+				SubjectCheck: &index.SubjectCheck{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
 			}, Freshness{})
 			want := 0
 			for _, of := range given {

@@ -57,8 +57,8 @@ type Query struct {
 	// Certain declares that Any is a single Equal criterion on a TermExact field and that Check accepts all its
 	// matches, so bleve's results need not be verified.
 	Certain bool
-	// Owner, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
-	Owner *SubjectCheck
+	// SubjectCheck, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
+	SubjectCheck *SubjectCheck `json:"Owner"`
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.

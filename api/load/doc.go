@@ -3,7 +3,7 @@
 //
 //   - When [Run] succeeds, every line has been stored or reported as bad.
 //   - Lines for one patient are applied in input order. Different patients, pointers and vaccinations are unordered.
-//   - Transient failures are retried with the same batch ids until Options.Patience passes without progress. This is
+//   - Transient failures are retried with the same batch ids until Options.StallTimeout passes without progress. This is
 //     safe because puts are idempotent.
 //   - An invalid line is skipped, and reported with its number and a reason that never quotes its content.
 //   - Memory is bounded by the number of batches in flight times the batch size.

@@ -25,8 +25,8 @@ type line struct {
 	subject string
 	// If set, fault is the reason why the line cannot be sent.
 	fault string
-	// doubts counts the internal server errors for this line.
-	doubts int
+	// serverErrors counts the internal server errors for this line.
+	serverErrors int
 }
 
 // lineSource is an input, line by line until io.EOF.

@@ -17,14 +17,14 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// ErrStalled is returned when no line completes for Options.Patience.
+// ErrStalled is returned when no line completes for Options.StallTimeout.
 var ErrStalled = errors.New("load: no progress")
 
-// maxDoubts limits the attempts for a line that causes internal server errors, so that it cannot block the load.
-const maxDoubts = 5
+// maxServerErrors limits the attempts for a line that causes internal server errors, so that it cannot block the load.
+const maxServerErrors = 5
 
 // Run loads the records in input. The summary is valid even with an error, which may be ErrStalled, ErrOtherInput, a
-// *RefusedError, a read error or the error of ctx. Calling Run with the same checkpoint resumes the load.
+// *RejectedError, a read error or the error of ctx. Calling Run with the same checkpoint resumes the load.
 func Run(ctx context.Context, client vertebrav1.LocatorClient, input io.Reader, o Options) (Summary, error) {
 	o = o.withDefaults()
 	from, err := startOf(o)
@@ -46,7 +46,7 @@ func Run(ctx context.Context, client vertebrav1.LocatorClient, input io.Reader, 
 		session:  openSession(ctx, client, o.InFlight),
 		subjects: map[string]struct{}{},
 		wake:     time.NewTimer(time.Hour),
-		patience: time.NewTimer(o.Patience),
+		patience: time.NewTimer(o.StallTimeout),
 		started:  now, written: now,
 		resumed: from, done: from,
 	}
@@ -119,7 +119,7 @@ func (l *loader) run(ctx context.Context) error {
 				input = nil
 			}
 		case answer := <-l.answers():
-			if err := l.take(answer); err != nil {
+			if err := l.handleResponse(answer); err != nil {
 				return err
 			}
 		case err := <-l.broken():
@@ -129,13 +129,13 @@ func (l *loader) run(ctx context.Context) error {
 		case <-l.wake.C:
 		case <-l.patience.C:
 			if len(l.window) > 0 {
-				err := fmt.Errorf("%w for %v", ErrStalled, l.Patience)
+				err := fmt.Errorf("%w for %v", ErrStalled, l.StallTimeout)
 				if l.failures > 0 {
 					err = fmt.Errorf("%w: %w", err, l.broke)
 				}
 				return err
 			}
-			l.patience.Reset(l.Patience) // it is the input that is slow
+			l.patience.Reset(l.StallTimeout) // it is the input that is slow
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -178,7 +178,7 @@ func (l *loader) admit() {
 		l.subjects[l.held.open[i].subject] = struct{}{}
 	}
 	if len(l.window) == 0 {
-		l.patience.Reset(l.Patience) // time spent waiting for input does not count
+		l.patience.Reset(l.StallTimeout) // time spent waiting for input does not count
 	}
 	l.held.due = time.Now()
 	l.window = append(l.window, l.held)
@@ -223,18 +223,18 @@ func (l *loader) reconnectLater(ctx context.Context, err error) error {
 		return ctx.Err()
 	}
 	switch verdictOf(status.Code(err)) {
-	case giveUp, leaveOut:
-		return &RefusedError{err}
+	case abortLoad, skipLine:
+		return &RejectedError{err}
 	}
-	if why := l.Hopeless(); why != nil {
-		return &RefusedError{why}
+	if why := l.PermanentError(); why != nil {
+		return &RejectedError{why}
 	}
 	l.drain()
 	l.closeSession()
 	l.failures++
 	l.reconnects++
 	l.broke = err
-	l.OnBroken(err)
+	l.OnStreamError(err)
 	now := time.Now()
 	l.reopen = now.Add(l.backoff(l.failures, 0))
 	for _, b := range l.window {
@@ -251,7 +251,7 @@ func (l *loader) drain() {
 	for {
 		select {
 		case answer := <-l.session.answers:
-			_ = l.take(answer)
+			_ = l.handleResponse(answer)
 		default:
 			return
 		}
@@ -266,15 +266,15 @@ func (l *loader) closeSession() {
 	}
 }
 
-// take processes a response. It ignores unexpected ones, which may be duplicates after a reconnection.
-func (l *loader) take(answer *vertebrav1.StreamResponse) error {
+// handleResponse processes a response. It ignores unexpected ones, which may be duplicates after a reconnection.
+func (l *loader) handleResponse(answer *vertebrav1.StreamResponse) error {
 	at := slices.IndexFunc(l.window, func(b *batch) bool { return b.id == answer.Id })
 	if at < 0 || !l.window[at].due.IsZero() {
 		return nil
 	}
 	b := l.window[at]
 	if len(answer.Results) != len(b.open) {
-		return &RefusedError{status.Errorf(codes.Internal, "%d answers to %d lines", len(answer.Results), len(b.open))}
+		return &RejectedError{status.Errorf(codes.Internal, "%d answers to %d lines", len(answer.Results), len(b.open))}
 	}
 	l.failures = 0
 	// Each line is loaded, rejected or retried.
@@ -288,9 +288,9 @@ func (l *loader) take(answer *vertebrav1.StreamResponse) error {
 		case failure == nil:
 			b.loaded++
 			l.loadedNow++
-		case verdict == giveUp:
-			return &RefusedError{status.Error(codes.Code(failure.Code), reasonOf(failure))}
-		case verdict == leaveOut:
+		case verdict == abortLoad:
+			return &RejectedError{status.Error(codes.Code(failure.Code), reasonOf(failure))}
+		case verdict == skipLine:
 			b.bad = append(b.bad, BadLine{b.open[i].number, b.open[i].entry, reasonOf(failure)})
 		default:
 			again = append(again, b.open[i])
@@ -300,7 +300,7 @@ func (l *loader) take(answer *vertebrav1.StreamResponse) error {
 		delete(l.subjects, b.open[i].subject)
 	}
 	if len(again) < len(b.open) {
-		l.patience.Reset(l.Patience)
+		l.patience.Reset(l.StallTimeout)
 	}
 	if b.open = again; len(again) > 0 {
 		l.retries++
@@ -318,8 +318,8 @@ func verdictOfLine(failure *vertebrav1.Error, l *line) verdict {
 	if v != tryFewMore {
 		return v
 	}
-	if l.doubts++; l.doubts >= maxDoubts {
-		return leaveOut
+	if l.serverErrors++; l.serverErrors >= maxServerErrors {
+		return skipLine
 	}
 	return tryAgain
 }

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func quick() Options {
 	return Options{
 		BatchLines: 10, InFlight: 3, LineBytes: 1000,
-		BackoffMin: time.Millisecond, BackoffMax: 4 * time.Millisecond, Patience: time.Minute,
+		BackoffMin: time.Millisecond, BackoffMax: 4 * time.Millisecond, StallTimeout: time.Minute,
 	}
 }
 
@@ -125,7 +125,7 @@ func TestRunGoesOnWhenTheStreamBreaks(t *testing.T) {
 				return broken
 			}
 			options, told := quick(), int64(0)
-			options.OnBroken = func(error) { told++ }
+			options.OnStreamError = func(error) { told++ }
 			summary, err := Run(t.Context(), server.client(t), strings.NewReader(people(1000)), options)
 			if err != nil {
 				t.Fatal(err)
@@ -137,7 +137,7 @@ func TestRunGoesOnWhenTheStreamBreaks(t *testing.T) {
 	}
 }
 
-func TestRunTriesAgainWhatIsPutOff(t *testing.T) {
+func TestRunRetriesDeferredLines(t *testing.T) {
 	server := newFakeLocator()
 	server.judge = func(id string, attempt int) *vertebrav1.Error {
 		switch {
@@ -145,7 +145,7 @@ func TestRunTriesAgainWhatIsPutOff(t *testing.T) {
 			return failure(codes.ResourceExhausted, "")
 		case strings.HasSuffix(id, "5") && attempt <= 8:
 			return &vertebrav1.Error{Code: int32(codes.Internal), RetryAfter: durationpb.New(time.Microsecond)}
-		case strings.HasSuffix(id, "7") && attempt < maxDoubts:
+		case strings.HasSuffix(id, "7") && attempt < maxServerErrors:
 			return failure(codes.Internal, "")
 		}
 		return nil
@@ -224,7 +224,7 @@ func TestRunStops(t *testing.T) {
 	}
 	t.Run("at a refusal of the load", func(t *testing.T) {
 		_, err := Run(t.Context(), refusing(codes.PermissionDenied).client(t), strings.NewReader(people(5)), quick())
-		if !errors.As(err, new(*RefusedError)) {
+		if !errors.As(err, new(*RejectedError)) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -232,13 +232,13 @@ func TestRunStops(t *testing.T) {
 		f := newFakeLocator()
 		f.breaks = func(int) error { return status.Error(codes.Unauthenticated, "who?") }
 		_, err := Run(t.Context(), f.client(t), strings.NewReader(people(5)), quick())
-		if !errors.As(err, new(*RefusedError)) || status.Code(errors.Unwrap(err)) == codes.OK {
+		if !errors.As(err, new(*RejectedError)) || status.Code(errors.Unwrap(err)) == codes.OK {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("without progress", func(t *testing.T) {
 		o := quick()
-		o.Patience = 30 * time.Millisecond
+		o.StallTimeout = 30 * time.Millisecond
 		_, err := Run(t.Context(), refusing(codes.Unavailable).client(t), strings.NewReader(people(5)), o)
 		if !errors.Is(err, ErrStalled) {
 			t.Errorf("got %v", err)

@@ -20,8 +20,8 @@ type Options struct {
 	// BackoffMin and BackoffMax bound the retry delay, by default to 50 ms and 5 s. The server may ask for up to a
 	// minute.
 	BackoffMin, BackoffMax time.Duration
-	// Patience is the longest time without progress. The default is 5 minutes.
-	Patience time.Duration
+	// StallTimeout is the longest time without progress. The default is 5 minutes.
+	StallTimeout time.Duration
 	// Checkpoint is the path of the checkpoint; "" keeps none. It is removed when
 	// everything is loaded.
 	Checkpoint string
@@ -31,10 +31,10 @@ type Options struct {
 	// and must not block.
 	OnBad      func(BadLine)
 	OnProgress func(Summary)
-	// If set, OnBroken receives each stream error before Run retries. It must not block.
-	OnBroken func(error)
-	// If set, Hopeless is called after each stream error. It returns an error to stop the load if retrying cannot help.
-	Hopeless func() error
+	// If set, OnStreamError receives each stream error before Run retries. It must not block.
+	OnStreamError func(error)
+	// If set, PermanentError is called after each stream error. It returns an error to stop the load if retrying cannot help.
+	PermanentError func() error
 	// Jitter returns a number in [0,1) that spreads the waits of several loaders. The
 	// default is random.
 	Jitter func() float64
@@ -78,7 +78,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.InFlight, 8)
 	setDefault(&o.BackoffMin, 50*time.Millisecond)
 	setDefault(&o.BackoffMax, 5*time.Second)
-	setDefault(&o.Patience, 5*time.Minute)
+	setDefault(&o.StallTimeout, 5*time.Minute)
 	setDefault(&o.CheckpointEvery, time.Second)
 	if o.OnBad == nil {
 		o.OnBad = func(BadLine) {}
@@ -86,11 +86,11 @@ func (o Options) withDefaults() Options {
 	if o.OnProgress == nil {
 		o.OnProgress = func(Summary) {}
 	}
-	if o.OnBroken == nil {
-		o.OnBroken = func(error) {}
+	if o.OnStreamError == nil {
+		o.OnStreamError = func(error) {}
 	}
-	if o.Hopeless == nil {
-		o.Hopeless = func() error { return nil }
+	if o.PermanentError == nil {
+		o.PermanentError = func() error { return nil }
 	}
 	if o.Jitter == nil {
 		o.Jitter = rand.Float64

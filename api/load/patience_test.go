@@ -62,7 +62,7 @@ func (l *lateInput) Read(p []byte) (int, error) {
 }
 
 // Time spent waiting for input does not count as a stall.
-func TestPatienceBeginsWithTheQuestion(t *testing.T) {
+func TestSlowInputIsNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := strings.NewReader(people(1) + strings.Repeat("\n", headBytes)) // the hashed prefix is available immediately
 		input := io.MultiReader(first, &lateInput{5*time.Minute + 2*time.Second, strings.NewReader(person(2))})

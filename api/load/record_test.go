@@ -51,7 +51,7 @@ func TestRunOfAnotherForm(t *testing.T) {
 	var bad []BadLine
 	o.OnBad = func(b BadLine) { bad = append(bad, b) }
 	client := server.client(t)
-	if _, err := Run(t.Context(), client, strings.NewReader(input), o); !errors.As(err, new(*RefusedError)) {
+	if _, err := Run(t.Context(), client, strings.NewReader(input), o); !errors.As(err, new(*RejectedError)) {
 		t.Fatalf("the refusal: %v", err)
 	}
 	summary, err := Run(t.Context(), client, io.MultiReader(strings.NewReader(input)), o)

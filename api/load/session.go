@@ -87,23 +87,23 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 	}
 }
 
-// RefusedError means that the server rejected the whole load, so retrying cannot help.
-type RefusedError struct{ Err error }
+// RejectedError means that the server rejected the whole load, so retrying cannot help.
+type RejectedError struct{ Err error }
 
 // Error implements error.
-func (e *RefusedError) Error() string { return fmt.Sprintf("load: refused: %v", e.Err) }
+func (e *RejectedError) Error() string { return fmt.Sprintf("load: refused: %v", e.Err) }
 
 // Unwrap returns the server's status.
-func (e *RefusedError) Unwrap() error { return e.Err }
+func (e *RejectedError) Unwrap() error { return e.Err }
 
 // verdict is the action to take for a status code.
 type verdict int
 
 const (
-	leaveOut   verdict = iota // skip the line
+	skipLine   verdict = iota // skip the line
 	tryAgain                  // retry indefinitely
 	tryFewMore                // retry a few times; the line may be the cause
-	giveUp                    // abort the load
+	abortLoad                 // abort the load
 )
 
 func verdictOf(code codes.Code) verdict {
@@ -113,7 +113,7 @@ func verdictOf(code codes.Code) verdict {
 	case codes.Internal, codes.Unknown, codes.DataLoss:
 		return tryFewMore
 	case codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
-		return giveUp
+		return abortLoad
 	}
-	return leaveOut
+	return skipLine
 }

@@ -13,8 +13,8 @@ import (
 // Mailbox is a mailbox with the secrets of its owner.
 type Mailbox struct{ ID, Password, Key string }
 
-// Owner returns the signed headers for one request by the mailbox's owner.
-func (m Mailbox) Owner() http.Header {
+// AuthHeader returns the signed headers for one request by the mailbox's owner.
+func (m Mailbox) AuthHeader() http.Header {
 	nonce, stamp := uuid.NewString(), time.Now().UTC().Format("200601021504")
 	mac := hmac.New(sha256.New, []byte(m.Key))
 	fmt.Fprintf(mac, "%s:%s:1:%s:%s", m.ID, nonce, m.Password, stamp)

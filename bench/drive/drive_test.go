@@ -29,7 +29,7 @@ func (s *stalling) Send(ctx context.Context) error {
 
 func (s *stalling) Record(at time.Time, took time.Duration, err error) {
 	if err != nil {
-		s.counter.Wrong(at, err.Error(), 1)
+		s.counter.Failure(at, err.Error(), 1)
 		return
 	}
 	s.counter.Success(at, took, 1)

@@ -63,12 +63,12 @@ func (c *Cluster) Subscribe(ctx context.Context, m call.Mailbox) error {
 	return c.lab.Subscribe(ctx, m, "eventType='pds-record-change-2'")
 }
 
-// Ended returns an error for each process that exited unexpectedly.
-func (c *Cluster) Ended() []error { return c.lab.Crashes() }
+// Crashes returns an error for each process that exited unexpectedly.
+func (c *Cluster) Crashes() []error { return c.lab.Crashes() }
 
 // Stop stops all processes and removes their directories. After an unexpected exit, it keeps them for the logs.
 func (c *Cluster) Stop() error {
-	if err := errors.Join(c.lab.close(), errors.Join(c.Ended()...)); err != nil {
+	if err := errors.Join(c.lab.close(), errors.Join(c.Crashes()...)); err != nil {
 		return err
 	}
 	return os.RemoveAll(c.lab.Dir)

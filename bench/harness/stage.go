@@ -302,7 +302,7 @@ func (s *Stage) Run() outcome.Run {
 	r.Timeline = outcome.Timeline{Operations: s.recorder.Series(now), Servers: s.samples.series()}
 	r.Findings = append(r.Findings, findings(r)...)
 	if s.cluster != nil {
-		for _, err := range s.cluster.Ended() {
+		for _, err := range s.cluster.Crashes() {
 			r.Findings = append(r.Findings, err.Error())
 		}
 	}

@@ -179,6 +179,6 @@ func (t *tracer) judge(ctx context.Context, message string, result *TraceResult)
 // asOwner sends a request whose path is below the mailbox's.
 func (t *tracer) asOwner(ctx context.Context, r call.Request) (call.Response, error) {
 	r.Path = "/messageexchange/" + t.mailbox.ID + r.Path
-	maps.Copy(r.Header, t.mailbox.Owner())
+	maps.Copy(r.Header, t.mailbox.AuthHeader())
 	return ask(ctx, t.owner, t.HTTP, r)
 }

@@ -21,7 +21,7 @@ func runOfTwo() Run {
 	for i := range 1000 {
 		c.Success(began.Add(2*time.Second), time.Duration(i+1)*time.Millisecond, 1)
 	}
-	c.Wrong(began.Add(3500*time.Millisecond), "timeout", 2)
+	c.Failure(began.Add(3500*time.Millisecond), "timeout", 2)
 	c.Age(200*time.Millisecond, false)
 	c.Age(6*time.Second, true)
 	phase := Phase{Name: "the only one", Began: 1, Seconds: 3, Clients: 4, Operations: r.End(),
@@ -119,7 +119,7 @@ func TestLately(t *testing.T) {
 	began := time.Unix(0, 0)
 	r := NewRecorder(began)
 	c := r.Counter("read", KindRead, "dc1")
-	c.Wrong(began, "timeout", 1)
+	c.Failure(began, "timeout", 1)
 	c.Success(began.Add(time.Second), time.Millisecond, 3)
 	c.Success(began.Add(2*time.Second), time.Second, 1)
 	if answered, p99, failed := r.Progress(began.Add(2500 * time.Millisecond)); answered != 3 || p99 < 990 || p99 > 1010 || failed != 1 {

@@ -126,8 +126,8 @@ func (c *Counter) PartialSuccess(at time.Time, operations int64) {
 	c.series.Count[len(c.series.Count)-1] += operations
 }
 
-// Wrong counts failed operations by kind.
-func (c *Counter) Wrong(at time.Time, kind string, operations int64) {
+// Failure counts failed operations by kind.
+func (c *Counter) Failure(at time.Time, kind string, operations int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.roll(at)
@@ -135,8 +135,8 @@ func (c *Counter) Wrong(at time.Time, kind string, operations int64) {
 	c.series.Errors[len(c.series.Errors)-1] += operations
 }
 
-// TooMany counts a TOO_MANY_MATCHES response.
-func (c *Counter) TooMany() {
+// CountTooManyMatches counts a TOO_MANY_MATCHES response.
+func (c *Counter) CountTooManyMatches() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.phase.tooMany++

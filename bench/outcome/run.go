@@ -153,7 +153,7 @@ type Operation struct {
 	// Count counts successes, and Errors counts failures by kind.
 	Count  int64            `json:"count"`
 	Errors map[string]int64 `json:"errors,omitempty"`
-	// TooMany counts TOO_MANY_MATCHES responses, which are included in Count.
+	// CountTooManyMatches counts TOO_MANY_MATCHES responses, which are included in Count.
 	TooMany int64 `json:"too_many,omitempty"`
 	// Latency covers successful requests only.
 	Latency Histogram `json:"latency_ns"`

@@ -32,7 +32,7 @@ func twoCentres(rates ...float64) outcome.Run {
 			for k := range 1000 {
 				c.Success(began.Add(time.Duration(i)*time.Second+time.Millisecond), base+time.Duration(k)*time.Microsecond, 1)
 			}
-			c.Wrong(began.Add(time.Duration(i)*time.Second), "timeout", 1)
+			c.Failure(began.Add(time.Duration(i)*time.Second), "timeout", 1)
 		}
 		run.Phases = append(run.Phases, outcome.Phase{Name: "step", Began: float64(i), Seconds: 1, Rate: rate, Clients: 4, Operations: r.End(),
 			Servers: []outcome.Process{{Name: "n1", DataCentre: "dc1", CPU: 100_000, Fsyncs: 1234, Memory: 5e6}}})

@@ -296,7 +296,7 @@ type search struct {
 	open     *index.Query // the part that needs the index, or nil
 	reading  *index.Searcher
 	recalled map[record.Table]func(record.Record) index.Document
-	owners   map[record.Subject]*storage.View // subjects awaiting Query.Owner
+	owners   map[record.Subject]*storage.View // subjects awaiting Query.SubjectCheck
 	matcher  *index.Matcher
 	Matches  map[string]float64
 	Passed   int                     // postings scanned
@@ -385,7 +385,7 @@ func (s *search) run() error {
 		at := slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(record.Slot(c.Slot)) })
 		switch {
 		case !ok || at < 0:
-		case c.Certain && s.query.Owner != nil:
+		case c.Certain && s.query.SubjectCheck != nil:
 			if failed = s.countCandidate(); failed == nil {
 				s.own(s.views[at], key.Subject)
 			}
@@ -457,7 +457,7 @@ func (s *search) Consider(view *storage.View, key record.Key, document index.Doc
 	if !ok {
 		return nil
 	}
-	if s.query.Owner != nil {
+	if s.query.SubjectCheck != nil {
 		s.own(view, key.Subject)
 		return nil
 	}

@@ -17,7 +17,7 @@ func (s *search) own(view *storage.View, subject record.Subject) {
 
 // askOwner converts the recorded subjects to matches with the query's Owner. in is parallel to s.views.
 func (s *search) askOwner(in []*Replica) error {
-	owner, byView := s.query.Owner, map[*storage.View][]record.Subject{}
+	owner, byView := s.query.SubjectCheck, map[*storage.View][]record.Subject{}
 	for subject, view := range s.owners {
 		byView[view] = append(byView[view], subject)
 	}

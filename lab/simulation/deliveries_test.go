@@ -178,7 +178,7 @@ func (c *client) empty(id string, take func(message []byte)) {
 // asOwner sends a request as a mailbox's owner, with a new signature for each attempt.
 func (c *client) asOwner(id string, r call.Request) (a call.Response) {
 	c.until(r.Method+" of a mailbox", func(m *machine) (err error) {
-		maps.Copy(r.Header, mailbox(id).Owner())
+		maps.Copy(r.Header, mailbox(id).AuthHeader())
 		a, err = c.try(m, httpPort, r)
 		return err
 	})

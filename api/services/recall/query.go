@@ -132,9 +132,9 @@ func (q criteria) query() *index.Query {
 	return &index.Query{
 		Profile: profile(), Any: [][]index.Criterion{all}, Limit: maxPatients,
 		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
-		Certain: len(all) == 1 && q.from == "" && q.to == "",
-		Check:   func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.matches(d) },
-		Owner:   &index.SubjectCheck{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
+		Certain:      len(all) == 1 && q.from == "" && q.to == "",
+		Check:        func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.matches(d) },
+		SubjectCheck: &index.SubjectCheck{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},
 	}
 }
 

@@ -74,7 +74,7 @@ func (in inbox) list(ctx context.Context) (ids []string, err error) {
 
 func (in inbox) get(ctx context.Context, path string) ([]byte, error) {
 	r := call.New(http.MethodGet, path)
-	r.Header = mailboxOf(in.id).Owner()
+	r.Header = mailboxOf(in.id).AuthHeader()
 	a, err := in.reader.SendTo(ctx, in.lab.RunningNode(rand.IntN(len(in.lab.Nodes))), r)
 	if err == nil && a.Status != http.StatusOK {
 		err = fmt.Errorf("faults: a mailbox was answered %d", a.Status)

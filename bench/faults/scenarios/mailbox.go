@@ -234,7 +234,7 @@ func (b *mailboxBench) post(ctx context.Context, n *faults.Node, path, to, chunk
 
 // ask sends a request as a mailbox's owner. It avoids call.Client, which buffers whole bodies.
 func (b *mailboxBench) ask(request *http.Request, mailbox string) (*http.Response, error) {
-	for name, values := range mailboxOf(mailbox).Owner() {
+	for name, values := range mailboxOf(mailbox).AuthHeader() {
 		request.Header[name] = values
 	}
 	return b.client.Do(request)

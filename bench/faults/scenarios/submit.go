@@ -172,7 +172,7 @@ func (b *submitBench) file() []byte {
 // on.
 func (b *submitBench) asOwner(ctx context.Context, k int, r call.Request) ([]byte, error) {
 	r.Path = "/messageexchange/" + submitter + r.Path
-	maps.Copy(r.Header, mailboxOf(submitter).Owner())
+	maps.Copy(r.Header, mailboxOf(submitter).AuthHeader())
 	a, err := b.client.Send(ctx, b.lab.RunningNode(k).HTTP, r)
 	if err == nil && a.Status/100 != 2 {
 		err = fmt.Errorf("faults: a %s of the mailbox was answered %d", r.Method, a.Status)

@@ -177,15 +177,15 @@ func LoadPeople(ctx context.Context, p *cli.Program, from Source, s Settings) (l
 	shown := newProgress(p.Stderr, from)
 	defer shown.end()
 	return load.Run(ctx, vertebrav1.NewLocatorClient(conn), from.Reader, load.Options{
-		Split:      from.split,
-		Prepare:    from.prepare,
-		BatchLines: s.Batch,
-		InFlight:   s.InFlight,
-		Checkpoint: s.Resume,
-		OnBad:      shown.bad,
-		OnProgress: shown.advance,
-		Hopeless:   met.permanentError,
-		OnBroken: func(err error) {
+		Split:          from.split,
+		Prepare:        from.prepare,
+		BatchLines:     s.Batch,
+		InFlight:       s.InFlight,
+		Checkpoint:     s.Resume,
+		OnBad:          shown.bad,
+		OnProgress:     shown.advance,
+		PermanentError: met.permanentError,
+		OnStreamError: func(err error) {
 			if status.Code(err) != codes.DeadlineExceeded { // expected when signedStreams renews its token
 				shown.connectionError(err)
 			}
