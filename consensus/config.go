@@ -22,7 +22,7 @@ type Log interface {
 	Bounds() (first, last uint64, err error)
 	// DeleteRange deletes the entries from first to last inclusive.
 	DeleteRange(first, last uint64) error
-	// SetStable stores a value. Keys without a slash must survive the replica's removal; see Leave.
+	// SetStable stores a value. Keys without a slash must survive the replica's removal; see SaveElectionState.
 	SetStable(key string, value []byte) error
 	// SetStables stores several values atomically.
 	SetStables(values map[string][]byte) error

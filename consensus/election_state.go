@@ -19,7 +19,7 @@ type electionState struct {
 	LastTerm, Last uint64
 }
 
-const stablePromisesKey = "promises" // without a slash, see Leave
+const stablePromisesKey = "promises" // without a slash, see SaveElectionState
 
 // errLogIncomplete prevents a returning replica from voting until its log is as complete as before its removal.
 var errLogIncomplete = errors.New("consensus: cannot vote until the rebuilt replica has caught up")

@@ -58,7 +58,7 @@ type Query struct {
 	// matches, so bleve's results need not be verified.
 	Certain bool
 	// SubjectCheck, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
-	SubjectCheck *SubjectCheck `json:"Owner"`
+	SubjectCheck *SubjectCheck
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
