@@ -70,7 +70,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		compareAll(t, n2)
 		checkAllPatients(t, []*Node{n1, n2, n3}, 30)
 		status, err := n2.Status(t.Context())
-		if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards went on without writes that it had") {
+		if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards continued without writes that it had") {
 			t.Errorf("%v\n%s", err, status.Text())
 		}
 
@@ -101,7 +101,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		copies := n1.notices()
-		if len(copies) != 2 || !strings.Contains(copies[0].Text, "damaged/diverged of") || !strings.Contains(copies[1].Text, "damaged/diverged-") {
+		if len(copies) != 2 || !strings.Contains(copies[0].Text, "damaged/diverged in") || !strings.Contains(copies[1].Text, "damaged/diverged-") {
 			t.Errorf("copies that the status names: %v", copies)
 		}
 		earlier, err := filepath.Glob(copied + "-*")
