@@ -14,7 +14,7 @@ func ExampleFold() {
 	// Output: obrien smythe | attson
 }
 
-func ExampleSound() {
+func ExamplePhoneticCodes() {
 	fmt.Println(PhoneticCodes("Smith"), PhoneticCodes("Smythe"))
 	// Output: [sm0 xmt s530] [sm0 xmt s530]
 }

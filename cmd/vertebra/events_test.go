@@ -102,7 +102,7 @@ func TestRejectedSignalsBecomeDeadLetters(t *testing.T) {
 > GET //admin/v1/events/dead-letters
 letters.# = 2
 letters.0.kind = "hook"
-letters.0.reason ~ the URL did not take it
+letters.0.reason ~ the webhook did not accept it
 $ letter letters.0.id
 $ other letters.1.id`, hook.URL, threeDays))
 	open.Store(true)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestValues(t *testing.T) {
-	show := func(results ...any) string { return fmt.Sprint(results) }
+	show := func(results ...any) string { return fmt.Sprintf("%v", results[:]) }
 	for i, c := range []struct{ got, want string }{
 		{show(CutPrefix("ge2024")), "[ge 2024]"},
 		{show(CutPrefix("gt2024")), "[ gt2024]"},

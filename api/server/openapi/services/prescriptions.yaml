@@ -12,6 +12,7 @@ operations:
       - {name: nhsd-organization-uuid, in: header, required: true, example: A83008, description: The user's organisation.}
       - {name: nhsd-session-jobrole, in: header, required: true, example: "S8000:G8000:R8000", description: The user's job role.}
   ViewPrescription: *tracker
+  UpdateStatus: {also: [200]} # a bundle without entries
 examples:
   - {name: describe-tracker, summary: The CapabilityStatement, operation: DescribeTracker}
   - {name: describe-prescriptions, summary: The CapabilityStatement, operation: DescribePrescriptions}
