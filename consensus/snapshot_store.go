@@ -6,9 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/condlock"
 )
 
 // maxSnapshotMeta limits the size of a raft snapshot, which holds only metadata.
@@ -24,7 +25,7 @@ type snapshotStore struct {
 	servers *latestConfiguration
 	logged  func(index, term uint64) (bool, error) // whether the log has an entry
 
-	mu     sync.RWMutex
+	mu     condlock.Mutex  // held during disk writes
 	newest *storedSnapshot // nil: none yet
 	before *storedSnapshot // the snapshot that newest replaced
 }
@@ -54,8 +55,8 @@ func openSnapshotStore(log Log, servers *latestConfiguration) (*snapshotStore, e
 
 // last returns the newest snapshot's index and term, or zeros.
 func (s *snapshotStore) last() (index, term uint64) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.newest == nil {
 		return 0, 0
 	}
@@ -82,8 +83,8 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 
 // List implements raft.SnapshotStore.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.newest == nil {
 		return nil, nil
 	}
@@ -93,8 +94,8 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 
 // Open implements raft.SnapshotStore.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.newest == nil || s.newest.Meta.ID != id {
 		return nil, nil, fmt.Errorf("consensus: no snapshot %q", id)
 	}

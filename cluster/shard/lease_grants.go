@@ -39,7 +39,7 @@ type LeaseGrant struct {
 	moved time.Time // when the server last advanced or was up to date
 	// suspendedUntil is the end of the server's suspension from leases. NextSuspension is the length of the next suspension.
 	suspendedUntil time.Time
-	NextSuspension time.Duration `json:"Shun"`
+	NextSuspension time.Duration
 	// asked is the time of the last lease request. The server's latency is measured for leaseSuspension afterwards, whether
 	// or not it got a lease.
 	asked    time.Time
