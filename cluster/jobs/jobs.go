@@ -18,7 +18,7 @@ type jobs struct {
 	pending pendingWork
 	timers  timers
 	outbox  outbox
-	// whole and made cache true results of IsWhole and IsReindexed.
+	// whole and made cache true results of HasAllTerms and IsReindexed.
 	whole, made atomic.Bool
 	// reindexing and backfills are owned by ReindexLoop. reindexing is nil until reindexing starts.
 	reindexing *reindexing
