@@ -153,6 +153,9 @@ const (
 	VersionBulk               = shard.VersionBulk
 	VersionUnusual            = shard.VersionUnusual
 	VersionNumericLots        = shard.VersionNumericLots
+	VersionDataCentres        = shard.VersionDataCentres
+	VersionDirectory          = shard.VersionDirectory
+	VersionOwnRecords         = shard.VersionOwnRecords
 	VersionPostcodeSectors    = shard.VersionPostcodeSectors
 	VersionUnidentified       = shard.VersionUnidentified
 )

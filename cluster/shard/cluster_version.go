@@ -66,6 +66,12 @@ const (
 	VersionNumericLots
 	// VersionJournal ships the logs of all shards in one archive object, and added settings to the backup schedule.
 	VersionJournal
+	// VersionDataCentres added maintenance windows, and changes to the role of a data centre in a running cluster.
+	VersionDataCentres
+	// VersionDirectory added the directory of organisations and systems, and the retrieval proxy.
+	VersionDirectory
+	// VersionOwnRecords added proxy roles, certificate keys, GP registration, the registries and research-only records.
+	VersionOwnRecords
 
-	VersionNewest = VersionJournal
+	VersionNewest = VersionOwnRecords
 )
