@@ -43,10 +43,10 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 			}}
 		})
 		key := record.Key{Subject: "s", Table: calls}
-		due := n.Now()
+		due := n.Now().Add(-time.Second)
 		writeCall(t, n, key, 1, due)
 		until(t, "begun", func() bool { return begun.Load() == 1 })
-		for i, again := range []time.Time{due, due, n.Now()} {
+		for i, again := range []time.Time{due, due, due.Add(time.Second)} {
 			writeCall(t, n, key, uint64(i+2), again)
 			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // due after the task
 			until(t, "rung", func() bool { return len(rung(t, n, "s")) == i+1 })
