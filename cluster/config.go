@@ -104,7 +104,7 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// ReadLeases lets replicas serve linearizable reads locally, once it is enabled on all of a shard's nodes. Reads
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
-	// docs/operations.md.
+	// docs/operations/configure.md.
 	ReadLeases bool
 	// AutoLeases applies if ReadLeases is false. In a cluster of several data centres, a replica then takes a lease
 	// while its reads outweigh the shard's writes.

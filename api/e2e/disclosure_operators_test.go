@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// wholeRecord is the one operator route that returns unredacted records. See docs/threat-model.md.
+// wholeRecord is the one operator route that returns unredacted records. See docs/operations/threat-model.md.
 const wholeRecord = "POST /admin/v1/history"
 
 // operatorRequests returns the query, for reads, or the body to send to each operator route.

@@ -44,7 +44,7 @@ import (
 // TestDisclosurePaths stores a patient's address and relatives in every service, and then sends every possible request: as each
 // kind of caller over HTTP and gRPC, to each mailbox as its owner and as others, and as an operator. A restricted
 // patient's details must not appear in any response, event, message, log line, metric or audit entry, except as
-// docs/threat-model.md allows.
+// docs/operations/threat-model.md allows.
 //
 // The operations come from the node's own registry. The test fails if one has no request or never succeeds, because it
 // would be an unchecked disclosure path.

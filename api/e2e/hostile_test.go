@@ -20,7 +20,7 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// These tests cover the hostile input rows of docs/threat-model.md, over real listeners. No input may cause a 500
+// These tests cover the hostile input rows of docs/operations/threat-model.md, over real listeners. No input may cause a 500
 // response, a hang, or memory use beyond the limits.
 
 // hangTimeout is how long a test waits for a response before it reports a hang.

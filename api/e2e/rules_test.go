@@ -37,7 +37,7 @@ var tableOf = map[string]string{
 // clients impersonate other callers.
 func TestHeadersOfAGatewayAreDocumented(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/access.md")
+	page, err := os.ReadFile("../../docs/guides/authentication.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -103,7 +103,7 @@ func TestLoadSignsInAgain(t *testing.T) {
 // The commands accept every scope that the documentation mentions.
 func TestDocumentedScopesAreKnown(t *testing.T) {
 	pages := documents(t)
-	_, section, _ := strings.Cut(pages["../../docs/access.md"], "\n## Scopes\n")
+	_, section, _ := strings.Cut(pages["../../docs/guides/authentication.md"], "\n## Scopes\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	listed := regexp.MustCompile("`([a-z]+:[^`]+|patient/[^`]+)`").FindAllStringSubmatch(section, -1)
 	if len(listed) < 10 {

@@ -98,7 +98,7 @@ func (w *pageWalk) shipped() string {
 	return archive.Stamp(r.Progress.Restorable)
 }
 
-// TestBackupPages runs docs/backup.md and the runbook's section against real processes. A patient's phone number
+// TestBackupPages runs docs/operations/backup.md and the runbook's section against real processes. A patient's phone number
 // changes before and after the restored moment, and a webhook receives each change.
 func TestBackupPages(t *testing.T) {
 	_, noWeed := exec.LookPath("weed")
@@ -134,7 +134,7 @@ func TestBackupPages(t *testing.T) {
 		}
 	}
 
-	page, err := os.ReadFile("../../docs/backup.md")
+	page, err := os.ReadFile("../../docs/operations/backup.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"vertebra/cmd/vertebra/node"
 )
 
-// restrictedPerson is a restricted patient. Only the callers listed in docs/threat-model.md may see its hiddenDetails.
+// restrictedPerson is a restricted patient. Only the callers listed in docs/operations/threat-model.md may see its hiddenDetails.
 const restrictedPerson = `{"resource":{"resourceType":"Patient","id":"9990000042","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000042"}],` +
 	`"meta":{"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"R"}]},"name":[{"id":"1","use":"usual","given":["Jane"],"family":"Quincey"}],"gender":"female","birthDate":"1984-03-02",` +
 	`"address":[{"id":"2","use":"home","line":["1 Secret Street","","Leeds"],"postalCode":"LS1 6AE"}],"telecom":[{"id":"3","system":"phone","use":"mobile","value":"01632960587"}],` +
@@ -35,7 +35,7 @@ func hiddenDetail(text string) string {
 	return ""
 }
 
-// printsWholeRecord reports whether docs/threat-model.md allows a command to print an unredacted record.
+// printsWholeRecord reports whether docs/operations/threat-model.md allows a command to print an unredacted record.
 func printsWholeRecord(command string) bool {
 	return command == "history" || command == "backup person"
 }

@@ -72,7 +72,7 @@ func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
 // TestFirstHour runs the examples of the tutorial.
 func TestFirstHour(t *testing.T) {
 	t.Parallel()
-	examples := shellExamples(documents(t)["../../docs/first-hour.md"])
+	examples := shellExamples(documents(t)["../../docs/tutorial.md"])
 	if len(examples) <= 10 {
 		t.Fatalf("only %d examples", len(examples))
 	}
@@ -112,10 +112,10 @@ func TestServicePages(t *testing.T) {
 }
 
 func TestSandboxPageHasEveryPersona(t *testing.T) {
-	page := documents(t)["../../docs/sandbox.md"]
+	page := documents(t)["../../docs/guides/sandbox.md"]
 	for _, persona := range access.Personas() {
 		if !strings.Contains(page, "`"+persona+"`") {
-			t.Errorf("docs/sandbox.md does not have the persona %s", persona)
+			t.Errorf("docs/guides/sandbox.md does not have the persona %s", persona)
 		}
 	}
 }

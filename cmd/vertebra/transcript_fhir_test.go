@@ -30,7 +30,7 @@ func responseRules(path string, body []byte) validate.Rules {
 	return rules
 }
 
-// nationalForms lists where a national API departs from FHIR and its clients depend on that. docs/validation.md has the
+// nationalForms lists where a national API departs from FHIR and its clients depend on that. docs/guides/validation.md has the
 // same list. A fault is excused only if its path begins with path and the response matches form.
 var nationalForms = []struct {
 	path string

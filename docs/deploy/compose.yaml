@@ -7,7 +7,7 @@
 #
 # n4 and n5 join and wait for `cluster add n4` and `cluster add n5`. Clients reach n1 to n5 at
 # https://localhost:8081 to 8085 with the certificate gateway.pem of the volume "certs", and a token
-# of an application that was registered with `exec n1 /vertebra access app` (docs/access.md).
+# of an application that was registered with `exec n1 /vertebra access app` (docs/guides/authentication.md).
 
 name: vertebra
 

@@ -10,5 +10,5 @@
 //   - Clients record a history of their responses. It is checked after the run, and can be checked again from a file.
 //
 // Package simnet provides the bus, the network and the clocks. Everything else is in test files, because only a test
-// can start a bubble. See docs/simulation.md for the commands.
+// can start a bubble. See docs/development/simulation.md for the commands.
 package simulation

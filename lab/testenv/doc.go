@@ -2,5 +2,5 @@
 //
 // By default every kind of test runs at a small size and needs nothing outside the repository. Setting
 // VERTEBRA_LONG_TESTS=1 runs the campaigns at full size, and VERTEBRA_EXTERNAL names a directory with further cases and
-// examples. docs/testing.md describes both.
+// examples. docs/development/testing.md describes both.
 package testenv

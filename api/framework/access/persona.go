@@ -2,7 +2,7 @@ package access
 
 import "strings"
 
-// Sandbox fixtures. See docs/sandbox.md.
+// Sandbox fixtures. See docs/guides/sandbox.md.
 const (
 	sandboxUser         = "555254239107"
 	sandboxRoleID       = "555254240100"
@@ -43,7 +43,7 @@ func Personas() []string {
 }
 
 // PersonaCaller returns the caller for a sandbox persona, or false if the name is unknown. Some personas take an
-// argument after a colon. See docs/sandbox.md.
+// argument after a colon. See docs/guides/sandbox.md.
 func PersonaCaller(persona string) (Caller, bool) {
 	if caller, ok := plainPersona(persona); ok {
 		return caller, true

@@ -1,5 +1,5 @@
 // Package bulk implements FHIR Bulk Data exports, identified or pseudonymised, as well as groups and the $call
-// operation, which invites a group's members. See docs/bulk.md for the API and DESIGN.md for the invariants.
+// operation, which invites a group's members. See docs/services/exports.md for the API and DESIGN.md for the invariants.
 //
 // Exports and calls are jobs. A job is a record in the control group, whose leader runs it in time slices (turns):
 //

@@ -178,7 +178,7 @@ func TestLinksLeadHere(t *testing.T) {
 }
 
 func TestDocumentListsEveryEvent(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/events.md")
+	page, err := os.ReadFile("../../../docs/guides/events.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestDocumentListsEveryEvent(t *testing.T) {
 	names = append(names, gjson.GetBytes(a.Body, "messages.#.type").Array()...)
 	for _, name := range names {
 		if !strings.Contains(string(page), "`"+name.Str+"`") {
-			t.Errorf("docs/events.md does not have %s", name.Str)
+			t.Errorf("docs/guides/events.md does not have %s", name.Str)
 		}
 	}
 	if len(names) < 28 {

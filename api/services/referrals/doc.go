@@ -1,4 +1,4 @@
-// Package referrals implements referrals and bookings between healthcare services; see docs/referrals.md. It stores the
+// Package referrals implements referrals and bookings between healthcare services; see docs/services/referrals.md. It stores the
 // registry of services, their appointment slots, and each patient's referrals, bookings and recent encounters.
 //
 // Every change to a referral or booking is a [transition], whether it arrives as a message, a POST or a PUT. DESIGN.md

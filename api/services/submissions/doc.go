@@ -1,5 +1,5 @@
 // Package submissions stores the activity that providers send as NDJSON files. A file arrives in the mailbox X26HC038,
-// each line is stored with its patient, and the sender receives a report. See docs/submissions.md.
+// each line is stored with its patient, and the sender receives a report. See docs/services/submissions.md.
 //
 // The work runs in time slices (turns) of a few seconds, with one checkpoint for each organisation:
 //

@@ -108,7 +108,7 @@ func (t NameArgs) Validate(registered registry.Registrations) (mistakes, warning
 			}
 			mistake := unknownName(closed.noun, name, near)
 			if len(near) == 0 && closed.noun == "scope" {
-				mistake += "; docs/access.md lists them"
+				mistake += "; docs/guides/authentication.md lists them"
 			} else if len(near) == 0 {
 				mistake += "; there are " + strings.Join(closed.known, ", ")
 			}

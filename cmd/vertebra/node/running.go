@@ -126,7 +126,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 // Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes.
 func preventRestart(err error) error {
 	if errors.Is(err, storage.ErrDirReplaced) {
-		return cli.UsageError(fmt.Errorf("%w; see 'Stopping' in docs/operations.md before you start the node again", storage.ErrDirReplaced))
+		return cli.UsageError(fmt.Errorf("%w; see 'Stopping' in docs/operations/configure.md before you start the node again", storage.ErrDirReplaced))
 	}
 	return err
 }
