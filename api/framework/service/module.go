@@ -135,6 +135,8 @@ type Hooks struct {
 	Kinds []RecordKind
 	// Sections are the records that the record search covers.
 	Sections []Section
+	// RecordParts are the resources that the service adds to a patient's whole record.
+	RecordParts []RecordPart
 	// Admin lists the service's calls on the admin port.
 	Admin []AdminCall
 	// Seed handles the service's part of a sandbox seed.

@@ -3,7 +3,8 @@
 // The service that owns a type declares a [Rule] for it. The rule lists the paths by which the type may leave the cluster
 // for an unrestricted, a restricted and a very restricted patient, what is redacted for the last two, and which elements
 // a pseudonymised export keeps. A service applies its own rule to its reads and searches. The paths that cut across
-// services (record search, exports, cohort filters and recalls) look the rule up in the node's [Policy].
+// services (record search, the whole record, exports, cohort filters and recalls) look the rule up in the node's
+// [Policy].
 //
 // Invariants:
 //

@@ -23,6 +23,8 @@ const (
 	PseudonymisedExport
 	// Recall is the search for the recipients of a product. It is only for types that record a product being given or used.
 	Recall
+	// WholeRecord covers $everything, the patient summary and vaccination certificates.
+	WholeRecord
 )
 
 // Rule declares what callers may see of one resource type.
@@ -38,7 +40,8 @@ type Rule struct {
 	Redact func(resource *fhir.Value)
 	// OwnRecord marks the patient's own record. Its service redacts it while reading, and Show does not redact it again.
 	OwnRecord bool
-	// NeedsPointer limits the record search to resources that a record pointer visible to the caller leads to.
+	// NeedsPointer limits the record search, and a healthcare worker's view of the whole record, to resources that a
+	// record pointer visible to the caller leads to.
 	NeedsPointer bool
 
 	// Pseudonymised lists the elements of a pseudonymised export, apart from the id and the reference to the patient.

@@ -1,0 +1,78 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/storage/record"
+)
+
+// RecordPart is a service's part of a patient's whole record, from which $everything, the patient summary and
+// vaccination certificates are built.
+type RecordPart struct {
+	// Types are the resource types of the part. Each is shown only if its rule allows visibility.WholeRecord.
+	Types []string
+	// PastTypes are those of Types that can be read as of a past time. Their tables must keep history, and must mark a
+	// record as deleted instead of removing it.
+	PastTypes []string
+	// Operation names the service's operation whose permission a healthcare worker needs. If it is empty, only the
+	// patient sees the part, and a proxy does not.
+	Operation string
+	// Read calls found for each resource, before redaction. Resources without a body, and those of types that were not
+	// requested, are ignored. An *fhir.Issue withholds the whole part from the caller.
+	Read func(ctx context.Context, q RecordQuery, found func(Resource) error) error
+}
+
+// RecordQuery is a read of one patient's whole record.
+type RecordQuery struct {
+	Call Call
+	// Views has an open view of each of the patient's NHS numbers. The first is of the surviving number.
+	Views []NumberView
+	// At is the past time that the client asked for, or zero.
+	At time.Time
+}
+
+// NumberView is a snapshot of the records under one NHS number.
+type NumberView struct {
+	Number fhir.Number
+	// Reader returns the versions that were current at RecordQuery.At, or the newest if that is zero.
+	Reader record.Reader
+	// Current always returns the newest versions. Use it for permissions.
+	Current record.Reader
+}
+
+// RecordPart returns the part of the whole record that has the table's resources in their exported form.
+func (s ExportSpec) RecordPart(operation string, pastTypes ...string) RecordPart {
+	return RecordPart{Types: s.Types, PastTypes: pastTypes, Operation: operation,
+		Read: func(_ context.Context, q RecordQuery, found func(Resource) error) error {
+			for _, view := range q.Views {
+				if err := s.Each(view.Reader, view.Number, found); err != nil {
+					return err
+				}
+			}
+			return nil
+		}}
+}
+
+// Each calls found for each of the table's resources under one NHS number, except those that were deleted.
+func (s ExportSpec) Each(r record.Reader, n fhir.Number, found func(Resource) error) error {
+	for rec, err := range r.Scan(record.Subject(n), s.Table) {
+		if err != nil {
+			return err
+		}
+		resources, err := s.Resources(r, rec)
+		if err != nil {
+			return err
+		}
+		for _, resource := range resources {
+			if resource.Body == nil {
+				continue
+			}
+			if err := found(resource); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
