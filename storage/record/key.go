@@ -122,6 +122,11 @@ const (
 	// PreferenceIDs maps a preference ID to its patient. Subject is derived from the ID and lies in the patient's slot;
 	// Rest is empty.
 	PreferenceIDs Table = 61
+	// ProxyRoles holds the roles of the proxies who act for a patient, with history. Rest is the role's ID. The version
+	// of the record with an empty Rest counts the changes to the patient's roles.
+	ProxyRoles Table = 62
+	// ProxyRequests holds requests for proxy access. Subject is the patient; Rest is the ID of the proposed role.
+	ProxyRequests Table = 63
 	// SafeguardingPlans holds child protection plans. Rest is the plan's type and its local authority.
 	SafeguardingPlans Table = 64
 	// SafeguardingAccesses records the most recent queries for a patient's plans. Rest is empty.
@@ -164,6 +169,11 @@ const (
 	ImmunisationIdentifiers Table = 81
 	// VaccineTypes holds the vaccine types added by operators, as one record in the control group.
 	VaccineTypes Table = 82
+	// CardKeys holds the keys that sign vaccination certificates, as one record in the control group.
+	CardKeys Table = 83
+	// NewbornResults holds the results of each newborn screening, with history. Rest is a hash of the publisher, the
+	// kind of screening and its identifier. The version of the record with an empty Rest counts the screenings.
+	NewbornResults Table = 84
 	// HealthcareServices is the directory of services that accept referrals, under one subject in the control group.
 	// Rest is an ID, an identifier or an organisation, with a prefix that distinguishes them.
 	HealthcareServices Table = 85
