@@ -201,6 +201,13 @@ const (
 	// ReferralRequests maps a request ID to the request that used it. Subject is derived from the caller and the ID;
 	// Rest is empty.
 	ReferralRequests Table = 94
+	// DirectoryOrganisations holds the organisations of the ODS files, under one subject in the control group. Rest is
+	// the ODS code.
+	DirectoryOrganisations Table = 97
+	// DirectorySystems holds registered systems and their addresses, under the same subject. Rest is the ASID.
+	DirectorySystems Table = 98
+	// DirectoryIndexes counts the records of those two tables, and indexes systems by organisation and party key.
+	DirectoryIndexes Table = 99
 	// DeathRegistrations holds death registrations and their matching status. Subject is derived from the registration
 	// number; Rest is empty.
 	DeathRegistrations Table = 100

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"io"
+	"net/http"
 	"net/url"
 
 	"vertebra/api/framework/access"
@@ -17,6 +18,8 @@ type Route struct {
 	Methods []string
 	// Path is relative to the service's prefix, without a leading slash. A "*" matches any one segment.
 	Path string
+	// If set, Match selects the route's requests. Methods and Path then only describe it, and Admit checks the method.
+	Match func(*http.Request) bool
 	// Streams exempts the operation from the request timeout, because its duration depends on the size of its bodies.
 	Streams bool
 	// Admit authenticates the caller and returns the handler. The caller is zero on a public route. A caller that is
@@ -33,6 +36,10 @@ type HTTPCall interface {
 	AuditAs(service string)
 	// Authorise authenticates the caller's token and applies the default checks of Server.Serve.
 	Authorise(context.Context) (access.Caller, error)
+	// Identify only authenticates the caller's token.
+	Identify(context.Context) (access.Caller, error)
+	// Relay returns the methods for passing the request on to another server.
+	Relay() Relay
 	// Upload returns the request body, and holds one of the node's upload slots until done is called. A body of more
 	// than maxBytes fails with tooLong.
 	Upload(maxBytes int64, tooLong error) (body io.Reader, done func(), err error)

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/capability"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -41,6 +42,8 @@ type API struct {
 	// Routes replaces Proto for a service that streams its HTTP bodies. It requires ErrorFormat.RenderRoute and
 	// ErrorFormat.Unrouted.
 	Routes []Route
+	// OpaqueURLs passes paths and queries to Routes as they were sent, including encoded slashes.
+	OpaqueURLs bool
 	// ContentTypes lists the accepted types of request bodies. Error messages name the first.
 	ContentTypes []string
 	// ContentTypeOptional also accepts a body without a content type.
@@ -111,6 +114,9 @@ type Access struct {
 	// If SMARTTypes is set, the service has a SMART Backend Services token endpoint, whose scopes may name these
 	// resource types. The service must enforce access.Caller.SMART.
 	SMARTTypes []string
+	// ProxyInForce reports whether a proxy may now act for their patient. The service that stores proxy roles sets it,
+	// and the server calls it for a proxy's request to any service.
+	ProxyInForce func(ctx context.Context, view people.ViewFunc, proxy access.Caller) (bool, error)
 }
 
 // Hooks connects a service to background work and to other services. All fields are optional.

@@ -31,3 +31,13 @@ type Pointer struct {
 	URL, ContentType string
 	Format           fhir.Coding
 }
+
+// DocumentQuery selects the current pointers to one document.
+type DocumentQuery struct {
+	// URL is the location of the document. The schemes ssp and https are equivalent.
+	URL string
+	// Custodians lists the ODS codes of the organisations whose pointers count.
+	Custodians []string
+	// Application and Organisation select the permission that lists the readable pointer types.
+	Application, Organisation string
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/url"
 	"time"
 
 	"vertebra/api/fhir"
@@ -21,6 +22,8 @@ type Seed struct {
 	Patients      []json.RawMessage
 	Organisations []SeedOrganisation
 	Now           time.Time
+	// If set, CheckAddress returns an error for an address to which the sandbox must not send requests.
+	CheckAddress func(*url.URL) error
 	// Take strictly decodes a field, and leaves value unchanged if it is absent. A seed with a field that no service
 	// takes is rejected.
 	Take func(member string, value any) error

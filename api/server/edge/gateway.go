@@ -83,11 +83,11 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Origin") != "" {
 		setCORSHeaders(w.Header())
 	}
-	if err := g.prepare(r); err != nil {
+	service, rest := g.edge.services.At(r.URL.Path)
+	if err := g.prepare(r, service); err != nil {
 		g.reject(ctx, w, x, err)
 		return
 	}
-	service, rest := g.edge.services.At(r.URL.Path)
 	if service != nil && service.base != "" && (rest == "" || rest == "/") {
 		r.URL.Path = service.base
 	}
@@ -131,9 +131,12 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // prepare rejects invalid URLs and ensures that the path is decoded exactly once. An encoded slash is rejected, because
 // it would change the path's structure.
-func (g *gateway) prepare(r *http.Request) error {
+func (g *gateway) prepare(r *http.Request, s *Mounted) error {
 	if len(r.URL.Path)+len(r.URL.RawQuery) > g.edge.limits.QueryBytes {
 		return ErrQueryTooLong
+	}
+	if s != nil && s.API.OpaqueURLs {
+		return nil
 	}
 	if _, err := url.ParseQuery(r.URL.RawQuery); r.URL.RawQuery != "" && err != nil {
 		return ErrMalformedQuery

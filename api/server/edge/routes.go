@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"vertebra/api/framework/access"
@@ -64,6 +65,9 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = c.serve(ctx, route)
 	}
+	if c.detached { // the end of the response still needs a deadline
+		relay{c}.setDeadline(time.Now().Add(stalledTransfer))
+	}
 	if err != nil {
 		c.reject(ctx, err)
 	}
@@ -81,8 +85,13 @@ type routeCall struct {
 	arguments []string
 	// correlation links the response to its log lines.
 	correlation string
+	// If set, auditRequestID replaces X-Request-ID in the audit entry.
+	auditRequestID string
 	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
+	// leave returns the admission permit, and may be called repeatedly. detached is set if the service has done so.
+	leave    func()
+	detached bool
 }
 
 // route finds the operation.
@@ -92,10 +101,13 @@ func (c *routeCall) route(ctx context.Context) (service.Route, error) {
 	var allowed []string
 	for _, route := range c.on.routes {
 		arguments, fits := matchPath(route.Path, elements)
+		if route.Match != nil {
+			fits = route.Match(c.r)
+		}
 		if !fits {
 			continue
 		}
-		if slices.Contains(route.Methods, c.r.Method) {
+		if route.Match != nil || slices.Contains(route.Methods, c.r.Method) {
 			c.arguments, c.operation.name = arguments, route.Name
 			if route.Writes {
 				c.operation.effect = writes
@@ -140,7 +152,8 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 	if err != nil {
 		return err
 	}
-	defer in.leave()
+	c.leave = sync.OnceFunc(in.leave)
+	defer c.leave()
 	answer, err := c.admit(ctx, route)
 	if err != nil {
 		return err
@@ -172,7 +185,12 @@ func (c *routeCall) admit(ctx context.Context, route service.Route) (func(contex
 // writeAudit writes the audit entry.
 func (c *routeCall) writeAudit(status int) error {
 	c.status = status
-	return c.on.edge.writeAudit(c.Exchange, c.operation, nil)
+	if c.on.edge.audit == nil {
+		return nil
+	}
+	entry := c.on.edge.entry(c.Exchange, c.operation, nil)
+	entry.Request = cmp.Or(c.auditRequestID, entry.Request)
+	return c.on.edge.audit.Append(entry)
 }
 
 // renderAuditFailure renders a failure to write the audit entry.
@@ -238,12 +256,20 @@ func (c *routeCall) Authorise(ctx context.Context) (caller access.Caller, err er
 		return caller, err
 	})
 	if err == nil {
+		err = c.on.edge.admitProxy(ctx, c.operation, &caller)
+	}
+	if err == nil {
 		err = c.on.edge.allows(c.operation, caller)
 	}
 	if err == nil && !c.on.Enabled() {
 		err = ErrNotUpgraded
 	}
 	return caller, err
+}
+
+// Identify implements service.HTTPCall.
+func (c *routeCall) Identify(ctx context.Context) (access.Caller, error) {
+	return c.on.edge.knownCaller(ctx, c.lookup)
 }
 
 // Header implements service.HTTPRequest.

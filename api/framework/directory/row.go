@@ -1,0 +1,200 @@
+package directory
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// The roles of organisations.
+const (
+	RolePractice     = "RO76"
+	RoleCommissioner = "RO98"
+	RoleCostCentre   = "RO177"
+	RolePharmacy     = "RO182"
+	RoleTrust        = "RO197"
+	RoleSite         = "RO198"
+)
+
+// Format is the layout of one of the files that ODS publishes.
+type Format struct {
+	Name string
+	// Columns is the number of published columns. The directory uses none after column LastUsed.
+	Columns, LastUsed int
+	// role is empty for a file of successions.
+	role, relationship string
+}
+
+var formats = []Format{
+	{"epraccur", 27, 26, RoleCostCentre, "RE4"},
+	{"etr", 27, 18, RoleTrust, ""},
+	{"ets", 27, 18, RoleSite, "RE6"},
+	{"edispensary", 27, 18, RolePharmacy, ""},
+	{"eccg", 27, 18, RoleCommissioner, ""},
+	{"succ", 5, 4, "", ""},
+	{"succarc", 5, 4, "", ""},
+}
+
+// FormatOf returns the format that is one word of a file name, such as "epraccur (1).csv".
+func FormatOf(name string) (Format, error) {
+	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) })
+	var named []Format
+	var names []string
+	for _, f := range formats {
+		if names = append(names, f.Name); slices.Contains(words, f.Name) {
+			named = append(named, f)
+		}
+	}
+	if len(named) != 1 {
+		return Format{}, errors.New("the name must contain one of " + strings.Join(names, ", "))
+	}
+	return named[0], nil
+}
+
+// Row is a parsed row. Exactly one of its fields is set.
+type Row struct {
+	Organisation Details    `json:"organisation,omitzero"`
+	Succession   Succession `json:"succession,omitzero"`
+}
+
+// MaxLoadRows is the number of rows that one load request may have.
+const MaxLoadRows = 500
+
+// LoadResult counts the rows of a load request by their effect.
+type LoadResult struct {
+	Changed   int `json:"changed"`
+	Unchanged int `json:"unchanged"`
+}
+
+// Parse converts the cells of a row, and validates the result.
+func (f Format) Parse(cells []string) (Row, error) {
+	if len(cells) != f.Columns {
+		return Row{}, fmt.Errorf("the row has %d columns instead of %d", len(cells), f.Columns)
+	}
+	text := func(column int) string { return cleanCell(cells[column-1]) }
+	code := func(column int) string { return strings.ToUpper(text(column)) }
+	date := func(column int) string { return isoDate(text(column)) }
+	if f.role == "" {
+		row := Row{Succession: Succession{Old: code(1), New: code(2), Date: date(4)}}
+		return row, row.Validate()
+	}
+	d := Details{
+		Code: code(1), Name: text(2), PrimaryRole: f.role, Lines: [3]string{text(5), text(6), text(7)},
+		Town: text(8), County: text(9), Postcode: code(10), Opened: date(11), Closed: date(12),
+		MarkedInactive: code(13) == "C" || code(13) == "INACTIVE", Telephone: telephone(text(18)),
+	}
+	if f.relationship != "" && code(15) != "" {
+		d.Parent = Relationship{Type: f.relationship, Code: code(15), Joined: date(16), Left: date(17)}
+	}
+	if f.role == RoleCostCentre && (wholeNumber(code(26)) == "4" || strings.Contains(code(26), RolePractice)) {
+		d.OtherRole = RolePractice
+	}
+	row := Row{Organisation: d}
+	return row, row.Validate()
+}
+
+// cleanCell normalises white space and accents, and removes invisible characters and the formula ="…" that makes a
+// spreadsheet treat a number as text.
+func cleanCell(cell string) string {
+	cell = strings.Join(strings.Fields(strings.Map(func(r rune) rune {
+		if r >= utf8.RuneSelf && unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return r
+	}, cell)), " ")
+	if inner, ok := strings.CutPrefix(cell, `="`); ok {
+		cell = strings.TrimSuffix(inner, `"`)
+	}
+	return norm.NFC.String(cell)
+}
+
+// wholeNumber removes a zero fraction, which appears when a column has been saved as floating-point numbers.
+func wholeNumber(text string) string {
+	if i := strings.IndexAny(text, ".,"); i > 0 && strings.Trim(text[i+1:], "0") == "" {
+		return text[:i]
+	}
+	return text
+}
+
+// isoDate converts a date that starts with its year. It leaves any other text for Validate to reject, because the order
+// of day and month would be a guess.
+func isoDate(text string) string {
+	if text == "" {
+		return ""
+	}
+	for _, layout := range [...]string{"20060102", "2006/01/02", time.DateTime} {
+		if t, err := time.Parse(layout, wholeNumber(text)); err == nil {
+			return Day(t)
+		}
+	}
+	return text
+}
+
+// telephone restores the leading zero that a spreadsheet removes from a number without spaces.
+func telephone(text string) string {
+	if n := wholeNumber(text); (len(n) == 9 || len(n) == 10) && n[0] != '0' && strings.Trim(n, "0123456789") == "" {
+		return "0" + n
+	}
+	return text
+}
+
+// maxTextBytes limits a name or a line of an address. ODS allows 100 characters.
+const maxTextBytes = 200
+
+// Validate returns the reason why a row cannot be stored, or nil.
+func (r Row) Validate() error {
+	d, s := r.Organisation, r.Succession
+	switch {
+	case d == Details{} && s.Old == s.New && s.Old != "":
+		return errors.New("an organisation cannot succeed itself")
+	case d == Details{}:
+		return cmp.Or(checkCode("old code", s.Old), checkCode("new code", s.New), checkDate("date", s.Date))
+	case s != Succession{}:
+		return errors.New("the row is both an organisation and a succession")
+	case !d.Listed() || !slices.ContainsFunc(formats, func(f Format) bool { return f.role == d.PrimaryRole }):
+		return errors.New("the primary role is unknown")
+	}
+	err := cmp.Or(checkCode("code", d.Code), checkDate("opening date", d.Opened), checkDate("closing date", d.Closed))
+	if p := d.Parent; p != (Relationship{}) {
+		err = cmp.Or(err, checkCode("parent's code", p.Code), checkDate("joining date", p.Joined),
+			checkDate("leaving date", p.Left))
+	}
+	for _, text := range append(d.Lines[:], d.Name, d.Town, d.County, d.Postcode, d.Telephone, d.OtherRole, d.Parent.Type) {
+		err = cmp.Or(err, checkText(text))
+	}
+	return err
+}
+
+func checkCode(name, code string) error {
+	if !IsCode(code) {
+		return fmt.Errorf("the %s %.40q is not 3 to 12 letters and digits", name, code)
+	}
+	return nil
+}
+
+func checkDate(name, date string) error {
+	if date == "" {
+		return nil
+	}
+	if _, err := time.Parse(time.DateOnly, date); err != nil {
+		return fmt.Errorf("the %s %.40q is not a date of the form YYYYMMDD", name, date)
+	}
+	return nil
+}
+
+func checkText(text string) error {
+	switch {
+	case len(text) > maxTextBytes:
+		return fmt.Errorf("the value that begins %.40q is longer than %d bytes", text, maxTextBytes)
+	case strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) || r == utf8.RuneError }):
+		return fmt.Errorf("the value %.40q has an unreadable character: save the file as CSV UTF-8", text)
+	}
+	return nil
+}
