@@ -18,8 +18,10 @@ type Caller struct {
 	Mode Mode `json:"mode"`
 	// Application is the id of the calling application; request ids are scoped to it.
 	Application string `json:"application,omitempty"`
-	// Patient is the caller's own NHS number in patient access.
+	// Patient is the NHS number of the patient whose records the caller may use in patient access.
 	Patient string `json:"patient,omitempty"`
+	// If set, Proxy is the NHS number of the person who acts for Patient. See [Rule.Proxy].
+	Proxy string `json:"proxy,omitempty"`
 	// IdentityProofing is the vector of trust in patient access, such as P9.Cp.Cd.
 	IdentityProofing string `json:"identityProofing,omitempty"`
 	// User is the user's id, and RoleIDs the ids of the roles that the user holds.

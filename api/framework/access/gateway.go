@@ -14,12 +14,17 @@ import (
 //	NHSD-User-Role-IDs              the user's role IDs, comma-separated
 //	NHSD-User-Roles                 the user's role codes, such as R8000
 //	NHSD-NHS-Number                 the patient, in patient access
+//	NHSD-Actor-NHS-Number           the proxy who acts for the patient, if any
 //	NHSD-Vector-Of-Trust            how the patient's identity was verified
 //	NHSD-End-User-Organisation-ODS  the organisation
 //	NHSD-Scopes                     the token's scopes, space-separated
 //	NHSD-Privileged-Source          true for sources that may record a formal death
 //	Nhse-Pds-Custom-Attributes      the application's attributes, comma-separated
 type Gateway struct{}
+
+// gatewayProxy is an access mode that a gateway may send for a proxy instead of Patient. Releases that would ignore
+// NHSD-Actor-NHS-Number reject it.
+const gatewayProxy Mode = "proxy-access"
 
 // Identify implements Authenticator.
 func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
@@ -43,10 +48,17 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 		Privileged:       header.Get("NHSD-Privileged-Source") == "true",
 		Attributes:       known,
 	}
+	proxy, acting := header("NHSD-Actor-NHS-Number")
+	if caller.Mode == gatewayProxy {
+		caller.Mode, acting = Patient, true
+	}
+	caller.Proxy = proxy
 	switch {
 	case caller.Mode == "":
 		return Caller{}, &AuthError{"Missing Authorization header"}
 	case !caller.Mode.Known() || caller.Application == "" || caller.Mode == Patient && caller.Patient == "":
+		return Caller{}, InvalidToken()
+	case acting && (proxy == "" || caller.Mode != Patient):
 		return Caller{}, InvalidToken()
 	}
 	return caller, nil
@@ -58,7 +70,8 @@ func IsIdentityHeader(name string) bool {
 	switch name {
 	case "nhsd-access-mode", "nhsd-application-id", "nhsd-identity-uuid", "nhsd-user-role-ids", "nhsd-user-roles", "nhsd-nhs-number",
 		"nhsd-vector-of-trust", "nhsd-end-user-organisation-ods", "nhsd-end-user-organisation", "nhsd-scopes", "nhsd-privileged-source",
-		"nhse-pds-custom-attributes", "nhsd-asid", "nhsd-connection-metadata", "nhsd-client-rp-details", "nhsd-correlation-id":
+		"nhse-pds-custom-attributes", "nhsd-asid", "nhsd-connection-metadata", "nhsd-client-rp-details", "nhsd-correlation-id",
+		"nhsd-actor-nhs-number":
 		return true
 	}
 	return false

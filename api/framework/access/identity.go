@@ -166,13 +166,16 @@ func (i Identity) Verify(issuer Issuer, found bool, app Client) error {
 }
 
 // Caller returns the user of a verified token, with the application's scopes for that kind of user. It fails if the
-// application has no such scope.
-func (i Identity) Caller(issuer Issuer, app Client) (Caller, error) {
+// application has no such scope. It calls verify only for a composite token.
+func (i Identity) Caller(issuer Issuer, app Client, verify ActorFunc) (Caller, error) {
 	read := i.worker
 	if issuer.Provider == NHSLogin {
 		read = i.patient
 	}
 	c, err := read(app)
+	if err == nil && c.Mode == Patient {
+		c, err = i.withActor(c, verify)
+	}
 	if err == nil && len(c.Scopes) == 0 {
 		err = &TokenError{401, "unauthorized_client",
 			"you have tried to request authorization but your application is not configured to use this authorization grant type"}

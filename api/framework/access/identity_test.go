@@ -35,14 +35,11 @@ func newProvider(t testing.TB, kind access.Provider) provider {
 
 // identify makes every check of an id_token.
 func (p provider) identify(text string) (access.Caller, error) {
-	i, err := access.ParseIdentity(text, at)
-	if err == nil {
-		err = i.Verify(p.issuer, i.Issuer == p.issuer.Issuer, p.app)
-	}
+	i, _, err := p.verify(text)
 	if err != nil {
 		return access.Caller{}, err
 	}
-	return i.Caller(p.issuer, p.app)
+	return i.Caller(p.issuer, p.app, p.verify)
 }
 
 func nurse() object {
@@ -333,7 +330,7 @@ func FuzzIdentity(f *testing.F) {
 			if i.Verify(p.issuer, true, p.app) == nil {
 				t.Fatal("taken for signed")
 			}
-			caller, err := i.Caller(p.issuer, p.app)
+			caller, err := i.Caller(p.issuer, p.app, p.verify)
 			if err != nil {
 				continue
 			}

@@ -39,6 +39,7 @@ func Personas() []string {
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
 		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bulk", "app:bulk-dars", "app:bars:ORGANISATION",
+		"app:proxies", "proxy:PROXY:PATIENT",
 	}
 }
 
@@ -60,6 +61,11 @@ func PersonaCaller(persona string) (Caller, bool) {
 		return caller, ok && organisation != ""
 	case "patient-access":
 		return patient(argument), true
+	case "proxy":
+		proxy, number, _ := strings.Cut(argument, ":")
+		caller := patient(number)
+		caller.Proxy = proxy
+		return caller, proxy != "" && number != ""
 	case "app":
 		organisation, refers := strings.CutPrefix(argument, "bars:")
 		caller := application("sandbox-bars", ApplicationScope("booking-and-referral"))
@@ -93,6 +99,8 @@ func plainPersona(persona string) (Caller, bool) {
 		return caller, true
 	case "app:recall":
 		return application("sandbox-recall", "recall:read"), true
+	case "app:proxies":
+		return application("sandbox-proxies", "proxies:grant"), true
 	case "app:registrar":
 		return application("sandbox-registrar", "deaths:register"), true
 	case "application-restricted", "app":

@@ -30,6 +30,9 @@ type Rule struct {
 	Operation string
 	// The verdict for each access mode.
 	Worker, Application, Privileged, Patient Verdict
+	// Proxy extends the verdict for patients to a proxy whose role is in force. The server checks the role, and rejects
+	// proxies from all other operations, even those that are CheckedByService.
+	Proxy bool
 	// If set, Scopes lists scopes of which the token must have one. A trailing * matches any suffix.
 	Scopes []string
 	// If set, Activities lists codes of which a worker's role must have one. See [Caller.HasActivity].
@@ -72,6 +75,9 @@ func (l Rule) Verdict(mode Mode) Verdict {
 // Allows reports whether the caller has the required mode, scope and activity. For the verdict [OwnRecord], the patient must
 // still be checked, and for [Conditional], the request's content.
 func (l Rule) Allows(c Caller) bool {
+	if c.IsProxy() && !l.Proxy {
+		return false
+	}
 	scoped := len(l.Scopes) == 0 || slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		return slices.ContainsFunc(l.Scopes, func(need string) bool {
 			start, all := strings.CutSuffix(need, "*")

@@ -27,14 +27,27 @@ func NewSMARTToken(random io.Reader) (string, error) {
 	return smartPrefix + token, err
 }
 
+// proxyPrefix starts the access tokens and session IDs of proxies. No other token contains a tilde.
+const proxyPrefix = "proxy~"
+
+// TokenFor returns the form in which a result of NewToken is issued to a caller.
+func TokenFor(c Caller, token string) string {
+	if c.IsProxy() {
+		return proxyPrefix + token
+	}
+	return token
+}
+
 // TokenID returns the id under which a token is stored. It is a hash, so the stored data cannot be used to authenticate.
 //
-// The id of a SMART token keeps the prefix. Releases that would ignore the token's restrictions look up the bare hash,
-// and therefore reject the token.
+// The id of a SMART or proxy token keeps the prefix. Releases that would ignore the token's restrictions look up the
+// bare hash, and therefore reject the token.
 func TokenID(token string) string {
 	sum := sha256.Sum256([]byte(token))
-	if strings.HasPrefix(token, smartPrefix) {
-		return smartPrefix + hex.EncodeToString(sum[:])
+	for _, prefix := range [...]string{smartPrefix, proxyPrefix} {
+		if strings.HasPrefix(token, prefix) {
+			return prefix + hex.EncodeToString(sum[:])
+		}
 	}
 	return hex.EncodeToString(sum[:])
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"unicode/utf8"
 
 	"vertebra/storage/record"
@@ -32,6 +33,18 @@ type Entry struct {
 	// Status is the HTTP status of the response, and Code its error code.
 	Status int
 	Code   string
+}
+
+// modeProxy is the Mode of a proxy's entry.
+const modeProxy = "proxy"
+
+// SetProxy marks an access as made by a proxy, and lists the patient among its subjects. Patient then holds the proxy's
+// own number, and Role the number of the patient for whom they act.
+func (e *Entry) SetProxy(proxy, patient string) {
+	e.Mode, e.Patient, e.Role = modeProxy, proxy, patient
+	if !slices.Contains(e.Subjects, record.Subject(patient)) {
+		e.Subjects = append(slices.Clip(e.Subjects), record.Subject(patient))
+	}
 }
 
 // Record is an entry with its permanent identity: the log's name and its sequence number.

@@ -134,7 +134,7 @@ func agents(r *Record) []agent {
 	if len(all) == 0 {
 		all = append(all, agent{Who: reference{Display: "nobody who was known"}, Requestor: true})
 	}
-	if r.Role != "" {
+	if r.Role != "" && r.Mode != modeProxy {
 		all[0].Role = []concept{{Coding: []coding{{System: systemRole, Code: r.Role}}}}
 	}
 	if r.Mode != "" {

@@ -111,7 +111,7 @@ func (v *PersonView) Add(r *Record) bool {
 	if !ok {
 		return true
 	}
-	if told.Patient == "" {
+	if told.Patient == "" || told.Mode == modeProxy {
 		v.known[id] = struct{}{}
 		v.others = append(v.others, told)
 		return len(v.others) <= MaxResults
@@ -140,10 +140,12 @@ func (v *PersonView) AddExport(e service.PastExport, person record.Subject) {
 //   - Child protection queries are hidden, because the child may need protection from a member of the household.
 //   - Rejected unauthenticated requests are hidden, because they read nothing and would let anyone add entries.
 //   - Staff, other patients and stated reasons are removed, because free text may identify a third party.
+//   - A proxy is named only to the patient for whom they acted.
 func (v *PersonView) redact(r Record) (Record, bool) {
 	if r.Service == "safeguarding" || r.Mode == "" && r.Status >= 400 {
 		return r, false
 	}
+	ownProxy := r.Mode == modeProxy && slices.Contains(v.numbers, record.Subject(r.Role))
 	r.User, r.Role, r.Source, r.Request, r.Reason = "", "", "", "", ""
 	if strings.Contains(r.Code, ".") { // a Go error name, used when the response had no code
 		r.Code = "not answered"
@@ -151,7 +153,7 @@ func (v *PersonView) redact(r Record) (Record, bool) {
 			r.Code = "refused"
 		}
 	}
-	if !slices.Contains(v.numbers, record.Subject(r.Patient)) {
+	if !ownProxy && !slices.Contains(v.numbers, record.Subject(r.Patient)) {
 		r.Patient = ""
 	}
 	return r, true

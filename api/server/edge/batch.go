@@ -75,7 +75,7 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 	return caller, flow, err
 }
 
-// identify authenticates the caller, and rejects a user who has roles but selected none of them.
+// identify authenticates the caller, and rejects a proxy or a user who has roles but selected none of them.
 func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, error) {
 	from := x.root()
 	caller, err := authenticate(ctx, s.edge.access, from.lookup)
@@ -83,6 +83,9 @@ func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, err
 		return access.Caller{}, err
 	}
 	x.setCaller(&caller)
+	if caller.IsProxy() { // a stream could outlive the role
+		return caller, ErrNoAccess
+	}
 	if caller.Roleless {
 		err = issues.InvalidHeader(from.header(headerSessionURID), "NHSD-Session-URID")
 	}

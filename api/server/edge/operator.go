@@ -53,6 +53,9 @@ func (l adminAuditEntry) Identify(ctx context.Context) (access.Caller, error) {
 	if err == nil {
 		l.x.setCaller(&caller)
 	}
+	if caller.IsProxy() {
+		return access.Caller{}, ErrNoAccess
+	}
 	return caller, err
 }
 

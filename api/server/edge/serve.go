@@ -118,7 +118,8 @@ func (s *serviceHost) admit(ctx context.Context, c *call, o service.Operation) e
 	} else {
 		admitted, err = s.defaultAdmission(o, c.lookup, identify)
 	}
-	if err != nil {
+	// c.caller is still as it was authenticated, whatever the service has made of it.
+	if err := cmp.Or(s.edge.admitProxy(ctx, c.operation, &c.caller), err); err != nil {
 		return err
 	}
 	c.caller = admitted

@@ -56,6 +56,9 @@ func (c *tokenCall) Count(ctx context.Context, application string) error {
 // Caller implements tokens.Call.
 func (c *tokenCall) Caller(ctx context.Context) (access.Caller, error) {
 	caller, err := c.edge.spineCaller(ctx, fhir.SpineCodes, c.x.lookup)
+	if err == nil {
+		err = c.edge.admitProxy(ctx, c.operation, &caller)
+	}
 	if err != nil {
 		return caller, err
 	}

@@ -74,6 +74,7 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	token = access.TokenFor(caller, token)
 	if err := c.Tokens.PutToken(ctx, access.TokenID(token), caller); err != nil {
 		return nil, err
 	}

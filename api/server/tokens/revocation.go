@@ -45,9 +45,10 @@ var revocationsKey = record.Key{Subject: record.ControlPrefix + "session-ends", 
 // userOf returns the ID of a token's user or patient, or "" for an application's own token.
 func userOf(c access.Caller) string { return cmp.Or(c.User, c.Patient) }
 
-// revoked reports whether the user's sessions were revoked after c signed in.
+// revoked reports whether the user's sessions were revoked after c signed in. A proxy's session ends with those of
+// either person.
 func (e *revocations) revoked(c access.Caller) bool {
-	return e != nil && len(e.Users) > 0 && e.Users[userOf(c)].Number > c.Ends
+	return e != nil && len(e.Users) > 0 && max(e.Users[userOf(c)].Number, e.Users[c.Proxy].Number) > c.Ends
 }
 
 // endsTable has one record, at revocationsKey.

@@ -19,9 +19,25 @@ import (
 // identify verifies an ID token and returns a new, unsaved session for its user. For a healthcare worker it also
 // returns the token's roles.
 func (e *Endpoint) identify(ctx context.Context, subject string, client access.Client, now time.Time) (access.Session, *access.StatedRoles, error) {
-	identity, err := access.ParseIdentity(subject, now)
+	verify := func(token string) (access.Identity, access.Issuer, error) { return e.verify(ctx, token, client, now) }
+	identity, issuer, err := verify(subject)
 	if err != nil {
 		return access.Session{}, nil, err
+	}
+	caller, err := identity.Caller(issuer, client, verify)
+	user, stated := identity.StatedRoles(issuer, now)
+	if err != nil && stated != nil { // the roles still apply to the user's other sessions
+		err = cmp.Or(e.storeRoles(ctx, issuer.Issuer, user, *stated, now), err)
+	}
+	return access.Session{Caller: caller, Issuer: issuer.Issuer, Expires: now.Add(access.SessionLife)}, stated, err
+}
+
+// verify checks that a registered issuer signed an ID token for the application, and that it has not expired.
+func (e *Endpoint) verify(ctx context.Context, token string, client access.Client,
+	now time.Time) (access.Identity, access.Issuer, error) {
+	identity, err := access.ParseIdentity(token, now)
+	if err != nil {
+		return access.Identity{}, access.Issuer{}, err
 	}
 	issuer, found, err := e.registry.Issuer(ctx, identity.Issuer)
 	if err == nil && found && len(issuer.Keys) == 0 {
@@ -32,17 +48,9 @@ func (e *Endpoint) identify(ctx context.Context, subject string, client access.C
 		issuer.Keys, err = e.keys.Get(ctx, source, identity.KeyID)
 	}
 	if err != nil {
-		return access.Session{}, nil, err
+		return access.Identity{}, access.Issuer{}, err
 	}
-	if err := identity.Verify(issuer, found, client); err != nil {
-		return access.Session{}, nil, err
-	}
-	caller, err := identity.Caller(issuer, client)
-	user, stated := identity.StatedRoles(issuer, now)
-	if err != nil && stated != nil { // the roles still apply to the user's other sessions
-		err = cmp.Or(e.storeRoles(ctx, issuer.Issuer, user, *stated, now), err)
-	}
-	return access.Session{Caller: caller, Issuer: issuer.Issuer, Expires: now.Add(access.SessionLife)}, stated, err
+	return identity, issuer, identity.Verify(issuer, found, client)
 }
 
 // sessionKey returns the key of a session's record. A refresh token is the session ID, a dot and a secret.
@@ -59,6 +67,7 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 		return tokenResponse{}, err
 	}
 	session.TokenID = access.TokenID(secret)
+	id = access.TokenFor(session.Caller, id)
 	key := sessionKey(id)
 	err := backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
 		ends, _, err := endsTable.Get(tx, revocationsKey)
@@ -85,13 +94,13 @@ var sessionTable = txn.Table[access.Session]{ID: record.Sessions}
 // producing a token.
 func putSession(tx *txn.Tx, key record.Key, session access.Session, token string, now time.Time) error {
 	sessionTable.Put(tx, key, session, record.Due(session.Expires))
-	return putToken(tx, access.TokenID(token), session.Token(now))
+	return putToken(tx, access.TokenID(access.TokenFor(session.Caller, token)), session.Token(now))
 }
 
 // sessionResponse returns the token response for a session.
 func sessionResponse(s access.Session, token, refresh string, now time.Time) tokenResponse {
 	return tokenResponse{
-		AccessToken: token, ExpiresIn: seconds(s.Token(now).Expires.Sub(now)), TokenType: "Bearer",
+		AccessToken: access.TokenFor(s.Caller, token), ExpiresIn: seconds(s.Token(now).Expires.Sub(now)), TokenType: "Bearer",
 		IssuedType: access.TypeAccessToken, Refresh: refresh,
 		RefreshCount: strconv.Itoa(s.Count), RefreshExpiresIn: seconds(s.Expires.Sub(now)),
 	}

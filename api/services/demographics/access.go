@@ -53,7 +53,7 @@ var apis = []string{"personal-demographics-service", "personal-demographics"}
 // table is the access policy.
 var table = access.Policy{
 	{Operation: "SearchPatients", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
-	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, Proxy: true, APIs: apis},
 	{Operation: "ReadRelatedPersons", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
 	{Operation: "PatchPatient", Worker: access.Open, Patient: access.OwnRecord, APIs: apis, Activities: []string{amendActivity}},
 	{Operation: "CreatePatient", Worker: access.Open, APIs: apis},

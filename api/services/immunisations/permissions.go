@@ -15,7 +15,7 @@ func policy() access.Policy {
 		lines = append(lines, access.Rule{Operation: name, Application: access.Conditional, Privileged: access.Conditional, APIs: apis, CheckedByService: true})
 	}
 	for _, name := range []string{"ReadImmunization", "SearchImmunizations", "SearchImmunizationsByForm"} {
-		lines = append(lines, access.Rule{Operation: name, Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional, Patient: access.OwnRecord, APIs: apis, CheckedByService: true})
+		lines = append(lines, access.Rule{Operation: name, Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional, Patient: access.OwnRecord, Proxy: true, APIs: apis, CheckedByService: true})
 	}
 	return lines
 }
