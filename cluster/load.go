@@ -44,7 +44,7 @@ func (c counters) load(before counters, cores int) membership.Load {
 // change by a fifth and by a minimum amount.
 func differs(now, told membership.Load) bool {
 	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving ||
-		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind {
+		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind || now.Stopping != told.Stopping {
 		return true
 	}
 	far := func(a, b, little uint64) bool {

@@ -231,6 +231,13 @@ func (n *Node) Ready(ctx context.Context) error {
 	return nil
 }
 
+// Retire prepares a node for shutdown while it keeps serving requests, and returns when ctx is done. The node gives up
+// its leaderships and read leases, and asks the others not to make it a leader again. The caller must then close it.
+func Retire(ctx context.Context, n *Node) {
+	n.watch.stopping.Store(true)
+	control.Retire(ctx, n.Control)
+}
+
 // Close transfers the node's leaderships, stops its raft groups, flushes the state and closes the stores. Requests in
 // progress fail. Later calls return the same result.
 //

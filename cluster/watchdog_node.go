@@ -38,7 +38,7 @@ type watchdog struct {
 	spaceFreed chan struct{}
 	load       membership.Load
 
-	slow, readOnly atomic.Bool
+	slow, readOnly, stopping atomic.Bool
 	// If set, still is a shard whose raft loop is stalled with no disk operation pending.
 	stalledShard atomic.Pointer[ShardID]
 	// outOfSpace is set after a write fails for lack of space, regardless of the reported free space.
@@ -111,7 +111,8 @@ func (w *watchdog) updateLoad(rates membership.Load) membership.Load {
 	defer w.mu.Unlock()
 	rates.DiskFreeBytes, rates.DiskUsedBytes = w.load.DiskFreeBytes, w.load.DiskUsedBytes
 	rates.ClockAhead, rates.ClockBehind = w.node.Clock.IsAhead(), w.node.Clock.IsBehind()
-	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind, w.readOnly.Load()
+	rates.Stopping = w.stopping.Load()
+	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind || rates.Stopping, w.readOnly.Load()
 	rates.Serving = w.node.Workers.Scheduler.Serving()
 	w.load = rates
 	return rates

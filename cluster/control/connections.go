@@ -176,7 +176,7 @@ func loadOf(said membership.Load) placement.Load {
 		WritesPerSecond: float64(said.WritesPerSecond), ReadsPerSecond: float64(said.ReadsPerSecond),
 		CPU: float64(said.CPUPermille) / 1000, DiskUsedBytes: said.DiskUsedBytes,
 		DiskFreeBytes: said.DiskFreeBytes, ReadOnly: said.ReadOnly, Slow: said.Slow,
-		ClockAhead: said.ClockAhead, ClockBehind: said.ClockBehind,
+		ClockAhead: said.ClockAhead, ClockBehind: said.ClockBehind, Stopping: said.Stopping,
 	}
 }
 

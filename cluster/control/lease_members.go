@@ -75,6 +75,20 @@ func (g *Control) PrepareShutdown() {
 	}
 }
 
+// Retire stops the node from requesting or granting read leases, and transfers its leaderships until ctx is done. It
+// repeats the transfers because one may fail, and because the node may still win an election.
+func Retire(ctx context.Context, g *Control) {
+	g.Host.Retiring.Store(true)
+	for {
+		g.handOverAll()
+		select {
+		case <-g.Host.Clock.Base.After(retireTime):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // retireTime is the timeout for the leadership transfers at shutdown.
 const retireTime = time.Second
 

@@ -45,6 +45,8 @@ type Load struct {
 	ClockAhead, ClockBehind bool
 	// Serving is set while requests arrive from clients. Earlier releases ignore it, and never set it.
 	Serving bool
+	// Stopping is set during the drain period before a shutdown. Slow is then set too, which earlier releases respect.
+	Stopping bool
 }
 
 // bootstrapState is a node's bootstrap state; see WaitForExpected.
@@ -80,6 +82,7 @@ const (
 	flagClockAhead
 	flagClockBehind
 	flagServing
+	flagStopping
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
@@ -143,6 +146,9 @@ func (l Load) append(b []byte) []byte {
 	}
 	if l.Serving {
 		flags |= flagServing
+	}
+	if l.Stopping {
+		flags |= flagStopping
 	}
 	if l.ClockAhead {
 		flags |= flagClockAhead
@@ -214,7 +220,7 @@ func (d *decoder) load() (l Load) {
 		*number = d.Uvarint()
 	}
 	l.ReadOnly, l.Slow = flags&flagReadOnly != 0, flags&flagSlow != 0
-	l.Serving = flags&flagServing != 0
+	l.Serving, l.Stopping = flags&flagServing != 0, flags&flagStopping != 0
 	l.ClockAhead, l.ClockBehind = flags&flagClockAhead != 0, flags&flagClockBehind != 0
 	return l
 }

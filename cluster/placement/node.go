@@ -22,7 +22,8 @@ const (
 	Active State = "active"
 	// Draining nodes lead no shards, and keep each replica until it has been replaced.
 	Draining State = "draining"
-	// Lost nodes are unreachable. Their replicas are replaced Settings.Grace after Node.Since.
+	// Lost nodes are unreachable. Their replicas are replaced Settings.Grace after Node.Since, but not during a
+	// maintenance window.
 	Lost State = "lost"
 	// Removed nodes never return under the same incarnation. Their replicas are replaced immediately.
 	Removed State = "removed"
@@ -59,6 +60,8 @@ type Load struct {
 	// ClockAhead and ClockBehind mean that the node's clock differs from most others by over five minutes.
 	ClockAhead  bool `json:"clockAhead,omitempty"`
 	ClockBehind bool `json:"clockBehind,omitempty"`
+	// Stopping means that the node is in the drain period before a shutdown. Slow is then set too.
+	Stopping bool `json:"stopping,omitempty"`
 }
 
 // Node is the control group's record of a cluster member.

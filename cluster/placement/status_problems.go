@@ -43,6 +43,10 @@ func (s Status) problems() []Problem {
 	found = append(found, s.blockedProblems()...)
 	found = append(found, s.heldMoves()...)
 	found = append(found, s.buildProblems()...)
+	if !s.MaintenanceUntil.IsZero() {
+		found = append(found, Problem{Severity: Note, Text: fmt.Sprintf(
+			"a maintenance window is open until %s UTC: lost nodes are not replaced", s.MaintenanceUntil.UTC().Format(time.DateTime))})
+	}
 	sortProblems(found)
 	return found
 }
@@ -211,6 +215,8 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
 		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
+	case n.State == Lost && !s.MaintenanceUntil.IsZero():
+		say(Risk, "is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
 	case n.State == Lost && s.At.Before(n.ReplaceAt):
 		say(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
 	case n.State == Lost:
@@ -234,6 +240,8 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	}
 	switch {
 	case !n.Up || n.State == Removed:
+	case n.Busy.Stopping:
+		say(Note, "is stopping")
 	case n.Busy.Slow && len(s.Nodes) == 1:
 		say(Note, "is slow to write: look at its disk")
 	case n.Busy.ClockBehind:

@@ -193,6 +193,8 @@ func (c *Console) nodesAndCertificates(s placement.Status) (rows []nodeRow, cert
 			row.Word, row.Class = "unreachable", "outage"
 		case n.Busy.ReadOnly:
 			row.Word, row.Class = "read-only", "risk"
+		case n.Busy.Stopping:
+			row.Word, row.Class = "stopping", "note"
 		case n.Busy.Slow:
 			row.Word, row.Class = "slow", "risk"
 		case n.State != placement.Active:

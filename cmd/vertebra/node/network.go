@@ -3,12 +3,14 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/cluster"
@@ -21,7 +23,7 @@ const ClusterName = "vertebra"
 
 // networkOf opens the peer listener and returns the network configuration, or nil for a standalone node. validate has
 // ensured that all addresses are loopback unless there are certificates.
-func networkOf(ctx context.Context, s Settings) (*cluster.Network, error) {
+func networkOf(ctx context.Context, s Settings, with Deps) (*cluster.Network, error) {
 	if s.BootstrapExpect == 1 && len(s.Join) == 0 && s.CertDirectory == nil { // standalone
 		return nil, nil
 	}
@@ -36,7 +38,7 @@ func networkOf(ctx context.Context, s Settings) (*cluster.Network, error) {
 	if s.OnPeers != nil {
 		n.OnGossip = func(gossip string) { s.OnPeers(peer.Addr().String(), gossip) }
 	}
-	err = s.addGossip(ctx, n)
+	err = s.addGossip(ctx, n, with)
 	if err == nil && s.CertDirectory != nil {
 		n.TLS = s.CertDirectory.Peer()
 		n.Keys, err = s.CertDirectory.GossipKeys()
@@ -52,14 +54,15 @@ func networkOf(ctx context.Context, s Settings) (*cluster.Network, error) {
 }
 
 // addGossip sets the gossip addresses. It resolves host names once, so that an address cannot change between packets.
-func (s Settings) addGossip(ctx context.Context, n *cluster.Network) (err error) {
+func (s Settings) addGossip(ctx context.Context, n *cluster.Network, with Deps) (err error) {
 	if n.Gossip, err = resolve(ctx, s.Gossip); err != nil {
 		return &cli.SettingError{Name: "gossip", Reason: err.Error()}
 	}
 	if s.AdvertiseGossip == "" {
 		return nil
 	}
-	if n.GossipAdvertise, err = resolve(ctx, s.AdvertiseGossip); err != nil {
+	defer with.reportWait("waiting for DNS to resolve advertise-gossip " + s.AdvertiseGossip)()
+	if n.GossipAdvertise, err = awaitDNS(ctx, s.AdvertiseGossip, resolve); err != nil {
 		return &cli.SettingError{Name: "advertise-gossip", Reason: err.Error()}
 	}
 	return nil
@@ -92,6 +95,25 @@ func (s Settings) simulateNetwork(n *cluster.Network) error {
 	s.Lab.Network.Locate(n.PeerAddress, s.NodeID)
 	s.Lab.Network.Locate(cmp.Or(n.GossipAdvertise, gossip.Address(host)), s.NodeID)
 	return nil
+}
+
+// dnsRetryInterval is the delay between attempts to resolve the node's own name.
+const dnsRetryInterval = time.Second
+
+// awaitDNS calls resolve until it returns something other than a DNS error, or ctx is done. An orchestrator may publish
+// a node's name only after the node has started.
+func awaitDNS(ctx context.Context, address string, resolve func(context.Context, string) (string, error)) (string, error) {
+	for {
+		resolved, err := resolve(ctx, address)
+		if !errors.As(err, new(*net.DNSError)) {
+			return resolved, err
+		}
+		select {
+		case <-time.After(dnsRetryInterval):
+		case <-ctx.Done():
+			return "", err
+		}
+	}
 }
 
 // resolve converts host:port to ip:port. An empty host means all interfaces.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,7 +30,7 @@ import (
 // Start starts the cluster node, the services, and the HTTP and gRPC servers. It returns once the servers are
 // listening, which requires the control group but no data shard. serve, dev and the end-to-end tests all use it.
 func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
-	network, err := networkOf(ctx, s)
+	network, err := networkOf(ctx, s, with)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	if !s.Sandbox {
 		s.WarnBootstrapOnly(node.BootstrapInfo(), with.Log)
 	}
-	with.Attach(node)
+	with.Attach(operatorOf(node))
 	if err := errors.Join(with.Registry.Register(node.Collector()), with.Registry.Register(s.Certificates())); err != nil {
 		return nil, err
 	}
@@ -92,6 +93,10 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	return &Running{
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Handler: ports.httpServer.Handler, Shards: node.Ready, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
+		Retire: func(ctx context.Context) {
+			ports.draining.Store(true)
+			cluster.Retire(ctx, node)
+		},
 		ApplySettings: func(now Settings) {
 			node.Workers.Scheduler.SetShare(now.BulkShare)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
@@ -138,6 +143,7 @@ type ports struct {
 	tokens     access.Tokens
 	operator   http.Handler
 	served     chan error
+	draining   atomic.Bool // set during the drain period
 	// calls holds the API metrics. It is nested in the node's registry.
 	calls *prometheus.Registry
 	// accesses is the audit log.
@@ -225,6 +231,9 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 	}
 	if s.Access == AccessGateway && (s.CertDirectory == nil || !s.CertDirectory.ServesTLS()) {
 		handler = checkHostHeader(handler, s.isAllowedHost)
+	}
+	if s.DrainPeriod > 0 {
+		handler = closeConnectionsIf(&p.draining, handler)
 	}
 	p.httpServer = edge.Server(handler)
 	web, rpc := p.http, edge.Listener(p.grpc)

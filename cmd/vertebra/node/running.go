@@ -64,15 +64,20 @@ type Running struct {
 	CheckHealth func() error
 	// If set, Failed receives at most one fatal error.
 	Failed <-chan error
+	// Retire moves leaderships, leases and clients to other nodes while this one keeps serving, until ctx is done.
+	Retire func(ctx context.Context)
 	// Stop rejects new requests, waits for those in progress, and closes the logs and stores. ctx limits the wait for
 	// requests, and closeTimeout limits the rest.
 	Stop func(ctx context.Context) error
 }
 
 // RunNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
-// or the node fails.
+// or the node fails. A node that is ready when ctx ends keeps serving for s.DrainPeriod first.
 func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prepare func(context.Context, *Running, *AdminServer) error) (err error) {
 	defer func() { err = preventRestart(err) }()
+	stopRequested := ctx.Done()
+	ctx, detach, cancel := detachable(ctx, s.DrainPeriod > 0)
+	defer cancel()
 	const starting = "the node is starting"
 	ready := &readiness{}
 	ready.wait(starting)
@@ -85,6 +90,13 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 		return err
 	}
 	defer stopWithTimeout(&err, AdminStopTimeout, admin.Stop)
+	if s.Monitor != "" {
+		monitor, err := startMonitor(s.Monitor, monitorHandler(registry, ready.ready), log)
+		if err != nil {
+			return err
+		}
+		defer monitor.Close()
+	}
 	console := s.mountConsole(admin, registry)
 	node, err := p.StartNode(ctx, s, Deps{log, registry, ready.ready, admin.Cluster.Attach, ready.setDetail, admin.Address()})
 	if err != nil {
@@ -105,6 +117,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	if err := prepare(ctx, node, admin); err != nil {
 		return IgnoreIfCancelled(ctx, err)
 	}
+	drains := detach()
 	ready.setDetail("")
 	ready.setHealthCheck(node.CheckHealth)
 	ready.done(starting)
@@ -113,10 +126,15 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	}
 	log.Info("ready", "http", node.HTTPAddress, "grpc", node.GRPCAddress, "admin", admin.Address())
 	select {
-	case <-ctx.Done():
+	case <-stopRequested:
 		ready.wait("the node is stopping")
+		if drains {
+			log.Info("serving for the drain period before stopping", "period", s.DrainPeriod)
+			err = node.drain(ctx, s.DrainPeriod)
+		}
+		cancel()
 		log.Info("stopping")
-		return nil
+		return err
 	case err := <-node.Failed:
 		return nodeFailed(err)
 	}

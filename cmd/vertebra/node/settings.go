@@ -37,6 +37,10 @@ type Settings struct {
 	Peer   string `koanf:"peer"`
 	Gossip string `koanf:"gossip"`
 	Admin  string `koanf:"admin"`
+	// If set, Monitor is the listening address for probes and metrics. Unlike the others, it never uses TLS.
+	Monitor string `koanf:"monitor"`
+	// DrainPeriod is how long the node keeps serving after it is asked to stop.
+	DrainPeriod time.Duration `koanf:"drain-period"`
 	// If set, AdvertisePeer and AdvertiseGossip are the addresses that other nodes connect to, for example through NAT.
 	// AdvertiseGRPC is the equivalent for clients.
 	AdvertisePeer   string `koanf:"advertise-peer"`
@@ -199,6 +203,7 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	}
 	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)
+	f.Check(s.DrainPeriod >= 0 && s.DrainPeriod <= time.Hour, "drain-period", "%v is not between 0 and 1h", s.DrainPeriod)
 	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
 	for _, u := range s.PublicURLs {
 		f.Check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)
@@ -248,6 +253,9 @@ func (s *Settings) addresses() []cli.NamedAddress {
 	list := []cli.NamedAddress{{Name: "http", Value: s.HTTP}, {Name: "grpc", Value: s.GRPC}, {Name: "admin", Value: s.Admin}}
 	if !s.Sandbox {
 		list = append(list, cli.NamedAddress{Name: "peer", Value: s.Peer}, cli.NamedAddress{Name: "gossip", Value: s.Gossip})
+	}
+	if s.Monitor != "" {
+		list = append(list, cli.NamedAddress{Name: "monitor", Value: s.Monitor})
 	}
 	return list
 }

@@ -1,0 +1,107 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestDrainPeriodKeepsAnUnreadyNodeRunning(t *testing.T) {
+	ctx, signal := context.WithCancel(t.Context())
+	defer signal()
+	broken, failed, stopped := errors.New("broken"), make(chan error, 1), false
+	runner := Runner{StartNode: func(running context.Context, _ Settings, with Deps) (*Running, error) {
+		return &Running{
+			Failed: failed,
+			Shards: func(context.Context) error { return nil },
+			Retire: func(ctx context.Context) {
+				if with.Ready() == nil || running.Err() != nil || stopped {
+					t.Errorf("during the drain: readiness %v, context %v, stopped %v", with.Ready(), running.Err(), stopped)
+				}
+				failed <- broken // ends the drain period early
+				<-ctx.Done()
+			},
+			Stop: func(context.Context) error { stopped = true; return nil },
+		}, nil
+	}}
+	settings := Settings{Admin: "127.0.0.1:0", DrainPeriod: time.Hour, OnReady: signal}
+	prepare := func(context.Context, *Running, *AdminServer) error { return nil }
+	if err := runner.RunNode(ctx, settings, slog.New(slog.DiscardHandler), prepare); !errors.Is(err, broken) || !stopped {
+		t.Errorf("got %v, stopped %v; want the node's failure and a stopped node", err, stopped)
+	}
+}
+
+func TestDrainPeriodDoesNotDelayAStartingNode(t *testing.T) {
+	ctx, signal := context.WithCancel(t.Context())
+	defer signal()
+	runner := Runner{StartNode: func(starting context.Context, _ Settings, _ Deps) (*Running, error) {
+		signal()
+		<-starting.Done()
+		return nil, starting.Err()
+	}}
+	settings := Settings{Admin: "127.0.0.1:0", DrainPeriod: time.Hour}
+	if err := runner.RunNode(ctx, settings, slog.New(slog.DiscardHandler), nil); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDrainPeriodEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, began := Running{Retire: func(ctx context.Context) { <-ctx.Done() }}, time.Now()
+		if err := node.drain(t.Context(), time.Minute); err != nil || time.Since(began) != time.Minute {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestAwaitDNS(t *testing.T) {
+	unknown, malformed := &net.DNSError{IsNotFound: true}, errors.New("malformed")
+	for name, test := range map[string]struct {
+		failure, want error
+		failsFor      time.Duration
+	}{
+		"published late":  {unknown, nil, 30 * time.Second},
+		"never published": {unknown, unknown, time.Hour},
+		"not a DNS error": {malformed, malformed, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			began := time.Now()
+			got, err := awaitDNS(ctx, "n1:7946", func(context.Context, string) (string, error) {
+				if time.Since(began) < test.failsFor {
+					return "", test.failure
+				}
+				return "192.0.2.1:7946", nil
+			})
+			if !errors.Is(err, test.want) || err == nil && got != "192.0.2.1:7946" {
+				t.Errorf("%s: got %q, %v", name, got, err)
+			}
+		})
+	}
+}
+
+func TestMonitorServesOnlyProbesAndMetrics(t *testing.T) {
+	unready := errors.New("private reason")
+	for _, test := range []struct {
+		path  string
+		state error
+		want  int
+	}{
+		{"/livez", unready, 200}, {"/metrics", unready, 200}, {"/readyz", unready, 503}, {"/readyz", nil, 200},
+		{"/", nil, 404}, {"/debug/pprof/heap", nil, 404}, {"/cluster/v1/status", nil, 404},
+	} {
+		w := httptest.NewRecorder()
+		handler := monitorHandler(NewRegistry(), func() error { return test.state })
+		handler.ServeHTTP(w, httptest.NewRequest("GET", test.path, nil))
+		if w.Code != test.want || strings.Contains(w.Body.String(), unready.Error()) {
+			t.Errorf("%s: got %d %.80q, want %d", test.path, w.Code, w.Body, test.want)
+		}
+	}
+}
