@@ -54,6 +54,8 @@ const (
 	SummaryEvents Table = 22
 	// SummaryAlerts holds privacy alerts about a patient. Rest ends in the log index.
 	SummaryAlerts Table = 23
+	// ResearchErasures schedules the erasure of a patient's research-only Activities. Rest is empty.
+	ResearchErasures Table = 29
 	// Prescriptions holds each prescription with all its issues and its event log. Rest is the prescription ID without
 	// the check character.
 	Prescriptions Table = 30
@@ -66,6 +68,21 @@ const (
 	// PrescriptionUpdates holds status updates from pharmacies, including those for unknown prescriptions. Subject is
 	// the patient; Rest is the prescription's key and the update's ID.
 	PrescriptionUpdates Table = 33
+	// RegistrationTasks holds applications to a practice and record transfers, with history. Rest is the Task's ID. The
+	// record with an empty Rest changes whenever an application is added.
+	RegistrationTasks Table = 34
+	// RegistrationNotices holds the versions of a Task that are too large to deliver inline. Rest is the ID and version.
+	RegistrationNotices Table = 35
+	// Implants holds DeviceUseStatement resources, with history. Rest is the resource ID. The record with an empty Rest
+	// changes with each of them.
+	Implants Table = 36
+	// Results lists a patient's laboratory results. Rest is the result's ID, or "#" and the hash of its identifier. The
+	// version of the record with an empty Rest counts the results.
+	Results Table = 37
+	// ResultDocuments holds every version of a laboratory result's document. Rest is the ID and version.
+	ResultDocuments Table = 38
+	// InvitationPreferences holds the invitations that a patient declines, with history. Rest is empty.
+	InvitationPreferences Table = 39
 	// Subscriptions holds event subscriptions. Subject is the patient if the subscription names one, and otherwise a
 	// subject in the control group. Rest is the subscription ID.
 	Subscriptions Table = 40
@@ -292,10 +309,10 @@ const (
 // then only be deleted, so a new record sorts after every earlier one.
 func (t Table) IsQueue() bool { return t == Inboxes || t == HookQueues }
 
-// FeedsRecallIndex reports whether the table records medicines or vaccines given to a patient, and so feeds the recall index.
+// FeedsRecallIndex reports whether the table records products given to a patient, and so feeds the recall index.
 // Each node derives the documents for that index itself, so every change to such a record is added to the index queue.
 func (t Table) FeedsRecallIndex() bool {
-	return t == Immunisations || t == Prescriptions || t == Activities
+	return t == Immunisations || t == Prescriptions || t == Activities || t == Implants
 }
 
 // Key names a record. All records of a subject share a slot and therefore a shard.

@@ -59,6 +59,7 @@ func Sign(v *fhir.Value) int {
 // reference checks that the target of the reference element e exists.
 func (w *walker) reference(e *schema.Element, target string) {
 	switch id, isLocal := strings.CutPrefix(target, "#"); {
+	case w.rules.Incomplete:
 	case isLocal && id == "" && w.scope.isContained: // "#" refers to the container
 	case isLocal:
 		if id == "" || !w.scope.contained.has(id) {

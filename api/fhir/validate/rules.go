@@ -17,6 +17,8 @@ type Rules struct {
 	// Optional lists fields that FHIR makes mandatory and the service does not.
 	Optional []Field
 
+	// Incomplete accepts missing mandatory fields and references that lead nowhere.
+	Incomplete bool
 	// QuotedScalars accepts a boolean or an integer that is written as a string. A decimal must still be a number.
 	QuotedScalars bool
 	// EmptyStrings treats an empty string as absent.

@@ -170,7 +170,7 @@ func (w *walker) missing(t *schema.Type, v *fhir.Value, slots uint64) {
 		if e.Choice() != "" {
 			name = e.Choice() + "[x]"
 		}
-		if !selects(w.rules.Optional, t, name, v) {
+		if !w.rules.Incomplete && !selects(w.rules.Optional, t, name, v) {
 			w.report(name, true, "is missing")
 		}
 	}

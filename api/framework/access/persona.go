@@ -32,6 +32,12 @@ func application(name string, scopes ...string) Caller {
 	return Caller{Mode: Application, Application: name, Organisation: sandboxOrganisation, Scopes: scopes}
 }
 
+func hospitalApplication(name, scope string) Caller {
+	caller := application(name, scope)
+	caller.Organisation = "RR8"
+	return caller
+}
+
 // Personas lists the names that PersonaCaller accepts, for display. Upper-case parts are placeholders.
 func Personas() []string {
 	return []string{
@@ -39,6 +45,7 @@ func Personas() []string {
 		"patient-access", "patient-access:NHS-NUMBER", "application-restricted", "app", "privileged-application-restricted",
 		"app:dispensing", "app:auditor", "app:mns", "app:mns2", "app:publisher", "app:deid", "app:reid", "la:ORGANISATION", "nems:ORGANISATION",
 		"app:imms", "app:imms-flu", "app:registrar", "app:recall", "app:bulk", "app:bulk-dars", "app:bars:ORGANISATION",
+		"app:implants", "app:lab",
 		"app:proxies", "proxy:PROXY:PATIENT",
 	}
 }
@@ -101,6 +108,10 @@ func plainPersona(persona string) (Caller, bool) {
 		return application("sandbox-recall", "recall:read"), true
 	case "app:proxies":
 		return application("sandbox-proxies", "proxies:grant"), true
+	case "app:implants":
+		return hospitalApplication("sandbox-implants", "implants:record"), true
+	case "app:lab":
+		return hospitalApplication("sandbox-lab", "pathology:report"), true
 	case "app:registrar":
 		return application("sandbox-registrar", "deaths:register"), true
 	case "application-restricted", "app":
