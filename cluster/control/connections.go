@@ -82,7 +82,7 @@ var ErrDuplicateNode = errors.New("cluster: another process is this node")
 // could otherwise vote twice.
 func (g startup) onGossipEvent(e membership.Event) {
 	<-g.control.Connections.gossiping // events can arrive before Start returns
-	g.control.Host.Log.Info("gossip", "event", string(e.Kind), "node", e.Member.ID, "incarnation", e.Member.Incarnation)
+	g.control.Host.Log.Info("gossip", "event", string(e.Kind), "peer", e.Member.ID, "incarnation", e.Member.Incarnation)
 	if e.Kind == membership.Barred {
 		g.stopBarred(e.Member)
 	}
