@@ -63,7 +63,7 @@ type Config struct {
 	Profiles map[record.Table]*index.Profile
 	// RecallIndex configures the recall index, which finds the patients that received a product.
 	RecallIndex shard.RecallIndexing
-	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means a quarter.
+	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means 0.35.
 	BulkShare float64
 	// Cores is the number of cores that the node can use; 0 means GOMAXPROCS.
 	Cores int
@@ -104,7 +104,7 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// ReadLeases lets replicas serve linearizable reads locally, once it is enabled on all of a shard's nodes. Reads
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
-	// docs/operations/configure.md.
+	// docs/operations/cluster.md.
 	ReadLeases bool
 	// AutoLeases applies if ReadLeases is false. In a cluster of several data centres, a replica then takes a lease
 	// while its reads outweigh the shard's writes.
@@ -167,6 +167,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes
 	}
+	c.limits.NodeCacheBytes = int(min(max(c.CacheBytes/4, 32<<20), 1<<30))
 	if c.CopyBytesPerSecond == 0 {
 		c.CopyBytesPerSecond = defaultCopyBytesPerSecond
 	}

@@ -17,7 +17,7 @@ import (
 // this (lease_grants.go).
 //
 // Lease requests are piggybacked on requests for the visible index. Only replicas that are being read request one, so
-// writes never wait for an idle replica (lease_demand.go). docs/operations/configure.md states the assumptions about clocks.
+// writes never wait for an idle replica (lease_demand.go). docs/operations/cluster.md states the assumptions about clocks.
 
 const (
 	// HolderLeaseDuration is how long the holder uses a lease, counted from its request. The margin to LeaderLeaseDuration tolerates clock

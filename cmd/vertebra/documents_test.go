@@ -19,7 +19,7 @@ func documents(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
 	for _, pattern := range []string{
-		"../../README.md", "../../CONTRIBUTING.md", "../../docs/*.md", "../../docs/deploy/*.md", "../../docs/services/*.md",
+		"../../README.md", "../../CONTRIBUTING.md", "../../docs/*.md", "../../docs/*/*.md",
 	} {
 		names, err := filepath.Glob(pattern)
 		if err != nil || len(names) == 0 {

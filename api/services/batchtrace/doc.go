@@ -1,5 +1,5 @@
 // Package batchtrace finds the NHS numbers for a CSV file of patients. The file arrives in the mailbox X26HC037,
-// package matching matches each row, and the reply goes to the sender's mailbox. See docs/guides/matching.md.
+// package matching matches each row, and the reply goes to the sender's mailbox. See docs/services/batch-trace.md.
 //
 // The message's workflow selects the format. The original form has a header with a reference and a row count. The
 // current form has a line of column names, a different column order, and the date of GP registration.
