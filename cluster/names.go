@@ -65,6 +65,8 @@ type (
 type (
 	// Comparison reports the progress of a consistency check of one shard's replicas.
 	Comparison = control.Comparison
+	// Centres implements the operator commands for data centres and maintenance windows.
+	Centres = control.Centres
 	// BootstrapInfo holds the settings with which a cluster was bootstrapped.
 	BootstrapInfo = control.BootstrapInfo
 	// Network configures communication with the other nodes of a cluster.

@@ -161,7 +161,6 @@ func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
 			return m, err
 		}
 		err = changeRecord(&m, v, nodeKey(id), nodeChange(id, func(now placement.Node) (placement.Node, error) {
-			votes := slices.ContainsFunc(held.ReplicasOn(now.Server()), func(r placement.Replica) bool { return r.Shard != 0 || r.Role == placement.Voter })
 			switch {
 			case now.State == placement.Removed:
 				return now, nil
@@ -172,7 +171,7 @@ func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
 				return now, refuseState(now)
 			case now.State != placement.Draining && now.State != placement.Joining:
 				return now, refuse("node %s is %s: drain it first", now.ID, now.State)
-			case votes:
+			case holdsReplicas(held, now):
 				return now, refuse("node %s still holds replicas: wait until the status says that it is drained", now.ID)
 			}
 			now.State, now.Since = placement.Removed, g.control.Now()
@@ -184,6 +183,13 @@ func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
 		return m, err
 	})
 	return err
+}
+
+// holdsReplicas reports whether a node has a replica other than the learner of the control group that all nodes have.
+func holdsReplicas(p placement.Placement, n placement.Node) bool {
+	return slices.ContainsFunc(p.ReplicasOn(n.Server()), func(r placement.Replica) bool {
+		return r.Shard != 0 || r.Role == placement.Voter
+	})
 }
 
 // MoveReplica starts a move. If to is empty it only removes a replica, and if from is empty it only adds one. The

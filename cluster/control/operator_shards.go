@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -71,13 +70,7 @@ func (s Sizing) refuseSplits() error {
 	if e.Version >= shard.VersionSplits {
 		return nil
 	}
-	var older []string
-	for _, of := range e.Nodes {
-		if of.State != placement.Removed && e.NodeVersions[of.ID] < shard.VersionSplits {
-			older = append(older, of.ID)
-		}
-	}
-	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", strings.Join(older, ", "))
+	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", e.nodesBefore(shard.VersionSplits))
 }
 
 // SplitShard starts a split. The shard's leader completes it independently of this call and this node.

@@ -82,20 +82,29 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		return true, n.storeFirst(ctx)
 	}
 	nodes := n.nodes()
-	groups, settings, _ := n.gatherGroups(ctx, nodes)
+	groups, gathered, _ := n.gatherGroups(ctx, nodes)
 	p.recordPolls(nodes)
 	if err := p.storeLiveness(ctx); err != nil {
 		return false, err
 	}
+	// Take the states and the settings from one snapshot, or a new read-only data centre could be given votes.
+	state := n.Directory.Load()
+	settings := state.Settings
+	settings.Origins, settings.PinnedLeaders = gathered.Origins, gathered.PinnedLeaders
 	for i := range nodes {
-		if stored, known := n.Directory.Load().Node(nodes[i].ID); known {
-			nodes[i].State = stored.State
+		if stored, known := state.Node(nodes[i].ID); known {
+			nodes[i].State, nodes[i].Since = stored.State, stored.Since
 		}
 	}
 	changed, err := n.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+		earlier := now.Moves
 		now, changed := now.ObserveSlots(shardsOf(n.Table.Claims()))
 		for _, g := range groups {
 			next, differs := now.Observe(g, nodes)
+			now, changed = next, changed || differs
+		}
+		if state.Version >= shard.VersionDataCentres {
+			next, differs := now.WithVacancies(earlier, settings)
 			now, changed = next, changed || differs
 		}
 		now, turned := now.SwapMergeDirections(groups)

@@ -15,6 +15,13 @@ func (g Operator) Preview(intent placement.Intent) (placement.Forecast, error) {
 	var asked []placement.Move
 	var err error
 	switch at := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == intent.Node }); {
+	case intent.DataCentre != "" || intent.Verb == "maintenance":
+		next := *e
+		next.Nodes = nodes
+		if err := next.changeCentres(intent, g.control.Now()); err != nil {
+			return placement.Forecast{}, err
+		}
+		e = &next
 	case intent.Verb == "transfer":
 		_, err = e.voter(intent.Shard, intent.To)
 		return placement.Forecast{}, err

@@ -68,7 +68,7 @@ func MakeSoleNode(v *storage.View, log *storage.Log, self placement.Server, clus
 	now, failed := placement.DecodePlacement(places.Body)
 	err = errors.Join(err, failed)
 	now.Version++
-	now.Replicas, now.Leaders, now.Moves, now.Merges = nil, nil, nil, nil
+	now.Replicas, now.Leaders, now.Moves, now.Merges, now.Vacancies = nil, nil, nil, nil, nil
 	for _, was := range now.Shards {
 		if !slices.ContainsFunc(states, func(s *storage.Shard) bool { return placement.ShardID(s.ID()) == was.ID }) {
 			now.Retired = max(now.Retired, was.ID)
@@ -83,6 +83,7 @@ func MakeSoleNode(v *storage.View, log *storage.Log, self placement.Server, clus
 	for i := range now.Shards {
 		now.Replicas = append(now.Replicas, placement.Replica{Shard: now.Shards[i].ID, Server: self, Role: placement.Voter})
 	}
+	slices.SortFunc(now.Replicas, func(a, b placement.Replica) int { return int(a.Shard) - int(b.Shard) })
 	body, failed := placement.EncodePlacement(now)
 	put(placementKey(), places.Version, body, failed)
 	id, _, failed := v.Get(ClusterIDKey())

@@ -17,6 +17,17 @@ var ErrTooOld = errors.New("cluster: this build is older than the cluster")
 // Writes reports whether all nodes support a cluster version, so that its features may be used.
 func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >= version }
 
+// nodesBefore names the nodes that do not support a cluster version.
+func (e *ClusterState) nodesBefore(version int) string {
+	var older []string
+	for _, of := range e.Nodes {
+		if of.State != placement.Removed && e.NodeVersions[of.ID] < version {
+			older = append(older, of.ID)
+		}
+	}
+	return strings.Join(older, ", ")
+}
+
 // versionOf returns the highest cluster version that all nodes support, ignoring removed ones.
 func versionOf(nodes []placement.Node, knows map[string]int) int {
 	version := 0

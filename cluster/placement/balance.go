@@ -10,6 +10,9 @@ func (d *draft) spread() (change, bool) {
 			continue
 		}
 		for _, server := range d.serversWithRole(s.ID, Voter) {
+			if d.votersInCentre(s.ID, d.centre(server), server) == 0 {
+				continue // no data centre can have fewer
+			}
 			n, found := d.target(s, server)
 			if found && d.votersInCentre(s.ID, n.DataCentre, server) < d.votersInCentre(s.ID, d.centre(server), server) {
 				return change{shard: s.ID, add: n.Server(), as: Voter, remove: server, reason: "spread over data centres"}, true
@@ -26,9 +29,12 @@ type hop struct {
 }
 
 // rebalance returns the next move that shifts load from the fullest node to an emptier one. This may take a chain of moves:
-// given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. level returns the last
+// given nodes with 3, 2 and 1 replicas, the first may hold no shard that the last can accept. The result is the last
 // hop of the shortest chain. Each move shortens the remaining chain, so balancing terminates.
 func (d *draft) rebalance(role Role) (change, bool) {
+	if d.isLevel(role) {
+		return change{}, false
+	}
 	// hops[i] lists the possible moves away from node i.
 	hops := make([][]hop, len(d.nodes))
 	for _, s := range d.movable() {
@@ -62,6 +68,23 @@ func (d *draft) rebalance(role Role) (change, bool) {
 	return change{}, false
 }
 
+// isLevel reports whether no node is sufficiently emptier than another, in which case there is no chain to search for.
+func (d *draft) isLevel(role Role) bool {
+	for _, from := range d.nodes {
+		for _, to := range d.nodes {
+			if to.acceptsReplicas() && d.isReadOnlyCentre(to.DataCentre) == (role == Learner) && d.isEmptier(to, from, role) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// isEmptier reports whether a, after gaining a replica, would still be less full than b is now.
+func (d *draft) isEmptier(a, b Node, role Role) bool {
+	return (d.count[role][a.Server()]+1)*b.capacity() < d.count[role][b.Server()]*a.capacity()
+}
+
 // findChain searches breadth-first for a chain of moves from a node to a sufficiently emptier one, and returns the last
 // move.
 func (d *draft) findChain(from int, hops [][]hop, role Role) (change, bool) {
@@ -73,9 +96,7 @@ func (d *draft) findChain(from int, hops [][]hop, role Role) (change, bool) {
 			if seen[h.to] {
 				continue
 			}
-			// After gaining a replica, the target must still be less full than the source is now.
-			to := d.nodes[h.to]
-			if (d.count[role][to.Server()]+1)*full.capacity() < d.count[role][full.Server()]*to.capacity() {
+			if to := d.nodes[h.to]; d.isEmptier(to, full, role) {
 				return change{shard: h.shard, add: to.Server(), as: role, remove: d.nodes[at].Server(), reason: "balance"}, true
 			}
 			seen[h.to] = true

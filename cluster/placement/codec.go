@@ -46,6 +46,8 @@ type placementRecord struct {
 	Merges   []Merge       `json:"merges,omitempty"`
 	Formed   int           `json:"formed,omitempty"`
 	Retired  ShardID       `json:"retired,omitempty"`
+
+	Vacancies []Vacancy `json:"vacancies,omitempty"`
 }
 
 type nodeRecord struct {
@@ -61,7 +63,7 @@ type settingsRecord struct {
 // EncodePlacement returns the stored form of p. The encoding is deterministic.
 func EncodePlacement(p Placement) ([]byte, error) {
 	r := placementRecord{Format: format, Version: p.Version, NextMove: p.NextMove, Moves: p.Moves, Splits: p.Splits}
-	r.Merges, r.Formed, r.Retired = p.Merges, p.Formed, p.Retired
+	r.Merges, r.Formed, r.Retired, r.Vacancies = p.Merges, p.Formed, p.Retired, p.Vacancies
 	for _, s := range p.Shards {
 		shard := shardRecord{Shard: s, Leader: p.Leader(s.ID)}
 		for _, replica := range p.ReplicasOf(s.ID) {
@@ -84,6 +86,7 @@ func DecodePlacement(body []byte) (Placement, error) {
 		return Placement{}, err
 	}
 	p := Placement{Version: r.Version, NextMove: r.NextMove, Moves: r.Moves, Splits: r.Splits, Merges: r.Merges, Formed: r.Formed, Retired: r.Retired}
+	p.Vacancies = r.Vacancies
 	known := map[ShardID]bool{}
 	for _, s := range r.Shards {
 		if known[s.ID] || s.Low > s.High {

@@ -123,11 +123,11 @@ func (d *draft) node(server Server) (Node, bool) {
 	return d.nodes[i], true
 }
 
-// gone reports whether the server was removed, has been lost for the grace period, or was superseded by a new
+// gone reports whether the server was removed, is lost and due to be replaced, or was superseded by a new
 // incarnation.
 func (d *draft) gone(server Server) bool {
 	n, known := d.node(server)
-	return !known || n.State == Removed || n.State == Lost && d.now.Sub(n.Since) >= d.settings.Grace
+	return !known || n.State == Removed || n.State == Lost && !d.now.Before(d.settings.replaceAt(n))
 }
 
 func (d *draft) draining(server Server) bool {
@@ -180,8 +180,8 @@ func (d *draft) healthy(shard ShardID, but Server) bool {
 
 // votersInCentre counts the shard's voters in a data centre, excluding the server without.
 func (d *draft) votersInCentre(shard ShardID, centre string, without Server) (voters int) {
-	for _, server := range d.serversWithRole(shard, Voter) {
-		if server != without && d.centre(server) == centre {
+	for _, r := range d.replicas[shard] {
+		if r.Role == Voter && r.Server != without && d.centre(r.Server) == centre {
 			voters++
 		}
 	}

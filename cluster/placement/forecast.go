@@ -4,7 +4,8 @@ import "time"
 
 // Intent is a change that an operator wants to preview.
 type Intent struct {
-	// Verb is the command of `vertebra cluster`: add or drain for Node, move, transfer, split or merge for Shard.
+	// Verb is the command of `vertebra cluster`: add or drain for Node; add, drain or remove for DataCentre; move,
+	// transfer, split or merge for Shard; or maintenance.
 	Verb  string
 	Node  string
 	Shard ShardID
@@ -12,6 +13,11 @@ type Intent struct {
 	With ShardID
 	// From and To are nodes. A move has one of them or both, a transfer has To.
 	From, To string
+	// If set, DataCentre applies the change to all of its nodes. ReadOnly adds it as a read-only data centre.
+	DataCentre string
+	ReadOnly   bool
+	// Window is the length of a maintenance window. Zero closes the window.
+	Window time.Duration
 }
 
 // Forecast is the predicted result of planning, assuming that no node changes state.

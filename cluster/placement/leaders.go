@@ -17,7 +17,8 @@ func (d *draft) leaders(p Placement) []Leader {
 	led := make([]int, len(d.nodes))
 	for i, s := range d.shards {
 		near[i] = d.nearVoters(p, s.ID)
-		chosen[i] = slices.IndexFunc(d.nodes, func(n Node) bool { return n.ID == p.Leader(s.ID) })
+		preferred := p.Leader(s.ID)
+		chosen[i] = slices.IndexFunc(d.nodes, func(n Node) bool { return n.ID == preferred })
 		if !slices.Contains(near[i], chosen[i]) {
 			chosen[i] = -1
 			if len(near[i]) > 0 {
@@ -52,8 +53,9 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	}
 	may := map[int]float64{} // node index to its data centre's share of the shard's writes
 	best := 0.0
+	replicas, preferred := p.ReplicasOf(shard), p.Leader(shard)
 	for i, n := range d.nodes {
-		if n.acceptsReplicas() && !n.Load.Slow && n.Server() != leaving && slices.Contains(p.Replicas, Replica{shard, n.Server(), Voter}) {
+		if n.acceptsReplicas() && !n.Load.Slow && n.Server() != leaving && slices.Contains(replicas, Replica{shard, n.Server(), Voter}) {
 			if n.ID == d.settings.PinnedLeaders[shard] {
 				return []int{i}
 			}
@@ -66,7 +68,7 @@ func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
 	}
 	for i, n := range d.nodes {
 		margin := nearMargin
-		if n.ID == p.Leader(shard) {
+		if n.ID == preferred {
 			margin = stayMargin
 		}
 		if share, ok := may[i]; ok && best-share < margin {
@@ -125,12 +127,12 @@ func findLeaderChain(from int, near [][]int, chosen, led []int) (way map[int]int
 // HandOver returns the server to which g should transfer leadership: the preferred node, if it is a live, eligible
 // voter and is not already the leader.
 func (p Placement) HandOver(g Group, nodes []Node) (Server, bool) {
-	v := viewGroup(g, nodes)
-	if slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == p.Leader(g.Shard) && (n.Load.Slow || n.Load.ReadOnly) }) {
+	v, preferred := viewGroup(g, nodes), p.Leader(g.Shard)
+	if slices.ContainsFunc(nodes, func(n Node) bool { return n.ID == preferred && (n.Load.Slow || n.Load.ReadOnly) }) {
 		return Server{}, false
 	}
 	for _, r := range g.Servers {
-		if r.Server.Node == p.Leader(g.Shard) && r.Role == Voter && v.live[r.Server] {
+		if r.Server.Node == preferred && r.Role == Voter && v.live[r.Server] {
 			return r.Server, r.Server != g.Leader
 		}
 	}

@@ -285,12 +285,18 @@ func (p Placement) Observe(g Group, nodes []Node) (_ Placement, changed bool) {
 	if i < 0 || g.Index < p.Shards[i].Configured {
 		return p, false
 	}
+	var reported []Replica
+	for _, r := range g.Servers {
+		reported = append(reported, Replica{g.Shard, r.Server, r.Role})
+	}
+	slices.SortFunc(reported, compareReplicas)
+	if _, moving := p.MoveOf(g.Shard); !moving && !p.Shards[i].Unobserved() && slices.Equal(reported, p.ReplicasOf(g.Shard)) {
+		return p, false // the usual case, which must not cost a copy of the placement for each shard
+	}
 	next := p.clone()
 	next.Shards[i].Configured = g.Index
 	next.Replicas = slices.DeleteFunc(next.Replicas, func(r Replica) bool { return r.Shard == g.Shard })
-	for _, r := range g.Servers {
-		next.Replicas = append(next.Replicas, Replica{g.Shard, r.Server, r.Role})
-	}
+	next.Replicas = append(next.Replicas, reported...)
 	slices.SortFunc(next.Replicas, compareReplicas)
 	next.Moves = slices.DeleteFunc(next.Moves, func(m Move) bool {
 		return m.Shard == g.Shard && m.Next(g, nodes).Kind == Done

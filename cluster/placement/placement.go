@@ -58,6 +58,8 @@ type Placement struct {
 	Moves    []Move    // sorted by ID
 	Splits   []Split   // sorted by new shard
 	Merges   []Merge
+	// Vacancies lists the votes that abandoned moves removed without replacing them.
+	Vacancies []Vacancy
 	// Formed is the initial number of data shards, and Retired is the highest ID of an absorbed shard. Both may be 0
 	// until the first merge.
 	Formed  int
@@ -76,13 +78,13 @@ func (p Placement) Shard(id ShardID) (Shard, bool) {
 }
 
 // ReplicasOf lists the replicas of a shard, voters first.
-func (p Placement) ReplicasOf(id ShardID) (found []Replica) {
-	for _, r := range p.Replicas {
-		if r.Shard == id {
-			found = append(found, r)
-		}
+func (p Placement) ReplicasOf(id ShardID) []Replica {
+	first, _ := slices.BinarySearchFunc(p.Replicas, id, func(r Replica, id ShardID) int { return cmp.Compare(r.Shard, id) })
+	end := first
+	for end < len(p.Replicas) && p.Replicas[end].Shard == id {
+		end++
 	}
-	return found
+	return append([]Replica(nil), p.Replicas[first:end]...)
 }
 
 // ReplicasOn lists the replicas that a server has.
@@ -144,6 +146,8 @@ type Settings struct {
 	MovesPerNode int `json:"movesPerNode,omitempty"`
 	// Grace is how long a node may be lost before its replicas are replaced; 0 means ten minutes.
 	Grace time.Duration `json:"grace,omitempty"`
+	// If set, MaintenanceUntil is the end of a maintenance window, before which no lost node is replaced.
+	MaintenanceUntil time.Time `json:"maintenanceUntil,omitzero"`
 	// AutoSplit starts recommended splits automatically.
 	AutoSplit bool `json:"autoSplit,omitempty"`
 	// Origins holds each shard's recent write volume by data centre, in any unit that is consistent within the shard.
@@ -164,6 +168,15 @@ const (
 
 // Replicas returns the default number of voters per shard.
 func (s Settings) Replicas() int { return cmp.Or(s.Voters, DefaultVoters) }
+
+// replaceAt returns the time at which the replicas of a lost node are replaced.
+func (s Settings) replaceAt(lost Node) time.Time {
+	at := lost.Since.Add(cmp.Or(s.Grace, defaultGrace))
+	if at.Before(s.MaintenanceUntil) {
+		return s.MaintenanceUntil
+	}
+	return at
+}
 
 func (s Settings) withDefaults() Settings {
 	s.Voters = s.Replicas()

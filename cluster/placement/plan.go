@@ -155,7 +155,8 @@ func (d *draft) mayStillTake(m Move) bool {
 	case n.State == Draining:
 		return s.Everywhere && m.As == Learner
 	}
-	return n.State == Active || n.State == Lost && !d.gone(m.Add)
+	// A maintenance window does not prolong the wait, because the move may be a repair.
+	return n.State == Active || n.State == Lost && d.now.Sub(n.Since) < d.settings.Grace
 }
 
 // next returns the change with the highest priority.
@@ -282,6 +283,9 @@ func (d *draft) unmet() (blocked []Blocked) {
 			continue // a surplus voter needs no successor
 		}
 		for _, server := range voters {
+			if !d.gone(server) && !d.draining(server) {
+				continue
+			}
 			_, free := d.target(s, server)
 			switch {
 			case d.gone(server) && !free:

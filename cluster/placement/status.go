@@ -29,6 +29,10 @@ type Status struct {
 	Healthy bool `json:"healthy"`
 	// Settled means that no move, split or merge is in progress and no move is due.
 	Settled bool `json:"settled"`
+	// ReadOnlyCentres lists the data centres whose replicas do not vote.
+	ReadOnlyCentres []string `json:"readOnlyCentres,omitempty"`
+	// MaintenanceUntil is the end of the maintenance window, if one is open.
+	MaintenanceUntil time.Time `json:"maintenanceUntil,omitzero"`
 	// Backups is nil if the node does not report on backups.
 	Backups *Backups `json:"backups,omitempty"`
 }
@@ -85,6 +89,10 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 		// Scripts expect empty JSON arrays rather than null.
 		Blocked: append([]Blocked{}, d.Blocked...), Moves: []MoveStatus{},
 	}
+	s.ReadOnlyCentres = settings.ReadingCentres
+	if now.Before(settings.MaintenanceUntil) {
+		s.MaintenanceUntil = settings.MaintenanceUntil
+	}
 	leads := map[string]int{}
 	for _, shard := range p.Shards {
 		g := groupOf(p, groups, shard.ID)
@@ -101,7 +109,7 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	for _, n := range sortedNodes(nodes) {
 		node := NodeStatus{Node: n, Up: !n.Down, Leads: leads[n.ID], Busy: n.Load}
 		if n.State == Lost {
-			node.ReplaceAt = n.Since.Add(settings.withDefaults().Grace)
+			node.ReplaceAt = settings.replaceAt(n)
 		}
 		for _, r := range p.ReplicasOn(n.Server()) {
 			if r.Role == Voter {
@@ -169,6 +177,16 @@ func (s Status) Node(id string) (NodeStatus, bool) {
 		return NodeStatus{}, false
 	}
 	return s.Nodes[i], true
+}
+
+// DataCentres returns the sorted names of the data centres that have members or are read-only.
+func (s Status) DataCentres() []string {
+	names := slices.Clone(s.ReadOnlyCentres)
+	for _, n := range s.Members() {
+		names = append(names, n.DataCentre)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Shard returns a shard by its id.

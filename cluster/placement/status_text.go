@@ -83,7 +83,11 @@ func (s Status) Census() string {
 	for _, n := range nodes {
 		centres[n.DataCentre] = true
 	}
-	return fmt.Sprintf("%s in %s, %s, %s under way", count(len(nodes), "node"), count(len(centres), "data centre"), count(len(s.Shards), "shard"), count(len(s.Moves), "move"))
+	where := count(len(centres), "data centre")
+	if len(s.ReadOnlyCentres) > 0 {
+		where += " (read-only: " + strings.Join(s.ReadOnlyCentres, ", ") + ")"
+	}
+	return fmt.Sprintf("%s in %s, %s, %s under way", count(len(nodes), "node"), where, count(len(s.Shards), "shard"), count(len(s.Moves), "move"))
 }
 
 // NodesText formats a detailed table of the nodes.
