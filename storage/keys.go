@@ -167,6 +167,9 @@ func appendSubject(b []byte, subject record.Subject, table record.Table) []byte 
 	return appendPart(appendSlotTable(b, subject.Slot(), table), string(subject))
 }
 
+// setTable replaces the table in a record key, or in a prefix that includes the table.
+func setTable(key []byte, table record.Table) { key[recordHeaderLen-1] = byte(table) }
+
 // appendRecord appends the key of a record without its version.
 func appendRecord(b []byte, k record.Key) []byte {
 	return appendPart(appendSubject(b, k.Subject, k.Table), k.Rest)

@@ -27,7 +27,11 @@ type Position struct{ places []LogPosition }
 
 // With returns p advanced to at least place.
 func (p Position) With(place LogPosition) Position {
-	places := slices.Clone(p.places)
+	return Position{withPlace(slices.Clone(p.places), place)}
+}
+
+// withPlace is like Position.With, but modifies places. A search uses it to avoid a copy for every shard.
+func withPlace(places []LogPosition, place LogPosition) []LogPosition {
 	at, found := slices.BinarySearchFunc(places, place.Shard, func(q LogPosition, s ShardID) int { return int(q.Shard) - int(s) })
 	switch {
 	case !found:
@@ -35,13 +39,16 @@ func (p Position) With(place LogPosition) Position {
 	default:
 		places[at].Generation, places[at].Index = max(places[at].Generation, place.Generation), max(places[at].Index, place.Index)
 	}
-	return Position{places}
+	return places
 }
 
 // Join returns the least position that is at or after both p and q.
 func (p Position) Join(q Position) Position {
+	if !q.IsZero() {
+		p.places = slices.Clone(p.places)
+	}
 	for _, place := range q.places {
-		p = p.With(place)
+		p.places = withPlace(p.places, place)
 	}
 	return p
 }

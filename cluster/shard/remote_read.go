@@ -266,7 +266,7 @@ func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
 	}
 	defer view.Close()
-	b, err := bundleOf(view.Reading, subject, request)
+	b, err := bundleOf(view.State(), subject, request)
 	if err = view.readError(err); view.late {
 		err = ErrNoReplica
 	}
@@ -288,10 +288,10 @@ func AsNoReplica(err error) error {
 }
 
 // bundleOf collects a subject's records within the limits of bundleBytes and bundleRecordBytes.
-func bundleOf(from StateReader, subject record.Subject, request record.RequestID) (b bundle, err error) {
-	tables := make([]record.Table, record.LastTable)
-	for i := range tables {
-		tables[i] = record.Table(i + 1)
+func bundleOf(from *storage.View, subject record.Subject, request record.RequestID) (b bundle, err error) {
+	tables, err := from.CandidateTables(subject, record.LastTable)
+	if err != nil {
+		return b, err
 	}
 	if b, err = bundleOfTables(from, subject, tables); err != nil || request.IsZero() {
 		return b, err

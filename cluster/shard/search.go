@@ -361,7 +361,7 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 		if view.Bounds().MergeTarget != 0 {
 			return at, ErrMoved
 		}
-		at = at.With(place)
+		at.places = withPlace(at.places, place)
 	}
 	return at, nil
 }

@@ -151,42 +151,34 @@ func cover(shards []*Shard, failing map[string]bool) (parts []coverPart, left []
 			left = append(left, s)
 		}
 	}
-	for done := make([]bool, len(shards)); ; {
-		best, worth := "", 0.0
-		for i, at := range holders {
-			for _, candidate := range at {
-				if done[i] {
-					continue
-				}
-				if w := worthOf(candidate, holders, done); w > worth || w == worth && candidate.server < best {
-					best, worth = candidate.server, w
-				}
-			}
-		}
-		if best == "" {
-			return parts, left
-		}
+	for best := bestHolder(holders); best != ""; best = bestHolder(holders) {
 		p := coverPart{server: best}
 		for i, at := range holders {
-			if !done[i] && slices.ContainsFunc(at, func(c remoteReplica) bool { return c.server == best }) {
-				done[i] = true
+			if slices.ContainsFunc(at, func(c remoteReplica) bool { return c.server == best }) {
+				holders[i] = nil
 				p.shards = append(p.shards, shards[i])
 			}
 		}
 		parts = append(parts, p)
 	}
+	return parts, left
 }
 
-// worthOf returns the number of unassigned shards on a node divided by its round-trip time. The time is at least a
-// millisecond, below which processing dominates.
-func worthOf(at remoteReplica, holders [][]remoteReplica, done []bool) float64 {
-	held := 0
-	for i, others := range holders {
-		if !done[i] && slices.ContainsFunc(others, func(c remoteReplica) bool { return c.server == at.server }) {
-			held++
+// bestHolder returns the server with the most shards relative to its round-trip time, or "" if there are no holders.
+// The time counts as at least a millisecond, below which processing dominates.
+func bestHolder(holders [][]remoteReplica) (best string) {
+	worth := map[string]float64{}
+	for _, replicas := range holders {
+		for _, at := range replicas {
+			worth[at.server] += 1 / max(at.roundTrip.Seconds()*1000, 1)
 		}
 	}
-	return float64(held) / math.Max(at.roundTrip.Seconds()*1000, 1)
+	for server, w := range worth {
+		if w > worth[best] || w == worth[best] && server < best {
+			best = server
+		}
+	}
+	return best
 }
 
 // searchAt has a node search its part.
@@ -287,7 +279,7 @@ func decodeSearchResult(b []byte) (f SearchResult, err error) {
 	f.TooMany = c.Byte() == 1
 	f.Age = time.Duration(c.Varint())
 	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
-		f.Position = f.Position.With(LogPosition{ShardID(c.Uvarint()), uint32(c.Uvarint()), c.Uvarint()})
+		f.Position.places = withPlace(f.Position.places, LogPosition{ShardID(c.Uvarint()), uint32(c.Uvarint()), c.Uvarint()})
 	}
 	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
 		f.Matches = append(f.Matches, index.Match{Subject: string(c.Bytes()), Score: math.Float64frombits(c.Uvarint())})
