@@ -124,6 +124,7 @@ type Limits struct {
 	AppendEntries   int           // entries in one message to a follower and in one Apply; 64
 	CacheEntries    int           // recent entries kept in memory; 1024
 	CacheBytes      int           // size of that cache; 8 MiB
+	NodeCacheBytes  int           // if set, the size of those caches in all groups of a node; see ForGroups
 	SnapshotEntries uint64        // entries after which the log is compacted; 16384
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
 	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
@@ -134,6 +135,20 @@ type Limits struct {
 	ConfirmRounds   int           // leadership confirmation rounds in flight; 2
 	TransferWait    time.Duration // how long a proposal waits for a transfer of leadership to end; 2 s
 	RetryAfter      time.Duration // delay suggested by OverloadedError; 1 s
+}
+
+// The default and the smallest size of a group's cache of recent entries.
+const (
+	defaultCacheBytes = 8 << 20
+	minCacheBytes     = 128 << 10
+)
+
+// ForGroups returns the limits for one of n groups that share NodeCacheBytes.
+func (l Limits) ForGroups(n int) Limits {
+	if l.NodeCacheBytes > 0 {
+		setDefault(&l.CacheBytes, min(max(l.NodeCacheBytes/max(n, 1), minCacheBytes), defaultCacheBytes))
+	}
+	return l
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -212,7 +227,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.DeepQueue, 128)
 	setDefault(&l.AppendEntries, 64)
 	setDefault(&l.CacheEntries, 1024)
-	setDefault(&l.CacheBytes, 8<<20)
+	setDefault(&l.CacheBytes, defaultCacheBytes)
 	setDefault(&l.SnapshotEntries, 16384)
 	setDefault(&l.SnapshotBytes, 256<<20)
 	setDefault(&l.TrailingEntries, 4096)

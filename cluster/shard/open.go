@@ -47,6 +47,9 @@ func (r *Replica) Join(servers []raft.Server) error {
 		Observers:      h.Counts.observers(r.ID),
 		CanCompress:    func() bool { return h.Places.Version() >= VersionCompressed },
 	}
+	if table := r.Shard.table; table != nil {
+		config.Limits = h.Limits.ForGroups(len(table.Shards()))
+	}
 	if r.State.Bounds().Generation > 0 { // the log may predate a split and write another local replica's slots
 		config.InitialState = binary.AppendUvarint(nil, 1)
 	}

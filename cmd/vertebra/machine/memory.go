@@ -26,6 +26,8 @@ type Budget struct {
 	Total int64
 	// Cache is for the store's blocks and records. MemTable is the size of each of its four memtables.
 	Cache, MemTable int64
+	// Buffers limits the request bodies in memory, and separately the unread responses. Both are on the Go heap.
+	Buffers int64
 	// Go is the soft limit of the Go runtime.
 	Go int64
 }
@@ -56,7 +58,9 @@ func detectMemory(sources ...memlimit.Provider) int64 {
 // divide gives the cache a quarter of a small budget, and an eighth of a large one: the kernel caches the same blocks
 // in compressed form in whatever memory stays unused.
 func divide(total int64, storeOutsideHeap bool) Budget {
-	b := Budget{Total: total, Cache: max(min(total/4, 1<<30), total/8), MemTable: min(total/32, 64<<20), Go: total}
+	b := Budget{Total: total, Cache: max(min(total/4, 1<<30), total/8), MemTable: min(total/32, 64<<20)}
+	b.Buffers = min(max(total/8, 128<<20), 256<<20)
+	b.Go = total - total/8 // Go does not count the program's code or the mapped files of the search index
 	if storeOutsideHeap {
 		b.Go -= b.Cache + 4*b.MemTable + logMemTables
 	}

@@ -27,6 +27,9 @@ func TestDetectMemory(t *testing.T) {
 	}{
 		{"v2", v2, inV2, "pod/node/memory.max", limit, 8000, 900},
 		{"v2, limit on the parent", v2, inV2, "pod/memory.max", limit, 8000, 900},
+		{"v2, in a cgroup namespace", v2, "0::/\n", "memory.max", limit, 8000, 900},
+		{"v1, only the container is mounted", strings.Replace(v1, " / ", " /pod/node ", 1), inV1, "memory.limit_in_bytes", limit, 8000, 900},
+		{"v1 beside v2", v2 + v1, inV1 + inV2, "pod/node/memory.limit_in_bytes", limit, 8000, 900},
 		{"v2, unlimited", v2, inV2, "pod/node/memory.max", "max\n", 8000, 7200},
 		{"v1", v1, inV1, "pod/node/memory.limit_in_bytes", limit, 8000, 900},
 		{"v1, unlimited", v1, inV1, "pod/node/memory.limit_in_bytes", "9223372036854771712\n", 8000, 7200},
@@ -59,15 +62,15 @@ func TestDetectMemory(t *testing.T) {
 
 func TestDivide(t *testing.T) {
 	for _, want := range []Budget{
-		{Total: 256 * mib, Cache: 64 * mib, MemTable: 8 * mib, Go: 128 * mib},
-		{Total: 2048 * mib, Cache: 512 * mib, MemTable: 64 * mib, Go: 1248 * mib},
-		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Go: 4832 * mib},
-		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 64 * mib, Go: 57056 * mib},
+		{Total: 256 * mib, Cache: 64 * mib, MemTable: 8 * mib, Buffers: 128 * mib, Go: 96 * mib},
+		{Total: 2048 * mib, Cache: 512 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 992 * mib},
+		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 4064 * mib},
+		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 48864 * mib},
 	} {
 		if got := divide(want.Total, true); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
-		if got := divide(want.Total, false); got.Go != want.Total {
+		if got := divide(want.Total, false); got.Go != want.Total/8*7 {
 			t.Errorf("with the store on the heap, Go gets %d of %d bytes", got.Go, want.Total)
 		}
 	}

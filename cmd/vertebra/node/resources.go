@@ -19,6 +19,11 @@ type resources struct {
 	coreWait func() time.Duration
 }
 
+// limits returns the limits of the API server that depend on the memory budget.
+func (r resources) limits() edge.Limits {
+	return edge.Limits{BodiesBytes: int(r.memory.Buffers), TotalResponseBytes: int(r.memory.Buffers)}
+}
+
 // StartSole starts a node that has the process to itself, after configuring the Go runtime for it.
 func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	total, err := parseMemory(s.Memory)
