@@ -128,6 +128,21 @@ func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
 	return f.enter(ctx, fmt.Sprint("auto-split ", on))
 }
 
+func (f *fakeCluster) ChangeCentres(ctx context.Context, intent placement.Intent) error {
+	defer f.mu.Unlock()
+	call := fmt.Sprintf("%s dc=%s read-only=%v window=%v", intent.Verb, intent.DataCentre, intent.ReadOnly, intent.Window)
+	if err := f.enter(ctx, call); err != nil {
+		return err
+	}
+	states := map[string]placement.State{"add": placement.Active, "drain": placement.Draining, "remove": placement.Removed}
+	for i, n := range f.nodes {
+		if n.DataCentre == intent.DataCentre {
+			f.nodes[i].State = states[intent.Verb]
+		}
+	}
+	return nil
+}
+
 func (f *fakeCluster) SetReplicas(ctx context.Context, voters int, force bool) error {
 	defer f.mu.Unlock()
 	f.voters = voters

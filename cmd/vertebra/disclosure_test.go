@@ -82,6 +82,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster check":         "",
 		"cluster drain":         "!n9",
 		"cluster explain":       "",
+		"cluster maintenance":   "off",
 		"cluster merge":         "!8 9",
 		"cluster move":          "!1 --to n9",
 		"cluster nodes":         "",
@@ -109,6 +110,11 @@ func commandsTried(data, token, file string) map[string]string {
 		"mailbox list":          "",
 		"recover":               "--data " + data,
 		"version":               "",
+
+		"directory load":          "!--as epraccur " + file,
+		"directory system add":    "!" + file,
+		"directory system list":   "",
+		"directory system remove": "!200000000902",
 	}
 }
 

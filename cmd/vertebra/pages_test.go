@@ -282,7 +282,20 @@ func TestPagesOfASandbox(t *testing.T) {
 		}
 		v.open("", "seen", seen, "sure", " N1 ").sees(200, "has accepted your change", "n1 (dc1) drains")
 		v.open("nodes/n1").sees(200, "n1 in dc1 is draining", "Do not stop it now")
-		v.open("../change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
+		confirm := func(subject string) { v.open("", "seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", subject) }
+		v.open("../change?verb=remove&dc=dc1").sees(409, "still holds replicas")
+		v.open("change?verb=add&dc=dc1&role=read-only").sees(409, "as read-only", "still holds replicas")
+		v.open("change?verb=add&dc=dc1").sees(200, "vertebra cluster add --dc dc1 --wait")
+		confirm("dc1")
+		v.sees(200, "has accepted your change", "!n1 (dc1) drains")
+		v.open("change?verb=drain&dc=dc1").sees(409, "active node outside dc1")
+		v.open("change?verb=maintenance&window=4h").sees(200, "vertebra cluster maintenance 4h")
+		confirm("maintenance")
+		v.sees(200, "maintenance window is open").open("change").sees(200, "Open until", "Drain a data centre")
+		v.open("change?verb=maintenance&window=0s").sees(200, "vertebra cluster maintenance off")
+		confirm("maintenance")
+		v.sees(200, "!maintenance window is open")
+		v.open("change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
 		v.open("", split...).sees(200, "has accepted your change")

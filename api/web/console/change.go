@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"vertebra/api/web"
 	"vertebra/cluster/placement"
@@ -20,6 +21,8 @@ type changePage struct {
 	// Title describes the change, and Subject is the text that the operator must type to confirm it.
 	Title, Subject, Command string
 	Outlook                 placement.Forecast
+	// If set, Button replaces the verb on the button that confirms the change.
+	Button string
 	// Refusal is the reason why the change is impossible. Problem is the reason why a confirmation was rejected.
 	Refusal, Problem string
 	// Seen is a hash of the dry run, which ties a confirmation to the result that was shown.
@@ -35,11 +38,26 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	from, to := p.Intent.From, p.To
 	var target, line string
 	with, unpaired := strconv.ParseUint(r.FormValue("with"), 10, 16)
+	window, badWindow := time.ParseDuration(r.FormValue("window"))
 	body := map[string]any{}
-	switch node := p.Intent.Node; {
+	switch node, centre := p.Intent.Node, r.FormValue("dc"); {
 	case p.Verb == "":
 		answer(http.StatusOK)
 		return
+	case centre != "" && (p.Verb == "add" || p.Verb == "drain" || p.Verb == "remove"):
+		p.Title, p.Subject, p.DataCentre = web.Capital(p.Verb)+" the data centre "+centre, centre, centre
+		target, line = "dcs/"+url.PathEscape(centre), "--dc "+web.Quote(centre)
+		if p.ReadOnly = p.Verb == "add" && r.FormValue("role") == "read-only"; p.ReadOnly {
+			p.Title, line, body["readOnly"] = p.Title+" as read-only", line+" --read-only", true
+		}
+		line += " --wait"
+	case p.Verb == "maintenance" && badWindow == nil:
+		p.Subject, p.Window, body["duration"] = p.Verb, window, window.String()
+		p.Title, p.Button, line = "Close the maintenance window", "Close", "off"
+		if window != 0 {
+			line = r.FormValue("window")
+			p.Title, p.Button = "Open a maintenance window for "+line, "Open"
+		}
 	case p.Verb == "add" || p.Verb == "drain":
 		p.Title, p.Subject = web.Capital(p.Verb)+" "+node, node
 		target, line = "nodes/"+url.PathEscape(node), web.Quote(node)+" --wait"
@@ -86,7 +104,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		p.Problem = "Nothing was changed: the cluster has changed since the dry run. Review the new result and confirm again."
 		answer(http.StatusConflict)
 	default:
-		if done := c.call(r, "/cluster/v1/"+target+"/"+p.Verb, body, nil); !done.OK() {
+		if done := c.call(r, "/cluster/v1/"+strings.TrimPrefix(target+"/"+p.Verb, "/"), body, nil); !done.OK() {
 			c.notice(w, r, done.Status, "The cluster did not confirm the change", done.Reason())
 			return
 		}

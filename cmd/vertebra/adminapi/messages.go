@@ -71,7 +71,16 @@ type ComparisonLine struct {
 	End      bool               `json:"end,omitempty"`
 }
 
-// This file has the commands and handlers that change the number of shards and replicas.
+// CentreRequest is the body of the requests under /cluster/v1/dcs.
+type CentreRequest struct {
+	ReadOnly bool `json:"readOnly,omitempty"`
+}
+
+// MaintenanceRequest is the body of POST /cluster/v1/maintenance.
+type MaintenanceRequest struct {
+	// Duration is the length of the window from now, such as "2h". "0s" closes the window.
+	Duration string `json:"duration"`
+}
 
 // ReplicasRequest is the body of POST /cluster/v1/replicas.
 type ReplicasRequest struct {

@@ -34,7 +34,7 @@ func Command(p *cli.Program) *cobra.Command {
 	cmd := cli.Group("cluster", "Inspect a cluster and manage its nodes and shards",
 		c.statusCommand(), c.nodesCommand(), c.shardsCommand(), c.addCommand(), c.drainCommand(), c.removeCommand(),
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
-	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand())
+	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand(), c.maintenanceCommand())
 	cmd.Long = `Inspect a cluster and manage its nodes and shards.
 
 The commands work through any running node. If --admin or VERTEBRA_OPERATOR_ADMIN lists several
@@ -146,21 +146,34 @@ func (c *Session) shardsCommand() *cobra.Command {
 }
 
 func (c *Session) addCommand() *cobra.Command {
-	return c.withWait(&cobra.Command{
-		Use:   "add NODE",
-		Short: "Allow a joining node to receive replicas, or cancel a drain",
-		Args:  cobra.ExactArgs(1),
-	}, func(ctx context.Context, args []string) (Goal, error) {
+	var centre centreFlags
+	cmd := c.withWait(centre.addTo(&cobra.Command{
+		Use:   "add {NODE | --dc NAME}",
+		Short: "Allow a joining node or data centre to receive replicas, or cancel a drain",
+		Long: `Allow a joining node or data centre to receive replicas, or cancel a drain.
+
+With --read-only, the data centre receives one non-voting replica of every shard. Its nodes serve
+reads and forward writes. They must all be joining or drained, and the data centre stays
+read-only until it is removed.`,
+	}), func(ctx context.Context, args []string) (Goal, error) {
+		if len(args) == 0 {
+			return centreGoal(centre.name, "added", addGoal), c.postCentre(ctx, centre, "add")
+		}
 		return addGoal(args[0]), c.postNode(ctx, args[0], "add", struct{}{})
 	})
+	cmd.Flags().BoolVar(&centre.readOnly, "read-only", false, "give the data centre only non-voting replicas")
+	return cmd
 }
 
 func (c *Session) drainCommand() *cobra.Command {
-	return c.withWait(&cobra.Command{
-		Use:   "drain NODE",
-		Short: "Move all replicas off a node while it keeps serving",
-		Args:  cobra.ExactArgs(1),
-	}, func(ctx context.Context, args []string) (Goal, error) {
+	var centre centreFlags
+	return c.withWait(centre.addTo(&cobra.Command{
+		Use:   "drain {NODE | --dc NAME}",
+		Short: "Move all replicas off a node or data centre while it keeps serving",
+	}), func(ctx context.Context, args []string) (Goal, error) {
+		if len(args) == 0 {
+			return centreGoal(centre.name, "drained", drainGoal), c.postCentre(ctx, centre, "drain")
+		}
 		return drainGoal(args[0]), c.postNode(ctx, args[0], "drain", struct{}{})
 	})
 }
@@ -170,16 +183,19 @@ func (c *Session) removeCommand() *cobra.Command {
 		Lost  bool `json:"lost"`
 		Force bool `json:"force"`
 	}{}
-	cmd := c.withWait(&cobra.Command{
-		Use:   "remove NODE",
-		Short: "Remove a drained node, or a permanently failed one with --lost",
-		Long: `Remove a drained node, or a permanently failed one with --lost.
+	var centre centreFlags
+	cmd := c.withWait(centre.addTo(&cobra.Command{
+		Use:   "remove {NODE | --dc NAME}",
+		Short: "Remove a drained node or data centre, or a permanently failed node with --lost",
+		Long: `Remove a drained node or data centre, or a permanently failed node with --lost.
 
 --lost prints the remaining voters of each affected shard, and requires --force if any shard
 would lose its majority. Such a shard rejects writes until enough voters return, and data that
 only the lost nodes had is gone.`,
-		Args: cobra.ExactArgs(1),
-	}, func(ctx context.Context, args []string) (Goal, error) {
+	}), func(ctx context.Context, args []string) (Goal, error) {
+		if len(args) == 0 {
+			return centreGoal(centre.name, "removed", removeGoal), c.postCentre(ctx, centre, "remove")
+		}
 		if body.Lost {
 			// Show the consequences first, and require --force if a shard would lose its quorum.
 			s, err := c.Client.Status(ctx)
@@ -197,6 +213,8 @@ only the lost nodes had is gone.`,
 	})
 	cmd.Flags().BoolVar(&body.Lost, "lost", false, "the node is unreachable and will never return")
 	cmd.Flags().BoolVar(&body.Force, "force", false, "proceed even if a shard loses its majority")
+	cmd.MarkFlagsMutuallyExclusive("dc", "lost")
+	cmd.MarkFlagsMutuallyExclusive("dc", "force")
 	return cmd
 }
 

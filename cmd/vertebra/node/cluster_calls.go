@@ -38,6 +38,10 @@ import (
 //	POST /cluster/v1/shards/{id}/merge    {"with": 4}
 //	POST /cluster/v1/auto-split           {"on": true}
 //	POST /cluster/v1/replicas             {"replicas": 5, "force": false}
+//	POST /cluster/v1/dcs/{name}/add       {"readOnly": true}
+//	POST /cluster/v1/dcs/{name}/drain     {}
+//	POST /cluster/v1/dcs/{name}/remove    {}
+//	POST /cluster/v1/maintenance          {"duration": "2h"}   "0s" closes the window
 //	POST /cluster/v1/check                {}   streams one JSON line per comparison
 //
 // Errors have the form {"error", "code"} and status 400, 404, 409 or 503. The subject is sent in the body because
@@ -78,6 +82,10 @@ func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("POST /cluster/v1/shards/{id}/merge", c.call(mergeCall))
 	mux.Handle("POST /cluster/v1/auto-split", c.call(autoSplitCall))
 	mux.Handle("POST /cluster/v1/replicas", c.call(replicasCall))
+	mux.Handle("POST /cluster/v1/dcs/{name}/add", c.call(centreCall("add", "is added")))
+	mux.Handle("POST /cluster/v1/dcs/{name}/drain", c.call(centreCall("drain", "is draining")))
+	mux.Handle("POST /cluster/v1/dcs/{name}/remove", c.call(centreCall("remove", "is removed")))
+	mux.Handle("POST /cluster/v1/maintenance", c.call(maintenanceCall))
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
 }
 
@@ -312,6 +320,21 @@ func writeCallError(w http.ResponseWriter, err error) {
 // concurrent use, and return when their context is done. An invalid request fails with cluster.RefusedError,
 // cluster.ErrNoSuchNode or cluster.ErrNoSuchShard; other errors are temporary.
 type ClusterOperator interface {
+	nodeOperator
+	// ChangeCentres adds, drains or removes a data centre, or sets the maintenance window.
+	ChangeCentres(ctx context.Context, intent placement.Intent) error
+}
+
+// operatorOf returns the operator commands of a node.
+func operatorOf(n *cluster.Node) ClusterOperator {
+	return struct {
+		nodeOperator
+		cluster.Centres
+	}{n, cluster.Centres{Control: n.Control}}
+}
+
+// nodeOperator is the part of ClusterOperator that cluster.Node implements.
+type nodeOperator interface {
 	// Status returns this node's view of the cluster. It works without a quorum, which is when it is needed most.
 	Status(ctx context.Context) (placement.Status, error)
 	// Explain returns a subject's shard and the route that requests take to it from this node.

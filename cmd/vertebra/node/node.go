@@ -30,6 +30,10 @@ import (
 // Start starts the cluster node, the services, and the HTTP and gRPC servers. It returns once the servers are
 // listening, which requires the control group but no data shard. serve, dev and the end-to-end tests all use it.
 func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
+	if s.InternalPorts == nil {
+		s.InternalPorts = &InternalPorts{}
+	}
+	s.InternalPorts.add(with.admin)
 	network, err := networkOf(ctx, s, with)
 	if err != nil {
 		return nil, err
@@ -165,12 +169,12 @@ func (p *ports) open(s Settings, with Deps) error {
 	p.calls = prometheus.NewRegistry()
 	edge, err := p.services.Open(api.Config{
 		Cluster: over, Access: who, Random: random, Domains: domains,
-		Signatures: s.signatures(with.Registry),
-		Audiences:  audiences, Audit: p.accesses.log(), Quotas: p.quotas,
+		Signatures: s.signatures(with.Registry), Providers: s.providers(),
+		Audiences: audiences, Audit: p.accesses.log(), Quotas: p.quotas,
 		Public:  s.LinkURL != "" || len(s.PublicURLs) > 0,
 		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
 		Numbers: api.Numbers(random, s.Sandbox),
-		Metrics: p.calls, Log: with.Log, Tracer: p.tracer,
+		Metrics: p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(),
 	})
 	if err != nil {
 		return err
@@ -185,7 +189,7 @@ func (p *ports) open(s Settings, with Deps) error {
 		return err
 	}
 	if s.Sandbox {
-		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, services)
+		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, p.providerURL, services)
 	}
 	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready), p.operator, with, p.node.Now))
 }
@@ -226,6 +230,7 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 	if p.grpc, err = net.Listen("tcp", s.GRPC); err != nil {
 		return &cli.SettingError{Name: "grpc", Reason: err.Error()}
 	}
+	s.InternalPorts.add(p.grpc.Addr().String())
 	if s.Audiences != nil {
 		s.Audiences.add(p.http.Addr(), s.CertDirectory != nil && s.CertDirectory.ServesTLS())
 	}
