@@ -3,12 +3,16 @@ package faults
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"slices"
+	"time"
 
 	bulk "vertebra/api/load"
 	"vertebra/bench/call"
+	"vertebra/cluster/placement"
 )
 
 // Cluster is a cluster of real processes for benchmarks that bring their own clients. It is safe for concurrent use.
@@ -43,6 +47,21 @@ func (c *Cluster) Nodes() (places []NodeInfo) {
 		places = append(places, NodeInfo{ID: n.ID, DataCentre: n.DataCentre, HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Process: n.ProcessID()})
 	}
 	return places
+}
+
+// WaitForLeaders waits until every shard is led by its preferred node, so that no transfer disturbs a measurement.
+func (c *Cluster) WaitForLeaders(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	misplaced := func(s placement.ShardStatus) bool { return s.Leader != s.Preferred }
+	for {
+		if s, err := c.lab.Status(ctx); err == nil && s.Healthy && !slices.ContainsFunc(s.Shards, misplaced) {
+			return nil
+		}
+		if err := Sleep(ctx, 250*time.Millisecond); err != nil {
+			return fmt.Errorf("waiting for the leaders to settle: %w", err)
+		}
+	}
 }
 
 // Load bulk-loads patients and their records through the first node.

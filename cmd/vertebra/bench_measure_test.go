@@ -19,6 +19,7 @@ func TestScenarioUsageErrors(t *testing.T) {
 		"no data centres":       {[]string{"wan", "--nodes", "1"}, "--nodes"},
 		"a cut of the past":     {[]string{"wan", "--cut", "-1s"}, "--cut"},
 		"no binary there":       {[]string{"idle", "--binary", "testdata/nothing"}, "--binary"},
+		"too few to compare":    {[]string{"capacity", "--nodes", "3,2"}, "--nodes"},
 		"too many shards":       {[]string{"idle", "--shards", "1000"}, "--shards"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -57,7 +57,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
 	cmd.RunE = cli.WithSettings(p.Program, (*benchSettings).validate, p.runBench)
 	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
-		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand())
+		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand())
 	for _, one := range p.scenarios() {
 		cmd.AddCommand(p.scenarioCommand(one))
 	}

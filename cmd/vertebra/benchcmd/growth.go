@@ -82,11 +82,7 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
 	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
-	for _, name := range s.Workload {
-		mix, err := bench.LookupMix(name)
-		f.Check(err == nil && !mix.NeedsRecords() && !mix.NeedsMailbox(), "workload", "%q is not a demographics-only workload", name)
-		g.Mixes = append(g.Mixes, mix)
-	}
+	g.Mixes = demographicMixes(s.Workload, &f)
 	config, err := labConfig(s.Binary)
 	f.Check(err == nil, "binary", "%v", err)
 	config.Nodes, config.Shards, config.Replicas, config.Seed = s.Nodes, s.Shards, min(config.Replicas, s.Nodes), s.Seed
@@ -96,4 +92,14 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 		Load: bench.LoadSettings{Protocol: bench.HTTP, Clients: s.Clients, Seed: s.Seed, Uniform: true, Nonce: uint64(time.Now().UnixNano())},
 	}
 	return g, errors.Join(f...)
+}
+
+// demographicMixes looks up workloads that need no data but patients, and adds an error to f for any other name.
+func demographicMixes(names []string, f *cli.SettingErrors) (mixes []bench.Mix) {
+	for _, name := range names {
+		mix, err := bench.LookupMix(name)
+		f.Check(err == nil && !mix.NeedsRecords() && !mix.NeedsMailbox(), "workload", "%q is not a demographics-only workload", name)
+		mixes = append(mixes, mix)
+	}
+	return mixes
 }

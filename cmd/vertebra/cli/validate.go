@@ -22,8 +22,11 @@ func NotATime(name string) error {
 	return &SettingError{name, "is not a time such as 2026-11-20T12:00:00Z"}
 }
 
-// MaxNodes limits the number of bootstrap nodes and the number of voters per shard.
+// MaxNodes limits the number of voters per shard, and the nodes of a sandbox and of most benchmarks.
 const MaxNodes = 9
+
+// MaxBootstrapNodes limits the number of nodes that form a cluster. More can join afterwards.
+const MaxBootstrapNodes = 100
 
 // SettingErrors collects validation errors, so that they are reported together.
 type SettingErrors []error

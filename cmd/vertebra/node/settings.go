@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -65,6 +66,10 @@ type Settings struct {
 	PrescribersCA string `koanf:"prescribers-ca"`
 	// PrescribersCRL is the CRL file for prescriber certificates.
 	PrescribersCRL string `koanf:"prescribers-crl"`
+	// ProxyCA is the CA file for providers. ProxyCert and ProxyKey are the certificate that the retrieval proxy presents.
+	ProxyCA   string `koanf:"proxy-ca"`
+	ProxyCert string `koanf:"proxy-cert"`
+	ProxyKey  string `koanf:"proxy-key"`
 	// ElectionTimeout is the raft election timeout. Slow shared disks need about two seconds.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
 	// BulkShare is cluster.Config.BulkShare.
@@ -104,6 +109,10 @@ type Settings struct {
 	CertDirectory *certs.Directory `koanf:"-"`
 	// Prescribers is loaded from PrescribersCA, if that is set.
 	Prescribers *certs.Signers `koanf:"-"`
+	// ProxyTLS is loaded from ProxyCA, ProxyCert and ProxyKey.
+	ProxyTLS *tls.Config `koanf:"-"`
+	// InternalPorts is shared by the nodes of a sandbox.
+	InternalPorts *InternalPorts `koanf:"-"`
 	// Lab holds the fault injectors configured by WAN and LabDisk.
 	Lab Lab `koanf:"-"`
 	// If set, OnPeers receives the bound peer and gossip addresses. dev uses them for joins and restarts.
@@ -192,7 +201,8 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	f.Check(cli.ValidName(s.NodeID), "node-id", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.NodeID)
 	f.Check(cli.ValidName(s.DataCentre), "dc", "%q is not a name: lower-case letters, digits and dashes, 63 at most", s.DataCentre)
 	f.Check(s.Data != "", "data", "is required")
-	f.Check(s.BootstrapExpect >= 0 && s.BootstrapExpect <= cli.MaxNodes, "bootstrap-expect", "%d is not between 0 and %d", s.BootstrapExpect, cli.MaxNodes)
+	f.Check(s.BootstrapExpect >= 0 && s.BootstrapExpect <= cli.MaxBootstrapNodes, "bootstrap-expect",
+		"%d is not between 0 and %d", s.BootstrapExpect, cli.MaxBootstrapNodes)
 	f.Check(s.BootstrapExpect > 0 || len(s.Join) > 0, "join", "is required with --bootstrap-expect 0")
 	f.Check(s.Replicas >= 1 && s.Replicas <= cli.MaxNodes, "replicas", "%d is not between 1 and %d", s.Replicas, cli.MaxNodes)
 	for _, name := range s.ReadingCentres {
@@ -204,6 +214,7 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)
 	f.Check(s.DrainPeriod >= 0 && s.DrainPeriod <= time.Hour, "drain-period", "%v is not between 0 and 1h", s.DrainPeriod)
+	f.Check((s.ProxyCert == "") == (s.ProxyKey == ""), "proxy-cert", "must be set together with --proxy-key")
 	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
 	for _, u := range s.PublicURLs {
 		f.Check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)

@@ -199,7 +199,7 @@ func TestSettingsParsing(t *testing.T) {
 func TestServeNamesEveryFault(t *testing.T) {
 	_, err := newSettingsProgram().serveSettings(t,
 		"--node-id", "N 1", "--http", "8080", "--grpc", "0.0.0.0:9090", "--admin", "127.0.0.1:99999", "--peer", "example.com:1",
-		"--gossip", "127.0.0.1:7", "--shards", "0", "--replicas", "10", "--bootstrap-expect", "10", "--join", "n2",
+		"--gossip", "127.0.0.1:7", "--shards", "0", "--replicas", "10", "--bootstrap-expect", "101", "--join", "n2",
 		"--advertise-peer", "0.0.0.0:1", "--advertise-gossip", "n2", "--reading-dc", "The Moon", "--otlp", "collector", "--public-url", "leeds", "--election-timeout", "1ms", "--log-format", "xml", "--log-level", "loud", "--access", "loose")
 	if err == nil {
 		t.Fatal("taken")
