@@ -37,6 +37,10 @@ type FindRecipientsRequest struct {
 	Limit *string `protobuf:"bytes,5,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	// The value of next from the previous page.
 	After *string `protobuf:"bytes,6,opt,name=after,proto3,oneof" json:"after,omitempty"`
+	// The GTIN of an implant, instead of medicine.
+	Device *string `protobuf:"bytes,7,opt,name=device,proto3,oneof" json:"device,omitempty"`
+	// The serial number of an implant. It requires device.
+	Serial *string `protobuf:"bytes,8,opt,name=serial,proto3,oneof" json:"serial,omitempty"`
 	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -115,6 +119,20 @@ func (x *FindRecipientsRequest) GetAfter() string {
 	return ""
 }
 
+func (x *FindRecipientsRequest) GetDevice() string {
+	if x != nil && x.Device != nil {
+		return *x.Device
+	}
+	return ""
+}
+
+func (x *FindRecipientsRequest) GetSerial() string {
+	if x != nil && x.Serial != nil {
+		return *x.Serial
+	}
+	return ""
+}
+
 func (x *FindRecipientsRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -127,7 +145,8 @@ type SearchRecordRequest struct {
 	NhsNumber string                 `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
 	// The words to find. A record must contain all of them. Required.
 	Content *string `protobuf:"bytes,2,opt,name=content,json=_content,proto3,oneof" json:"content,omitempty"`
-	// A comma-separated subset of pointers, summary, vaccinations, prescriptions, referrals and activities.
+	// A comma-separated subset of pointers, summary, vaccinations, prescriptions, referrals, implants, results and
+	// activities.
 	Sections *string `protobuf:"bytes,3,opt,name=sections,proto3,oneof" json:"sections,omitempty"`
 	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
@@ -197,21 +216,25 @@ var File_vertebra_v1_recall_proto protoreflect.FileDescriptor
 
 const file_vertebra_v1_recall_proto_rawDesc = "" +
 	"\n" +
-	"\x18vertebra/v1/recall.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\x9e\x02\n" +
+	"\x18vertebra/v1/recall.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xee\x02\n" +
 	"\x15FindRecipientsRequest\x12\x15\n" +
 	"\x03lot\x18\x01 \x01(\tH\x00R\x03lot\x88\x01\x01\x12\x1f\n" +
 	"\bmedicine\x18\x02 \x01(\tH\x01R\bmedicine\x88\x01\x01\x12\x17\n" +
 	"\x04from\x18\x03 \x01(\tH\x02R\x04from\x88\x01\x01\x12\x13\n" +
 	"\x02to\x18\x04 \x01(\tH\x03R\x02to\x88\x01\x01\x12\x19\n" +
 	"\x05limit\x18\x05 \x01(\tH\x04R\x05limit\x88\x01\x01\x12\x19\n" +
-	"\x05after\x18\x06 \x01(\tH\x05R\x05after\x88\x01\x01\x120\n" +
+	"\x05after\x18\x06 \x01(\tH\x05R\x05after\x88\x01\x01\x12\x1b\n" +
+	"\x06device\x18\a \x01(\tH\x06R\x06device\x88\x01\x01\x12\x1b\n" +
+	"\x06serial\x18\b \x01(\tH\aR\x06serial\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x06\n" +
 	"\x04_lotB\v\n" +
 	"\t_medicineB\a\n" +
 	"\x05_fromB\x05\n" +
 	"\x03_toB\b\n" +
 	"\x06_limitB\b\n" +
-	"\x06_after\"\xc0\x01\n" +
+	"\x06_afterB\t\n" +
+	"\a_deviceB\t\n" +
+	"\a_serial\"\xc0\x01\n" +
 	"\x13SearchRecordRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x1e\n" +
