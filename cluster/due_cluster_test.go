@@ -31,7 +31,7 @@ func handOver(ctx context.Context, nodes []*Node, round int) {
 func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3, withAlarms, func(c *Config) { c.Shards = 4 })
-		const subjects, each = 60, 3
+		subjects, each := testenv.Size(12, 60), 3
 		ctx, stop := context.WithCancel(t.Context())
 		var moving sync.WaitGroup
 		moving.Go(func() {

@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -92,6 +93,7 @@ func archiveFiles(t *testing.T, location string) (files []string) {
 // Each object written after some point is corrupted in turn. The point in time that NewestIntact returns must restore,
 // and a restore of an earlier one must see every later change or report an omission.
 func TestRestoreAroundADamagedObject(t *testing.T) {
+	testenv.RequireLong(t)
 	simulate(t, func(t *testing.T) {
 		n, location := aloneWithPeople(t, 1, func(c *Config) { c.Shards = 1 }), t.TempDir()
 		wanted := backUpChange(t, n, location, "a", "restored")

@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.InMemory{M: m}) }
 
 func ExampleFold() {
 	fmt.Println(Fold("O’Brien-SMYTHE"), "|", Fold("ATTSÖN"))

@@ -8,5 +8,5 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.LimitRapidChecks()
-	m.Run()
+	testenv.InMemory{M: m}.Run()
 }

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	http.DefaultTransport = testTransport{tcp}
 	testenv.SetParallel(4)
 	debug.SetGCPercent(400) // as in a node
-	m.Run()
+	testenv.InMemory{M: m}.Run()
 }
 
 // bubbleHosts maps the host name of each server in a synctest bubble to the transport that reaches it.

@@ -24,10 +24,13 @@ func TestShortRun(t *testing.T) {
 		duration       time.Duration
 	}{
 		{"process", testenv.Size(2, 4), 0, testenv.Size(4*time.Second, 10*time.Second)},
-		{"split", 1, 0, testenv.Size(2*time.Second, 8*time.Second)},
-		{"merge", testenv.Size(2, 4), 20, testenv.Size(2*time.Second, 4*time.Second)},
+		{"split", 1, 0, 8 * time.Second},
+		{"merge", 4, 20, 4 * time.Second},
 	} {
 		t.Run(test.mix, func(t *testing.T) {
+			if test.mix != "process" {
+				testenv.RequireLong(t)
+			}
 			t.Parallel()
 			c := Default(binary.Path(t))
 			c.Mix, c.Shards, c.Writes, c.Duration = test.mix, test.shards, test.writes, test.duration
@@ -54,6 +57,7 @@ func TestShortRun(t *testing.T) {
 
 // A restarted node serves its available shards, even if another shard has lost its only voter.
 func TestANodeStartsBesideADeadShard(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	c := Default(binary.Path(t))
 	c.Shards, c.Replicas = 2, 1

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
 type outcome struct {
@@ -79,7 +81,7 @@ func TestBootstrapWithPacketLoss(t *testing.T) {
 
 func TestBootstrapWaitsForAllNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		for _, o := range found(t, newNetwork(), 3, []int{1, 2}, time.Hour) {
+		for _, o := range found(t, newNetwork(), 3, []int{1, 2}, testenv.Size(5*time.Minute, time.Hour)) {
 			if !errors.Is(o.err, context.DeadlineExceeded) {
 				t.Errorf("%s founded with %q: %v", o.by, o.list, o.err)
 			}
@@ -113,7 +115,7 @@ func TestBootstrapWarnsOfDifferentSettings(t *testing.T) {
 func TestExtraNodeDoesNotBootstrap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		lists := map[string]bool{}
-		for _, o := range found(t, newNetwork(), 3, []int{2, 3, 4, 1}, time.Hour) {
+		for _, o := range found(t, newNetwork(), 3, []int{2, 3, 4, 1}, testenv.Size(5*time.Minute, time.Hour)) {
 			if o.err == nil {
 				lists[o.list] = true
 			}

@@ -30,7 +30,7 @@ import (
 func TestMain(m *testing.M) {
 	testenv.SetParallel(6)
 	debug.SetGCPercent(400) // as in the program
-	goleak.VerifyTestMain(m,
+	goleak.VerifyTestMain(testenv.InMemory{M: m},
 		goleak.IgnoreTopFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreTopFunction("net/http.(*persistConn).writeLoop"),
 		goleak.Cleanup(func(status int) {
 			built.Remove()

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"vertebra/cluster/membership"
+	"vertebra/lab/testenv"
 	"vertebra/lab/wan"
 )
 
@@ -52,6 +53,7 @@ func seen(by *membership.Gossip, id string) membership.Member {
 
 // Round-trip times reflect the links, and a partitioned node is detected and later rejoins.
 func TestGossipOverLinks(t *testing.T) {
+	testenv.RequireLong(t)
 	// Memberlist leaves a probe that is under way to end by itself.
 	probe := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent(), probe)

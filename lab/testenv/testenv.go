@@ -18,6 +18,15 @@ func Long() bool {
 	return on && !testing.Short()
 }
 
+// RequireLong skips a campaign unless campaigns run at full size. Use it only if a smaller test of the same kind runs
+// by default.
+func RequireLong(t testing.TB) {
+	t.Helper()
+	if !Long() {
+		t.Skipf("a long campaign; set %s=1 to run it", longVariable)
+	}
+}
+
 // Size returns full if campaigns run at full size, and small otherwise.
 func Size[T any](small, full T) T {
 	if Long() {

@@ -10,11 +10,12 @@ import (
 
 // TestExports runs exports on three real nodes during writes, opt-outs and a kill.
 func TestExports(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	c := faults.Default(binary.Path(t))
 	c.Shards, c.Dir = 2, t.TempDir()
 	// The clients keep their rate however slow the nodes are, so high rates would overload a busy machine for ever.
-	run := ExportRun{People: testenv.Size(200, 1000), Writes: testenv.Size(50, 100), Reads: 20, Steady: time.Second}
+	run := ExportRun{People: 1000, Writes: 100, Reads: 20, Steady: time.Second}
 	r, err := Exports(t.Context(), c, run)
 	most := run.People * 85 / 100
 	if err != nil || len(r.Findings) > 0 || r.Resources < most || r.Released+r.OptedOut < most || r.ReadsBefore == 0 {

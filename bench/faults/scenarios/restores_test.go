@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"vertebra/bench/faults"
+	"vertebra/lab/testenv"
 )
 
 // TestRestores takes one backup of three real nodes under faults, and restores it twice.
 func TestRestores(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	c := faults.Default(binary.Path(t))
 	c.Shards, c.Dir = 2, t.TempDir()

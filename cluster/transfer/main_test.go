@@ -1,0 +1,9 @@
+package transfer
+
+import (
+	"testing"
+
+	"vertebra/lab/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.InMemory{M: m}.Run() }
