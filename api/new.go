@@ -40,6 +40,8 @@ type Config struct {
 	Quotas *quota.Ledger
 	// Signatures is the policy for prescription signatures.
 	Signatures Signatures
+	// Providers configures the retrieval proxy.
+	Providers Providers
 	// Audiences reports whether a URL is a valid audience for signed assertions. If it is nil, the node issues no
 	// tokens.
 	Audiences func(url string) bool

@@ -28,19 +28,29 @@ import (
 	systems "vertebra/api/services/events"
 	events "vertebra/api/services/events/operations"
 	"vertebra/api/services/immunisations"
+	"vertebra/api/services/implants"
+	"vertebra/api/services/invitations"
 	"vertebra/api/services/locator"
 	"vertebra/api/services/mailboxes"
 	messages "vertebra/api/services/mailboxes/operations"
+	"vertebra/api/services/newborn"
+	"vertebra/api/services/ods"
+	"vertebra/api/services/patientrecord"
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/preferences"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/api/services/prescriptions/operations"
+	"vertebra/api/services/proxies"
 	"vertebra/api/services/quality"
 	"vertebra/api/services/recall"
 	"vertebra/api/services/recordsearch"
 	"vertebra/api/services/referrals"
+	"vertebra/api/services/registration"
+	"vertebra/api/services/results"
+	"vertebra/api/services/retrieval"
 	"vertebra/api/services/safeguarding"
+	"vertebra/api/services/sds"
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
 	"vertebra/cluster"
@@ -68,14 +78,18 @@ func services(e *Edge) edge.Services {
 	recalls := recall.Config{Since: cluster.VersionBulk, Policy: policy, Sources: []recall.Source{
 		{Table: record.Immunisations, Type: "Immunization", Doses: immunisations.Administrations},
 		{Table: record.Prescriptions, Type: "MedicationDispense", Doses: operations.Administrations, Backfill: packs.Name},
+		{Table: record.Implants, Type: "DeviceUseStatement", Doses: implants.Administrations},
 	}}
 	exports := bulk.Config{
 		Since: cluster.VersionBulk,
 		Exported: []service.ExportSpec{
 			demographics.Exported(), pointers.Exported(), immunisations.ExportSpec(), message.ExportSpec(), referrals.Exported(),
+			newborn.ExportSpec(),
+			implants.ExportSpec(),
 		},
 		Policy:   policy,
 		OptedOut: preferences.OptedOut,
+		Invite:   invitations.Decide,
 		Domain: func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},
@@ -104,7 +118,10 @@ func services(e *Edge) edge.Services {
 			return e.mailboxes.Module()
 		}),
 		e.Mount(prescribing.New),
+		e.Mount(operations.NewForPatients),
+		e.Mount(proxies.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
+		e.Mount(newborn.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(recalls.New),
 		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
@@ -114,13 +131,39 @@ func services(e *Edge) edge.Services {
 			},
 		}}.New),
 		e.Mount(batchtrace.Config{Since: cluster.VersionMatching, Index: demographics.Index{}}.New),
-		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}}.New),
+		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}, Research: submissions.Research{
+			OptedOut: preferences.OptedOut, IsOptOut: preferences.IsOptOut,
+			Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionOwnRecords) },
+		}}.New),
 		e.Mount(referring.New),
 		e.Mount(quality.Config{Since: cluster.VersionQuality, Index: demographics.Index{}}.New),
 		e.Mount(exports.New),
+		e.Mount(registration.Config{
+			Since: cluster.VersionOwnRecords, Mailboxes: mailboxes.Receivers,
+			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
+		}.New),
+		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
+		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReporting),
+		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReading),
+		e.Mount(invitations.Config{Since: cluster.VersionOwnRecords}.New),
+		e.Mount(ods.Config{Since: cluster.VersionDirectory}.New),
+		e.Mount(sds.Config{
+			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,
+			CheckAddress: e.config.Providers.CheckSandboxAddress,
+		}.New),
+		e.Mount(retrieval.Config{
+			Backfill: pointers.URLBackfill(cluster.VersionDirectory), DocumentSubjects: pointers.DocumentSubjects,
+			PointerRule: pointers.ReadRule(), TLS: e.config.Providers.TLS, Dial: e.config.Providers.Dial,
+			CheckSandboxAddress: e.config.Providers.CheckSandboxAddress,
+		}.New),
 	)
-	// These two services read the records of those above.
-	all = append(all, e.Mount(recordsearch.Config{Sections: sectionsOf(all), Policy: policy}.New))
+	// These services read the records of those above.
+	all = append(all, e.Mount(recordsearch.Config{
+		Sections: sectionsOf(all), Activities: []service.ExportSpec{newborn.ExportSpec()}, Policy: policy,
+	}.New))
+	all = append(all, e.Mount(patientrecord.Config{
+		Since: cluster.VersionOwnRecords, Parts: recordPartsOf(all), Policy: policy, TokenPath: tokens.Path,
+	}.New))
 	return append(all, e.Mount(locator.Config{Kinds: kindsOf(all)}.New))
 }
 
@@ -128,7 +171,9 @@ func services(e *Edge) edge.Services {
 // resource type that is missing here.
 func VisibilityPolicy() visibility.Policy {
 	return visibility.NewPolicy(demographics.Visibility(), summaries.Visibility(), pointers.Visibility(), preferences.Visibility(),
-		message.Visibility(), immunisations.Visibility(), referrals.Visibility(), submissions.Visibility(), bulk.Visibility())
+		proxies.Visibility(),
+		message.Visibility(), immunisations.Visibility(), referrals.Visibility(), submissions.Visibility(), bulk.Visibility(),
+		registration.Visibility(), implants.Visibility(), results.Visibility())
 }
 
 // demographicsUnrouted mirrors the national API, whose gateway forwards certain paths to the service. An unknown
@@ -160,6 +205,16 @@ func sectionsOf(all edge.Services) (sections recordsearch.Sections) {
 		}
 	}
 	return sections
+}
+
+// recordPartsOf returns the parts of a patient's whole record.
+func recordPartsOf(all edge.Services) (parts []patientrecord.Part) {
+	for _, s := range all {
+		for _, part := range s.Hooks.RecordParts {
+			parts = append(parts, patientrecord.Part{RecordPart: part, AccessRule: s.Access.Policy.Rule(part.Operation)})
+		}
+	}
+	return parts
 }
 
 // OperatorCalls returns the admin endpoints of the services and the server.

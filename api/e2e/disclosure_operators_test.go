@@ -32,6 +32,9 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"GET /admin/v1/registrations":       "",
 		"POST /admin/v1/permissions":        `{"appId":"app","odsCode":"A83008","pointerTypes":["` + crisisPlan + `"]}`,
 		"POST /admin/v1/domains":            `{"domain":"dars-0002"}`,
+		"GET /admin/v1/card-keys":           "",
+		"POST /admin/v1/card-keys":          "",
+		"DELETE /admin/v1/card-keys":        "kid=" + w.idIn("PatientRecord/ReadCardKeys", `"kid":"`, `"`),
 		"GET /admin/v1/vaccine-types":       "",
 		"POST /admin/v1/vaccine-types":      `{"type":"VARICELLA","diseases":["38907003"]}`,
 		"POST /admin/v1/issuers":            `{"issuer":"https://example.org","provider":"cis2","keysUrl":"https://example.org/keys","audiences":["vertebra"]}`,
@@ -51,6 +54,11 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/events/resume":      `{}`,
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
+
+		"POST /admin/v1/directory/organisations": `[{"organisation":{"code":"RR8","primaryRole":"RO197"}}]`,
+		"POST /admin/v1/directory/systems":       `{"asid":"200000000902","ods":"RR8"}`,
+		"GET /admin/v1/directory/systems":        "",
+		"DELETE /admin/v1/directory/systems":     "asid=200000000902",
 	}
 }
 

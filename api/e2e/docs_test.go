@@ -14,7 +14,8 @@ func TestPlainRoutesAreDescribed(t *testing.T) {
 	for _, path := range []string{"/openapi.json", "/openapi3.json"} {
 		answer := httptest.NewRecorder()
 		api.Pages(nil, nil).ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
-		for service, tag := range map[string]string{"mailboxes": "Mailboxes", "bulk": "Bulk", "access": "Tokens"} {
+		for service, tag := range map[string]string{"mailboxes": "Mailboxes", "bulk": "Bulk", "access": "Tokens",
+			"organisations": "Organisations", "systems": "Systems", "retrieval": "Retrieval"} {
 			for _, line := range api.Rules()[service] {
 				if !strings.Contains(answer.Body.String(), `"`+tag+"_"+line.Operation+`"`) {
 					t.Errorf("%s does not have %s of %s", path, line.Operation, service)

@@ -24,12 +24,13 @@ import (
 var tableOf = map[string]string{
 	"Demographics": "demographics", "Summaries": "summaries", "PointerProducer": "pointers", "PointerConsumer": "pointers", "Preferences": "preferences",
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
-	"Locator": "locator", "AccessRecord": "audit",
+	"Locator": "locator", "AccessRecord": "audit", "Proxies": "proxies", "PatientPrescriptions": "patientprescriptions",
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
 	"Referrals":     "referrals",
 	"Quality":       "quality",
 	"Recall":        "recall",
+	"PatientRecord": "patientrecord",
 	"RecordSearch":  "recordsearch",
 }
 
@@ -71,7 +72,7 @@ func TestRulesNameEveryOperation(t *testing.T) {
 			if slices.ContainsFunc(table[:i], func(l access.Rule) bool { return l.Operation == line.Operation }) {
 				t.Errorf("%s has two lines", name)
 			}
-			if service != "mailboxes" && service != "bulk" && !unused[name] {
+			if !slices.Contains([]string{"mailboxes", "bulk", "organisations", "systems", "retrieval"}, service) && !unused[name] {
 				unused[name] = true
 			} else {
 				delete(unused, name)
@@ -143,7 +144,7 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(append(referralSamples(), bulkSamples()...), []sample{
+	return append(append(append(referralSamples(), proxySamples()...), bulkSamples()...), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},
@@ -164,6 +165,7 @@ func samples() []sample {
 		{"pointers", "SearchPointers", "GET", consumer + "?subject:identifier=" + system + self, "", "WAP", "", loc, "", ""},
 		{"pointers", "SearchPointersByBody", "POST", consumer + "/_search", "{}", "WAP", "", loc, "Content-Type: application/json", ""},
 		{"pointers", "CountPointers", "GET", consumer + "/_count?subject:identifier=" + system + self, "", "WAP", "", loc, "", ""},
+		{"retrieval", "OpenDocument", "GET", "/ssp/document", "", "W", "", loc, "", ""},
 		{"pointers", "ReadPointer", "GET", consumer + "/A83008-1", "", "WAP", "", loc, "", ""},
 		{"pointers", "CreatePointer", "POST", producer, "{}", "WAP", "", loc, "Content-Type: application/json", ""},
 		{"pointers", "UpsertPointer", "PUT", producer, "{}", "WAP", "", loc, "Content-Type: application/json", ""},
@@ -172,12 +174,12 @@ func samples() []sample {
 		{"pointers", "ReadOwnPointer", "GET", producer + "/A83008-1", "", "WAP", "", loc, "", ""},
 		{"pointers", "SearchOwnPointers", "GET", producer, "", "WAP", "", loc, "", ""},
 		{"pointers", "SearchOwnPointersByBody", "POST", producer + "/_search", "{}", "WAP", "", loc, "Content-Type: application/json", ""},
-		{"preferences", "FindConsent", "GET", optOut + "?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/" + self, "", "W", "", ndo, "", ""},
-		{"preferences", "ReadConsent", "GET", optOut + anID, "", "W", "", ndo, "", ""},
-		{"preferences", "ReadConsentHistory", "GET", optOut + anID + "/_history", "", "W", "", ndo, "", ""},
-		{"preferences", "ReadConsentVersion", "GET", optOut + anID + "/_history/1", "", "W", "", ndo, "", ""},
-		{"preferences", "CreateConsent", "POST", optOut, "{}", "W", "", ndo, "", ""},
-		{"preferences", "UpdateConsent", "PUT", optOut + anID, "{}", "W", "", ndo, "", ""},
+		{"preferences", "FindConsent", "GET", optOut + "?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/" + self, "", "WS", "", ndo, "", ""},
+		{"preferences", "ReadConsent", "GET", optOut + anID, "", "WS", "", ndo, "", ""},
+		{"preferences", "ReadConsentHistory", "GET", optOut + anID + "/_history", "", "WS", "", ndo, "", ""},
+		{"preferences", "ReadConsentVersion", "GET", optOut + anID + "/_history/1", "", "WS", "", ndo, "", ""},
+		{"preferences", "CreateConsent", "POST", optOut, "{}", "WS", "", ndo, "", ""},
+		{"preferences", "UpdateConsent", "PUT", optOut + anID, "{}", "WS", "", ndo, "", ""},
 		{"safeguarding", "StorePlan", "PUT", cpis + "/plans/" + self + "/LAC", "{}", "A", "cpis:local-authority", "", "", ""},
 		{"safeguarding", "FindPlans", "GET", cpis + "/CareTeam?patient=" + self + "&setting=ED&care=scheduled", "", "W", "", cp, "", ""},
 		{"deaths", "RegisterDeath", "POST", deathsPath, "{}", "AP", "deaths:register", "", "Content-Type: application/json", ""},
@@ -192,6 +194,16 @@ func samples() []sample {
 		{"quality", "ListIssues", "GET", qualityPath + "/issues?practice=A83008", "", "W", "", "data-quality", "", ""},
 		{"quality", "SummariseIssues", "GET", qualityPath + "/summary", "", "W", "", "data-quality", "", ""},
 		{"recall", "FindRecipients", "GET", recallPath + "?lot=1", "", "WAP", "recall:read", "", "", ""},
+		{"patientrecord", "ReadEverything", "GET", recordPath + self + "/$everything", "", "WS", "", "patient-record", "", ""},
+		{"patientrecord", "ReadEverything", "GET", recordPath + someone + "/$everything", "", "W", "", "patient-record", "", ""},
+		{"patientrecord", "ReadEverythingByBody", "POST", recordPath + self + "/$everything", "", "WS", "", "patient-record", "", ""},
+		{"patientrecord", "ReadEverythingByBody", "POST", recordPath + someone + "/$everything", "", "W", "", "patient-record", "", ""},
+		{"patientrecord", "ReadPatientSummary", "GET", recordPath + self + "/$summary", "", "WS", "", "patient-record", "", ""},
+		{"patientrecord", "ReadPatientSummary", "GET", recordPath + someone + "/$summary", "", "W", "", "patient-record", "", ""},
+		{"patientrecord", "ReadPatientSummaryByBody", "POST", recordPath + self + "/$summary", "", "WS", "", "patient-record", "", ""},
+		{"patientrecord", "ReadPatientSummaryByBody", "POST", recordPath + someone + "/$summary", "", "W", "", "patient-record", "", ""},
+		{"patientrecord", "IssueHealthCards", "POST", recordPath + self + "/$health-cards-issue", cardRequest, "WS", "", "patient-record", "", ""},
+		{"patientrecord", "IssueHealthCards", "POST", recordPath + someone + "/$health-cards-issue", cardRequest, "W", "", "patient-record", "", ""},
 		{"recordsearch", "SearchRecord", "GET", recordSearchPath + self + "?_content=a", "", "W", "record:search", "", "", ""},
 		{"deidentify", "Pseudonymise", "POST", "/de-id/v1/pseudonymise", `{"domain":"dars-0001","type":"nhs-number","values":["` + self + `"]}`, "WAP", "deid:pseudonymise:dars-0001", "", "Content-Type: application/json", ""},
 		{"deidentify", "Reidentify", "POST", "/de-id/v1/reidentify", `{"domain":"dars-0001","type":"nhs-number","values":[]}`, "WAP", "deid:reidentify:dars-0001", "", "Content-Type: application/json", ""},

@@ -20,8 +20,8 @@ func TestSharedCases(t *testing.T) {
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	args := []string{filepath.Join(cases, "run"), "--base", p.base()}
 	for _, name := range []string{
-		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3",
-		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
+		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "own-records",
+		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality", "retrieval-and-directory",
 	} {
 		args = append(args, filepath.Join(cases, name+".json"))
 	}
@@ -32,4 +32,8 @@ func TestSharedCases(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 	t.Log(last)
+	check := exec.Command(python, filepath.Join(cases, "retrieval-check"), "--base", p.base(), "--only", "record")
+	if out, err := check.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/clustercmd"
 	"vertebra/cmd/vertebra/datacmd"
+	"vertebra/cmd/vertebra/directorycmd"
 	"vertebra/cmd/vertebra/loadcmd"
 	"vertebra/cmd/vertebra/logs"
 	"vertebra/cmd/vertebra/machine"
@@ -89,6 +90,8 @@ func (a *application) rootCommand() *cobra.Command {
 		admincmd.MailboxCommand(p),
 		admincmd.EventsCommand(p),
 		admincmd.DeathsCommand(p),
+		admincmd.CardsCommand(p),
+		directorycmd.Command(p),
 		certscmd.Command(p),
 		cli.ManualCommand(),
 		cli.VersionCommand(p),

@@ -20,6 +20,9 @@ type Route struct {
 	Path string
 	// If set, Match selects the route's requests. Methods and Path then only describe it, and Admit checks the method.
 	Match func(*http.Request) bool
+	// OpenData omits the audit entry, for public data that concerns no patient. Anonymous clients could otherwise fill
+	// the audit log.
+	OpenData bool
 	// Streams exempts the operation from the request timeout, because its duration depends on the size of its bodies.
 	Streams bool
 	// Admit authenticates the caller and returns the handler. The caller is zero on a public route. A caller that is

@@ -24,9 +24,17 @@ type Seed struct {
 	Now           time.Time
 	// If set, CheckAddress returns an error for an address to which the sandbox must not send requests.
 	CheckAddress func(*url.URL) error
+	// ProviderURL is the address of the sandbox's own provider.
+	ProviderURL string
 	// Take strictly decodes a field, and leaves value unchanged if it is absent. A seed with a field that no service
 	// takes is rejected.
 	Take func(member string, value any) error
+}
+
+// WantsFixtures reports whether a field has the word "fixtures" in place of a list.
+func (s Seed) WantsFixtures(field string) bool {
+	var word string
+	return s.Take(field, &word) == nil && word == "fixtures"
 }
 
 // SeedOrganisation is an organisation of a seed.

@@ -34,7 +34,7 @@ var (
 	// ErrBodyTooLarge means that the request body exceeds its limit.
 	ErrBodyTooLarge = errors.New("api: request body over the limit")
 	// ErrNotUpgraded means that a node of the cluster does not support the service yet.
-	ErrNotUpgraded = errors.New("api: the service is unavailable until every node is upgraded")
+	ErrNotUpgraded = service.ErrNotUpgraded
 	// ErrBatchTooLarge means that a batch exceeds Limits.BatchOperations.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
 	// ErrAnswerTooLarge rejects an operation whose batch has reached the maximum response size.

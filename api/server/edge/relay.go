@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -56,14 +57,15 @@ func (r relay) Write(p []byte) (n int, err error) {
 	r.setDeadline(time.Now().Add(stalledTransfer))
 	defer r.setDeadline(time.Time{})
 	if len(p) > 0 {
-		if n, err = r.call.w.Write(p); err != nil {
-			return n, err
-		}
+		n, err = r.call.w.Write(p)
 	}
-	if err = r.call.control.Flush(); errors.Is(err, http.ErrNotSupported) {
-		err = nil
+	if err == nil {
+		err = r.call.control.Flush()
 	}
-	return n, err
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return n, context.Canceled // the client has disconnected or stalled, which is not an internal error
+	}
+	return n, nil
 }
 
 func (r relay) setDeadline(t time.Time) {

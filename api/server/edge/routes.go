@@ -47,7 +47,7 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx := r.Context()
 	route, err := c.route(ctx)
-	if s.edge.audit != nil {
+	if s.edge.audit != nil && !route.OpenData {
 		c.w = &auditingWriter{ResponseWriter: w, account: c.writeAudit, refusal: c.renderAuditFailure}
 	}
 	done := s.edge.metrics.begin(c.operation)

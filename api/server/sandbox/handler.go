@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"vertebra/api/fhir"
@@ -89,6 +90,9 @@ type Config struct {
 	Clock        Clock
 	Tokens       access.Tokens
 	Applications Applications
+	// If set, CheckAddress and ProviderURL supply the fields of service.Seed with those names.
+	CheckAddress func(*url.URL) error
+	ProviderURL  func() string
 	// Adult generates the seed entry of a synthetic adult with the given NHS number.
 	Adult func(number fhir.Number) []byte
 	// People returns up to n of the synthetic people.
@@ -119,7 +123,7 @@ func Handler(c Config) http.Handler {
 	handle("GET "+Prefix+"patients", c.People != nil, c.patients)
 	handle("POST "+Prefix+"fault", c.Fault != nil, c.fault)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { write(w, nil, errNoSuchCall) })
-	return mux
+	return withProvider(mux)
 }
 
 var (

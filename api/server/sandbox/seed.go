@@ -64,6 +64,9 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 		}
 		return decode("seed."+member, members[member], value)
 	}}
+	if seed.CheckAddress = c.CheckAddress; c.ProviderURL != nil {
+		seed.ProviderURL = c.ProviderURL()
+	}
 	if err := seed.Take("patients", &seed.Patients); err != nil {
 		return seed, nil, nil, err
 	}

@@ -76,7 +76,7 @@ func (l *Load) replace(tx *txn.Tx) (err error) {
 	}
 	a := old.attributes
 	a.category, a.kind = l.draft.category, l.draft.kind
-	tx.Put(record.Write{Key: old.record.Key, Attributes: a.encode(), Body: next.JSON()})
+	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
 	return nil
 }
 

@@ -116,10 +116,10 @@ func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err 
 	}
 	d := p.draft
 	a := attributes{attempt: attempt, created: p.begun, organisation: d.custodian, category: d.category, kind: d.kind}
-	tx.BlindWrite(record.Write{
+	tx.BlindWrite(a.write(record.Write{
 		Key: pointerKey(d.Person, id), Version: attempt.Version(),
-		Attributes: a.encode(), Body: d.withServerFields(id, p.begun, p.requester.KeepDates).JSON(),
-	})
+		Body: d.withServerFields(id, p.begun, p.requester.KeepDates).JSON(),
+	}))
 	return nil
 }
 

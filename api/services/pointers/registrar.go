@@ -41,9 +41,9 @@ func (Registrar) Add(tx *txn.Tx, p service.Pointer, now time.Time) error {
 		"content", fhir.Array(fhir.Object("attachment", fhir.Object("contentType", p.ContentType, "url", p.URL),
 			"format", fhir.Object("system", p.Format.System, "code", p.Format.Code))))
 	a := attributes{created: now, organisation: d.custodian, category: d.category, kind: d.kind}
-	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Attributes: a.encode(), Body: d.withServerFields(ID(p.ID), now, false).JSON()}
+	write := record.Write{Key: pointerKey(d.Person, ID(p.ID)), Version: a.attempt.Version(), Body: d.withServerFields(ID(p.ID), now, false).JSON()}
 	tx.Require(write.Key, 0)
-	tx.Put(write)
+	tx.Put(a.write(write))
 	return alias.Add(tx, ID(p.ID).name(), d.Person)
 }
 

@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -22,6 +23,7 @@ func NewProducer(env *service.Env) service.Module {
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}
 	m.Storage.Protections = map[record.Table]service.Protection{permissionTable.ID: service.NarrowAccess(narrowPermission)}
+	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
 	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
 	return m
 }

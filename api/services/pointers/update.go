@@ -100,7 +100,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 	a := old.attributes
 	a.category = u.draft.category
 	u.answer = updated.response(u.draft.ID)
-	tx.Put(record.Write{Key: old.record.Key, Attributes: a.encode(), Body: next.JSON()})
+	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
 	tx.SetOutcome(u.request, outcome(updated, u.person, u.draft.ID))
 	return nil
 }

@@ -79,7 +79,10 @@ func (f *Directory) verifier(name string, log *slog.Logger) (*clientVerifier, er
 }
 
 func (f *Directory) pair(name string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
-	certificateFile, keyFile := f.path(name+".pem"), f.path(name+".key")
+	return newPair(f.path(name+".pem"), f.path(name+".key"), log, check)
+}
+
+func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
 	return &pair{watched[*tls.Certificate]{
 		files: []string{certificateFile, keyFile}, retry: true, log: log,
 		read: func() (*tls.Certificate, error) {

@@ -58,7 +58,7 @@ func TestGatewayNodeRejectsDNSRebinding(t *testing.T) {
 
 // The sandbox API rejects cross-origin browser requests and accepts all others.
 func TestSandboxRejectsCrossOrigin(t *testing.T) {
-	handler := sandboxHandler(nil, nil, nil, nil, rand.Reader, Settings{}, http.NotFoundHandler())
+	handler := sandboxHandler(nil, nil, nil, nil, rand.Reader, Settings{}, nil, http.NotFoundHandler())
 	for _, call := range []string{"seed", "token", "clock", "applications", "fault"} {
 		for _, c := range []struct {
 			headers map[string]string

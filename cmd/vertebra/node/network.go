@@ -36,7 +36,10 @@ func networkOf(ctx context.Context, s Settings, with Deps) (*cluster.Network, er
 		Join: s.Join, Expect: s.BootstrapExpect, HTTP: s.HTTP, GRPC: cmp.Or(s.AdvertiseGRPC, s.GRPC),
 	}
 	if s.OnPeers != nil {
-		n.OnGossip = func(gossip string) { s.OnPeers(peer.Addr().String(), gossip) }
+		n.OnGossip = func(gossip string) {
+			s.InternalPorts.add(peer.Addr().String(), gossip)
+			s.OnPeers(peer.Addr().String(), gossip)
+		}
 	}
 	err = s.addGossip(ctx, n, with)
 	if err == nil && s.CertDirectory != nil {

@@ -23,7 +23,8 @@ import (
 )
 
 // sandboxHandler adds the sandbox API in front of the services. It is installed only by dev, never by serve.
-func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.Subject, txn.Func) sandbox.Rule, tokens access.Tokens, random io.Reader, s Settings, services http.Handler) http.Handler {
+func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.Subject, txn.Func) sandbox.Rule, tokens access.Tokens, random io.Reader, s Settings,
+	providerURL func() string, services http.Handler) http.Handler {
 	generator := people.New(s.Seed)
 	if s.Access == AccessStrict {
 		tokens = nil // in strict mode, only /oauth2/token issues tokens
@@ -32,6 +33,8 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.S
 		Cluster: over, NewRule: newRule, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
 		Applications: sandboxRecords{over},
 		Remember:     sandboxRecords{over}.remember,
+		CheckAddress: s.InternalPorts.checkProvider,
+		ProviderURL:  providerURL,
 		Fault:        s.Fault,
 		Adult:        func(number fhir.Number) []byte { return generator.Adult(number).AppendLine(nil) },
 		People: func(ctx context.Context, n int) ([]sandbox.Person, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -127,12 +128,13 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 	}
 	defer file.Close()
 	defer file.Note(f.runner.Stderr)
-	return fill(ctx, f.runner, file.Source, into)
+	return fill(ctx, f.runner, file.Source, into, f.runner.Stderr)
 }
 
 // seedFixtures gives a new sandbox the mailboxes, systems and permissions that the examples use.
 func seedFixtures(ctx context.Context, address string) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(`{"seed":{"mailboxes":"fixtures"}}`))
+	const seed = `{"seed":{"mailboxes":"fixtures","directory":"fixtures","systems":"fixtures"}}`
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(seed))
 	if err != nil {
 		return err
 	}
@@ -174,7 +176,11 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 		others := func(i int, line []byte) []byte { return all(had+i, line) }
 		_ = out.CloseWithError(loadcmd.WritePeople(ctx, out, others, s.Patients-had))
 	}()
-	err := fill(ctx, p, loadcmd.Source{Reader: people, Name: "synthetic patients", Size: -1}, into)
+	report := io.Discard // the banner has the number of patients
+	if s.LevelVar != nil && s.LevelVar.Level() <= slog.LevelInfo {
+		report = p.Stderr
+	}
+	err := fill(ctx, p, loadcmd.Source{Reader: people, Name: "synthetic patients", Size: -1}, into, report)
 	_ = people.Close()
 	<-done
 	if err != nil || s.TemporaryData {
@@ -183,11 +189,12 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 	return os.WriteFile(note, fmt.Appendln(nil, s.Patients, s.Seed), 0o600)
 }
 
-func fill(ctx context.Context, p *node.Runner, from loadcmd.Source, into loadcmd.Settings) error {
+// fill loads patients, and writes a summary to report.
+func fill(ctx context.Context, p *node.Runner, from loadcmd.Source, into loadcmd.Settings, report io.Writer) error {
 	summary, err := loadcmd.LoadPeople(ctx, &p.Program, from, into)
 	if err != nil {
 		return fmt.Errorf("%s: stopped after line %d: %w", from.Name, summary.Line, err)
 	}
-	fmt.Fprintf(p.Stderr, "%s: %s\n", from.Name, loadcmd.SummaryLine(summary))
+	fmt.Fprintf(report, "%s: %s\n", from.Name, loadcmd.SummaryLine(summary))
 	return nil
 }

@@ -94,7 +94,7 @@ func NewFleet(p *node.Runner, s node.Settings, log *slog.Logger) (f *fleet, err 
 		}
 		f.Network = node.NewLabNetwork(f.file)
 	}
-	s.Audiences = &node.Audiences{}
+	s.Audiences, s.InternalPorts = &node.Audiences{}, &node.InternalPorts{}
 	for k := range s.Nodes {
 		n := &fleetNode{disk: labdisk.New(nil, time.Sleep)}
 		if n.settings, err = nodeOf(s, k); err != nil {

@@ -56,6 +56,9 @@ file.`,
 	flags.StringSlice("reading-dc", nil, "data centre that holds only non-voting replicas; repeatable")
 	flags.String("certs", "", "directory of certificates for TLS between nodes and to clients")
 	flags.String("prescribers-ca", "", "CA file for verifying prescriber certificates (default accept any certificate)")
+	flags.String("proxy-ca", "", "CA file for verifying the providers that the retrieval proxy calls (default the system's CAs)")
+	flags.String("proxy-cert", "", "client certificate file that the retrieval proxy presents to providers (default none)")
+	flags.String("proxy-key", "", "private key file of --proxy-cert")
 	flags.String("prescribers-crl", "", "revocation list (CRL) file for prescriber certificates (default none)")
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
@@ -87,6 +90,9 @@ func runServe(ctx context.Context, p *node.Runner, s node.Settings, log *slog.Lo
 			return err
 		}
 		keys = s.CertDirectory.GossipStamp()
+	}
+	if s.ProxyTLS, err = certs.ProxyClient(s.ProxyCA, s.ProxyCert, s.ProxyKey, log); err != nil {
+		return fmt.Errorf("certificates of the retrieval proxy: %w", err)
 	}
 	if s.Prescribers, err = s.OpenPrescribers(log); err != nil {
 		return err
@@ -123,9 +129,9 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String(cli.KeyFileFlag, "", cli.KeyFileUsage)
 	flags.String(cli.KeyCommandFlag, "", cli.KeyCommandUsage)
 	flags.Bool("encrypt-existing", false, "encrypt an existing unencrypted data directory in the background")
-	other := node.AccessGateway
+	other, logLevel := node.AccessGateway, "info"
 	if access == node.AccessSandbox {
-		other = node.AccessStrict
+		other, logLevel = node.AccessStrict, "warn" // routine logs would bury the banner
 	}
 	flags.String("access", access, "authentication mode: "+access+" or "+other)
 	flags.String("link-url", "", "base URL for links in responses (default the first --public-url, or the listening address)")
@@ -140,7 +146,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its local copy of audit entries after replicating them")
 	flags.String("otlp", "", "host:port of an OpenTelemetry collector for traces; TLS unless it is on loopback (default no traces)")
 	flags.String("log-format", "text", "text or json")
-	flags.String("log-level", "info", "debug, info, warn or error")
+	flags.String("log-level", logLevel, "debug, info, warn or error")
 }
 
 // NodeSettings loads and validates the settings of dev or serve. An invalid setting is a usage error.

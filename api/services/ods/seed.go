@@ -1,0 +1,83 @@
+package ods
+
+import (
+	"context"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"vertebra/api/framework/directory"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+)
+
+// fixtures are the fictitious organisations of the sandbox's examples.
+var fixtures = []directory.Details{
+	{Code: "A83008", Name: "ASHMERE HEALTH CENTRE", PrimaryRole: directory.RoleCostCentre, OtherRole: directory.RolePractice},
+	{Code: "Y12345", Name: "LARKSPUR SURGERY", PrimaryRole: directory.RoleCostCentre, OtherRole: directory.RolePractice},
+	{Code: "RR8", Name: "ASHMERE HOSPITALS NHS TRUST", PrimaryRole: directory.RoleTrust},
+	{Code: "VNE51", Name: "MARKET STREET PHARMACY", PrimaryRole: directory.RolePharmacy},
+}
+
+// seedDirectory handles seed.directory, which is a list of files or the word "fixtures".
+func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
+	today := directory.Day(seed.Now)
+	if seed.WantsFixtures("directory") {
+		return func(ctx context.Context, update service.UpdateFunc) error {
+			return update(ctx, directory.Subject, func(tx *txn.Tx) error { return addFixtures(tx, today) })
+		}, nil
+	}
+	var files []struct {
+		File string `json:"file"`
+		CSV  string `json:"csv"`
+	}
+	if err := seed.Take("directory", &files); err != nil {
+		return nil, err
+	}
+	var rows []directory.Row
+	for i, file := range files {
+		format, err := directory.FormatOf(file.File)
+		if err != nil {
+			return nil, &service.SeedError{Field: fmt.Sprintf("seed.directory[%d].file", i), Reason: err.Error()}
+		}
+		rows = append(rows, validRows(format, file.CSV)...)
+	}
+	return func(ctx context.Context, update service.UpdateFunc) error {
+		for batch := range slices.Chunk(rows, directory.MaxLoadRows) {
+			if _, err := store(ctx, update, batch, today); err != nil {
+				return service.SeedAt("seed.directory", err)
+			}
+		}
+		return nil
+	}, nil
+}
+
+// validRows parses a file in its published form, and skips bad rows.
+func validRows(format directory.Format, text string) (rows []directory.Row) {
+	reader := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff")))
+	reader.FieldsPerRecord = format.Columns
+	for {
+		cells, err := reader.Read()
+		if err == io.EOF {
+			return rows
+		}
+		if row, invalid := format.Parse(cells); err == nil && invalid == nil {
+			rows = append(rows, row)
+		}
+	}
+}
+
+// addFixtures stores the fixtures whose codes are not in use.
+func addFixtures(tx *txn.Tx, today string) error {
+	var rows []directory.Row
+	for _, d := range fixtures {
+		if tx.Version(directory.OrganisationKey(d.Code)) == 0 {
+			d.Town, d.Postcode, d.Opened = "ASHMERE", "ZZ99 4QT", "1998-04-01"
+			rows = append(rows, directory.Row{Organisation: d})
+		}
+	}
+	_, err := apply(tx, rows, today)
+	return err
+}

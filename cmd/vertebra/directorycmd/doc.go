@@ -1,0 +1,2 @@
+// Package directorycmd implements "vertebra directory", which loads the public ODS files and registers systems.
+package directorycmd

@@ -1,0 +1,124 @@
+package directorycmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api/framework/directory"
+	"vertebra/api/server/registry"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/textfile"
+)
+
+const systemsPath = "directory/systems"
+
+// systems holds the commands of "directory system".
+type systems struct{ *adminapi.Operator }
+
+func systemCommand(o *adminapi.Operator) *cobra.Command {
+	s := systems{o}
+	return cli.Group("system", "Register the systems that use the retrieval proxy",
+		cli.Command("add FILE", "Register or replace the systems in a JSON list; - reads standard input", cobra.ExactArgs(1), s.add),
+		cli.Command("list", "Print all systems as a JSON list", cobra.NoArgs, s.list),
+		cli.Command("remove ASID", "Remove a system", cobra.ExactArgs(1), s.remove))
+}
+
+func (s systems) add(ctx context.Context, args []string) error {
+	in, err := open(args[0], s.Stdin)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	list, err := readSystems(in)
+	if err != nil {
+		return fmt.Errorf("%s: %w", args[0], err)
+	}
+	client, err := s.Dial(adminapi.ServicesPrefix)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for i, system := range list {
+		if err := client.Call(ctx, http.MethodPost, systemsPath, system, &struct{}{}); err != nil {
+			return fmt.Errorf("%s: stopped after %d of %d systems: %w", args[0], i, len(list), adminapi.Usage(err))
+		}
+	}
+	_, err = fmt.Fprintf(s.Stdout, "%s: %d registered\n", args[0], len(list))
+	return err
+}
+
+// readSystems reads a JSON list of systems, or a single system.
+func readSystems(in io.Reader) (list []directory.System, err error) {
+	decoded, err := textfile.NewReader(in)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(decoded, maxFileBytes))
+	if err != nil {
+		return nil, err
+	}
+	var into any = &list
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		list = make([]directory.System, 1)
+		into = &list[0]
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(into); err != nil {
+		return nil, fmt.Errorf("not a JSON list of systems: %w", textfile.Explain(text, err))
+	}
+	if decoder.More() {
+		return nil, errors.New("the file has several JSON values: put the systems in one list")
+	}
+	return list, nil
+}
+
+// list also prints the ASIDs of "vertebra access org add", as systems without interactions.
+func (s systems) list(ctx context.Context, _ []string) error {
+	client, err := s.Dial(adminapi.ServicesPrefix)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var registered registry.Registrations
+	if err := client.Call(ctx, http.MethodGet, "registrations", nil, &registered); err != nil {
+		return err
+	}
+	byASID := map[string]directory.System{}
+	for _, o := range registered.Organisations {
+		for _, asid := range o.ASIDs {
+			byASID[asid] = directory.System{ASID: asid, ODS: o.ODS}
+		}
+	}
+	for after, more := "", true; more; {
+		var page []directory.System
+		if err := client.Call(ctx, http.MethodGet, systemsPath+"?after="+after, nil, &page); err != nil {
+			return err
+		}
+		for _, system := range page {
+			byASID[system.ASID], after = system, system.ASID
+		}
+		more = len(page) > 0
+	}
+	list := slices.AppendSeq([]directory.System{}, maps.Values(byASID))
+	slices.SortFunc(list, func(a, b directory.System) int { return cmp.Compare(a.ASID, b.ASID) })
+	encoder := json.NewEncoder(s.Stdout)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(list)
+}
+
+func (s systems) remove(ctx context.Context, args []string) error {
+	return s.Call(ctx, http.MethodDelete, systemsPath+"?asid="+url.QueryEscape(args[0]), nil, &struct{}{})
+}
