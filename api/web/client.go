@@ -56,13 +56,9 @@ type Response struct {
 func (c Client) Do(r Request) (answer Response) {
 	ctx, cancel := context.WithTimeout(c.Browser.Context(), callTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, r.Method, r.Target, strings.NewReader(r.Body))
+	request, err := c.newRequest(ctx, r)
 	if err != nil {
 		return Response{Status: http.StatusBadRequest}
-	}
-	request.Host, request.RemoteAddr, request.TLS = c.Browser.Host, c.Browser.RemoteAddr, c.Browser.TLS
-	for name, value := range c.headers(r) {
-		request.Header.Set(name, value)
 	}
 	answer = Response{Header: http.Header{}, Curl: c.Curl(r)}
 	began := time.Now()
@@ -75,6 +71,18 @@ func (c Client) Do(r Request) (answer Response) {
 	}()
 	c.Handler.ServeHTTP(recorder{&answer}, request)
 	return answer
+}
+
+func (c Client) newRequest(ctx context.Context, r Request) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(ctx, r.Method, r.Target, strings.NewReader(r.Body))
+	if err != nil {
+		return nil, err
+	}
+	request.Host, request.RemoteAddr, request.TLS = c.Browser.Host, c.Browser.RemoteAddr, c.Browser.TLS
+	for name, value := range c.headers(r) {
+		request.Header.Set(name, value)
+	}
+	return request, nil
 }
 
 // DoAll sends requests concurrently, and returns the responses in the same order.

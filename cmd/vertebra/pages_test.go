@@ -181,6 +181,13 @@ func TestPagesOfASandbox(t *testing.T) {
 		find(t, strings.Repeat("a ", 200)).sees(400, "more than 200 characters")
 	})
 
+	t.Run("a document", func(t *testing.T) {
+		v := find(t, "9995000008").sees(200, "Practice LARKSPUR SURGERY (Y12345)", "Held by ASHMERE HOSPITALS NHS TRUST (RR8)")
+		link := v.all(`href="(/records/document/[^"]*)"`)[0]
+		v.open(link).sees(200, "Signs that I am becoming unwell")
+		find(t, "9995000008").open(link).sees(404, "This link is no longer valid")
+	})
+
 	t.Run("a record", func(t *testing.T) {
 		v := find(t, "999 500 0008").sees(200, "OKAFOR, Margaret Adaeze (Mrs)", "Needs an interpreter: Igbo", "Ask first", "!Penicillin",
 			"Now: Ready for a pharmacy", "7B41D0-A83008-0C9E3B", "Mental health crisis plan", "Seasonal influenza vaccination 04-Nov-2025 FX127")

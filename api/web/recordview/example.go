@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"embed"
+	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -14,6 +15,15 @@ var exampleFiles embed.FS
 
 // exampleNumber is the NHS number in those files.
 const exampleNumber = "9995000008"
+
+// sampleTrust holds the example's care plan. No persona works there, so trustHeaders name its system as a gateway would.
+const sampleTrust = "RR8"
+
+var trustHeaders = map[string]string{
+	"NHSD-Correlation-Id":      "example",
+	"NHSD-Client-RP-Details":   `{"developer.app.name":"sandbox","developer.app.id":"sandbox"}`,
+	"NHSD-Connection-Metadata": `{"nrl.ods-code":"` + sampleTrust + `","nrl.app-id":"sandbox","nrl.permissions":["allow-all-pointer-types"]}`,
+}
 
 // exampleSteps creates a patient with data in every panel. Other synthetic patients have only demographics.
 var exampleSteps = []struct{ file, persona, target string }{
@@ -42,9 +52,15 @@ func (v *view) example(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		body, _ := exampleFiles.ReadFile("example/" + step.file + ".json") // embedded
-		answer := v.client(r, caller).Do(web.Request{Method: http.MethodPost, Target: step.target,
+		client := v.client(r, caller)
+		request := web.Request{Method: http.MethodPost, Target: step.target,
 			Body:   strings.ReplaceAll(string(body), "{{today}}", v.Now().UTC().Format(time.DateOnly)),
-			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation}})
+			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation}}
+		if step.file == "pointer" {
+			request.Body = strings.ReplaceAll(request.Body, "{{provider}}", sampleProvider(client))
+			maps.Copy(request.Header, trustHeaders)
+		}
+		answer := client.Do(request)
 		if !answer.OK() {
 			v.notice(w, r, answer.Status, web.Notice{Heading: "The example’s " + step.file + " could not be created", Text: answer.Reason(), Calls: []web.Response{answer}})
 			return

@@ -77,13 +77,16 @@ func (p prescription) Medicines() string {
 // pointer describes a record that is held elsewhere.
 type pointer struct {
 	Type, Description, Custodian, Date string
-	// Addresses are shown as text: a record is fetched with the credentials of a clinical system, not by a browser.
+	custodianCode                      string
+	// Addresses are never links. Documents has each of them with the link that opens it through the retrieval proxy.
 	Addresses []string
+	Documents []web.Link
 }
 
 func readPointer(reference gjson.Result) pointer {
 	return pointer{
-		Type: web.Concept(reference.Get("type")), Description: reference.Get("description").Str, Custodian: web.Organisation(reference.Get("custodian")),
+		custodianCode: reference.Get("custodian.identifier.value").Str,
+		Type:          web.Concept(reference.Get("type")), Description: reference.Get("description").Str, Custodian: web.Organisation(reference.Get("custodian")),
 		Date: cmp.Or(reference.Get("content.0.attachment.creation").Str, reference.Get("date").Str), Addresses: web.Texts(reference.Get("content.#.attachment.url")),
 	}
 }
@@ -123,7 +126,7 @@ type visit struct {
 
 // readAccesses fetches the access record. The API rejects a period with too many accesses, so it tries shorter ones in
 // turn.
-func readAccesses(client web.Client, subject string, now time.Time) (a accesses) {
+func readAccesses(client web.Client, names organisationNames, subject string, now time.Time) (a accesses) {
 	var answer web.Response
 	for _, period := range []struct {
 		words  string
@@ -143,7 +146,11 @@ func readAccesses(client web.Client, subject string, now time.Time) (a accesses)
 				callers = []string{"You"}
 				break
 			}
-			callers = append(callers, web.Organisation(agent.Get("who")))
+			caller := web.Organisation(agent.Get("who"))
+			if strings.HasSuffix(agent.Get("who.identifier.system").Str, "ods-organization-code") {
+				caller = names.of(caller)
+			}
+			callers = append(callers, caller)
 		}
 		v := visit{Caller: web.Join(", ", callers...), When: web.Date(event.Get("recorded").Str), Refused: event.Get("outcome").Str == "4"}
 		i := slices.IndexFunc(a.Items, func(o visit) bool { return o.Caller == v.Caller && o.When == v.When && o.Refused == v.Refused })

@@ -26,8 +26,10 @@ const (
 // personPage is the body of the page "person".
 type personPage struct {
 	web.Patient
-	Read   []web.Response
-	Alerts []string
+	Read    []web.Response
+	Alerts  []string
+	Details []web.Fact
+	names   organisationNames
 	// Own is set if the user is the patient.
 	Own, Sandbox bool
 	Console      string
@@ -39,6 +41,7 @@ type personPage struct {
 	Vaccinations  panel[vaccination]
 	Referrals     panel[referral]
 	Issues        panel[string]
+	Newborn       newbornPanel
 	Accesses      accesses
 	Timeline      []timelineEntry
 	operatorPanels
@@ -102,12 +105,13 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	}
 	p := personPage{Patient: web.Patient{Result: gjson.ParseBytes(read.Body), Now: v.Now()}, Read: []web.Response{read},
 		Own: s.Patient, Sandbox: v.Access == Sandbox, Console: v.Console}
+	p.names = organisationNames{client, map[string]string{}}
 	p.Alerts = alerts(p.Patient, asked)
 	// Skip requests that are certain to be denied, because they would appear in the audit log. For a restricted
 	// patient, also skip data in which a pharmacy or clinic could reveal the location.
 	switch subject := numberSystem + p.Number(); {
 	case p.Own:
-		p.Accesses = readAccesses(client, numberSystem+asked, v.Now())
+		p.Accesses = readAccesses(client, p.names, numberSystem+asked, v.Now())
 		if !p.Restricted() {
 			p.Vaccinations = panelOf(client.Do(findVaccinations(subject)), "Immunization", readVaccination)
 			p.Referrals, p.Issues = ownReferrals(client, subject), readIssues(client.Do(findIssues(p.Number())))
@@ -131,6 +135,9 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		}
 		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
+	p.nameOrganisations()
+	p.linkDocuments(s)
+	p.Newborn = readNewbornResults(client, p.Patient)
 	p.Read, p.Timeline = append(p.Read, p.Issues.Calls...), p.timeline()
 	page := v.page(r, "A person’s record", findPath, p)
 	page.Every, page.Rest = updateEvery, updateRest
@@ -181,7 +188,7 @@ func (p personPage) timeline() (all []timelineEntry) {
 	add(p.Summary.Date, "Summary written", "")
 	born := p.Get("birthDate").Str
 	for _, practice := range p.Get("generalPractitioner").Array() {
-		add(practice.Get("identifier.period.start").Str, "Registered with a practice", web.Organisation(practice))
+		add(practice.Get("identifier.period.start").Str, "Registered with a practice", p.names.of(web.Organisation(practice)))
 	}
 	for _, address := range p.Get("address").Array() {
 		add(address.Get("period.start").Str, "New address", web.Address(address))

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"embed"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/web"
+	"vertebra/api/web/manual"
 )
 
 //go:embed templates
@@ -53,6 +55,8 @@ type Config struct {
 	Console string
 	// Operator is the admin API's handler. It is set only in a sandbox.
 	Operator http.Handler
+	// Manual holds the manual's pages and images.
+	Manual fs.FS
 	// Ready returns an error if the node is not accepting requests.
 	Ready func() error
 	// Now is the cluster's time.
@@ -71,6 +75,7 @@ func Handler(c Config) http.Handler {
 	v := &view{Config: c, pages: web.Parse(templates)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", v.start)
+	manual.Mount(mux, c.Manual, v.page)
 	if c.Access == Sandbox {
 		mux.HandleFunc("POST "+findPath+"example", v.example)
 	}
@@ -81,7 +86,8 @@ func Handler(c Config) http.Handler {
 		mux.HandleFunc("GET "+findPath+"{$}", v.findForm)
 		mux.HandleFunc("POST "+findPath+"{$}", v.find)
 		mux.HandleFunc("GET "+foundPath+"{sealed}", v.sealed(v.found))
-		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.person))
+		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.personOrDownload))
+		mux.HandleFunc("GET "+documentPath+"{sealed}", v.sealed(v.document))
 		mux.HandleFunc("POST "+personPath+"{sealed}", v.sealed(v.openSummary))
 	}
 	mux.HandleFunc("GET "+findPath, func(w http.ResponseWriter, r *http.Request) {
@@ -91,7 +97,7 @@ func Handler(c Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.Path; {
 		case path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead),
-			path == "/records", strings.HasPrefix(path, findPath), strings.HasPrefix(path, web.AssetsPath):
+			path == "/records", strings.HasPrefix(path, findPath), strings.HasPrefix(path, web.AssetsPath), manual.Serves(r):
 			pages.ServeHTTP(w, r)
 		default:
 			c.API.ServeHTTP(w, r)
@@ -110,7 +116,7 @@ func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 	case v.Access != Gateway:
 		p.Links = append(p.Links, web.Link{Text: "Find a person", URL: findPath})
 	}
-	p.Links = append(p.Links, web.Link{Text: "API", URL: "/docs"})
+	p.Links = append(p.Links, web.Link{Text: "Manual", URL: manual.Path}, web.Link{Text: "API", URL: manual.APIPath})
 	if v.Console != "" {
 		p.Links = append(p.Links, web.Link{Text: "Console", URL: v.Console + "/console/"})
 	}

@@ -86,6 +86,37 @@ async function change(number, patch) {
   await call(url, { patches: [patch] }, { method: "PATCH", "If-Match": version, "Content-Type": "application/json-patch+json" });
 }
 
+test("a developer reads the manual and sends a request from the API's forms", async () => {
+  const page = await open(CLIENTS);
+  await follow(page, "Manual");
+  await follow(page, "Architecture");
+  await shows(page, "The path of a write");
+  await inspect(page, "manual");
+  assert.ok(await page.locator("article img").evaluateAll((images) => images.length > 0 && images.every((i) => i.naturalWidth > 0)));
+  await page.getByRole("link", { name: "API", exact: true }).click();
+  await shows(page, /\d+ of \d+ operations/);
+  await page.getByRole("searchbox").fill("event-types");
+  await shows(page, "This is a sandbox.");
+  await page.locator(".operation:visible > summary").first().click();
+  await press(page, "Send");
+  await shows(page, "200 OK");
+  await inspect(page, "api");
+});
+
+test("a clinician opens the care plan, and the patient sees that access", async () => {
+  const page = await open(CLIENTS);
+  await find(page, "margaret okafor 14 3 62");
+  await follow(page, "OKAFOR, Margaret Adaeze");
+  await shows(page, "LARKSPUR SURGERY (Y12345)", "#details");
+  await shows(page, "ASHMERE HOSPITALS NHS TRUST (RR8)", "#pointers");
+  await follow(page, "Open the document");
+  await shows(page, "Signs that I am becoming unwell");
+  assert.equal(await page.evaluate(() => origin), "null", "the provider's page does not have the node's origin");
+  await page.goBack();
+  await press(page, "Sign in as this person");
+  await page.locator("#looked tr", { hasText: "ASHMERE HEALTH CENTRE (A83008)" }).filter({ hasText: "retrieval" }).first().waitFor();
+});
+
 test("a clinician finds a person by keyboard, reads the record and sees it change", async () => {
   const page = await open(CLIENTS, { permissions: ["clipboard-read", "clipboard-write"] });
   await inspect(page, "start");
