@@ -20,6 +20,12 @@ type Notice struct {
 	// Authority is the code of a local authority, whose mailbox operators configure. Organisation is an ODS code, and
 	// addresses each of its mailboxes that accepts the workflow.
 	Authority, Organisation string
+	// FirstMailbox addresses only the Organisation's mailbox with the lowest ID.
+	FirstMailbox bool
+	// WithholdIfRestricted drops the notice if the event's patient is restricted when it is delivered.
+	WithholdIfRestricted bool
+	// RedactParts applies the patient's current redaction to the FHIR resource in Parts when it is delivered.
+	RedactParts bool
 	// Mailbox addresses a single mailbox instead.
 	Mailbox               string
 	Workflow, ContentType string

@@ -43,12 +43,14 @@ func (o *Outbox) SetVersionCheck(writes func(version int) bool) { o.writes.Store
 
 // NewOutbox returns an Outbox with no subscriptions. told holds the services' notification hooks.
 func NewOutbox(post service.Mailboxes, told ...NotifyFunc) *Outbox {
+	mailboxes := &mailboxDirectory{post: post}
+	mailboxes.Reset()
 	return &Outbox{
 		notifiers:   told,
 		post:        post,
 		book:        events.Registry{Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}},
 		authorities: events.NewAuthorities(),
-		mailboxes:   &mailboxDirectory{post: post, ids: map[record.Subject]service.Addressee{}},
+		mailboxes:   mailboxes,
 	}
 }
 
@@ -76,24 +78,32 @@ type mailboxDirectory struct {
 	post service.Mailboxes
 	mu   sync.RWMutex
 	ids  map[record.Subject]service.Addressee
+	// owned lists the keys of ids by their organisation's ODS code in upper case.
+	owned map[string][]record.Subject
 }
 
 // Reset implements cluster.TableCache.
 func (m *mailboxDirectory) Reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ids = map[record.Subject]service.Addressee{}
+	m.ids, m.owned = map[record.Subject]service.Addressee{}, map[string][]record.Subject{}
 }
 
 // Put implements cluster.TableCache. A mailbox with a corrupt registration exists, but matches no organisation.
 func (m *mailboxDirectory) Put(key record.Key, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if old, found := m.ids[key.Subject]; found {
+		owner := strings.ToUpper(old.Organisation)
+		m.owned[owner] = slices.DeleteFunc(m.owned[owner], func(s record.Subject) bool { return s == key.Subject })
+	}
 	if body == nil {
 		delete(m.ids, key.Subject)
 		return
 	}
-	m.ids[key.Subject] = m.post.Addressee(body)
+	a := m.post.Addressee(body)
+	owner := strings.ToUpper(a.Organisation)
+	m.ids[key.Subject], m.owned[owner] = a, append(m.owned[owner], key.Subject)
 }
 
 func (m *mailboxDirectory) has(id string) bool {
@@ -103,13 +113,12 @@ func (m *mailboxDirectory) has(id string) bool {
 	return has
 }
 
-// of returns the sorted IDs of an organisation's mailboxes that accept a workflow. It scans all mailboxes, so it suits
-// only rare events.
+// of returns the sorted IDs of an organisation's mailboxes that accept a workflow.
 func (m *mailboxDirectory) of(organisation, workflow string) (ids []string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	for _, a := range m.ids {
-		if strings.EqualFold(a.Organisation, organisation) && a.Accepts(workflow) {
+	for _, subject := range m.owned[strings.ToUpper(organisation)] {
+		if a := m.ids[subject]; a.Accepts(workflow) {
 			ids = append(ids, a.Mailbox)
 		}
 	}
@@ -187,9 +196,16 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events
 	if n.Parts.Count > 0 {
 		notice.Parts = &events.Parts{Of: string(about), Table: n.Parts.Table, ID: n.Parts.ID, Count: n.Parts.Count}
 	}
+	notice.Redact = n.RedactParts
+	if n.WithholdIfRestricted {
+		notice.RecheckPatients, notice.NeedsRecheck = []string{string(about)}, true
+	}
 	to := []string{cmp.Or(n.Mailbox, o.authorities.Mailbox(n.Authority))}
 	if n.Organisation != "" {
 		to = o.mailboxes.of(n.Organisation, n.Workflow)
+	}
+	if n.FirstMailbox {
+		to = to[:min(1, len(to))]
 	}
 	for _, notice.Mailbox = range to {
 		if notice.Mailbox != "" {

@@ -12,6 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
@@ -190,9 +193,27 @@ func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
 		return err
 	}
 	body, form, err := n.Open(packed)
+	if err == nil && n.Redact {
+		body, err = d.redact(ctx, fhir.Number(n.Parts.Of), body)
+	}
 	if err != nil {
 		return err
 	}
 	n.ContentType = form
 	return d.Send(ctx, noticeMessage(n), bytes.NewReader(body))
+}
+
+// redact applies a patient's current redaction to a resource.
+func (d *Deliverer) redact(ctx context.Context, n fhir.Number, resource []byte) ([]byte, error) {
+	view := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+		return backend.WithView(ctx, d.Cluster, subject, cluster.Freshness{}, func(v backend.View) error { return look(v) })
+	}
+	patient, err := people.Resolve(ctx, view, access.Caller{}, n, nil)
+	switch {
+	case errors.Is(err, people.ErrCircle):
+		return people.NumberOnly().JSON(resource)
+	case err != nil:
+		return nil, err
+	}
+	return patient.Restrictions.JSON(resource)
 }

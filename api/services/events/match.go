@@ -46,6 +46,8 @@ type Notice struct {
 	ContentType string `json:"contentType,omitempty"`
 	// If set, Form is the format to convert the JSON parts to. Older releases ignore it and deliver JSON.
 	Form string `json:"form,omitempty"`
+	// Redact applies the redaction of the patient in Parts when the message is assembled.
+	Redact bool `json:"redact,omitempty"`
 	// Packed reports that Body is compressed. If set, Parts replaces Body.
 	Packed bool   `json:"packed,omitempty"`
 	Parts  *Parts `json:"parts,omitempty"`
