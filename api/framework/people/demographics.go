@@ -3,8 +3,11 @@ package people
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
 )
 
 // Demographics holds the current details of a stored Patient, for services whose responses are not FHIR. They are not
@@ -74,4 +77,14 @@ func (p Demographics) FirstGiven() string {
 		return ""
 	}
 	return p.Given[0]
+}
+
+// CurrentPractice returns the ODS code of a stored Patient's practice in upper case, or "" if the patient has none or the
+// registration has ended.
+func CurrentPractice(patient []byte, now time.Time) string {
+	registration := gjson.GetBytes(patient, "generalPractitioner.0.identifier")
+	if end := registration.Get("period.end").Str; end != "" && end < fhir.BritishTime(now).Format(time.DateOnly) {
+		return ""
+	}
+	return strings.ToUpper(strings.TrimSpace(registration.Get("value").Str))
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"hash"
 	"io"
+	"strings"
 	"time"
 
 	"vertebra/api/framework/service"
@@ -23,6 +24,9 @@ func (c *call) send(ctx context.Context) error {
 	}
 	if !c.server.node.StoresPositions() {
 		m = m.WithoutWholeType()
+	}
+	if m.To, err = c.recipient(ctx, m); err != nil {
+		return err
 	}
 	to, found, err := c.server.Mailbox(ctx, m.To)
 	if err != nil {
@@ -54,6 +58,22 @@ func (c *call) send(ctx context.Context) error {
 	}
 	c.write(202, c.format.Sent(m.ID))
 	return nil
+}
+
+// recipient returns the mailbox of a message, which may be addressed to a patient's practice.
+func (c *call) recipient(ctx context.Context, m mailboxes.Message) (string, error) {
+	text, byPatient := strings.CutPrefix(m.To, mailboxes.PatientPrefix)
+	if !byPatient {
+		return m.To, nil
+	}
+	address, err := mailboxes.ParsePatientAddress(text)
+	if err != nil {
+		return "", err
+	}
+	c.Audit().AddPatient(record.Subject(address.Number))
+	ctx, cancel := context.WithTimeout(ctx, c.server.node.Wait)
+	defer cancel()
+	return address.Mailbox(ctx, c.server.env.Store.View, m.Workflow, c.server.env.Now())
 }
 
 // idFunc derives a message's ID from the hash of its body.

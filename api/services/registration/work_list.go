@@ -1,0 +1,190 @@
+package registration
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/rest"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/visibility"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The fields of a Task's search document. The numbers are stored.
+const (
+	// fieldList holds a listName for each organisation of the Task.
+	fieldList index.Field = 1
+	// fieldHit holds the Task's position and NHS number, separated by a space.
+	fieldHit index.Field = 2
+)
+
+const (
+	queryName = "registration/1"
+	// maxListed keeps the matches of a work list within the 2 MiB limit of a response between nodes.
+	maxListed          = 25_000
+	pageSize           = 100
+	maxConcurrentReads = 16
+)
+
+// The matches of a query for exceptions. The last two are followed by the NHS number.
+const matchOrdinary, matchHidden, matchMerged = "-", "H", "M"
+
+func profile() *index.Profile {
+	return &index.Profile{Number: uint8(record.RegistrationTasks), Name: "registration", Composites: []index.Composite{
+		{Number: 3400, Parts: []index.Part{{Field: fieldList}}, Covers: true},
+	}}
+}
+
+func listName(role, organisation, kind, status string) string {
+	return role + "/" + organisation + "/" + kind + "/" + status
+}
+
+// positionForm matches a position in a work list: the time at which a Task was created, and its ID.
+var positionForm = regexp.MustCompile(`^[0-9a-f]{14}_[0-9a-f-]{36}$`)
+
+func (t task) document(under record.Subject) index.Document {
+	d := index.Document{}.With(fieldHit, fmt.Sprintf("%014x_%s %s", t.created.UnixMicro(), t.id, under))
+	for _, role := range roles {
+		if organisation := t.organisation(role); organisation != "" {
+			d = d.With(fieldList, listName(role, organisation, t.kind(), t.status()))
+		}
+	}
+	return d
+}
+
+func (s selection) query() *index.Query {
+	lists := index.Criterion{Fields: []index.Field{fieldList}, Op: index.Equal}
+	for _, kind := range s.Kinds {
+		for _, status := range s.Statuses {
+			lists.Values = append(lists.Values, listName(s.Role, s.Organisation, kind, status))
+		}
+	}
+	args, _ := json.Marshal(s) // strings cannot fail
+	q := &index.Query{
+		Profile: profile(), Any: [][]index.Criterion{{lists}}, Limit: maxListed, Name: queryName, Args: args,
+		Check: func(d index.Document) (index.Match, bool) {
+			return index.Match{Subject: d.First(fieldHit), Score: 1}, true
+		},
+	}
+	if s.Exceptions {
+		q.SubjectCheck = &index.SubjectCheck{Table: uint8(record.Demographics), Match: exceptionOf}
+	}
+	return q
+}
+
+func makeQuery(args []byte) (*index.Query, error) {
+	var s selection
+	if json.Unmarshal(args, &s) != nil || len(s.Kinds) == 0 || len(s.Statuses) == 0 {
+		return nil, errors.New("registration: malformed query arguments")
+	}
+	return s.query(), nil
+}
+
+// exceptionOf classifies a patient by the attributes of their Patient record.
+func exceptionOf(number string, attributes []byte) index.Match {
+	switch s, err := people.AccessStatusOf(record.Record{Attributes: attributes}); {
+	case s.Status.State == people.Superseded:
+		return index.Match{Subject: matchMerged + number, Score: 1}
+	case err != nil || s.Status.State != people.Live || !taskRule.Allows(visibility.Read, s.Security):
+		return index.Match{Subject: matchHidden + number, Score: 1}
+	}
+	return index.Match{Subject: matchOrdinary, Score: 1}
+}
+
+// hit is a Task that the index lists.
+type hit struct{ position, number string }
+
+// read returns the newest version of the Task, or the zero task if that is hidden or no longer matches.
+func (h hit) read(ctx context.Context, view people.ViewFunc, wanted selection) (task, error) {
+	all := taskSet{}
+	p, err := people.Resolve(ctx, view, access.Caller{}, fhir.Number(h.number), all.add)
+	_, id, _ := strings.Cut(h.position, "_")
+	switch {
+	case errors.Is(err, people.ErrCircle):
+		return task{}, nil
+	case err != nil || !isVisible(p.Holder) || !wanted.matches(all[id]):
+		return task{}, err
+	}
+	return all[id], nil
+}
+
+// hits returns the visible Tasks of a work list, oldest first. A second query finds the few patients whose Tasks may be
+// hidden or outdated, so that the total does not need a read for each Task.
+func hits(ctx context.Context, c service.Call, wanted selection) (all []hit, view people.ViewFunc, err error) {
+	var found [2]service.SearchResult
+	for i := range found {
+		wanted.Exceptions = i == 1
+		if found[i], err = c.Search(ctx, wanted.query()); found[i].TooMany {
+			err = rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	exceptions, view := map[string]bool{}, found[1].View
+	for _, m := range found[1].Matches {
+		exceptions[m.Subject] = true
+	}
+	for _, m := range found[0].Matches {
+		var h hit
+		h.position, h.number, _ = strings.Cut(m.Subject, " ")
+		listed := !exceptions[matchHidden+h.number]
+		if exceptions[matchMerged+h.number] {
+			t, err := h.read(ctx, view, wanted)
+			if err != nil {
+				return nil, nil, err
+			}
+			listed = t.version != 0
+		}
+		if listed {
+			all = append(all, h)
+		}
+	}
+	slices.SortFunc(all, func(a, b hit) int { return cmp.Compare(a.position, b.position) })
+	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), view, nil
+}
+
+// workList returns one page of an organisation's Tasks.
+func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
+	query map[string]string) (b fhir.Bundle, err error) {
+	after := query["_after"]
+	switch {
+	case wanted.Organisation != rest.OrganisationOf(c.Caller()):
+		return b, rest.Forbidden("An organisation may read only its own work list")
+	case after != "" && !positionForm.MatchString(after):
+		return b, rest.Invalid("_after must come from a next link")
+	}
+	all, view, err := hits(ctx, c, wanted)
+	if err != nil {
+		return b, err
+	}
+	b.Total = len(all)
+	if all = slices.DeleteFunc(all, func(h hit) bool { return h.position <= after }); len(all) > pageSize {
+		all = all[:pageSize]
+		b.Links = rest.NextLink(s.tasksURL(), query, all[pageSize-1].position)
+	}
+	page := make([]task, len(all))
+	err = service.Parallel(ctx, len(all), maxConcurrentReads, func(ctx context.Context, i int) (err error) {
+		page[i], err = all[i].read(ctx, view, wanted)
+		return err
+	})
+	for i, t := range page {
+		if t.version == 0 {
+			b.Total--
+			continue
+		}
+		c.Audit().AddPatient(record.Subject(all[i].number))
+		b.Entries = append(b.Entries, s.entry(t))
+	}
+	return b, err
+}
