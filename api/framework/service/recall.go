@@ -1,9 +1,13 @@
 package service
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"strings"
+	"unicode"
 
 	"github.com/tidwall/gjson"
+	"golang.org/x/text/unicode/norm"
 
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -21,6 +25,8 @@ type Administration struct {
 	Period struct{ Start, End string }
 	// Organisation is the ODS code of the provider.
 	Organisation string
+	// Device is the GTIN of an implant, as 14 digits. Serial is its serial number, and Removed the date of its removal.
+	Device, Serial, Removed string
 }
 
 // AdministrationsFunc extracts the products given from a record. It must be pure and fast, because every node calls it for every
@@ -53,4 +59,38 @@ func ProductCodes(concepts gjson.Result) (codes []string) {
 type RecallIndex struct {
 	Profile   *index.Profile
 	Documents map[record.Table]func(record.Record) index.Document
+}
+
+// MaxLotBytes bounds the result of FoldLot. A longer lot is replaced by its hash.
+const MaxLotBytes = 64
+
+// FoldLot returns the letters and digits of a lot, in upper case and without accents. It is idempotent.
+func FoldLot(lot string) string {
+	lot = strings.Map(func(r rune) rune {
+		if !unicode.In(r, unicode.Letter, unicode.Digit) || unicode.Is(unicode.Lm, r) { // Lm has apostrophes
+			return -1
+		}
+		return unicode.ToUpper(r)
+	}, norm.NFKD.String(lot))
+	if len(lot) > MaxLotBytes {
+		sum := sha256.Sum256([]byte(lot))
+		return strings.ToUpper(hex.EncodeToString(sum[:]))
+	}
+	return lot
+}
+
+// ParseGTIN checks a Global Trade Item Number of 8, 12, 13 or 14 digits, and pads it with leading zeros to 14.
+func ParseGTIN(text string) (gtin string, ok bool) {
+	if n := len(text); n != 8 && (n < 12 || n > 14) || strings.Trim(text, "0123456789") != "" {
+		return "", false
+	}
+	gtin = strings.Repeat("0", 14-len(text)) + text
+	sum := 0
+	for i := 0; i < len(gtin); i += 2 {
+		sum += 3*int(gtin[i]-'0') + int(gtin[i+1]-'0')
+	}
+	if sum%10 != 0 {
+		return "", false
+	}
+	return gtin, true
 }

@@ -128,7 +128,7 @@ func (x *exporter) visitToCall(ctx context.Context, p *person) error {
 	case err != nil:
 	case called != nil:
 		var line []byte
-		if line, err = x.withContactDetails(withSurvivingNumber(called, p.numbers), p.own); err == nil {
+		if line, err = x.withContactDetails(people.WithSurvivingNumber(called, p.numbers), p.own); err == nil {
 			x.files.add(outputList, "Communication", line)
 		}
 	case p.member && !barred:
@@ -144,10 +144,12 @@ func (x *exporter) invite(ctx context.Context, last bool) error {
 	}
 	lines, now := make([][]byte, len(x.invitees)), x.server.env.Now()
 	err := service.Parallel(ctx, len(lines), inviteConcurrency, func(ctx context.Context, i int) error {
-		return x.server.env.Store.Update(ctx, record.Subject(x.invitees[i]), func(tx *txn.Tx) (err error) {
-			lines[i], err = x.invitation(tx, x.invitees[i], now)
+		write := func(tx *txn.Tx, declined bool, channel string) (err error) {
+			lines[i], err = x.invitation(tx, x.invitees[i], declined, channel, now)
 			return err
-		})
+		}
+		category := fhir.Coding{System: x.Round.System, Code: x.Round.Code}
+		return x.server.config.Invite(ctx, x.server.env.Store, x.invitees[i], category, write)
 	})
 	var listed []record.Subject
 	for i, line := range lines {
@@ -165,7 +167,8 @@ func (x *exporter) invite(ctx context.Context, last bool) error {
 
 // invitation invites a patient who is still eligible according to the current record. It returns the output line, or
 // nil if the patient is not invited in this round.
-func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []byte, err error) {
+func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, declined bool, channel string,
+	now time.Time) (line []byte, err error) {
 	own, found, err := tx.Get(people.Key(n))
 	if !found {
 		return nil, err
@@ -185,15 +188,19 @@ func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, now time.Time) (line []
 		}
 		barred = barred || x.Round.prevents(rec, now)
 	}
-	if barred || people.DeathOf(own.Body).Dead {
+	if barred || declined || people.DeathOf(own.Body).Dead {
 		return nil, nil
 	}
 	coding := fhir.Object("code", x.Round.Code)
 	if x.Round.System != "" {
 		coding.SetFirst("system", fhir.NewString(x.Round.System))
 	}
+	var medium *fhir.Value
+	if channel != "" {
+		medium = fhir.Array(fhir.Object("text", channel))
+	}
 	body := fhir.Object("resourceType", "Communication", "id", fmt.Sprintf("%x", sha256.Sum256([]byte(x.job.ID+string(n)+instant(now))))[:32],
-		"identifier", fhir.Array(fhir.Object("system", "urn:vertebra:round", "value", x.Round.Name)), "status", "completed",
+		"identifier", fhir.Array(fhir.Object("system", "urn:vertebra:round", "value", x.Round.Name)), "status", "completed", "medium", medium,
 		"category", fhir.Array(fhir.Object("coding", fhir.Array(coding))), "subject", fhir.Object("reference", "Patient/"+string(n)), "sent", instant(now)).JSON()
 	key := record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: category}
 	tx.Put(record.Write{Key: key}) // this guard record makes concurrent invitations in a category conflict

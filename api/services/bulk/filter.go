@@ -36,6 +36,9 @@ var parameters = map[string]map[string]parameter{
 	"ServiceRequest":     {"status": oneOf("status"), "authored": date("authoredOn")},
 	"Appointment":        {"status": oneOf("status"), "date": date("start")},
 	"Communication":      {"category": token("category"), "sent": date("sent")},
+	"DeviceUseStatement": {
+		"device": device, "lot-number": lotNumber, "status": oneOf("status", "active", "completed", "entered-in-error"),
+	},
 	"Encounter": {
 		"code": token("type"), "class": token("class"), "reason-code": token("reasonCode"), "date": date("period"),
 		"status": oneOf("status", statusCodes.encounter...),
@@ -268,6 +271,32 @@ func deceased(value string) predicate {
 		return nil
 	}
 	return func(r service.Resource, _ time.Time) bool { return people.DeathOf(r.Body).Dead == (value == "true") }
+}
+
+// device compares the GTIN of an implant, which the value may give in any of its lengths.
+func device(value string) predicate {
+	gtin, ok := service.ParseGTIN(value)
+	if !ok {
+		return nil
+	}
+	return func(r service.Resource, _ time.Time) bool {
+		return deviceOf(r).Get("udiCarrier.0.deviceIdentifier").Str == gtin
+	}
+}
+
+// lotNumber compares the lot of an implant by its letters and digits, as a recall does.
+func lotNumber(value string) predicate {
+	lot := service.FoldLot(value)
+	if lot == "" {
+		return nil
+	}
+	return func(r service.Resource, _ time.Time) bool {
+		return service.FoldLot(deviceOf(r).Get("lotNumber").Str) == lot
+	}
+}
+
+func deviceOf(r service.Resource) gjson.Result {
+	return gjson.GetBytes(r.Body, `contained.#(resourceType=="Device")`)
 }
 
 func kind(value string) predicate {

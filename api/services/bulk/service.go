@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	"vertebra/storage/record"
 )
@@ -54,6 +55,9 @@ type Config struct {
 	Policy visibility.Policy
 	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
+	// Invite runs a transaction on a patient, and passes it the patient's preference for a category of invitation.
+	Invite func(ctx context.Context, store service.Store, n fhir.Number, category fhir.Coding,
+		fn func(tx *txn.Tx, declined bool, channel string) error) error
 	// Domain returns a domain's pseudonyms, using the keys in at or, if that is nil, the current keys. It fails for an
 	// unknown domain.
 	Domain func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (Pseudonyms, error)
@@ -105,6 +109,7 @@ func (c Config) New(env *service.Env) service.Module {
 			},
 		},
 		Hooks: service.Hooks{
+			RecordParts: []service.RecordPart{invitations().RecordPart("")},
 			Timers: map[record.Table]service.Timer{
 				record.BulkPieces: expireRecord, record.BulkMembers: expireRecord, record.BulkNotes: expireRecord, record.Removals: expireRecord,
 			},

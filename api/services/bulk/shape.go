@@ -15,6 +15,7 @@ var mandatory = map[string][]string{
 	"MedicationRequest": {"status", "intent", "medication", "subject"}, "MedicationDispense": {"status", "medication"},
 	"ServiceRequest": {"status", "intent", "subject"}, "Appointment": {"status", "participant"}, "Communication": {"status"},
 	"Encounter": {"status", "class"}, "Condition": {"subject"}, "Procedure": {"status", "subject"}, "Observation": {"status", "code"},
+	"DeviceUseStatement": {"status", "subject", "device", "contained"},
 }
 
 // choices lists the FHIR choice elements, whose names end in their type.

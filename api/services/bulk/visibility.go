@@ -15,8 +15,8 @@ import (
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{{
 		Type:         "Communication",
-		Unrestricted: visibility.Export | visibility.PseudonymisedExport,
-		Restricted:   visibility.Export,
+		Unrestricted: visibility.Export | visibility.PseudonymisedExport | visibility.WholeRecord,
+		Restricted:   visibility.Export | visibility.WholeRecord,
 		Subject:      "subject",
 		Pseudonymised: visibility.Projection{Mandatory: []string{"_status"}, Elements: visibility.Elements{
 			"status": visibility.OneOf("completed"), "category": visibility.Concept, "sent": visibility.DateTime,
@@ -107,6 +107,8 @@ func (x *exporter) filterView(one service.Resource) service.Resource {
 // drop. Such an export rejects the filter instead of silently matching nothing.
 func asksForDropped(parameter, value string) bool {
 	switch parameter {
+	case "lot-number":
+		return true
 	case "birthdate":
 		bound, date := params.CutPrefixFold(value)
 		switch date[min(len(date), len("2006")):] {

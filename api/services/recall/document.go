@@ -2,14 +2,10 @@ package recall
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
-
-	"golang.org/x/text/unicode/norm"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
@@ -35,8 +31,6 @@ const (
 	// period includes this term, and then checks fieldSpan.
 	anyDay         = "?"
 	maxIndexedDays = 31
-	// maxLotBytes bounds an index term. A longer lot is replaced by its hash.
-	maxLotBytes = 64
 )
 
 // profile indexes one term for a day, not the three of index.TermDate, because every node pays for each term.
@@ -58,6 +52,9 @@ func documentOf(all []service.Administration) (d index.Document) {
 		for _, code := range codesOf(g) {
 			d = d.With(fieldCode, code)
 		}
+		for _, term := range deviceTerms(g.Device, g.Serial) {
+			d = d.With(fieldCode, term)
+		}
 		if len(d) == before {
 			continue
 		}
@@ -74,33 +71,30 @@ func documentOf(all []service.Administration) (d index.Document) {
 	return d
 }
 
-// foldLot returns the letters and digits of a lot, in upper case and without accents. It is idempotent.
-func foldLot(lot string) string {
-	lot = strings.Map(func(r rune) rune {
-		if !unicode.In(r, unicode.Letter, unicode.Digit) || unicode.Is(unicode.Lm, r) { // Lm has apostrophes
-			return -1
-		}
-		return unicode.ToUpper(r)
-	}, norm.NFKD.String(lot))
-	if len(lot) > maxLotBytes {
-		sum := sha256.Sum256([]byte(lot))
-		return strings.ToUpper(hex.EncodeToString(sum[:]))
+// deviceTerms returns the values of fieldCode that find an implant, the most specific last. Their prefix keeps them
+// apart from SNOMED CT identifiers.
+func deviceTerms(gtin, serial string) []string {
+	switch {
+	case gtin == "":
+		return nil
+	case serial == "":
+		return []string{"D" + gtin}
 	}
-	return lot
+	return []string{"D" + gtin, "D" + gtin + "S" + service.FoldLot(serial)}
 }
 
 // lotsOf returns the folded lots that find a dose. FHIR has room for one lot, so staff who use two vials write both
 // into it, as in "AB123, AB124". Each part that looks like a lot therefore finds the dose too.
 func lotsOf(g service.Administration) []string {
 	const shortest = 4
-	lots := []string{foldLot(g.Lot)}
+	lots := []string{service.FoldLot(g.Lot)}
 	parts := strings.FieldsFunc(g.Lot, func(r rune) bool { return strings.ContainsRune(",;/&+\n", r) })
 	if len(parts) < 2 {
 		return lots
 	}
 	var listed []string
 	for _, part := range parts {
-		if part = foldLot(part); len(part) >= shortest && strings.ContainsFunc(part, unicode.IsDigit) {
+		if part = service.FoldLot(part); len(part) >= shortest && strings.ContainsFunc(part, unicode.IsDigit) {
 			listed = append(listed, part)
 		}
 	}
@@ -121,7 +115,7 @@ func codesOf(g service.Administration) (codes []string) {
 	for _, code := range g.Codes {
 		if !isCode(code) {
 			code, _, _ = strings.Cut(code, "|")
-			code = foldLot(code)
+			code = service.FoldLot(code)
 		}
 		if isCode(code) && !slices.Contains(codes, code) {
 			codes = append(codes, code)

@@ -72,6 +72,8 @@ type recipient struct {
 	Lot          string      `json:"lot,omitempty"`
 	Organisation string      `json:"organisation,omitempty"`
 	Practice     string      `json:"practice,omitempty"`
+	// Removed is the date of the last removal, if all matching products are implants that have been removed.
+	Removed string `json:"removed,omitempty"`
 	// Withheld marks a patient whom only the back office may see.
 	Withheld bool `json:"withheld,omitempty"`
 }
@@ -81,6 +83,13 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria,
 	one := recipient{Number: person[0].number, Withheld: isWithheld(person)}
 	var security people.Security
 	var last service.Administration
+	allRemoved := true
+	note := func(g service.Administration) {
+		if !isBefore(timeOf(g), timeOf(last)) {
+			last = g
+		}
+		allRemoved, one.Removed = allRemoved && g.Removed != "", max(one.Removed, g.Removed)
+	}
 	err := look(ctx, record.Subject(one.Number), func(r record.Reader) error {
 		patient, known, err := r.Get(people.Key(one.Number))
 		if err != nil {
@@ -94,7 +103,7 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria,
 		}
 		for _, h := range person {
 			security = security.Stricter(h.security)
-			err := look.WithView(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.latestDose(r, h.under, q, &last) })
+			err := look.WithView(r, one.Number)(ctx, record.Subject(h.under), func(r record.Reader) error { return s.eachDose(r, h.under, q, note) })
 			if err != nil {
 				return err
 			}
@@ -105,14 +114,18 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria,
 	if codes := codesOf(last); q.code == "" && len(codes) > 0 {
 		one.Code = codes[0]
 	}
+	one.Code = cmp.Or(last.Device, one.Code)
+	if !allRemoved {
+		one.Removed = ""
+	}
 	if one.Withheld || security.Stricter(people.Unrestricted) != people.Unrestricted {
 		one.Organisation, one.Practice = "", ""
 	}
 	return one, err
 }
 
-// latestDose updates last with the latest matching dose under an NHS number.
-func (s *server) latestDose(r record.Reader, under fhir.Number, q criteria, last *service.Administration) error {
+// eachDose visits the matching doses under an NHS number.
+func (s *server) eachDose(r record.Reader, under fhir.Number, q criteria, visit func(service.Administration)) error {
 	for _, source := range s.sources {
 		for rec, err := range r.Scan(record.Subject(under), source.Table) {
 			if err != nil {
@@ -120,8 +133,8 @@ func (s *server) latestDose(r record.Reader, under fhir.Number, q criteria, last
 			}
 			all := source.Doses(rec)
 			for i, g := range all {
-				if q.matches(documentOf(all[i:i+1])) && !isBefore(timeOf(g), timeOf(*last)) {
-					*last = g
+				if q.matches(documentOf(all[i : i+1])) {
+					visit(g)
 				}
 			}
 		}

@@ -24,6 +24,8 @@ const (
 	queryName = "recall/given/2"
 	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
 	legacyQueryName = "recall/given"
+	// deviceQueryName is the name of a query for implants, which nodes of earlier releases decline.
+	deviceQueryName = "recall/device/1"
 	// maxPatients keeps the matches, at 21 bytes each, within the 2 MiB limit of a response between nodes.
 	maxPatients = 90_000
 	// maxPeriodDays is the longest period that uses the index of days. Longer and open periods are checked against the
@@ -31,7 +33,8 @@ const (
 	maxPeriodDays = 366
 )
 
-// criteria holds the criteria of a recall. An empty field matches everything.
+// criteria holds the criteria of a recall. An empty field matches everything. code is a SNOMED CT identifier
+// or one of deviceTerms.
 type criteria struct{ lot, code, from, to string }
 
 // request holds the criteria and selects a page.
@@ -48,14 +51,14 @@ func invalid(parameter, text string) error {
 }
 
 func parseRequest(parameters map[string][]string) (r request, err error) {
-	sent, err := service.Query(parameters, "lot", "medicine", "from", "to", "limit", "after")
+	sent, err := service.Query(parameters, "lot", "medicine", "from", "to", "limit", "after", "device", "serial")
 	if err == nil {
 		r.limit, err = service.PageLimit(sent["limit"], 100, 1000)
 	}
 	if issue := new(fhir.Issue); errors.As(err, &issue) {
 		return r, invalid(issue.Expression[0], issue.Diagnostics)
 	}
-	r.criteria = criteria{foldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
+	r.criteria = criteria{service.FoldLot(sent["lot"]), sent["medicine"], sent["from"], sent["to"]}
 	if system, code, is := params.Token(r.code); is && code != "" && service.NamesProducts(system) {
 		r.code = code
 	}
@@ -67,6 +70,13 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	case r.lot == "" && sent["lot"] != "":
 		return r, invalid("lot", "has nothing but punctuation and spaces")
 	}
+	if sent["device"] != "" || sent["serial"] != "" {
+		if r.code, err = parseDevice(sent); err != nil {
+			return r, err
+		}
+	} else if r.isDevice() {
+		return r, badMedicine()
+	}
 	if after := sent["after"]; after != "" {
 		last, err := strconv.ParseUint(after[1:], 36, 64)
 		if err != nil || after[0] != 'p' || last > 9_999_999_999 {
@@ -76,6 +86,32 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	}
 	return r, r.check()
 }
+
+// parseDevice returns the code that finds the implants which the parameters device and serial name.
+func parseDevice(sent map[string]string) (string, error) {
+	gtin, valid := service.ParseGTIN(sent["device"])
+	serial := sent["serial"]
+	switch {
+	case sent["device"] == "":
+		return "", invalid("serial", "requires device")
+	case sent["medicine"] != "":
+		return "", invalid("device", "cannot be combined with medicine")
+	case !valid:
+		return "", invalid("device", "must be one GTIN of 8, 12, 13 or 14 digits with a correct check digit")
+	case strings.Contains(norm.NFKC.String(serial), ","):
+		return "", invalid("serial", "must be one serial number, without a comma: send one request for each")
+	case serial != "" && service.FoldLot(serial) == "":
+		return "", invalid("serial", "has nothing but punctuation and spaces")
+	}
+	terms := deviceTerms(gtin, serial)
+	return terms[len(terms)-1], nil
+}
+
+func badMedicine() error {
+	return invalid("medicine", "must be one SNOMED CT code, of at most 18 digits")
+}
+
+func (q criteria) isDevice() bool { return strings.HasPrefix(q.code, "D") }
 
 // cursor encodes the end of a page. It appears in URLs, so it avoids the plain NHS number.
 func cursor(last fhir.Number) string {
@@ -91,8 +127,8 @@ func (q criteria) check() error {
 	switch {
 	case q.lot == "" && q.code == "":
 		return invalid("lot", "or medicine is required")
-	case q.code != "" && !isCode(q.code):
-		return invalid("medicine", "must be one SNOMED CT code, of at most 18 digits")
+	case q.code != "" && !isCode(q.code) && !q.isDevice():
+		return badMedicine()
 	case !isDay(q.from):
 		return invalid("from", "must be a day, as YYYY-MM-DD")
 	case !isDay(q.to):
@@ -110,7 +146,7 @@ func makeQuery(args []byte) (*index.Query, error) {
 	if len(parts) != 4 {
 		return nil, errors.New("recall: malformed query arguments")
 	}
-	q := criteria{foldLot(parts[0]), parts[1], parts[2], parts[3]}
+	q := criteria{service.FoldLot(parts[0]), parts[1], parts[2], parts[3]}
 	if err := q.check(); err != nil {
 		return nil, err
 	}
@@ -129,9 +165,13 @@ func (q criteria) query() *index.Query {
 	if days := daysBetween(q.from, q.to, maxPeriodDays); days != nil {
 		require(fieldDay, append(days, anyDay)...)
 	}
+	name := queryName
+	if q.isDevice() {
+		name = deviceQueryName
+	}
 	return &index.Query{
 		Profile: profile(), Any: [][]index.Criterion{all}, Limit: maxPatients,
-		Name: queryName, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
+		Name: name, Args: []byte(strings.Join([]string{q.lot, q.code, q.from, q.to}, "\x00")),
 		Certain:      len(all) == 1 && q.from == "" && q.to == "",
 		Check:        func(d index.Document) (index.Match, bool) { return index.Match{Score: 1}, q.matches(d) },
 		SubjectCheck: &index.SubjectCheck{Table: uint8(record.Demographics), ExceptionField: people.FieldUnusual, Backfill: people.UnusualBackfill, Match: matchOf},

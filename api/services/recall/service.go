@@ -93,7 +93,9 @@ func (c Config) New(env *service.Env) service.Module {
 			},
 		}}},
 		Storage: service.Storage{
-			Queries:     map[string]index.QueryMaker{queryName: makeQuery, legacyQueryName: makeQuery},
+			Queries: map[string]index.QueryMaker{
+				queryName: makeQuery, legacyQueryName: makeQuery, deviceQueryName: makeQuery,
+			},
 			RecallIndex: service.RecallIndex{Profile: profile(), Documents: documents},
 		},
 	}

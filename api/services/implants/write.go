@@ -1,0 +1,147 @@
+package implants
+
+import (
+	"cmp"
+	"context"
+	"maps"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/rest"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// maxRecords limits a patient's records, including those entered in error.
+const maxRecords = 500
+
+// change is a valid POST or PUT.
+type change struct {
+	key      record.Key
+	resource *fhir.Value
+	// replaces is the version that a PUT names, or 0 for a POST.
+	replaces uint64
+	patient  people.Patient
+	// known holds the records that were read when the patient was resolved.
+	known implantSet
+}
+
+// CreateImplant implements vertebrav1.ImplantsServer.
+func (s *server) CreateImplant(ctx context.Context, r *vertebrav1.CreateResourceRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "CreateImplant", Writes: true, Body: service.Body(r.GetBody())}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
+		resource, n, err := parse(op.Body.Data, s.env.Now(), active, removed)
+		if err != nil {
+			return none, err
+		}
+		ch := change{resource: resource, known: implantSet{}}
+		if ch.patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, ch.known.add); err != nil {
+			return none, err
+		}
+		id, err := alias.NewIDInSlot(s.env.Random, resourceType, "", record.Subject(ch.patient.Number))
+		if err != nil {
+			return none, err
+		}
+		ch.key = keyOf(ch.patient.Number, id.ID)
+		return s.write(ctx, c, ch, c.Request().ID(op.Body.Data))
+	})
+}
+
+// UpdateImplant implements vertebrav1.ImplantsServer.
+func (s *server) UpdateImplant(ctx context.Context, r *vertebrav1.UpdateResourceRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "UpdateImplant", Writes: true, Body: service.Body(r.GetBody())}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
+		id, view := r.GetId(), c.Store().View
+		resource, named, err := parse(op.Body.Data, s.env.Now(), active, removed, inError)
+		version, badVersion := rest.IfMatch(c.Request())
+		if err = cmp.Or(err, badVersion); err != nil {
+			return none, err
+		}
+		n, err := rest.Locate(ctx, view, alias.Name{Kind: resourceType, ID: id})
+		if err != nil {
+			return none, err
+		}
+		ch, samePatient := change{key: keyOf(n, id), resource: resource, replaces: version, known: implantSet{}}, false
+		ch.patient, err = rest.Resolve(ctx, view, c.Caller(), n, func(r record.Reader, h people.Holder) error {
+			samePatient = samePatient || h.Number == named
+			return ch.known.add(r, h)
+		})
+		switch {
+		case err != nil:
+			return none, err
+		case cmp.Or(resource.Get("id").Str(), id) != id:
+			return none, invalid("id", "differs from the ID in the URL")
+		case !samePatient:
+			return none, invalid("subject", "cannot change")
+		}
+		return s.write(ctx, c, ch, c.Request().ResourceID(id, op.Body.Data))
+	})
+}
+
+// write stores a change and responds with the record.
+func (s *server) write(ctx context.Context, c service.Call, ch change, request record.RequestID) (fhir.Response, error) {
+	ch.resource.Delete("source")
+	if organisation := rest.OrganisationOf(c.Caller()); organisation != "" {
+		ch.resource.Set("source", rest.Reference(rest.OrganisationSystem, organisation))
+	}
+	ch.resource.Get("subject").Get("identifier").Set("value", fhir.NewString(string(ch.key.Subject)))
+	rest.Stamp(ch.resource, ch.key.Rest, ch.replaces+1, s.env.Now())
+	body := ch.resource.JSON()
+	outcome := record.Outcome{Status: 200, Version: ch.replaces + 1, Subject: ch.key.Subject, Note: []byte(ch.key.Rest)}
+	if ch.replaces == 0 {
+		outcome.Status = 201
+	}
+	respond := func(o record.Outcome, stored []byte) (response fhir.Response, err error) {
+		if response.Status, response.Version = int(o.Status), o.Version; o.Status == 201 {
+			response.Header = map[string]string{"Location": s.url(string(o.Note))}
+		}
+		response.Body, err = show(stored, ch.patient)
+		return response, err
+	}
+	return c.Write(ctx, ch.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+		if err := ch.store(tx, body); err != nil {
+			return fhir.Response{}, err
+		}
+		tx.SetOutcome(request, outcome)
+		return respond(outcome, body)
+	}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
+		stored, err := rest.Version(r, keyOf(fhir.Number(o.Subject), string(o.Note)), o.Version)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		return respond(o, stored)
+	})
+}
+
+// store checks a new version against the patient's records, and writes it.
+func (ch change) store(tx *txn.Tx, next implant) error {
+	n, id, all := fhir.Number(ch.key.Subject), ch.key.Rest, maps.Clone(ch.known)
+	tx.Put(record.Write{Key: keyOf(n, "")}) // this guard makes all changes under one number conflict
+	if err := all.add(tx.Untracked(), people.Holder{Number: n}); err != nil {
+		return err
+	}
+	old, exists := all[id]
+	switch {
+	case exists && implant(old.Body).gtin() != next.gtin():
+		return rest.Invalid("Device.udiCarrier[0].deviceIdentifier cannot change")
+	case old.Version != ch.replaces:
+		return rest.Stale()
+	case !exists && len(all) >= maxRecords:
+		return rest.TooMany(maxRecords, "implants for a patient")
+	}
+	for otherID, other := range all {
+		if otherID != id && next.duplicates(other.Body) {
+			return rest.Error(409, "duplicate", "The patient has an active record with this GTIN and serial number")
+		}
+	}
+	tx.Put(record.Write{Key: ch.key, KeepHistory: true, Body: next})
+	if exists {
+		return nil
+	}
+	return alias.Add(tx, alias.Name{Kind: resourceType, ID: id}, ch.key.Subject)
+}

@@ -1,0 +1,206 @@
+package results
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/rest"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+const (
+	readPrefix = "/patient-data-manager/FHIR/R4"
+	// A page ends after pageSize reports, or once it has pageBytes.
+	pageSize, pageBytes = 200, 4 << 20
+)
+
+// NewReading returns the service that serves stored results.
+func (c Config) NewReading(env *service.Env) service.Module {
+	s, types := &server{env: env}, []string{reportRule.Type}
+	rule := func(operation string) access.Rule {
+		return access.Rule{Operation: operation, APIs: []string{"pathology"}, Patient: access.OwnRecord, Proxy: true,
+			Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional}
+	}
+	return service.Module{
+		Name: "results", Since: c.Since,
+		API: service.API{
+			Prefix: readPrefix, ContentTypes: rest.ContentTypes(),
+			Proto: service.Bind[vertebrav1.LaboratoryResultsServer](s,
+				vertebrav1.RegisterLaboratoryResultsServer, vertebrav1.RegisterLaboratoryResultsHandlerServer),
+		},
+		Access: rest.Access(access.Policy{rule("ReadResult"), rule("SearchResults")}),
+		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
+		Hooks: service.Hooks{
+			Notify: notify, NotifyWorkflow: workflow,
+			Sections:    []service.Section{{Name: "results", Types: types, Operation: "ReadResult", Read: s.readSection}},
+			RecordParts: []service.RecordPart{{Types: types, Operation: "SearchResults", Read: s.readRecordPart}},
+		},
+	}
+}
+
+type server struct {
+	vertebrav1.UnsafePathologyServer
+	vertebrav1.UnsafeLaboratoryResultsServer
+	env *service.Env
+}
+
+func (s *server) documentURL(id string) string {
+	return s.env.Server.BaseURL() + readPrefix + "/Bundle/" + id
+}
+
+// ReadResult implements vertebrav1.LaboratoryResultsServer.
+func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceRequest) (*httpbody.HttpBody, error) {
+	op, id := service.Operation{Name: "ReadResult"}, r.GetId()
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
+		n, err := rest.Locate(ctx, c.View, alias.Name{Kind: aliasKind, ID: id})
+		if err != nil {
+			return none, err
+		}
+		return c.Read(ctx, record.Subject(n), func(r record.Reader) (fhir.Response, error) {
+			p, err := people.Resolve(ctx, people.ViewFunc(c.View).WithView(r, n), c.Caller(), n, nil)
+			if err != nil {
+				return none, err
+			}
+			res, version, err := results.Get(r, results.Key(record.Subject(n), id))
+			switch visible := res.isVisibleTo(c.Caller(), s.env.Now()); {
+			case err != nil:
+				return none, err
+			case p.OtherPatient:
+				return none, rest.OtherPatient()
+			case version == 0 || p.Invalidated || !visible && c.Caller().Mode == access.Patient:
+				return none, rest.NotFound(aliasKind)
+			case !visible:
+				return none, rest.Forbidden("An application may read only the results that its organisation requested")
+			}
+			body, err := res.document(r, p.Restrictions)
+			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
+		})
+	})
+}
+
+// SearchResults implements vertebrav1.LaboratoryResultsServer.
+func (s *server) SearchResults(ctx context.Context, r *vertebrav1.SearchResultsRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "SearchResults"}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
+		query, err := rest.Query(r, rest.PatientParameter, "code", "_after")
+		n, badNumber := rest.ParseNumber(query[rest.PatientParameter], rest.PatientParameter)
+		if err = cmp.Or(err, badNumber); err != nil {
+			return none, err
+		}
+		if after := query["_after"]; after != "" && !positionForm.MatchString(after) {
+			return none, rest.Invalid("_after must come from a next link")
+		}
+		return c.Read(ctx, record.Subject(n), func(r record.Reader) (fhir.Response, error) {
+			bundle, err := s.search(ctx, people.ViewFunc(c.View).WithView(r, n), c.Caller(), n, query)
+			return fhir.Response{Status: 200, Body: bundle.JSON()}, err
+		})
+	})
+}
+
+// search returns one page of a patient's results, the last stored first.
+func (s *server) search(ctx context.Context, view people.ViewFunc, caller access.Caller, n fhir.Number,
+	query map[string]string) (b fhir.Bundle, err error) {
+	byPosition, hasResults := map[string]result{}, false
+	p, err := people.Resolve(ctx, view, caller, n, func(r record.Reader, h people.Holder) error {
+		return eachVisible(r, h.Number, caller, s.env.Now(), func(res result) error {
+			if hasResults = true; query["code"] == "" || res.hasCode(query["code"]) {
+				byPosition[res.position()] = res
+			}
+			return nil
+		})
+	})
+	switch {
+	case err != nil:
+		return b, err
+	case p.OtherPatient:
+		return b, rest.OtherPatient()
+	case p.Invalidated || !p.Known && !hasResults:
+		return b, rest.NotFound("patient")
+	}
+	b.Total = len(byPosition)
+	size, last := 0, query["_after"]
+	for _, position := range slices.Backward(slices.Sorted(maps.Keys(byPosition))) {
+		if last != "" && position >= last {
+			continue
+		}
+		if len(b.Entries) == pageSize || size >= pageBytes {
+			b.Links = rest.NextLink(s.env.Server.BaseURL()+readPrefix+"/DiagnosticReport", query, last)
+			break
+		}
+		res := byPosition[position]
+		entry := fhir.Entry{FullURL: "urn:uuid:" + res.ID, Mode: "match"}
+		err := view(ctx, record.Subject(res.Number), func(r record.Reader) (err error) {
+			entry.Resource, err = s.diagnosticReport(r, res, p.Holder)
+			return err
+		})
+		if err != nil {
+			return b, err
+		}
+		b.Entries, size, last = append(b.Entries, entry), size+len(entry.Resource), position
+	}
+	return b, nil
+}
+
+// diagnosticReport returns a result as searches show it. For a restricted patient it starts from the redacted document,
+// because the conclusion may repeat an address that only the document has.
+func (s *server) diagnosticReport(r record.Reader, res result, survivor people.Holder) (body []byte, err error) {
+	body, fromDocument := res.Report, res.Report == nil || survivor.Restrictions != nil
+	if fromDocument {
+		if body, err = res.document(r, survivor.Restrictions); err != nil {
+			return nil, err
+		}
+	}
+	report, err := rest.Decode(body)
+	if err != nil {
+		return nil, err
+	}
+	if fromDocument {
+		report = reportOf(report)
+	}
+	rest.Stamp(report, res.ID, res.Version, res.Last)
+	report.Set("subject", rest.Reference(people.NumberSystem, string(survivor.Number)))
+	report.Set("presentedForm", fhir.Array(fhir.Object("contentType", "application/fhir+json", "url", s.documentURL(res.ID))))
+	return report.JSON(), nil
+}
+
+// readSection supplies the record search with whole documents.
+func (s *server) readSection(ctx context.Context, c service.Call, r record.Reader, n fhir.Number,
+	found func(service.Text) error) error {
+	return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, h people.Holder) error {
+		return eachVisible(r, h.Number, c.Caller(), s.env.Now(), func(res result) error {
+			body, err := res.document(r, nil)
+			if err != nil {
+				return err
+			}
+			return found(service.Text{Type: reportRule.Type, ID: res.ID, Date: rest.Instant(res.Last).Str(), JSON: body})
+		})
+	})
+}
+
+// readRecordPart supplies the whole record with the reports that a search would return.
+func (s *server) readRecordPart(ctx context.Context, q service.RecordQuery, found func(service.Resource) error) error {
+	survivor, err := people.HolderOf(q.Views[0].Current, q.Views[0].Number)
+	for _, view := range q.Views {
+		if err != nil {
+			break
+		}
+		err = eachVisible(view.Current, view.Number, q.Call.Caller(), s.env.Now(), func(res result) error {
+			body, err := s.diagnosticReport(view.Current, res, survivor)
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			return found(service.Resource{Type: reportRule.Type, ID: res.ID, Body: body})
+		})
+	}
+	return err
+}
