@@ -46,3 +46,12 @@ func hasOptedOut(ctx context.Context, views people.ViewFunc, n fhir.Number) (gon
 	}
 	return gone, err
 }
+
+// IsOptOut reports whether a write stores a Consent that opts out.
+func IsOptOut(w record.Write) bool {
+	if w.Key.Table != record.Preferences {
+		return false
+	}
+	optedOut, _, _ := attributesOf(record.Record{Attributes: w.Attributes}) // a deletion has no attributes
+	return optedOut
+}

@@ -120,7 +120,10 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 	default:
 		l.verdict = lineResult{outcome: unmatched, reason: noPerson}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.rejectIfOptedOut(ctx, l, age)
 }
 
 // holder matches a subject that is an NHS number alone, which counts as the cross-check.

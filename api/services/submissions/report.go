@@ -30,6 +30,7 @@ const (
 	tooDeep
 	tooManyMembers
 	badContent
+	patientOptedOut
 )
 
 // message returns the code and the text for the report. The text never quotes the input.
@@ -52,6 +53,8 @@ func (r reason) message() (code, text string) {
 		return "date", "The Patient's birthDate is not written as 1987-10-21, or does not exist."
 	case badContent:
 		return "content", "The line is not valid FHIR R4."
+	case patientOptedOut:
+		return "opted-out", "The line is for research only, and the patient has opted out."
 	case longLine:
 		return "too-long", "The line has more than 64 KiB."
 	case tooDeep:

@@ -40,6 +40,8 @@ type Config struct {
 	Since int
 	// Index searches for patients.
 	Index matching.Index
+	// Research connects research-only records to the national data opt-out.
+	Research Research
 }
 
 // New returns the service.
@@ -48,7 +50,7 @@ func (c Config) New(env *service.Env) service.Module {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
 	}
 	s := &server{
-		env: env, index: c.Index, storing: make(chan struct{}, 1),
+		env: env, index: c.Index, research: c.Research, storing: make(chan struct{}, 1),
 		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files processed by this node."),
 		files:   counter("vertebra_submissions_files_total", "Submitted files completed by this node."),
 		retries: counter("vertebra_submissions_retries_total", "Retries of unmatched lines on this node."),
@@ -63,15 +65,17 @@ func (c Config) New(env *service.Env) service.Module {
 		s.retries.WithLabelValues(o)
 	}
 	return service.Module{Name: "submissions", Since: c.Since, Hooks: service.Hooks{
-		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
-		Tasks:   s.tasks(),
-		Metrics: []prometheus.Collector{s.lines, s.files, s.retries},
+		Inbox:      service.Inbox{Mailbox: mailbox, Receive: s.receive},
+		Tasks:      map[record.Table]service.Task{record.Unmatched: s.retryUnmatched, erasures.ID: s.runErasure},
+		OnMutation: c.Research.schedule,
+		Metrics:    []prometheus.Collector{s.lines, s.files, s.retries},
 	}}
 }
 
 type server struct {
-	env   *service.Env
-	index matching.Index
+	research Research
+	env      *service.Env
+	index    matching.Index
 	// storing is a semaphore that lets one batch run at a time.
 	storing               chan struct{}
 	lines, files, retries *prometheus.CounterVec

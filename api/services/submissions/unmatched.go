@@ -74,37 +74,35 @@ func (k unmatchedLine) put(tx *txn.Tx, of record.Key, now time.Time) {
 	unmatchedLines.Put(tx, unmatchedKey(of), k, record.Due(due))
 }
 
-// tasks returns the task that retries an unmatched line.
-func (s *server) tasks() map[record.Table]service.Task {
-	return map[record.Table]service.Task{record.Unmatched: func(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-		tried, _, err := unmatchedLines.Get(r, key)
-		return func(ctx context.Context) service.Timer {
-			matched, failed := s.retry(ctx, tried)
+// retryUnmatched is the task that retries an unmatched line.
+func (s *server) retryUnmatched(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	tried, _, err := unmatchedLines.Get(r, key)
+	return func(ctx context.Context) service.Timer {
+		matched, failed := s.retry(ctx, tried)
+		switch {
+		case failed != nil:
+		case matched:
+			s.retries.WithLabelValues("matched").Inc()
+		case s.env.Now().Before(tried.until):
+			s.retries.WithLabelValues("unmatched").Inc()
+		default:
+			s.retries.WithLabelValues("expired").Inc()
+		}
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			k, _, err := unmatchedLines.Get(tx, key)
 			switch {
-			case failed != nil:
-			case matched:
-				s.retries.WithLabelValues("matched").Inc()
-			case s.env.Now().Before(tried.until):
-				s.retries.WithLabelValues("unmatched").Inc()
+			case failed != nil || err != nil:
+				return cmp.Or(failed, err)
+			case k.stamp != tried.stamp:
+				return job.ErrSuperseded
+			case matched || !now.Before(k.until):
+				tx.Delete(key)
 			default:
-				s.retries.WithLabelValues("expired").Inc()
+				k.put(tx, key, now)
 			}
-			return func(tx *txn.Tx, key record.Key, now time.Time) error {
-				k, _, err := unmatchedLines.Get(tx, key)
-				switch {
-				case failed != nil || err != nil:
-					return cmp.Or(failed, err)
-				case k.stamp != tried.stamp:
-					return job.ErrSuperseded
-				case matched || !now.Before(k.until):
-					tx.Delete(key)
-				default:
-					k.put(tx, key, now)
-				}
-				return nil
-			}
-		}, err
-	}}
+			return nil
+		}
+	}, err
 }
 
 // retry matches a line again, stores it on success, and reports whether it can be deleted. If the owner is no longer
@@ -116,6 +114,9 @@ func (s *server) retry(ctx context.Context, k unmatchedLine) (matched bool, err 
 	}
 	if err := s.match(ctx, l, time.Second); err != nil {
 		return false, err
+	}
+	if l.verdict.outcome == rejected {
+		return true, nil
 	}
 	c, key := &claim{lines: []*line{l}}, l.owner
 	err = s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) (err error) {
