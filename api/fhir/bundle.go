@@ -42,6 +42,8 @@ type Bundle struct {
 	Links     []Link
 	Entries   []Entry
 
+	// ExactTimestamp keeps the fraction of a second in Timestamp, to the microsecond.
+	ExactTimestamp bool
 	// OmitTotal leaves out the total.
 	OmitTotal bool
 	// KeepEmptyEntry encodes a bundle without entries with "entry":[].
@@ -61,7 +63,9 @@ func (s Bundle) JSON() []byte {
 		b = append(b, `,"meta":{"versionId":"`...)
 		b = append(strconv.AppendUint(b, s.VersionID, 10), '"', '}')
 	}
-	if !s.Timestamp.IsZero() {
+	if s.ExactTimestamp {
+		b = appendText(b, "timestamp", s.Timestamp.UTC().Format("2006-01-02T15:04:05.999999Z"))
+	} else if !s.Timestamp.IsZero() {
 		b = append(AppendTimestamp(append(b, `,"timestamp":"`...), s.Timestamp), '"')
 	}
 	if !s.OmitTotal {

@@ -32,6 +32,25 @@ func redactionOf(r record.Reader, person record.Record, security Security) (*Red
 	return c, nil
 }
 
+// Including returns a redaction that also covers an earlier version of the patient, which past holds under the number n.
+// It enforces the stricter of the two levels of confidentiality, and removes the details of both versions.
+func (c *Redaction) Including(past record.Reader, n fhir.Number) (*Redaction, error) {
+	person, found, err := past.Get(Key(n))
+	if err != nil || !found {
+		return c, err
+	}
+	then, err := AccessStatusOf(person)
+	security := c.Security().Stricter(then.Security)
+	if err != nil || then.Status.State != Live || security == Unrestricted {
+		return c, err
+	}
+	both, err := redactionOf(past, person, security)
+	if err == nil && c != nil {
+		both.own = append(both.own, c.own...)
+	}
+	return both, err
+}
+
 // For returns the redaction for a caller, or nil if the caller may see the patient's whole record.
 func (c *Redaction) For(caller access.Caller) *Redaction {
 	if c == nil || c.security == Restricted && caller.Mode == access.PrivilegedApplication {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -19,8 +20,10 @@ type RecordPart struct {
 	// Operation names the service's operation whose permission a healthcare worker needs. If it is empty, only the
 	// patient sees the part, and a proxy does not.
 	Operation string
-	// Read calls found for each resource, before redaction. Resources without a body, and those of types that were not
-	// requested, are ignored. An *fhir.Issue withholds the whole part from the caller.
+	// Open shows the part to every caller who may read the whole record, in place of Operation.
+	Open bool
+	// Read calls found for each resource, before redaction. Resources of types that were not requested
+	// are ignored. An *fhir.Issue withholds the whole part from the caller.
 	Read func(ctx context.Context, q RecordQuery, found func(Resource) error) error
 }
 
@@ -31,6 +34,23 @@ type RecordQuery struct {
 	Views []NumberView
 	// At is the past time that the client asked for, or zero.
 	At time.Time
+	// Security is the patient's confidentiality: the stricter of the present one and the one at that time.
+	Security people.Security
+}
+
+// Each calls found for each of a table's resources under all of the patient's NHS numbers.
+func (q RecordQuery) Each(s ExportSpec, found func(Resource) error) error {
+	for _, view := range q.Views {
+		if err := s.Each(view.Reader, view.Number, found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ResourceOf reads the type and the ID from a resource.
+func ResourceOf(body []byte) Resource {
+	return Resource{Type: fhir.StringField(body, "resourceType"), ID: fhir.StringField(body, "id"), Body: body}
 }
 
 // NumberView is a snapshot of the records under one NHS number.
@@ -45,14 +65,7 @@ type NumberView struct {
 // RecordPart returns the part of the whole record that has the table's resources in their exported form.
 func (s ExportSpec) RecordPart(operation string, pastTypes ...string) RecordPart {
 	return RecordPart{Types: s.Types, PastTypes: pastTypes, Operation: operation,
-		Read: func(_ context.Context, q RecordQuery, found func(Resource) error) error {
-			for _, view := range q.Views {
-				if err := s.Each(view.Reader, view.Number, found); err != nil {
-					return err
-				}
-			}
-			return nil
-		}}
+		Read: func(_ context.Context, q RecordQuery, found func(Resource) error) error { return q.Each(s, found) }}
 }
 
 // Each calls found for each of the table's resources under one NHS number, except those that were deleted.

@@ -111,7 +111,7 @@ func (x *exporter) exportMember(ctx context.Context, r record.Reader, p *person,
 			}
 			return
 		case d.resend || x.isNew(rec) || !x.matchesTypeFilters(one, x.Since):
-			one.Body, exported = withSurvivingNumber(one.Body, p.numbers), true
+			one.Body, exported = people.WithSurvivingNumber(one.Body, p.numbers), true
 			x.files.add(outputList, one.Type, x.shaped(one, p.number))
 		}
 		if d.held {

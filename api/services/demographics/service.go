@@ -38,7 +38,10 @@ func (c Config) New(env *service.Env) service.Module {
 				vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer),
 		},
 		Access: service.Access{Policy: table, TokenOptional: true},
-		Hooks:  service.Hooks{Kinds: s.kinds(), Admin: s.adminCalls(), Seed: seedPeople},
+		Hooks: service.Hooks{
+			Kinds: s.kinds(), Admin: s.adminCalls(), Seed: seedPeople,
+			RecordParts: []service.RecordPart{recordPart()},
+		},
 		Storage: service.Storage{
 			Backfills:   c.backfills(),
 			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},

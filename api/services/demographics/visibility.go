@@ -15,9 +15,9 @@ import (
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{{
 		Type:           "Patient",
-		Unrestricted:   visibility.Read | visibility.Export | visibility.PseudonymisedExport,
-		Restricted:     visibility.Read | visibility.Export,
-		VeryRestricted: visibility.Read,
+		Unrestricted:   visibility.Read | visibility.Export | visibility.PseudonymisedExport | visibility.WholeRecord,
+		Restricted:     visibility.Read | visibility.Export | visibility.WholeRecord,
+		VeryRestricted: visibility.Read | visibility.WholeRecord,
 		OwnRecord:      true,
 		Pseudonymised: visibility.Projection{Elements: visibility.Elements{
 			"gender":              visibility.OneOf("male", "female", "other", "unknown"),

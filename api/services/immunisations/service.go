@@ -42,7 +42,8 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy()},
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translate},
 		Hooks: service.Hooks{
-			Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
+			RecordParts: []service.RecordPart{ExportSpec().RecordPart("SearchImmunizations", "Immunization")},
+			Kinds:       []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
 			Tasks:     map[record.Table]service.Task{record.Immunisations: s.retryMove},
 			OnPublish: s.onPublish, Admin: s.adminCalls(),
 		},

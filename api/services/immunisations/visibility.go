@@ -10,8 +10,9 @@ import (
 var immunizationRule = visibility.Rule{
 	Type: "Immunization",
 	Unrestricted: visibility.Read | visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport |
-		visibility.Recall,
-	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export | visibility.Recall,
+		visibility.Recall | visibility.WholeRecord,
+	Restricted: visibility.Read | visibility.RecordSearch | visibility.Export | visibility.Recall |
+		visibility.WholeRecord,
 	VeryRestricted: visibility.Recall,
 	Redact:         redactPlaces,
 	Subject:        "patient",

@@ -174,7 +174,10 @@ func NewConsumer(env *service.Env) service.Module {
 	m := module(consumerPrefix, "Record locator, consumer", service.Bind[vertebrav1.PointerConsumerServer](s,
 		vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer))
 	kinds := s.kinds()
-	m.Hooks = service.Hooks{Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")}}
+	m.Hooks = service.Hooks{
+		Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")},
+		RecordParts: []service.RecordPart{s.recordPart()},
+	}
 	return m
 }
 

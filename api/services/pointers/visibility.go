@@ -5,10 +5,11 @@ import "vertebra/api/framework/visibility"
 // pointerRule is the visibility rule of pointers. Requester.allowsType further limits reads, searches and the record search to
 // the pointer types that the caller's organisation is permitted.
 var pointerRule = visibility.Rule{
-	Type:           "DocumentReference",
-	Unrestricted:   visibility.Read | visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport,
-	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export,
-	VeryRestricted: visibility.Read | visibility.RecordSearch,
+	Type: "DocumentReference",
+	Unrestricted: visibility.Read | visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport |
+		visibility.WholeRecord,
+	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export | visibility.WholeRecord,
+	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	Subject:        "subject",
 	Pseudonymised: visibility.Projection{Mandatory: []string{"_status"}, Elements: visibility.Elements{
 		"status":    visibility.OneOf("current", "superseded", "entered-in-error"),

@@ -30,7 +30,10 @@ func New(env *service.Env) service.Module {
 		Errors: service.ErrorFormat{Codes: errorCodes,
 			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
 		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: reapplyOptOut}},
-		Hooks:   service.Hooks{Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts}},
+		Hooks: service.Hooks{
+			Inbox:       service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
+			RecordParts: []service.RecordPart{recordPart()},
+		},
 	}
 }
 
@@ -50,6 +53,11 @@ func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentReque
 		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Response{}, err
+		}
+		if search.person != "" {
+			if err := checkOwn(ctx, c, search.person); err != nil {
+				return fhir.Response{}, err
+			}
 		}
 		if search.id != "" {
 			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Response, error) { return Find(r, search, bundleID) })
@@ -103,6 +111,9 @@ func (s *server) readID(ctx context.Context, name, path string, rule func(record
 
 func read(ctx context.Context, c service.Call, subject record.Subject, rule func(record.Reader) (fhir.Response, error)) (fhir.Response, error) {
 	return c.Read(ctx, subject, func(r record.Reader) (fhir.Response, error) {
+		if err := checkOwnID(ctx, c, r, subject); err != nil {
+			return fhir.Response{}, err
+		}
 		answer, err := rule(r)
 		if err == nil {
 			err = redact(ctx, c, r, subject)
@@ -190,6 +201,9 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 
 // change runs a transaction on a Consent, and redacts its response.
 func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Response, error) {
+	if err := checkOwn(ctx, c, f.person); err != nil {
+		return fhir.Response{}, err
+	}
 	person := record.Subject(f.person)
 	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return redact(ctx, c, r, person) })
 	if err != nil {

@@ -2,9 +2,12 @@ package preferences
 
 import "vertebra/api/framework/visibility"
 
-// consentRule is the visibility rule of opt-outs. Only this service discloses them.
+// consentRule is the visibility rule of opt-outs. In the whole record only the patient sees them.
 var consentRule = visibility.Rule{
-	Type: "Consent", Unrestricted: visibility.Read, Restricted: visibility.Read, VeryRestricted: visibility.Read,
+	Type:           "Consent",
+	Unrestricted:   visibility.Read | visibility.WholeRecord,
+	Restricted:     visibility.Read | visibility.WholeRecord,
+	VeryRestricted: visibility.Read | visibility.WholeRecord,
 }
 
 // Visibility returns the visibility rules of opt-outs.

@@ -80,15 +80,8 @@ func Supplies(rec record.Record) (all []Supply) {
 	}
 	for _, issue := range p.Issues {
 		for k, n := range issue.Notifications {
-			after := issue.snapshot().items
-			if k+1 < len(issue.Notifications) {
-				after = issue.Notifications[k+1].before.items
-			}
-			for place := range min(len(p.Items), len(after), len(n.before.items)) {
-				was, is := n.before.items[place], after[place]
-				// Skip an item that the notification only repeats. One that has expired since keeps its dispensing
-				// time.
-				if is.dispensed.Equal(was.dispensed) && is.status != ItemPartial && (is.status != ItemDispensed || was.status == ItemDispensed) {
+			for place := range p.Items {
+				if !issue.HandsOver(k, place) {
 					continue
 				}
 				packs := []Pack{{}}
@@ -102,6 +95,21 @@ func Supplies(rec record.Record) (all []Supply) {
 		}
 	}
 	return all
+}
+
+// HandsOver reports whether a notification supplies an item, and does not only repeat its status. Both are indexes.
+func (i *Issue) HandsOver(notification, item int) bool {
+	before, after := i.Notifications[notification].before.items, i.snapshot().items
+	if notification+1 < len(i.Notifications) {
+		after = i.Notifications[notification+1].before.items
+	}
+	if item >= min(len(before), len(after)) {
+		return false
+	}
+	was, is := before[item], after[item]
+	// An item that has expired since keeps its dispensing time.
+	return !is.dispensed.Equal(was.dispensed) || is.status == ItemPartial ||
+		is.status == ItemDispensed && was.status != ItemDispensed
 }
 
 // BackfillPacks returns a transaction function that reads the packs of a prescription's notifications again, and stores those

@@ -39,14 +39,16 @@ var (
 // Config holds what the record search needs from the other services.
 type Config struct {
 	Sections Sections
+	// Activities lists further tables for the section "activities". They must hold types that providers can submit.
+	Activities []service.ExportSpec
 	// Policy determines what the search sees of each resource type.
 	Policy visibility.Policy
 }
 
 // New returns the record search service.
 func (c Config) New(env *service.Env) service.Module {
-	activities := service.Section{Name: "activities", Read: readActivities,
-		Types: []string{"Encounter", "Condition", "Procedure", "Observation"}}
+	tables := append(activityTables{submitted()}, c.Activities...)
+	activities := tables.section()
 	s := &server{env: env, policy: c.Policy, sections: append(slices.Clip(c.Sections), Section{activities, accessPolicy[0]})}
 	return service.Module{
 		Name: "recordsearch",
@@ -56,6 +58,7 @@ func (c Config) New(env *service.Env) service.Module {
 				vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer),
 		},
 		Errors: service.ErrorFormat{Codes: errorCodes},
+		Hooks:  service.Hooks{RecordParts: []service.RecordPart{tables.recordPart()}},
 		Access: service.Access{Policy: accessPolicy, Allow: func(operation string, caller access.Caller) error {
 			if !accessPolicy.Rule(operation).Allows(caller) {
 				return errorCodes.Forbidden("A record is searched by a healthcare worker with the scope record:search")
@@ -73,21 +76,6 @@ type Section struct {
 
 // Sections lists the sections of the other services. The search adds one for submitted activities.
 type Sections []Section
-
-// readActivities reads the submitted activity under all of the patient's NHS numbers.
-func readActivities(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
-	return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-		for rec, err := range r.Scan(record.Subject(holder.Number), record.Activities) {
-			if err == nil {
-				err = found(service.TextOf(rec.Body))
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
 
 type server struct {
 	vertebrav1.UnsafeRecordSearchServer
@@ -212,7 +200,7 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section,
 	security people.Security, found func(service.Text, visibility.Rule) error) (err error) {
 	rules := map[string]visibility.Rule{}
-	var pointedTo targets
+	var pointedTo visibility.PointerTargets
 	for _, resourceType := range section.Types {
 		rule := s.policy.Rule(resourceType)
 		if !rule.Allows(visibility.RecordSearch, security) {
@@ -229,7 +217,7 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 	}
 	return s.read(ctx, c, r, n, section, func(t service.Text) error {
 		rule, visible := rules[t.Type]
-		if !visible || rule.NeedsPointer && !pointedTo[targetKey(t.Type, t.ID)] {
+		if !visible || rule.NeedsPointer && !pointedTo.Has(t.Type, t.ID) {
 			return nil
 		}
 		return found(t, rule)

@@ -53,7 +53,8 @@ func (n Config) New(env *service.Env) service.Module {
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translateIssue},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Hooks: service.Hooks{
-			OnMutation: n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
+			RecordParts: []service.RecordPart{Exported().RecordPart("ReadReferral")},
+			OnMutation:  n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
 			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralTasks: s.runFollowUp},
 			Timers: map[record.Table]service.Timer{
 				record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,
@@ -79,11 +80,12 @@ var accessPolicy = func() (lines access.Policy) {
 	} {
 		line := access.Rule{Operation: name, Application: access.Open, Privileged: access.Open, APIs: []string{apiName}}
 		switch name {
-		case "ReadReferral", "ReadAppointment":
+		case "ReadReferral", "ReadAppointment", "SearchEncounters":
 			line.Worker, line.Patient = access.Open, access.OwnRecord
-		case "SearchReferrals", "SearchAppointments", "UpdateAppointment":
+		case "SearchReferrals", "SearchAppointments", "UpdateAppointment", "SearchSlots", "CreateAppointment":
 			line.Patient = access.OwnRecord
 		}
+		line.Proxy = line.Patient != access.Denied
 		lines = append(lines, line)
 	}
 	return lines
@@ -100,7 +102,7 @@ type call struct {
 	service.Call
 	// organisation is an application's ODS code. It is empty for a user.
 	organisation string
-	// target is the service that an application addresses. It is zero for registry operations and for users.
+	// target is the service that the caller addresses. It is zero for registry operations, and for users unless they book.
 	target provider
 	// request identifies retries.
 	body    []byte
@@ -119,6 +121,8 @@ type operation struct {
 	id string
 	// register marks a registry operation, which needs no target.
 	register bool
+	// selfBooking marks an operation that patients may use only at a service that lets them book.
+	selfBooking bool
 }
 
 // serve checks the caller, the headers, the target and the content type, in that order, and then calls the handler.
@@ -148,11 +152,14 @@ func (s *server) serve(ctx context.Context, o operation, answer func(context.Con
 		admitted.Request().OnBehalfOf(sent.organisation + admitted.Caller().Patient)
 		c := &call{Call: admitted, organisation: sent.organisation, body: o.body.GetData(), now: s.env.Now(), current: admitted.Store().View}
 		c.request = c.Request().ResourceID(o.id, c.body)
+		var err error
 		if sent.target != "" {
-			var err error
-			if c.target, err = c.provider(ctx, sent.target, noService()); err != nil {
-				return fhir.Response{}, err
-			}
+			c.target, err = c.provider(ctx, sent.target, noService())
+		} else if o.selfBooking && c.byPatient() {
+			c.target, err = c.selfBookingTarget(ctx)
+		}
+		if err != nil {
+			return fhir.Response{}, err
 		}
 		if o.body != nil && !isJSON(o.body.GetContentType()) {
 			return fhir.Response{}, fhir.SpineCodes.UnsupportedType(contentType)

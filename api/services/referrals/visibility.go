@@ -7,9 +7,10 @@ import "vertebra/api/framework/visibility"
 // An application reads those in which its organisation takes part. A healthcare worker reads those that a pointer leads
 // to: a read by id shows that it did, since ids cannot be guessed, and the record search looks for the pointer.
 var careRule = visibility.Rule{
-	Unrestricted:   visibility.Read | visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport,
-	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export,
-	VeryRestricted: visibility.Read | visibility.RecordSearch,
+	Unrestricted: visibility.Read | visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport |
+		visibility.WholeRecord,
+	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export | visibility.WholeRecord,
+	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	NeedsPointer:   true,
 }
 

@@ -62,12 +62,10 @@ func dropOtherReferences(v *fhir.Value, kept map[string]bool) {
 
 // The FHIR data types, without their extensions.
 var (
-	anyString = visibility.StringIf(func(string) bool { return true })
-	coding    = visibility.Object(visibility.Elements{"system": anyString, "version": anyString, "code": anyString,
-		"display": anyString, "userSelected": visibility.Boolean})
-	concept  = visibility.Object(visibility.Elements{"coding": coding, "text": anyString})
-	quantity = visibility.Object(visibility.Elements{"value": visibility.Number, "comparator": anyString, "unit": anyString,
-		"system": anyString, "code": anyString})
+	anyString = visibility.Text
+	coding    = visibility.CodingWithText
+	concept   = visibility.ConceptWithText
+	quantity  = visibility.QuantityWithText
 	interval  = visibility.Object(visibility.Elements{"low": quantity, "high": quantity})
 	ratio     = visibility.Object(visibility.Elements{"numerator": quantity, "denominator": quantity})
 	reference = visibility.Object(visibility.Elements{"reference": anyString})

@@ -8,7 +8,7 @@ import (
 
 const hl7CodeSystems = "http://terminology.hl7.org/CodeSystem/"
 
-// Visibility returns the visibility rules of submitted activity.
+// Visibility returns the visibility rules of submitted activity. Newborn results follow the rule for Observation.
 //
 // Providers write these resources freely, and any part of one can say where a restricted patient is treated. The record
 // search therefore skips them, and exports keep only the clinical elements. A recall finds only the types that can record
@@ -16,8 +16,9 @@ const hl7CodeSystems = "http://terminology.hl7.org/CodeSystem/"
 func Visibility() []visibility.Rule {
 	rule := func(resourceType string, recall visibility.Path, elements visibility.Elements) visibility.Rule {
 		return visibility.Rule{
-			Type:           resourceType,
-			Unrestricted:   visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport | recall,
+			Type: resourceType,
+			Unrestricted: visibility.RecordSearch | visibility.Export | visibility.PseudonymisedExport | recall |
+				visibility.WholeRecord,
 			Restricted:     visibility.Export | recall,
 			VeryRestricted: recall,
 			Redact:         redactPlaces,

@@ -32,7 +32,10 @@ func New(env *service.Env) service.Module {
 				return Unrouted(method, allowed, identify)
 			},
 		},
-		Hooks: service.Hooks{Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")}},
+		Hooks: service.Hooks{
+			Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")},
+			RecordParts: []service.RecordPart{recordPart()},
+		},
 	}
 }
 

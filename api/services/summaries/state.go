@@ -72,9 +72,17 @@ type Latest struct {
 // ReadLatest describes the current summary under an NHS number. It fails if the patient has withheld permission.
 func ReadLatest(r record.Reader, n fhir.Number) (Latest, error) {
 	h, err := permitted(r, n)
+	if err != nil {
+		return Latest{state: h, number: n}, err
+	}
+	return latestOf(r, n, h)
+}
+
+// latestOf describes the summary that a state names.
+func latestOf(r record.Reader, n fhir.Number, h state) (Latest, error) {
 	f := Latest{state: h, number: n}
-	if err != nil || f.Current == "" {
-		return f, err
+	if f.Current == "" {
+		return f, nil
 	}
 	mark, _, err := r.Get(eventKey(n, f.Current))
 	f.at = mark.Time

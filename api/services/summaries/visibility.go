@@ -6,9 +6,9 @@ import "vertebra/api/framework/visibility"
 // patient's consent is checked when a summary is looked up.
 var summaryRule = visibility.Rule{
 	Type:           "Bundle",
-	Unrestricted:   visibility.Read | visibility.RecordSearch,
-	Restricted:     visibility.Read | visibility.RecordSearch,
-	VeryRestricted: visibility.Read | visibility.RecordSearch,
+	Unrestricted:   visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
+	Restricted:     visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
+	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 }
 
 // Visibility returns the visibility rules of summaries.

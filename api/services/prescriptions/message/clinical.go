@@ -194,9 +194,12 @@ func (v *clinicalView) itemID(place int) string {
 }
 
 // sent returns the original MedicationRequest of an item.
-func (v *clinicalView) sent(place int) *fhir.Value {
-	for _, r := range v.order.resources("MedicationRequest") {
-		if strings.ToUpper(identifier(r, itemNumberSystem)) == v.Items[place].ID {
+func (v *clinicalView) sent(place int) *fhir.Value { return v.order.orderedItem(v.Items[place].ID) }
+
+// orderedItem returns the MedicationRequest with an upper-case item ID, or nil.
+func (b *Bundle) orderedItem(id string) *fhir.Value {
+	for _, r := range b.resources("MedicationRequest") {
+		if strings.ToUpper(identifier(r, itemNumberSystem)) == id {
 			return r
 		}
 	}

@@ -1,9 +1,6 @@
 package message
 
-import (
-	"vertebra/api/fhir"
-	"vertebra/api/framework/visibility"
-)
+import "vertebra/api/framework/visibility"
 
 // PrescriptionRule returns the visibility rule of whole prescriptions, as the trackers show them.
 func PrescriptionRule() visibility.Rule {
@@ -15,11 +12,12 @@ func PrescriptionRule() visibility.Rule {
 // a restricted patient names neither the practice nor the pharmacy.
 func Visibility() []visibility.Rule {
 	return []visibility.Rule{PrescriptionRule(), {
-		Type:         "MedicationRequest",
-		Unrestricted: visibility.Export | visibility.PseudonymisedExport,
-		Restricted:   visibility.Export,
-		Redact:       func(item *fhir.Value) { item.Delete("requester") },
-		Subject:      "subject",
+		Type:           "MedicationRequest",
+		Unrestricted:   visibility.Export | visibility.PseudonymisedExport | visibility.WholeRecord,
+		Restricted:     visibility.Export | visibility.WholeRecord,
+		VeryRestricted: visibility.WholeRecord,
+		Redact:         redactPlaces,
+		Subject:        "subject",
 		Pseudonymised: visibility.Projection{
 			Mandatory: []string{"_status", "_intent", "medicationCodeableConcept"},
 			Elements: visibility.Elements{
@@ -29,15 +27,17 @@ func Visibility() []visibility.Rule {
 				"medicationCodeableConcept": visibility.Concept,
 				"authoredOn":                visibility.DateTime,
 				"requester":                 visibility.Organisation,
+				"dosageInstruction":         codedDosage,
+				"dispenseRequest":           orderedSupply(visibility.Quantity),
 				"courseOfTherapyType":       visibility.Concept,
 			},
 		},
 	}, {
 		Type:           "MedicationDispense",
-		Unrestricted:   visibility.Export | visibility.PseudonymisedExport | visibility.Recall,
-		Restricted:     visibility.Export | visibility.Recall,
-		VeryRestricted: visibility.Recall,
-		Redact:         func(dispense *fhir.Value) { dispense.Delete("performer") },
+		Unrestricted:   visibility.Export | visibility.PseudonymisedExport | visibility.Recall | visibility.WholeRecord,
+		Restricted:     visibility.Export | visibility.Recall | visibility.WholeRecord,
+		VeryRestricted: visibility.Recall | visibility.WholeRecord,
+		Redact:         redactPlaces,
 		Subject:        "subject",
 		Pseudonymised: visibility.Projection{
 			Mandatory: []string{"_status", "medicationCodeableConcept"},
@@ -46,6 +46,7 @@ func Visibility() []visibility.Rule {
 				"medicationCodeableConcept": visibility.Concept,
 				"type":                      visibility.Concept,
 				"quantity":                  visibility.Quantity,
+				"dosageInstruction":         codedDosage,
 				"whenHandedOver":            visibility.DateTime,
 				"performer":                 visibility.Performers,
 			},

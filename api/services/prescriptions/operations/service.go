@@ -50,6 +50,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Backfills: c.Backfills,
 		},
 		Hooks: service.Hooks{
+			RecordParts: []service.RecordPart{message.RecordPart("ViewPrescription")},
 			Timers: map[record.Table]service.Timer{
 				record.Prescriptions:        prescriptions.Due,
 				record.PrescriptionReleases: prescriptions.Due,

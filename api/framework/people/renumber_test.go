@@ -1,4 +1,4 @@
-package bulk
+package people_test
 
 import (
 	"strings"
@@ -26,7 +26,7 @@ func TestResourcesReferToTheSurvivingNumber(t *testing.T) {
 			want = with(surviving)
 		}
 		for resource, want := range map[string]string{with(merged): want, with(other): with(other)} {
-			if got := string(withSurvivingNumber([]byte(resource), []fhir.Number{surviving, merged})); got != want {
+			if got := string(people.WithSurvivingNumber([]byte(resource), []fhir.Number{surviving, merged})); got != want {
 				t.Errorf("%s becomes %s, want %s", resource, got, want)
 			}
 		}

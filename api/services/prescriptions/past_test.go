@@ -1,0 +1,40 @@
+package prescriptions
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// The log must reproduce every state that a repeat prescription has had.
+func TestItemStatusesAt(t *testing.T) {
+	s := newFakeShards(t)
+	o := repeats(1, 3, s.now)
+	seen := map[time.Time][]ItemStatus{s.now.Add(-time.Second): nil}
+	observeFor := func(d time.Duration) {
+		for _, item := range s.held(o.ID).CurrentIssue().Items {
+			seen[s.now] = append(seen[s.now], item.Status)
+		}
+		s.pass(d)
+	}
+	release := s.give(o)
+	observeFor(day)
+	first := s.notice(o, release, Dispensed, ItemDispensed, ItemNotDispensed)
+	must2(t)(s.service().Notify(background, first, none))
+	observeFor(day)
+	withdrawal := &Withdraw{Message: uuid(3), ID: o.ID, Person: patient, Notification: first.Message, Issue: 1}
+	must2(t)(s.service().Withdraw(background, withdrawal, none))
+	observeFor(day)
+	must2(t)(s.service().Notify(background, s.notice(o, release, Dispensed, ItemDispensed, ItemDispensed), none))
+	observeFor(day)
+	must2(t)(s.service().Cancel(background, s.cancels(o, 0, doctor), none))
+	observeFor(370 * day)
+	observeFor(day)
+	p := s.held(o.ID)
+	p.Deleted, seen[s.now] = s.now, nil
+	for at, want := range seen {
+		if got := p.ItemStatusesAt(at); !slices.Equal(got, want) {
+			t.Errorf("at %v: got %v, want %v", at, got, want)
+		}
+	}
+}
