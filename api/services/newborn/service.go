@@ -1,0 +1,123 @@
+package newborn
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// maxScreenings limits the screenings under one NHS number. A child has about five.
+const maxScreenings = 100
+
+// screening is the stored state of one screening.
+type screening struct {
+	// Updated is the meta.lastUpdated of the latest message.
+	Updated   time.Time `json:"updated"`
+	Withdrawn bool      `json:"withdrawn,omitempty"`
+	// Results holds the Observations, and MaxResults is the most that any version had. Exports list the rest as deleted.
+	Results    []json.RawMessage `json:"results,omitempty"`
+	MaxResults int               `json:"maxResults,omitempty"`
+}
+
+var screenings = txn.Table[screening]{ID: record.NewbornResults, KeepHistory: true}
+
+// resultID returns the ID of a screening's result with the given index.
+func resultID(key record.Key, index int) string {
+	return uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%s/%d", string(key.Subject), key.Rest, index)).String()
+}
+
+// Config configures the service.
+type Config struct {
+	// Since is the cluster version from which results are stored.
+	Since int
+}
+
+// New returns the service.
+func (c Config) New(env *service.Env) service.Module {
+	return service.Module{Name: "newborn", Since: c.Since, Hooks: service.Hooks{OnPublish: server{env}.onPublish}}
+}
+
+// ExportSpec describes the stored results.
+func ExportSpec() service.ExportSpec {
+	return service.ExportSpec{Table: screenings.ID, Types: []string{"Observation"}, Resources: resources}
+}
+
+func resources(_ record.Reader, rec record.Record) (all []service.Resource, err error) {
+	if rec.Key.Rest == "" {
+		return nil, nil
+	}
+	s, err := screenings.Value(rec)
+	for i := range s.MaxResults {
+		one := service.Resource{Type: "Observation", ID: resultID(rec.Key, i)}
+		if i < len(s.Results) {
+			one.Body = s.Results[i]
+		}
+		all = append(all, one)
+	}
+	return all, err
+}
+
+type server struct{ env *service.Env }
+
+// onPublish stores, replaces or withdraws the screening that a message identifies. Any other message is only forwarded.
+func (s server) onPublish(ctx context.Context, c service.Call, published service.PublishedMessage) error {
+	m, ok := readMessage(published, c.Caller().Application)
+	if !ok || !s.env.Cluster.Enabled() {
+		return nil
+	}
+	// A screening stays under the number for which it was first sent, even if a correction follows a merge.
+	store, key := c.Store(), screenings.Key(record.Subject(published.Person), m.name)
+	locate := func(r record.Reader, holder people.Holder) error {
+		candidate := screenings.Key(record.Subject(holder.Number), m.name)
+		_, found, err := r.Get(candidate)
+		if found {
+			key = candidate
+		}
+		return err
+	}
+	child, err := people.Resolve(ctx, store.View, c.Caller(), published.Person, locate)
+	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	next, request := m.screening(key), service.RequestFor(published.Request, "newborn")
+	_, err = store.UpdateOnce(ctx, key.Subject, request, func(tx *txn.Tx) error { return put(tx, key, next, request) })
+	return err
+}
+
+// put stores a screening unless a later message has arrived. At equal times a withdrawal wins.
+func put(tx *txn.Tx, key record.Key, next screening, request record.RequestID) error {
+	old, version, err := screenings.Get(tx, key)
+	if err != nil || old.Updated.After(next.Updated) || old.Withdrawn && old.Updated.Equal(next.Updated) {
+		return err
+	}
+	if version == 0 {
+		counter := screenings.Key(key.Subject, "")
+		if tx.Version(counter) >= maxScreenings {
+			return nil
+		}
+		tx.Put(record.Write{Key: counter})
+	}
+	next.MaxResults = max(old.MaxResults, len(next.Results))
+	screenings.Put(tx, key, next)
+	tx.SetOutcome(request, record.Outcome{Status: 202, Subject: key.Subject})
+	return nil
+}
+
+// subjectOf returns the reference to the child under whose number a screening is stored.
+func subjectOf(key record.Key) *fhir.Value {
+	n := string(key.Subject)
+	return fhir.Object("reference", "Patient/"+n, "identifier", fhir.Object("system", people.NumberSystem, "value", n))
+}
