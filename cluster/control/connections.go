@@ -264,6 +264,9 @@ func (g startup) rejoinGossip(ctx context.Context) {
 	}
 	g.control.Host.Background.Run(func() {
 		late := time.AfterFunc(waitsQuietly, func() {
+			if len(g.others()) > 0 {
+				return // Join is only waiting for an outdated address
+			}
 			g.control.Host.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.joinWaitReason())
 		})
 		defer late.Stop()

@@ -129,7 +129,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	case <-stopRequested:
 		ready.wait("the node is stopping")
 		if drains {
-			log.Info("serving for the drain period before stopping", "period", s.DrainPeriod)
+			log.Info("serving for the drain period before stopping", "seconds", s.DrainPeriod.Seconds())
 			err = node.drain(ctx, s.DrainPeriod)
 		}
 		cancel()
