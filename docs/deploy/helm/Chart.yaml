@@ -1,0 +1,5 @@
+apiVersion: v2
+name: vertebra
+description: A distributed database for health records
+type: application
+version: 0.1.0

@@ -1,0 +1,249 @@
+package deploy
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
+	core "k8s.io/api/core/v1"
+	policy "k8s.io/api/policy/v1"
+	"sigs.k8s.io/json"
+	"sigs.k8s.io/yaml"
+)
+
+const (
+	chart      = repository + "/docs/deploy/helm"
+	namespace  = "health"
+	everything = "--values=testdata/everything.yaml"
+)
+
+// release holds the manifests that the chart renders.
+type release struct {
+	nodes          apps.StatefulSet
+	clients, peers core.Service
+	budget         policy.PodDisruptionBudget
+	backup         batch.Job
+	custom         map[string][]map[string]any // the specs of custom resources, by kind
+}
+
+// decodeStrictly decodes as the API server does: unknown, repeated and wrongly capitalised fields are errors.
+func decodeStrictly(document string, into any) error {
+	text, err := yaml.YAMLToJSONStrict([]byte(document))
+	if err != nil {
+		return err
+	}
+	violations, err := json.UnmarshalStrict(text, into)
+	return errors.Join(append(violations, err)...)
+}
+
+func render(t *testing.T, name string, flags ...string) *release {
+	t.Helper()
+	needTools(t, "helm")
+	r := &release{custom: map[string][]map[string]any{}}
+	out := run(t, append([]string{"helm", "template", name, chart, "--namespace", namespace}, flags...)...)
+	for document := range strings.SplitSeq(out, "\n---\n") {
+		var object struct {
+			APIVersion, Kind string
+			Spec             map[string]any
+		}
+		check(t, yaml.Unmarshal([]byte(document), &object))
+		var into any = new(any)
+		switch object.APIVersion + " " + object.Kind {
+		case "apps/v1 StatefulSet":
+			into = &r.nodes
+		case "v1 Service":
+			if into = &r.clients; object.Spec["clusterIP"] == core.ClusterIPNone {
+				into = &r.peers
+			}
+		case "policy/v1 PodDisruptionBudget":
+			into = &r.budget
+		case "batch/v1 Job":
+			into = &r.backup
+		case "cert-manager.io/v1 Certificate", "monitoring.coreos.com/v1 ServiceMonitor",
+			"monitoring.coreos.com/v1 PrometheusRule":
+			r.custom[object.Kind] = append(r.custom[object.Kind], object.Spec)
+		default:
+			t.Fatalf("unexpected manifest:\n%s", document)
+		}
+		if err := decodeStrictly(document, into); err != nil {
+			t.Fatalf("%v in:\n%s", err, document)
+		}
+	}
+	return r
+}
+
+// environment returns a container's variables as the kubelet computes them from the fields of its pod.
+func environment(t *testing.T, c core.Container, fields map[string]string) (list []string) {
+	t.Helper()
+	earlier, reference := map[string]string{}, regexp.MustCompile(`\$\(\w+\)`)
+	for _, v := range c.Env {
+		value := reference.ReplaceAllStringFunc(v.Value, func(name string) string {
+			if earlier[name] == "" {
+				t.Fatalf("%s refers to %s, which has no value yet", v.Name, name)
+			}
+			return earlier[name]
+		})
+		if v.ValueFrom != nil {
+			value = fields[v.ValueFrom.FieldRef.FieldPath]
+		}
+		earlier["$("+v.Name+")"] = value
+		list = append(list, v.Name+"="+value)
+	}
+	return list
+}
+
+// portNamed returns the number of a container's port, or 0.
+func portNamed(c core.Container, name string) int32 {
+	for _, port := range c.Ports {
+		if port.Name == name {
+			return port.ContainerPort
+		}
+	}
+	return 0
+}
+
+func selects(selector, labels map[string]string) bool {
+	for key, value := range selector {
+		if labels[key] != value {
+			return false
+		}
+	}
+	return len(selector) > 0
+}
+
+func TestChartDecodingIsStrict(t *testing.T) {
+	for _, spec := range []string{"{replica: 1}", "{Replicas: 1}", "{replicas: 1, replicas: 2}", `{replicas: "1"}`} {
+		if decodeStrictly("spec: "+spec, new(apps.StatefulSet)) == nil {
+			t.Errorf("%s was accepted", spec)
+		}
+	}
+}
+
+func TestChartManifestsAreConsistent(t *testing.T) {
+	for _, flags := range [][]string{nil, {everything}, {"--values=testdata/hosts.yaml"}} {
+		r := render(t, "db", flags...)
+		run(t, append([]string{"helm", "lint", "--strict", chart}, flags...)...)
+		set, pod := r.nodes.Spec, r.nodes.Spec.Template
+		node := pod.Spec.Containers[0]
+		for claim, holds := range map[string]bool{
+			"pods start together":           set.PodManagementPolicy == apps.ParallelPodManagement,
+			"unready pods have DNS names":   set.ServiceName == r.peers.Name && r.peers.Spec.PublishNotReadyAddresses,
+			"clients reach only ready pods": !r.clients.Spec.PublishNotReadyAddresses,
+			"one pod is evicted at a time":  r.budget.Spec.MaxUnavailable.IntValue() == 1,
+			"the node does not run as root": *pod.Spec.SecurityContext.RunAsNonRoot,
+			"the image is read-only":        *node.SecurityContext.ReadOnlyRootFilesystem,
+		} {
+			if !holds {
+				t.Errorf("%v: want that %s", flags, claim)
+			}
+		}
+		for i, selector := range []map[string]string{
+			set.Selector.MatchLabels, r.clients.Spec.Selector, r.peers.Spec.Selector, r.budget.Spec.Selector.MatchLabels,
+			pod.Spec.TopologySpreadConstraints[0].LabelSelector.MatchLabels,
+		} {
+			if !selects(selector, pod.Labels) || selects(selector, r.backup.Spec.Template.Labels) {
+				t.Errorf("%v: selector %d must match the nodes and not the Job: %v", flags, i, selector)
+			}
+		}
+		for _, port := range slices.Concat(r.clients.Spec.Ports, r.peers.Spec.Ports) {
+			if portNamed(node, port.TargetPort.StrVal) != port.Port {
+				t.Errorf("%v: the container has no port %v", flags, port)
+			}
+		}
+	}
+}
+
+func TestChartPassesSettings(t *testing.T) {
+	pod := render(t, "db", everything).nodes.Spec.Template.Spec
+	got := environment(t, pod.Containers[0], map[string]string{
+		"metadata.name": "db-4", "status.podIP": "2001:db8::1", "metadata.labels['topology.kubernetes.io/zone']": "west",
+	})
+	const seed = ".db-nodes.health.svc.cluster.local:7946,"
+	for _, want := range []string{
+		"NODE_ID=db-4", "DC=west", "ADVERTISE_GOSSIP=[2001:db8::1]:7946", "BOOTSTRAP_EXPECT=9", "DRAIN_PERIOD=60s",
+		"JOIN=db-0" + seed + "db-1" + seed + "db-2" + seed + "london.example:7946,cardiff.example:7946",
+		"PUBLIC_URL=https://a.example,https://b.example",
+		"COPY_RATE=1048576", "BULK_SHARE=0.5", "READ_LEASES=false", "READING_DC=a,b",
+	} {
+		if !slices.Contains(got, "VERTEBRA_"+want) {
+			t.Errorf("no %s in %q", want, got)
+		}
+	}
+	if grace := *pod.TerminationGracePeriodSeconds; grace < 60+15 {
+		t.Errorf("a grace period of %d s leaves too little time to close after the drain period", grace)
+	}
+}
+
+func TestChartMountsIssuedCertificates(t *testing.T) {
+	r := render(t, "db", everything)
+	issued, mounted := map[any]map[string]any{}, map[string]map[string]any{}
+	for _, spec := range r.custom["Certificate"] {
+		issued[spec["secretName"]] = spec
+	}
+	for _, source := range secretsOf(volumeNamed(r.nodes.Spec.Template.Spec, "certs")) {
+		for _, item := range source.Items {
+			mounted[item.Path] = issued[source.Name]
+		}
+	}
+	for _, node := range []string{"db-0", "db-4"} {
+		for _, suffix := range []string{".pem", ".key"} {
+			if got := mounted[node+suffix]["uris"]; !reflect.DeepEqual(got, []any{"vertebra://node/" + node}) {
+				t.Errorf("%s%s is issued for %v", node, suffix, got)
+			}
+			if mounted[node+"-server"+suffix]["dnsNames"] == nil {
+				t.Errorf("%s-server%s is not issued", node, suffix)
+			}
+		}
+	}
+}
+
+func TestChartHasTheAlertRules(t *testing.T) {
+	text, err := os.ReadFile(repository + "/docs/deploy/alerts.yaml")
+	check(t, err)
+	var want map[string]any
+	check(t, yaml.Unmarshal(text, &want))
+	got := render(t, "db", everything).custom["PrometheusRule"]
+	if len(got) != 1 || !reflect.DeepEqual(got[0], want) {
+		t.Errorf("got %v, want the rules of alerts.yaml", got)
+	}
+}
+
+func TestChartRejectsWrongValues(t *testing.T) {
+	needTools(t, "helm")
+	for value, want := range map[string]string{
+		"replicas=3":            "replicas",
+		"dataCentre=Leeds":      "dataCentre",
+		"drainSeconds=-1":       "drainSeconds",
+		"monitoring.job=db":     "job",
+		"settings.data=/tmp":    "settings.data is set by the chart",
+		"nodes=2":               "bootstrapExpect must equal nodes",
+		"bootstrapExpect=1":     "bootstrapExpect must equal nodes",
+		"join={a.example:7946}": "the nodes of all releases",
+	} {
+		out, err := exec.Command("helm", "template", "db", chart, "--set", value).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %v, %.400q; want an error about %q", value, err, out, want)
+		}
+	}
+}
+
+func TestChartAcceptsTheManualsValues(t *testing.T) {
+	page, err := os.ReadFile(repository + "/docs/operations/kubernetes.md")
+	check(t, err)
+	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1)
+	if len(examples) == 0 {
+		t.Fatal("the page has no examples")
+	}
+	for _, example := range examples {
+		file := t.TempDir() + "/values.yaml"
+		check(t, os.WriteFile(file, example[1], 0o600))
+		render(t, "vertebra", "--values", file)
+	}
+}

@@ -1,0 +1,116 @@
+package deploy
+
+import (
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+)
+
+// TestInstall installs the last commit outside the checkout, in the two documented ways. The Debian package holds the
+// program that go install built, because a static build would compile every dependency again.
+func TestInstall(t *testing.T) {
+	needTools(t, "git")
+	dir := t.TempDir()
+	clone, program := dir+"/clone", dir+"/bin/vertebra"
+	var once sync.Once
+	install := func(t *testing.T) {
+		once.Do(func() {
+			origin, err := filepath.Abs(repository)
+			check(t, err)
+			run(t, "git", "clone", "--quiet", "--depth=1", "file://"+origin, clone)
+			run(t, "env", "GOBIN="+filepath.Dir(program), "go", "install", "-C", clone, "./cmd/vertebra")
+		})
+	}
+	t.Run("Debian", func(t *testing.T) {
+		needTools(t, "dpkg", "chroot", "useradd")
+		isolate(t, func() string {
+			install(t)
+			run(t, "env", "PROGRAM="+program, clone+"/docs/deploy/debian/build", dir)
+			return strings.TrimSpace(run(t, "find", dir, "-maxdepth", "1", "-name", "*.deb"))
+		}, func(file string) { readFromPackage(t, file) })
+	})
+	t.Run("clone", func(t *testing.T) {
+		install(t)
+		check(t, os.RemoveAll(clone)) // the program must need nothing from its source
+		readFromSandbox(t, program)
+	})
+}
+
+// firstMatch returns the first group of a pattern's first match, or "".
+func firstMatch(pattern, text string) string {
+	if match := regexp.MustCompile(pattern).FindStringSubmatch(text); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
+// readAndStop reads a patient from a node, and then stops the node.
+func readAndStop(t *testing.T, node *process, url, token, family string) {
+	node.await(t, "the patient is returned", func() error {
+		_, record, err := send(plainClient(), http.MethodGet, url, "", "Authorization: Bearer "+token)
+		if err == nil && !strings.Contains(record, `"family":"`+family+`"`) {
+			t.Errorf("got %s, want the family name %s", record, family)
+		}
+		return err
+	})
+	check(t, node.cmd.Process.Signal(syscall.SIGTERM))
+	node.wait(t)
+}
+
+// readFromSandbox follows the start of the tutorial.
+func readFromSandbox(t *testing.T, program string) {
+	node := start(t, "the sandbox", program, "dev", "--http=127.0.0.1:0", "--grpc=127.0.0.1:0", "--admin=127.0.0.1:0")
+	var base, issued string
+	node.await(t, "the sandbox issues a token", func() (err error) {
+		if base = firstMatch(`FHIR +(http://[^/]+)/`, node.output()); base == "" {
+			return errors.New("it has not printed its address")
+		}
+		_, issued, err = send(plainClient(), http.MethodPost, base+"/sandbox/v1/token", `{"persona":"user:clinician"}`)
+		return err
+	})
+	readAndStop(t, node, base+patientsPath+"9993997404", firstMatch(`"access_token": ?"([^"]+)"`, issued), "Kenworth")
+}
+
+// readFromPackage installs the package in a disposable overlay of the machine's root directory. It starts the node with
+// the user and the command of the packaged systemd unit, and then follows the runbook to load and read a patient.
+func readFromPackage(t *testing.T, file string) {
+	const root, base = "/run/system", "http://127.0.0.1:8080"
+	run(t, "install", "-d", root, "/run/changes", "/run/scratch")
+	needKernel(t, "overlay mounts",
+		"mount", "-t", "overlay", "-o", "lowerdir=/,upperdir=/run/changes,workdir=/run/scratch", "overlay", root)
+	run(t, "mount", "-t", "proc", "proc", root+"/proc")
+	run(t, "mount", "-t", "tmpfs", "tmpfs", root+"/run") // hides systemd from the package's scripts
+	inside := func(command string) string {
+		return run(t, slices.Concat([]string{"chroot", root}, strings.Fields(command))...)
+	}
+	t.Setenv("TMPDIR", "/run")
+	run(t, "cp", file, root+"/run/vertebra.deb")
+	inside("dpkg --install --ignore-depends=procps /run/vertebra.deb") // only systemd uses procps
+
+	unit := inside("cat /usr/lib/systemd/system/vertebra.service")
+	command := []string{"chroot", "--userspec=" + firstMatch(`\nUser=(.*)`, unit), root}
+	node := start(t, "the node", append(command, strings.Fields(firstMatch(`\nExecStart=(.*)`, unit))...)...)
+	node.await(t, "the node is ready", func() error {
+		_, _, err := send(plainClient(), http.MethodGet, base+"/readyz", "")
+		return err
+	})
+
+	number := writePatients(t, root+"/run/patients.ndjson", 1)[0]
+	inside("/usr/bin/vertebra access app test --scope vertebra:load,urn:nhsd:apim:app:level3:personal-demographics-service")
+	inside("/usr/bin/vertebra access key new test /run/test.key")
+	inside("/usr/bin/vertebra load /run/patients.ndjson --application test --key /run/test.key")
+	token := strings.TrimSpace(inside("/usr/bin/vertebra access token test --key /run/test.key"))
+	readAndStop(t, node, base+patientsPath+number, token, "Achterberg")
+
+	inside("dpkg --purge vertebra")
+	if inside("find /var/lib/vertebra -type f -user vertebra") == "" {
+		t.Error("the node's data did not survive a purge")
+	}
+}
