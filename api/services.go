@@ -161,9 +161,9 @@ func services(e *Edge) edge.Services {
 	all = append(all, e.Mount(recordsearch.Config{
 		Sections: sectionsOf(all), Activities: []service.ExportSpec{newborn.ExportSpec()}, Policy: policy,
 	}.New))
-	all = append(all, e.Mount(patientrecord.Config{
+	all = append(all, e.List(e.Mount(patientrecord.Config{
 		Since: cluster.VersionOwnRecords, Parts: recordPartsOf(all), Policy: policy, TokenPath: tokens.Path,
-	}.New))
+	}.New))...)
 	return append(all, e.Mount(locator.Config{Kinds: kindsOf(all)}.New))
 }
 

@@ -253,6 +253,14 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		"Recall/FindRecipients":     getRequest(recallPath + "?lot=1"),
 		"RecordSearch/SearchRecord": getRequest(recordSearchPath + "NUMBER?_content=hidden"),
 
+		"PatientRecord/ReadEverything":           getRequest(recordPath + "NUMBER/$everything"),
+		"PatientRecord/ReadEverythingByBody":     sending("POST", recordPath+"NUMBER/$everything", saying("")),
+		"PatientRecord/ReadPatientSummary":       getRequest(recordPath + "NUMBER/$summary"),
+		"PatientRecord/ReadPatientSummaryByBody": sending("POST", recordPath+"NUMBER/$summary", saying("")),
+		"PatientRecord/IssueHealthCards":         sending("POST", recordPath+"NUMBER/$health-cards-issue", saying(cardRequest)),
+		"PatientRecord/ReadCardKeys":             getRequest(cardKeysPath),
+		"PatientRecord/ReadCardConfiguration":    getRequest(recordBase + "/.well-known/smart-configuration"),
+
 		"Deidentify/Pseudonymise": sending("POST", "/de-id/v1/pseudonymise", saying(`{"domain":"dars-0001","type":"nhs-number","values":["NUMBER"]}`), "Content-Type", plain),
 		"Deidentify/Reidentify": with(func(w *disclosureRig) string { return w.idIn("Deidentify/Pseudonymise", `"values":["`, `"`) },
 			sending("POST", "/de-id/v1/reidentify", saying(`{"domain":"dars-0001","type":"nhs-number","values":["ID!"]}`), "Content-Type", plain)),
@@ -334,6 +342,8 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		},
 	}
 	maps.Copy(all, referralRequests())
+	maps.Copy(all, registryRequests())
+	maps.Copy(all, proxyDisclosureRequests())
 	return all
 }
 

@@ -102,7 +102,8 @@ func TestDisclosurePaths(t *testing.T) {
 	}
 	for _, operation := range []string{"Demographics/ReadPatient", "Demographics/ReadRelatedPersons", "Summaries/GetSummary", "PointerConsumer/SearchPointers", "PointerProducer/ReadOwnPointer",
 		"Prescriptions/ReleasePrescriptions", "Prescriptions/ViewPrescription", "Locator/Get", "Locator/Stream", "deliveries", "extracts",
-		"Immunisations/ReadImmunization", "Referrals/ReadReferral"} {
+		"PracticeRegistration/ReadRegistrationTask", "Implants/ReadImplant", "LaboratoryResults/ReadResult",
+		"Immunisations/ReadImmunization", "PatientRecord/ReadEverything", "PatientRecord/ReadPatientSummary", "Referrals/ReadReferral"} {
 		if !leaky[operation] {
 			t.Errorf("%s does not even tell of an unrestricted person", operation)
 		}
@@ -198,7 +199,8 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 	t.Cleanup(w.server.Stop)
 	w.edge.RegisterGRPC(w.server, nil)
 	scopes := []string{"eps:prescribing", "eps:dispensing", "mns:subscribe", "events:create:gpreg-*", "patient/Subscription.*", "patient/x.write", "cpis:local-authority",
-		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope,
+		"deid:pseudonymise:dars-0001", "deid:reidentify:dars-0001", access.LoadScope, "proxies:grant",
+		"implants:record", "pathology:report",
 		"imms:*.CRUDS", "deaths:register", "recall:read", "record:search", access.ApplicationScope("booking-and-referral")}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}

@@ -44,6 +44,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/record-locator/consumer/FHIR/R4":  "DocumentReference read search-type",
 		"/national-data-opt-out/STU3":       "Consent create read vread update history-instance search-type",
 		"/nems/STU3":                        "Subscription create read delete",
+		"/patient-record/FHIR/R4":           "Patient $everything $summary $health-cards-issue",
 		"/cpis/FHIR/R4":                     "CareTeam search-type",
 		"/access-record/FHIR/R4":            "AuditEvent search-type",
 		"/immunisation-fhir-api/FHIR/R4":    "Immunization create read update delete search-type",
@@ -52,7 +53,12 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/booking-and-referral/FHIR/R4": "ServiceRequest read search-type; Appointment create read update search-type; Slot create delete search-type; " +
 			"Encounter create search-type; MessageDefinition search-type; HealthcareService create read update delete search-type; " +
 			"Endpoint create read update delete search-type; system $process-message",
-		bulkBase: "Patient $export; Group create read delete search-type $export $call; system $export",
+		"/register-with-a-gp-surgery/FHIR/R4":     "Task create read update search-type",
+		"/implant-registry/FHIR/R4":               "DeviceUseStatement create read update search-type",
+		"/pathology-laboratory-reporting/FHIR/R4": "Bundle create",
+		"/patient-data-manager/FHIR/R4":           "Bundle read; DiagnosticReport search-type",
+		"/invitation-preferences/FHIR/R4":         "Consent read update",
+		bulkBase:                                  "Patient $export; Group create read delete search-type $export $call; system $export",
 	}
 	_, _, description := doURL(t, "GET", r.base+"/openapi3.json", "")
 	for path := range gjson.Get(description, "paths").ForEach {

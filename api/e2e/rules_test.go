@@ -25,6 +25,9 @@ var tableOf = map[string]string{
 	"Demographics": "demographics", "Summaries": "summaries", "PointerProducer": "pointers", "PointerConsumer": "pointers", "Preferences": "preferences",
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
 	"Locator": "locator", "AccessRecord": "audit", "Proxies": "proxies", "PatientPrescriptions": "patientprescriptions",
+	"PracticeRegistration": "registration", "Implants": "implants", "Pathology": "pathology", "LaboratoryResults": "results",
+	"InvitationPreferences": "invitations",
+
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
 	"Referrals":     "referrals",
@@ -144,7 +147,7 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(append(append(referralSamples(), proxySamples()...), bulkSamples()...), []sample{
+	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), registrySamples()), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -33,12 +34,26 @@ const alwaysHidden = secretPlace | secretIdentity
 var observers = []observer{
 	{"a clinician who sees all pointers", alwaysHidden | secretEndedReferral, func(o *observation, guesses []secret) {
 		o.readDirectly()
+		for _, p := range secretPatients {
+			o.searchProxyRoles("user:clinician", p.number())
+		}
 		o.searchPatients(guesses)
 		o.searchRecords("user:clinician", guesses)
 	}},
 	{"a clinician who sees no pointers to referrals", alwaysHidden | secretEndedReferral | secretOpenReferral, func(o *observation, guesses []secret) {
 		o.searchRecords("user:clinician:B85001", guesses)
 		o.searchRecords("user:clinician:C81001", guesses)
+		o.readWholeRecords("user:clinician:B85001", "user:clinician:C81001")
+	}},
+	{"a proxy", alwaysHidden | secretPharmacy, func(o *observation, _ []secret) { o.actAsProxy(secretCarer()) }},
+	{"a revoked proxy", ^secretClass(0), func(o *observation, _ []secret) { o.actAsProxy(secretFormerCarer()) }},
+	{"a clinician who reads whole records", alwaysHidden | secretPharmacy | secretEndedReferral, func(o *observation, _ []secret) {
+		o.readWholeRecords("user:clinician")
+	}},
+	{"patients who read their whole records", alwaysHidden | secretPharmacy, func(o *observation, _ []secret) {
+		for _, p := range secretPatients {
+			o.readWholeRecords("patient-access:" + p.number())
+		}
 	}},
 	{"an identified export", alwaysHidden | secretPharmacy, (*observation).exportIdentified},
 	{"a pseudonymised export", alwaysHidden | secretPharmacy | secretPersonal | secretEndedReferral | secretOpenReferral,
@@ -92,6 +107,7 @@ func checkCoverage(t *testing.T, shown map[visibility.Path]string) {
 		named := `"resourceType":"` + resourceType + `"`
 		for path, evidence := range map[visibility.Path]string{
 			visibility.Read: "read " + resourceType + ";", visibility.RecordSearch: named, visibility.Export: named + `,"id"`,
+			visibility.WholeRecord:         `"resource":{` + named,
 			visibility.PseudonymisedExport: named, visibility.Recall: `"lot":"LOT` + resourceType + `"`,
 		} {
 			if api.VisibilityPolicy().Rule(resourceType).Unrestricted&path != 0 && !strings.Contains(shown[path], evidence) {
@@ -149,7 +165,7 @@ func differingLines(a, b string) string {
 
 func (o *observation) readDirectly() {
 	for resourceType, reads := range o.reads {
-		as := map[string]string{"Immunization": "app:imms", "Consent": "user:ndop"}[resourceType]
+		as := map[string]string{"Immunization": "app:imms", "Consent": "user:ndop", "QuestionnaireResponse": "app:proxies"}[resourceType]
 		for i, read := range reads {
 			w := o.ask(cmp.Or(as, "user:clinician"), "GET", read.path, "", read.headers...)
 			o.record(fmt.Sprint("read of ", resourceType, " ", i), fmt.Sprint(w.Code, " ", w.Body))
@@ -194,6 +210,28 @@ func (o *observation) searchRecords(as string, guesses []secret) {
 	}
 	for _, guess := range guesses {
 		o.get(as, recordSearchPath+guess.patient.number()+"?_content="+url.QueryEscape(guess.value))
+	}
+}
+
+// readWholeRecords requests each patient's record, summary and certificates, also under the merged number and as of a
+// past time.
+func (o *observation) readWholeRecords(callers ...string) {
+	past := "?_at=" + o.Now().UTC().Format(time.RFC3339Nano)
+	for _, as := range callers {
+		for _, p := range secretPatients {
+			own, merged := p.number(), citizenNumber(10+p.index)
+			for i, target := range []string{own + "/$everything", merged + "/$everything", own + "/$everything" + past,
+				own + "/$summary", own + "/$summary" + past} {
+				w := o.ask(as, "GET", recordPath+target, "")
+				if w.Code != 200 && w.Code != 403 && (w.Code != 404 || p.security != "V") {
+					o.t.Errorf("%s as %s: status %d: %s", target, as, w.Code, w.Body)
+				}
+				o.record(fmt.Sprint(as, " whole record of ", p.security, i), fmt.Sprint(w.Code, " ", w.Body))
+				o.shown[visibility.WholeRecord] += w.Body.String()
+			}
+			w := o.ask(as, "POST", recordPath+own+"/$health-cards-issue", cardRequest)
+			o.record(as+" cards of "+p.security, fmt.Sprint(w.Code, cardContents(o.t, w.Body.String())))
+		}
 	}
 }
 

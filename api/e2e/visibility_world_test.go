@@ -62,6 +62,14 @@ func (p secretPatient) place() secretClass {
 	return secretPlace
 }
 
+// directions returns the class of the free text in a dosage, which can name the pharmacy.
+func (p secretPatient) directions() secretClass {
+	if p.security == "U" {
+		return secretPersonal
+	}
+	return secretPharmacy
+}
+
 // identity returns the class of the patient's given names, gender and death. A restricted patient's are not secret.
 func (p secretPatient) identity() secretClass {
 	return map[string]secretClass{"U": secretPersonal, "V": secretIdentity}[p.security]
@@ -208,6 +216,11 @@ var secretFixtures = map[string]func(*secretWorld, secretPatient){
 	"Procedure":          (*secretWorld).storeProcedure,
 	"Condition":          (*secretWorld).storeCondition,
 	"Observation":        (*secretWorld).storeObservation,
+
+	"Task":                  nil, // storePatient applies before the patient is restricted.
+	"DeviceUseStatement":    (*secretWorld).storeImplant,
+	"DiagnosticReport":      (*secretWorld).storeLabResult,
+	"QuestionnaireResponse": (*secretWorld).storeProxyRequest,
 }
 
 // newSecretWorld empties the node and fills it.
@@ -284,6 +297,9 @@ func (w *secretWorld) storePatient(p secretPatient) {
 	if death != "" {
 		died = `,"deceasedDateTime":"` + death + `T10:00:00+00:00"`
 	}
+	w.load(line(p.number(), "U", "", ""))
+	w.grantProxies(p)
+	w.applyToPractice(p)
 	w.load(line(p.number(), p.security, "", ""), line(citizenNumber(10+p.index), "U", died, `"supersededBy":"`+p.number()+`"`),
 		details{citizenNumber(20 + p.index), p.family, "Ann", "female", secretBirthDate, "HX1 2AB"}.plain())
 	if died != "" {
@@ -339,9 +355,15 @@ func (w *secretWorld) storePrescription(p secretPatient) {
 		body := withJSON(replacer.Replace(prescriptionMessage(w.t.(*testing.T), name)), edits...)
 		return w.checkWrite(w.ask(as, "POST", prescriptionBase+at, body, "Content-Type", "application/fhir+json"), 200).Get("id").Raw
 	}
-	send("user:prescriber", "/$process-message", "order.json")
+	unit := w.word(p.place()&secretPersonal, p, "unit")
+	dosage := fmt.Sprintf(`[{"text":%[1]q,"patientInstruction":%[1]q,"additionalInstruction":[{"text":%[1]q}],"route":%s,
+		"timing":{"repeat":{"frequency":2,"period":1,"periodUnit":"d"},"code":{"text":%[1]q}},
+		"doseAndRate":[{"doseQuantity":{"value":1,"unit":%[3]q}}]}]`, w.word(p.directions(), p, "directions"), w.typedConcept(p, "26643006"), unit)
+	send("user:prescriber", "/$process-message", "order.json", "entry.1.resource.dosageInstruction", dosage,
+		"entry.1.resource.dispenseRequest.quantity.unit", strconv.Quote(unit))
 	release := send("user:dispenser", "/Task/$release", "release.json")
 	send("user:dispenser", "/$process-message", "dispense.json", "entry.0.resource.response.identifier", release,
+		"entry.1.resource.dosageInstruction", dosage, "entry.1.resource.quantity.unit", strconv.Quote(unit),
 		"entry.2.resource.type.coding.0.code", `"0004"`, "entry.1.resource.medicationCodeableConcept", "",
 		"entry.1.resource.medicationReference", `{"reference":"#pack"}`, "entry.1.resource.contained.-1",
 		`{"resourceType":"Medication","id":"pack","code":`+snomedConcept("222222", "Amoxil")+`,"batch":{"lotNumber":"LOTMedicationDispense"}}`)
@@ -432,7 +454,16 @@ func (w *secretWorld) storeCondition(p secretPatient) {
 		w.typedConcept(p, w.draw(secretDiagnosis, p, "code of Condition", "######00#")), w.site(p), w.word(p.place(), p, "refuge")))
 }
 
+// storeNewbornResult publishes a hearing screen, whose result is stored as an Observation.
+func (w *secretWorld) storeNewbornResult(p secretPatient) {
+	body := hearingScreen(w.t, p.number(), "entry.3.resource.identifier.0.value", strconv.Quote(w.siteCode(p)),
+		"entry.3.resource.name", strconv.Quote(w.word(p.place(), p, "site")),
+		"entry.4.resource.outcome", w.typedConcept(p, w.draw(secretDiagnosis, p, "newborn result", "######00#")))
+	w.checkWrite(w.ask("nems:A83008", "POST", publishPath, body, hearingHeaders...), 202)
+}
+
 func (w *secretWorld) storeObservation(p secretPatient) {
+	w.storeNewbornResult(p)
 	unit := w.word(p.place()&secretPersonal, p, "unit")
 	w.storeSubmitted(p, "Observation", w.draw(secretDiagnosis, p, "lot of Observation", "@@####"), fmt.Sprintf(`"status":"final",
 		"code":%s,"effectiveDateTime":"2025-02-01","performer":[%s],

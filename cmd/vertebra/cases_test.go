@@ -21,7 +21,8 @@ func TestSharedCases(t *testing.T) {
 	args := []string{filepath.Join(cases, "run"), "--base", p.base()}
 	for _, name := range []string{
 		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "own-records",
-		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality", "retrieval-and-directory",
+		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
+		"registration-and-registries", "retrieval-and-directory",
 	} {
 		args = append(args, filepath.Join(cases, name+".json"))
 	}

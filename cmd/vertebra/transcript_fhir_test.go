@@ -21,7 +21,7 @@ func responseRules(path string, body []byte) validate.Rules {
 	switch {
 	case strings.Contains(path, "/STU3/"), strings.HasPrefix(path, "/messageexchange/") && bytes.Contains(body, []byte("Extension-RoutingDemographics-1")):
 		rules.Release = schema.STU3
-	case strings.HasPrefix(path, "/summary-care-record/"):
+	case strings.HasPrefix(path, "/summary-care-record/"), strings.Contains(path, "/$everything"):
 		rules.ShortLastUpdated = true
 		rules.Optional = []validate.Field{{Path: "Composition.title"}, {Path: "Condition.subject"}}
 	case strings.HasPrefix(path, "/booking-and-referral/"):

@@ -50,7 +50,8 @@ func (e *Edge) writeStatement(w http.ResponseWriter, r *http.Request, x *Exchang
 		}
 	}
 	w.Header().Set(headerContentType, contentType)
-	_, _ = w.Write(body) // the client may have disconnected
+	w.Header().Set("Access-Control-Allow-Origin", "*") // the statement is public
+	_, _ = w.Write(body)                               // the client may have disconnected
 }
 
 // origin returns the scheme and host at which the client reaches the cluster: the public URL if the operator has set

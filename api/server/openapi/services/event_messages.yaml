@@ -83,6 +83,39 @@ examples:
           }
         ]
       }
+  - name: publish-hearing-screen
+    summary: A newborn hearing screen, whose result is also stored
+    operation: PublishMessage
+    as: nems:A83008
+    status: 202
+    parameters: {InteractionID: "urn:nhs:names:services:events:NewbornHearing.Write"}
+    body: |
+      {"resourceType": "Bundle", "type": "message", "entry": [
+        {"fullUrl": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f000", "resource": {
+          "resourceType": "MessageHeader", "id": "6b1d0c52-41f7-4a0e-9c35-7d20e8a1f000", "meta": {"lastUpdated": "2025-03-04T10:00:00+00:00"},
+          "extension": [
+            {"url": "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-RoutingDemographics-1", "extension": [
+              {"url": "nhsNumber", "valueIdentifier": {"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}},
+              {"url": "name", "valueHumanName": {"family": "Kenworth"}}, {"url": "birthDateTime", "valueDateTime": "2025-03-01"}]},
+            {"url": "https://fhir.nhs.uk/STU3/StructureDefinition/Extension-MessageEventType-1",
+             "valueCodeableConcept": {"coding": [{"system": "https://fhir.nhs.uk/STU3/CodeSystem/MessageEventType-1", "code": "new"}]}}],
+          "event": {"system": "https://fhir.nhs.uk/STU3/CodeSystem/EventType-1", "code": "newborn-hearing-1"},
+          "timestamp": "2025-03-04T10:00:00+00:00",
+          "source": {"contact": {"system": "phone", "value": "01134960000"}, "endpoint": "urn:nhs:addressing:asid:200000000115"},
+          "responsible": {"reference": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f003"},
+          "focus": [{"reference": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f001"}]}},
+        {"fullUrl": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f001", "resource": {
+          "resourceType": "Encounter", "status": "finished", "period": {"start": "2025-03-04"},
+          "identifier": [{"system": "https://screening.example/visits", "value": "h-2041"}]}},
+        {"fullUrl": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f002", "resource": {
+          "resourceType": "Patient", "identifier": [{"system": "https://fhir.nhs.uk/Id/nhs-number", "value": "9993997404"}]}},
+        {"fullUrl": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f003", "resource": {
+          "resourceType": "Organization", "identifier": [{"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "A83008"}]}},
+        {"fullUrl": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f004", "resource": {
+          "resourceType": "Procedure", "status": "completed", "subject": {"reference": "urn:uuid:6b1d0c52-41f7-4a0e-9c35-7d20e8a1f002"},
+          "code": {"coding": [{"system": "http://snomed.info/sct", "code": "446077009"}], "text": "Otoacoustic emission test"},
+          "outcome": {"coding": [{"system": "http://snomed.info/sct", "code": "1085491000000106"}], "text": "Left ear: clear response"}}}
+      ]}
   - name: delete-subscription
     summary: Delete it
     operation: DeleteSubscription

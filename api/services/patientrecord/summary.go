@@ -1,0 +1,171 @@
+package patientrecord
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/google/uuid"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+)
+
+const loincSystem = "http://loinc.org"
+
+// summary handles $summary.
+func (s *server) summary(ctx context.Context, c service.Call, n fhir.Number, p parameters) (fhir.Response, error) {
+	at, badTime := p.pastTime(s.env.Now())
+	id, noID := uuid.NewRandomFromReader(s.env.Random)
+	if err := cmp.Or(p.allowOnly("_at"), badTime, noID); err != nil {
+		return fhir.Response{}, err
+	}
+	want := selection{number: n, at: at, needsName: true, types: []string{"Patient"}}
+	for _, section := range sections {
+		want.types = append(want.types, section.source)
+	}
+	return s.read(ctx, c, want, func(found *contents) (fhir.Response, error) {
+		body, err := buildSummary(found, id)
+		return fhir.Response{Status: 200, Body: body}, err
+	})
+}
+
+// document is an International Patient Summary that is being built.
+type document struct {
+	id      uuid.UUID
+	asOf    time.Time
+	entries []fhir.Entry
+	// patient is the reference to the Patient.
+	patient *fhir.Value
+}
+
+// buildSummary returns the document Bundle for a record.
+func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
+	byType := map[string][]*fhir.Value{}
+	for _, one := range found.resources {
+		resource, err := fhir.ParseJSON(one.Body)
+		if err != nil {
+			return nil, txn.ErrCorrupt
+		}
+		byType[one.Type] = append(byType[one.Type], resource)
+	}
+	d := &document{id: id, asOf: found.asOf}
+	composition := fhir.Object("status", "final", "type", concept(loincSystem, "60591-5", "Patient summary Document"),
+		"date", string(fhir.AppendTimestamp(nil, found.asOf)), "title", "International Patient Summary")
+	d.add("Composition", composition)
+	d.patient = d.add("Patient", summaryPatient(byType["Patient"][0]))
+	spine := fhir.Object("deviceName", fhir.Array(fhir.Object("name", "Vertebra", "type", "model-name")))
+	composition.Set("subject", d.patient)
+	composition.Set("author", fhir.Array(d.add("Device", spine)))
+
+	var built []*fhir.Value
+	// An optional section without entries is left out, so only this narrative can say that it was withheld.
+	notes := []string{"Generated from national records, which may be incomplete. No clinician has reviewed it."}
+	for _, s := range sections {
+		withheld := slices.Contains(found.withheld, s.source)
+		if withheld {
+			notes = append(notes, s.title+": withheld from this summary.")
+		}
+		built = append(built, d.section(s, byType[s.source], withheld))
+	}
+	composition.Set("text", narrative(notes))
+	composition.Set("section", fhir.Array(built...))
+	return fhir.Bundle{ID: id.String(), Identifier: fhir.Object("system", "urn:ietf:rfc:3986", "value", id.URN()),
+		Type: "document", Timestamp: found.asOf, ExactTimestamp: true, OmitTotal: true, Entries: d.entries}.JSON(), nil
+}
+
+// add adds a resource under a new ID, and returns a reference to it.
+func (d *document) add(resourceType string, resource *fhir.Value) *fhir.Value {
+	id := uuid.NewSHA1(d.id, []byte(strconv.Itoa(len(d.entries))))
+	resource.SetFirst("id", fhir.NewString(id.String()))
+	resource.SetFirst("resourceType", fhir.NewString(resourceType))
+	d.entries = append(d.entries, fhir.Entry{FullURL: id.URN(), Value: resource})
+	return fhir.Object("reference", id.URN())
+}
+
+// section adds the entries of a section, and returns the section. It returns nil for an empty optional one.
+func (d *document) section(s section, sources []*fhir.Value, withheld bool) *fhir.Value {
+	var items []item
+	for _, source := range sources {
+		items = append(items, s.items(d, source)...)
+	}
+	slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.date, a.date) })
+	if items == nil {
+		if s.absent == nil {
+			return nil
+		}
+		line := "No information is available. This does not mean that there are none."
+		if withheld {
+			line = "This information was withheld. This does not mean that there are none."
+		}
+		items = []item{{reference: s.absent(d), text: line}}
+	}
+	entries, lines := fhir.Array(), []string(nil)
+	for _, one := range items {
+		if one.date != "" {
+			one.text = dayOf(one.date) + ": " + one.text
+		}
+		entries.Items, lines = append(entries.Items, one.reference), append(lines, one.text)
+	}
+	return fhir.Object("title", s.title, "code", concept(loincSystem, s.code, ""), "text", narrative(lines),
+		"entry", entries)
+}
+
+// summaryPatient returns the Patient without its national extensions. IPS requires a name and a birth date.
+func summaryPatient(source *fhir.Value) *fhir.Value {
+	patient := pick(source, "meta", "identifier", "name", "telecom", "gender", "birthDate", "deceasedBoolean",
+		"deceasedDateTime", "address", "contact", "generalPractitioner")
+	if len(patient.Get("name").List()) == 0 {
+		patient.Set("name", fhir.Array(unknown()))
+	}
+	if patient.Get("birthDate") == nil {
+		patient.Set("_birthDate", unknown())
+	}
+	return patient
+}
+
+// pick returns an object with the named elements of source. It removes their literal references, in source too, because
+// the targets are not in the document.
+func pick(source *fhir.Value, names ...string) *fhir.Value {
+	picked := fhir.Object()
+	for _, name := range names {
+		if element := source.Get(name); element != nil {
+			dropReferences(element)
+			picked.Set(name, element)
+		}
+	}
+	return picked
+}
+
+func dropReferences(v *fhir.Value) {
+	if v.Get("reference").Str() != "" && v.Delete("reference") && len(v.Properties) == 0 {
+		*v = *unknown()
+	}
+	for _, field := range v.Properties {
+		dropReferences(field.Value)
+	}
+	for _, element := range v.Items {
+		dropReferences(element)
+	}
+}
+
+// unknown returns an element whose only content is the data-absent-reason "unknown".
+func unknown() *fhir.Value {
+	reason := fhir.Object("url", "http://hl7.org/fhir/StructureDefinition/data-absent-reason", "valueCode", "unknown")
+	return fhir.Object("extension", fhir.Array(reason))
+}
+
+// concept returns a CodeableConcept with one coding. display may be empty.
+func concept(system, code, display string) *fhir.Value {
+	coding := fhir.Object("system", system, "code", code)
+	if display != "" {
+		coding.Set("display", fhir.NewString(display))
+	}
+	return fhir.Object("coding", fhir.Array(coding))
+}
+
+// dayOf cuts the time off a dateTime.
+func dayOf(dateTime string) string { return dateTime[:min(len(dateTime), len(time.DateOnly))] }

@@ -1,0 +1,116 @@
+package patientrecord
+
+import (
+	"encoding/xml"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir/schema"
+	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/service"
+)
+
+var now = time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
+
+func recordOf(resources ...string) *contents {
+	found := &contents{asOf: now}
+	for _, body := range resources {
+		found.resources = append(found.resources, service.ResourceOf([]byte(body)))
+	}
+	return found
+}
+
+func TestSummarySections(t *testing.T) {
+	medicine := func(status, day string) string {
+		return `{"resourceType":"MedicationRequest","status":"` + status + `","authoredOn":"` + day +
+			`T12:00:00Z","medicationCodeableConcept":{"text":"Aspirin"},"dosageInstruction":[{"text":"<2 a day"}]}`
+	}
+	implant := func(status string) string {
+		return `{"resourceType":"DeviceUseStatement","status":"` + status + `","device":{"reference":"#d"},
+			"contained":[{"resourceType":"Device","id":"d","type":{"text":"Pacemaker"},"owner":{"reference":"Organization/1"}}]}`
+	}
+	const nested = `{"resourceType":"Bundle","entry":[{"resource":{"section":[{"title":"Problems","text":{"div":"Gout"},"section":[
+		{"code":{"coding":[{"code":"AllergiesHeader"}]},"text":{"div":"Latex"},"section":[{"text":{"div":"Kiwi"}}]}]}]}}]}`
+	const dose = `{"resourceType":"Immunization","status":"completed","vaccineCode":{"text":"MMR"},
+		"occurrenceDateTime":"2020-01-02","patient":{"reference":"#p"},"manufacturer":{"reference":"#m"}}`
+	for name, c := range map[string]struct{ resource, section, want string }{
+		"ordered a year ago": {medicine("completed", "2025-06-01"), "0", "2025-06-01: Aspirin; &lt;2 a day"},
+		"ordered earlier":    {medicine("active", "2025-05-31"), "0", "No information"},
+		"cancelled":          {medicine("cancelled", "2026-05-01"), "0", "No information"},
+		"expired":            {medicine("stopped", "2026-05-01"), "0", "No information"},
+		"nested sections":    {nested, "1", "summary: Latex<br/>Kiwi<"},
+		"uncoded section":    {nested, "2", "summary: Gout"},
+		"vaccination":        {dose, "3", "2020-01-02: MMR"},
+		"implant":            {implant("active"), "3", "Pacemaker"},
+		"removed implant":    {implant("completed"), "3", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const patient = `{"resourceType":"Patient","generalPractitioner":[{"reference":"Organization/1"}]}`
+			body, err := buildSummary(recordOf(patient, c.resource), uuid.Max)
+			if err == nil {
+				err = validate.JSON(schema.R4, body)
+			}
+			got := gjson.GetBytes(body, "entry.0.resource.section."+c.section+".text.div").Str
+			if err != nil || !strings.Contains(got, c.want) || c.want == "" && got != "" {
+				t.Errorf("got %q, %v, want %q", got, err, c.want)
+			}
+			for _, match := range regexp.MustCompile(`"reference":("[^"]*")`).FindAllStringSubmatch(string(body), -1) {
+				if !strings.Contains(string(body), `"fullUrl":`+match[1]) {
+					t.Errorf("%s is not in the document", match[1])
+				}
+			}
+		})
+	}
+}
+
+var narratives = map[string]string{
+	"<div><p>Pen<b>icillin</b></p><p>Nuts &amp;&nbsp;\n eggs</p></div>":    "Penicillin\nNuts & eggs",
+	"<table><tr><th>What</th><th>When</th></tr><tr><td>Latex<td>2020</tr>": "What | When\nLatex | 2020",
+	"4 x 10<sup>9</sup><br/>pH < 7<!-- note -->":                           "4 x 10^9\npH < 7",
+	"<title/><![CDATA[a<b]]><p>c&#1;":                                      "a<b\nc",
+	"<div> </div>":                                                         "",
+}
+
+func TestPlainLines(t *testing.T) {
+	for div, want := range narratives {
+		if got := strings.Join(plainLines(div), "\n"); got != want {
+			t.Errorf("plainLines(%q) = %q, want %q", div, got, want)
+		}
+	}
+}
+
+// FuzzNarrative checks that the text of any narrative becomes well-formed XML, with no markup from its source.
+func FuzzNarrative(f *testing.F) {
+	for div := range narratives {
+		f.Add(div)
+	}
+	f.Fuzz(func(t *testing.T, div string) {
+		var parsed struct {
+			Lines []string `xml:"p"`
+		}
+		lines := plainLines(div)
+		err := xml.Unmarshal([]byte(narrative(lines).Get("div").Str()), &parsed)
+		if err != nil || strings.Join(parsed.Lines, "\n") != strings.Join(lines, "\n") {
+			t.Errorf("%q became %q: %v", lines, parsed.Lines, err)
+		}
+	})
+}
+
+func FuzzParameters(f *testing.F) {
+	f.Add(`{"resourceType":"Parameters","parameter":[{"name":"_at","valueInstant":"2026-06-01T13:00:00 01:00"}]}`)
+	f.Add(`{"resourceType":"Parameters","parameter":[null,{"name":"_at","valueInstant":"0001-01-01T00:00:00Z"}]}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		p := parameters{}
+		if p.addBody([]byte(body)) != nil {
+			return
+		}
+		if at, err := p.pastTime(now); err == nil && (at.After(now) || at.IsZero() != (p["_at"] == nil)) {
+			t.Errorf("%q is read as %v", p["_at"], at)
+		}
+	})
+}
