@@ -322,7 +322,7 @@ func referralSamples() (all []sample) {
 	add("SearchSlots", "GET", "/Slot", "AP")
 	add("OfferSlots", "POST", "/Slot", "AP")
 	add("DeleteSlot", "DELETE", "/Slot"+anID, "AP")
-	add("SearchEncounters", "GET", "/Encounter", "AP")
+	add("SearchEncounters", "GET", "/Encounter", "WAPS")
 	add("NoteEncounter", "POST", "/Encounter", "AP")
 	add("SearchMessageDefinitions", "GET", "/MessageDefinition", "AP")
 	for _, kind := range []string{"HealthcareService", "Endpoint"} {

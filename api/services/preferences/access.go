@@ -1,19 +1,24 @@
 package preferences
 
 import (
+	"context"
 	"slices"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
 )
 
-// policy is the access policy. Patients have no direct access: a user with RoleCode records their preference.
+// policy is the access policy. A patient records their own preference, or a user with RoleCode does so for them.
 var policy = access.Policy{
-	{Operation: "FindConsent", Worker: access.Open, APIs: apis},
-	{Operation: "ReadConsent", Worker: access.Open, APIs: apis},
-	{Operation: "ReadConsentHistory", Worker: access.Open, APIs: apis},
-	{Operation: "ReadConsentVersion", Worker: access.Open, APIs: apis},
-	{Operation: "CreateConsent", Worker: access.Open, APIs: apis},
-	{Operation: "UpdateConsent", Worker: access.Open, APIs: apis},
+	{Operation: "FindConsent", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReadConsent", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReadConsentHistory", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "ReadConsentVersion", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "CreateConsent", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
+	{Operation: "UpdateConsent", Worker: access.Open, Patient: access.OwnRecord, APIs: apis},
 }
 
 // apis lists the API names whose scopes cover the service.
@@ -24,8 +29,36 @@ const RoleCode = "R8010"
 
 // Allow returns an error if the caller may not use the operation.
 func Allow(operation string, caller access.Caller) error {
-	if policy.Rule(operation).Allows(caller) && slices.Contains(caller.Roles, RoleCode) {
+	qualified := slices.Contains(caller.Roles, RoleCode)
+	if caller.Mode == access.Patient {
+		qualified = caller.IdentityVerified()
+	}
+	if qualified && policy.Rule(operation).Allows(caller) {
 		return nil
 	}
 	return errorCodes.Forbidden("Only a user with the role " + RoleCode + " may use the national data opt-out")
+}
+
+// checkOwn rejects a patient who does not have the NHS number n.
+func checkOwn(ctx context.Context, c service.Call, n fhir.Number) error {
+	if c.Caller().Mode != access.Patient {
+		return nil
+	}
+	patient, err := people.Resolve(ctx, c.Store().View, c.Caller(), n, nil)
+	if err == nil && patient.OtherPatient {
+		err = errorCodes.Forbidden("Patients may use only their own opt-out")
+	}
+	return err
+}
+
+// checkOwnID is like checkOwn, for the subject of a Consent's ID. It accepts an unknown ID.
+func checkOwnID(ctx context.Context, c service.Call, r record.Reader, id record.Subject) error {
+	if c.Caller().Mode != access.Patient {
+		return nil
+	}
+	owner, found, err := r.Get(record.Key{Subject: id, Table: record.PreferenceIDs})
+	if err != nil || !found {
+		return err
+	}
+	return checkOwn(ctx, c, fhir.Number(owner.Body))
 }

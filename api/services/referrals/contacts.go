@@ -142,12 +142,15 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 	})
 }
 
-// SearchEncounters implements vertebrav1.ReferralsServer. For a restricted patient, it names the provider only of the
-// caller's own encounters.
+// SearchEncounters implements vertebrav1.ReferralsServer. For a restricted patient, it names the provider only of an
+// application's own encounters.
 func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncountersRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, operation{name: "SearchEncounters"}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		sent := parameters(service.Parameters(r))
-		_, refused := c.requireProvider(ctx)
+		var refused error
+		if isApplication(c.Caller()) {
+			_, refused = c.requireProvider(ctx)
+		}
 		n, unnamed := sent.person()
 		date, err := sent.one("date", false)
 		if err := cmp.Or(refused, unnamed, err); err != nil {
@@ -171,6 +174,9 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		})
 		if err != nil {
 			return fhir.Response{}, err
+		}
+		if p.OtherPatient {
+			return fhir.Response{}, forbidden("Patients may ask for their own encounters only")
 		}
 		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
 		for _, one := range all {

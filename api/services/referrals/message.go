@@ -199,9 +199,12 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 
 // CreateAppointment implements vertebrav1.ReferralsServer.
 func (s *server) CreateAppointment(ctx context.Context, r *vertebrav1.ReferralsBodyRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "CreateAppointment", writes: true, body: service.Body(r.GetBody())}, func(ctx context.Context, c *call) (fhir.Response, error) {
+	create := operation{name: "CreateAppointment", writes: true, body: service.Body(r.GetBody()), selfBooking: true}
+	return s.serve(ctx, create, func(ctx context.Context, c *call) (fhir.Response, error) {
 		t, err := parseAppointment(c.body, "new")
-		if err == nil {
+		if err == nil && c.byPatient() {
+			err = t.asSelfBooking(ctx, c)
+		} else if err == nil {
 			t.source, err = c.ownProvider(ctx)
 		}
 		if err != nil {
@@ -215,6 +218,9 @@ func (s *server) CreateAppointment(ctx context.Context, r *vertebrav1.ReferralsB
 func (s *server) UpdateAppointment(ctx context.Context, r *vertebrav1.ReferralsPutRequest) (*httpbody.HttpBody, error) {
 	update := operation{name: "UpdateAppointment", writes: true, body: service.Body(r.GetBody()), id: r.GetId()}
 	return s.serve(ctx, update, func(ctx context.Context, c *call) (fhir.Response, error) {
+		if err := c.checkProxyUpdate(ctx, r.GetId()); err != nil {
+			return fhir.Response{}, err
+		}
 		t, err := parseAppointment(c.body, "update")
 		if err != nil {
 			return fhir.Response{}, err

@@ -225,14 +225,15 @@ func parseSlotQuery(p parameters, target string) (q slotQuery, err error) {
 	return q, nil
 }
 
-// SearchSlots implements vertebrav1.ReferralsServer. A slot that is held is shown as busy.
+// SearchSlots implements vertebrav1.ReferralsServer. A slot that is held is shown as busy. Patients see only free ones.
 func (s *server) SearchSlots(ctx context.Context, r *vertebrav1.SearchSlotsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SearchSlots"}, func(ctx context.Context, c *call) (fhir.Response, error) {
+	return s.serve(ctx, operation{name: "SearchSlots", selfBooking: true}, func(ctx context.Context, c *call) (fhir.Response, error) {
 		set := searchset{kind: "Slot", query: service.Parameters(r)}
 		q, err := parseSlotQuery(parameters(set.query), c.target.Service)
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		q.busy = q.busy && !c.byPatient()
 		const timeBytes = len("00000000-0000") // the timestamp in an ID
 		first, last := slotKey(c.target.party, slotID(q.from, [10]byte{})[:timeBytes]), slotID(q.to, [10]byte{})[:timeBytes]
 		err = c.current(ctx, first.Subject, func(r record.Reader) error {

@@ -64,6 +64,8 @@ type state struct {
 	Start   time.Time `json:"start,omitzero"`
 	End     time.Time `json:"end,omitzero"`
 	BasedOn string    `json:"basedOn,omitempty"`
+	// SelfBooked marks a booking that the patient or a proxy made.
+	SelfBooked bool `json:"selfBooked,omitempty"`
 }
 
 func (s state) person() record.Subject { return record.Subject(s.Number) }

@@ -293,6 +293,8 @@ func (t *transition) admit(others []state, now time.Time) error {
 		return reject(409, "REC_CONFLICT", "duplicate", "This message has already been accepted")
 	case next.EncounterStart != "" && slices.ContainsFunc(others, repeats):
 		return conflict("The person has an active referral to this service for this use case. Cancel it first")
+	case next.SelfBooked && countSelfBooked(others, next.Receiver, now) >= maxSelfBooked:
+		return tooMany(maxSelfBooked, "open bookings that a patient has made at one service")
 	case countOpen(others, t.kind, now) >= maxOpen:
 		return tooManyOpen(t.kind)
 	}

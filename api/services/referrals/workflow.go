@@ -32,7 +32,7 @@ var steps = []step{
 	{event: referralRequest, reasons: "update", statuses: "active on-hold", by: sender, from: "active on-hold", replaces: true},
 	{event: referralRequest, reasons: "update", statuses: "revoked entered-in-error", by: sender, from: "active on-hold"},
 	{event: referralResponse, reasons: "new update", statuses: "active completed revoked", by: receiver, from: "active on-hold"},
-	{event: bookingRequest, reasons: "new", statuses: "booked", by: sender, replaces: true},
+	{event: bookingRequest, reasons: "new", statuses: "booked", by: sender | patient, replaces: true},
 	{event: bookingRequest, reasons: "update", statuses: "booked", by: sender | receiver, from: "booked", replaces: true},
 	{event: bookingRequest, reasons: "update", statuses: "cancelled", by: sender | receiver | patient, from: "booked"},
 	{event: bookingRequest, reasons: "update", statuses: "entered-in-error", by: sender | receiver, from: "booked"},
@@ -66,6 +66,9 @@ func (t *transition) plan(c *call) error {
 		t.next = state{Kind: t.kind, Number: string(t.person.Number), Created: c.now, Sender: t.source.party, Receiver: c.target.party}
 		if t.by = sender; t.next.unidentified() {
 			t.next.ID, t.next.Unnoted = t.id, t.kind == referral
+		}
+		if c.organisation == "" {
+			t.by, t.next.SelfBooked = patient, true
 		}
 	} else if err := t.findRecord(c); err != nil {
 		return err

@@ -1,0 +1,91 @@
+package referrals
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+)
+
+const (
+	// A service lets patients and their proxies book if it has this coding in HealthcareService.referralMethod.
+	selfBookingSystem, selfBookingCode = "urn:vertebra:referral-method", "self-booking"
+	// bookedByURL is the extension that marks such a booking. Its code is patient or proxy.
+	bookedByURL = "urn:vertebra:booked-by"
+	// maxSelfBooked limits a patient's open bookings of this kind at one service, so that they cannot fill its diary.
+	maxSelfBooked       = 3
+	maxSelfBookingBytes = 8 << 10
+)
+
+// byPatient reports whether the caller is a patient or a proxy.
+func (c *call) byPatient() bool { return c.Caller().Mode == access.Patient }
+
+func (p provider) allowsSelfBooking() bool {
+	return slices.Contains(codesIn(p.resource.Get("referralMethod"), selfBookingSystem), selfBookingCode)
+}
+
+// selfBookingTarget returns the service that a patient or proxy addresses, provided that it lets them book.
+func (c *call) selfBookingTarget(ctx context.Context) (provider, error) {
+	denied := forbidden("The header NHSD-Target-Identifier must name a service that lets patients book")
+	sent, _ := fromBase64(c.Request().Header("NHSD-Target-Identifier"))
+	target, err := c.provider(ctx, identifierIn(sent, serviceSystem), denied)
+	if err == nil && !target.allowsSelfBooking() {
+		err = denied
+	}
+	return target, err
+}
+
+// asSelfBooking turns the transition into a booking by the caller for their own patient. The service is both of its
+// parties. Only the fields that a patient may decide are kept, because the service and exports trust the others.
+func (t *transition) asSelfBooking(ctx context.Context, c *call) error {
+	own, err := c.current.Numbers(ctx, fhir.Number(c.Caller().Patient))
+	switch {
+	case err != nil:
+		return err
+	case !slices.Contains(own, t.number):
+		c.Audit().AddNamedPatients()
+		return forbidden("The Appointment must be for the patient of the access token")
+	case len(c.body) > maxSelfBookingBytes:
+		return tooLong("An Appointment that a patient books may have 8 KiB")
+	}
+	by := "patient"
+	if c.Caller().IsProxy() {
+		by = "proxy"
+	}
+	sent := t.focus
+	kept := fhir.Object("resourceType", appointment, "extension", fhir.Array(fhir.Object("url", bookedByURL, "valueCode", by)),
+		"status", sent.Get("status"), "description", sent.Get("description"), "comment", sent.Get("comment"),
+		"start", sent.Get("start"), "end", sent.Get("end"),
+		"participant", fhir.Array(fhir.Object("actor", patientReference(t.number), "status", "accepted")))
+	for _, field := range [...]string{"slot", "basedOn"} {
+		if reference := sent.Get(field).At(0).Get("reference"); reference != nil {
+			kept.Set(field, fhir.Array(fhir.Object("reference", reference)))
+		}
+	}
+	t.source, t.focus, t.content = c.target, kept, kept
+	return nil
+}
+
+// countSelfBooked counts the open bookings that a patient or their proxies have made at a service.
+func countSelfBooked(states []state, at party, now time.Time) (n int) {
+	for _, s := range states {
+		if s.SelfBooked && s.Receiver.is(at) && s.open(now) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkProxyUpdate rejects a proxy's change to a booking, unless the patient or a proxy made that booking.
+func (c *call) checkProxyUpdate(ctx context.Context, id string) error {
+	if !c.Caller().IsProxy() {
+		return nil
+	}
+	p, err := c.personOf(ctx, c.current, fhir.Number(c.Caller().Patient), nil)
+	if err == nil && !p.state(appointment, id).SelfBooked {
+		err = forbidden("A proxy may cancel only a booking that the patient or a proxy has made")
+	}
+	return err
+}
