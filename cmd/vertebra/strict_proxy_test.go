@@ -303,7 +303,7 @@ func (p *strictProxy) grant(application, organisation string, flags []string) er
 func (p *strictProxy) token(c access.Caller) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	name := fmt.Sprint(c.Mode, c.Application, c.Patient, c.Roles, c.Organisation, c.Scopes)
+	name := fmt.Sprint(c.Mode, c.Application, c.Patient, c.Proxy, c.Roles, c.Organisation, c.Scopes)
 	now := time.Now().Add(p.ahead)
 	if held, ok := p.tokens[name]; ok && held.expires.After(now.Add(time.Minute)) {
 		return held.token, nil
@@ -341,7 +341,16 @@ func (p *strictProxy) obtain(c access.Caller, now time.Time) (string, error) {
 	form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
 	if form.Has("subject_token_type") {
 		p.exchanged++
-		subject, err := p.sign(claimsOf(c, client.APIKey, now))
+		claims := claimsOf(c, client.APIKey, now)
+		if c.IsProxy() {
+			c.Patient = c.Proxy
+			own, err := p.sign(claimsOf(c, client.APIKey, now))
+			if err != nil {
+				return "", err
+			}
+			claims["act"] = map[string]any{"sub": own}
+		}
+		subject, err := p.sign(claims)
 		if err != nil {
 			return "", err
 		}

@@ -140,7 +140,7 @@ const (
 	// Rest is empty.
 	PreferenceIDs Table = 61
 	// ProxyRoles holds the roles of the proxies who act for a patient, with history. Rest is the role's ID. The version
-	// of the record with an empty Rest counts the changes to the patient's roles.
+	// of the record with an empty Rest counts them. The Rest "death" schedules the end of all of them.
 	ProxyRoles Table = 62
 	// ProxyRequests holds requests for proxy access. Subject is the patient; Rest is the ID of the proposed role.
 	ProxyRequests Table = 63

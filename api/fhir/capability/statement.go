@@ -20,6 +20,8 @@ func VersionOf(prefix string) string {
 	switch {
 	case strings.HasSuffix(prefix, "/FHIR/R4"):
 		return R4
+	case strings.TrimSuffix(prefix, "-v2") == "/prescriptions-for-patients": // the national path names no version
+		return R4
 	case strings.HasSuffix(prefix, "/STU3"):
 		return STU3
 	}

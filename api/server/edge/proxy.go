@@ -20,7 +20,7 @@ func (e *Edge) admitProxy(ctx context.Context, op operation, caller *access.Call
 		return ErrNoAccess
 	}
 	for i := range e.services {
-		if s := &e.services[i]; s.Access.ProxyInForce != nil && e.supports(s.Since) {
+		if s := &e.services[i]; s.Access.ProxyInForce != nil {
 			view := backend.ViewFunc(e.rawCluster(), cluster.Freshness{})
 			if inForce, err := s.Access.ProxyInForce(ctx, view, *caller); inForce || err != nil {
 				return err

@@ -1,0 +1,3 @@
+tags: {PatientPrescriptions: Prescriptions for patients}
+examples:
+  - {name: own-prescriptions, summary: A patient lists their prescriptions, operation: ListOwnPrescriptions, as: "patient-access:9993997404"}

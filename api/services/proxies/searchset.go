@@ -1,0 +1,82 @@
+package proxies
+
+import (
+	"slices"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
+)
+
+// searchset returns the response with the given roles, followed by the people that includes asks for.
+func (s *server) searchset(c access.Caller, found []match, includes []string) (fhir.Response, error) {
+	now := s.env.Now()
+	bundle := fhir.Bundle{Timestamp: now, Total: len(found), KeepEmptyEntry: true}
+	add := func(mode string, resource *fhir.Value) {
+		url := s.url(resource.Get("resourceType").Str() + "/" + resource.Get("id").Str())
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: url, Mode: mode, Value: resource})
+	}
+	var included []person
+	var related []*fhir.Value
+	include := func(p person) {
+		if i := slices.IndexFunc(included, func(other person) bool { return other.Number == p.Number }); i < 0 {
+			included = append(included, p)
+		} else if p.exists() {
+			included[i] = p
+		}
+	}
+	for _, m := range found {
+		inForce := m.inForce(m.patient, m.performer, now)
+		m.redact(c)
+		patient := disclose(m.patient, m.consent.Get("patient"), c, inForce)
+		proxy := disclose(m.performer, m.consent.Get("performer").At(0), c, inForce)
+		add("match", m.consent)
+		if slices.Contains(includes, includePatient) {
+			include(patient)
+		}
+		if slices.Contains(includes, includeProxy) {
+			include(proxy)
+			related = append(related, fhir.Object("resourceType", "RelatedPerson", "id", m.id(),
+				"identifier", fhir.Array(identifierOf(proxy.Number)),
+				"patient", fhir.Object("identifier", identifierOf(patient.Number))))
+		}
+	}
+	for _, p := range included {
+		resource, err := p.resource(c)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		add("include", resource)
+	}
+	for _, resource := range related {
+		add("include", resource)
+	}
+	return fhir.Response{Status: 200, Body: bundle.JSON()}, nil
+}
+
+// redact removes the details of a restricted proxy from the role. The patient sees only the code of its reason: they can
+// write a reason themselves, and a text that is partly struck out would confirm a guess.
+func (m match) redact(c access.Caller) {
+	redaction := m.performer.Restrictions.For(c)
+	if redaction == nil {
+		return
+	}
+	var coded patch
+	for _, reason := range withURL(m.consent.Get("extension").List(), reasonURL) {
+		coded.extensions = append(coded.extensions, reasonExtension(codeOf(reason.Get("valueCodeableConcept"))))
+	}
+	if redaction.Apply(m.consent); m.patient.isCaller(c) {
+		coded.applyTo(m.consent)
+	}
+}
+
+// disclose returns one of a role's two people as the caller may see them, and updates the role's reference to them.
+// Any patient can propose a role with any number, so they learn nothing about the other person until it is in force.
+func disclose(p person, reference *fhir.Value, c access.Caller, inForce bool) person {
+	if c.Mode == access.Patient && !p.isCaller(c) && !inForce {
+		reference.Delete("display")
+		return person{Holder: people.Holder{Number: fhir.Number(reference.Get("identifier").Get("value").Str())}}
+	}
+	objectIn(reference, "identifier").Set("value", fhir.NewString(string(p.Number)))
+	return p
+}

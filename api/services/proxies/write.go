@@ -1,0 +1,139 @@
+package proxies
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/storage/record"
+)
+
+// CreateProxyRole implements vertebrav1.ProxiesServer.
+func (s *server) CreateProxyRole(ctx context.Context, r *vertebrav1.ProxiesBodyRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "CreateProxyRole", Writes: true, Body: service.Body(r.GetBody())}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		p, err := parseConsent(op.Body.Data)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		return s.create(ctx, c, p, c.Request().ID(op.Body.Data), func(id string) fhir.Response {
+			return acknowledge(201, "", "The proxy role was created", "/Consent/"+id)
+		})
+	})
+}
+
+// create stores a new role, with its request if it has one. respond builds the response from the role's ID.
+func (s *server) create(ctx context.Context, c service.Call, p proposal, request record.RequestID,
+	respond func(id string) fhir.Response) (fhir.Response, error) {
+	patient, proxy, err := loadPair(ctx, c.Store().View, p.patient, p.proxy)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	if p.request != nil && !isAuthor(c.Caller(), p.author, patient, proxy) {
+		return fhir.Response{}, forbidden("The caller must be the source of the request, and its patient or proxy")
+	}
+	subject := record.Subject(patient.Number)
+	name, err := alias.NewIDInSlot(s.env.Random, aliasKind, "", subject)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	created := role{roleTable.Key(subject, name.ID), p.consent, s.url("Consent/" + name.ID)}
+	return c.Write(ctx, subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+		patient, err := patient.reread(tx)
+		if err == nil {
+			err = p.admit(c.Caller(), patient, proxy)
+		}
+		if err == nil {
+			err = alias.Add(tx, name, subject)
+		}
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		tx.Put(record.Write{Key: guardKey(subject)})
+		if p.request != nil {
+			tx.Put(record.Write{Key: created.requestKey(), Body: p.request.JSON()})
+		}
+		tx.SetOutcome(request, record.Outcome{Status: 201, Subject: subject, Note: []byte(name.ID)})
+		return respond(name.ID), created.save(tx, patient, s.env.Now())
+	}, func(_ record.Reader, o record.Outcome) (fhir.Response, error) { return respond(string(o.Note)), nil })
+}
+
+// admit checks a new role against the records of its two people. The caller's practice is checked after the patient,
+// so that the response does not reveal the practice of a restricted one.
+func (p proposal) admit(c access.Caller, patient, proxy person) error {
+	if err := checkPair(patient, proxy); err != nil {
+		return err
+	}
+	if p.request == nil && !mayGrant(c, patient) {
+		return notGrantor()
+	}
+	if err := checkUnique(patient, proxy, ""); err != nil || len(patient.roles) < maxRoles {
+		return err
+	}
+	return tooCostly(fmt.Sprintf("A patient may have at most %d roles and requests", maxRoles))
+}
+
+// PatchProxyRole implements vertebrav1.ProxiesServer.
+func (s *server) PatchProxyRole(ctx context.Context, r *vertebrav1.PatchProxyRoleRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "PatchProxyRole", Writes: true, Body: service.Body(r.GetBody())}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		if err := checkID(r.GetId()); err != nil {
+			return fhir.Response{}, err
+		}
+		p, err := parsePatch(op.Body.Data)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		absent := invalid(404, "RESOURCE_NOT_FOUND", "There is no such proxy role")
+		found, err := locate(ctx, c.Store().View, r.GetId(), absent)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		c.Request().OnBehalfOf(c.Caller().Organisation + c.Caller().Patient)
+		request := c.Request().ResourceID(found.id(), op.Body.Data)
+		response := acknowledge(200, "", "The proxy role was changed", "")
+		return c.Write(ctx, found.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+			patient, err := found.patient.reread(tx)
+			if err != nil {
+				return fhir.Response{}, err
+			}
+			if !patient.visible() {
+				return fhir.Response{}, absent
+			}
+			current, _, err := roleTable.Get(tx, found.key)
+			if err == nil {
+				err = p.authorise(c.Caller(), patient, found.performer)
+			}
+			if err == nil {
+				err = p.change(current, patient, found.performer)
+			}
+			if err != nil {
+				return fhir.Response{}, err
+			}
+			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
+			return response, current.save(tx, patient, s.env.Now())
+		}, func(record.Reader, record.Outcome) (fhir.Response, error) { return response, nil })
+	})
+}
+
+// authorise returns an error unless the caller may apply the patch to a role of the two people.
+func (p patch) authorise(c access.Caller, patient, proxy person) error {
+	switch {
+	case mayGrant(c, patient):
+		return nil
+	case !patient.isCaller(c) && !proxy.isCaller(c):
+		return notGrantor()
+	case !p.onlyRevokes():
+		return forbidden("The patient and the proxy may only make a role inactive")
+	}
+	return nil
+}
+
+func (s *server) url(path string) string { return s.env.Server.BaseURL() + prefix + "/" + path }
