@@ -1,7 +1,6 @@
 package api
 
 import (
-	_ "embed"
 	"net/http"
 	"sync"
 	"time"
@@ -12,18 +11,8 @@ import (
 	"vertebra/api/server/openapi"
 )
 
-// The page at /docs and its assets.
-var (
-	//go:embed docs/index.html
-	docsPage string
-	//go:embed docs/docs.js
-	docsScript string
-	//go:embed docs/docs.css
-	docsStyle string
-)
-
-// Pages serves the OpenAPI descriptions at /openapi.json and /openapi3.json, their self-contained viewer at /docs, and
-// the probes /livez and /readyz. The latter returns 503 while ready fails. All other requests go to others.
+// Pages serves the OpenAPI descriptions at /openapi.json and /openapi3.json, and the probes /livez and /readyz.
+// The latter returns 503 while ready fails. All other requests go to others.
 func Pages(others http.Handler, ready func() error) http.Handler {
 	mux := http.NewServeMux()
 	describe := sync.OnceValues(func() (openapi.Documents, error) { return openapi.Describe(vertebrav1.OpenAPI()) })
@@ -40,14 +29,6 @@ func Pages(others http.Handler, ready func() error) http.Handler {
 	}))
 	mux.HandleFunc("GET /openapi.json", description)
 	mux.HandleFunc("GET /openapi3.json", description)
-	mux.HandleFunc("GET /docs", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; script-src 'self'; style-src 'self'; base-uri 'none'; frame-ancestors 'none'")
-		writePage(w, "text/html; charset=utf-8", docsPage)
-	})
-	mux.HandleFunc("GET /docs/docs.js", func(w http.ResponseWriter, _ *http.Request) {
-		writePage(w, "text/javascript; charset=utf-8", docsScript)
-	})
-	mux.HandleFunc("GET /docs/docs.css", func(w http.ResponseWriter, _ *http.Request) { writePage(w, "text/css; charset=utf-8", docsStyle) })
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writePage(w, "text/plain", "ok\n") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"io/fs"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -69,7 +71,7 @@ func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
 	}
 }
 
-// TestFirstHour runs the examples of the tutorial.
+// TestFirstHour opens the manual, and runs the examples of the README and the tutorial.
 func TestFirstHour(t *testing.T) {
 	t.Parallel()
 	examples := shellExamples(documents(t)["../../docs/tutorial.md"])
@@ -82,7 +84,30 @@ func TestFirstHour(t *testing.T) {
 			examples[i].commands = "until { " + example.commands + "} | grep .; do sleep 0.2; done\n"
 		}
 	}
-	runShellExamples(t, startExampleSandbox(t), examples)
+	sandbox := startExampleSandbox(t)
+	checkManualIsServed(t, sandbox)
+	// The README's other blocks build and start the program.
+	readme := shellExamples(documents(t)["../../README.md"])
+	if readme = slices.DeleteFunc(readme, func(e shellExample) bool { return e.output == "" }); len(readme) == 0 {
+		t.Error("the README has no example with output")
+	}
+	runShellExamples(t, sandbox, append(readme, examples...))
+}
+
+// checkManualIsServed checks that the binary has every page and image.
+func checkManualIsServed(t *testing.T, sandbox *process) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(name, ".md") || strings.HasPrefix(name, "images/") {
+			if status, _ := get(t, sandbox.base()+"/manual/"+name); status != http.StatusOK {
+				t.Errorf("/manual/%s: %d", name, status)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
 }
 
 // TestServicePages runs the examples of each page in docs/services in a shell of its own. The pages run in parallel and
@@ -101,6 +126,11 @@ func TestServicePages(t *testing.T) {
 			t.Parallel()
 			if !strings.Contains(index, "]("+name) {
 				t.Error("docs/services/README.md does not link to the page")
+			}
+			for _, heading := range []string{"Permissions", "Errors", "Limits", "Differences"} {
+				if !strings.Contains(page, "## "+heading) {
+					t.Errorf("the page has no section %q", heading)
+				}
 			}
 			examples := shellExamples(page)
 			if !slices.ContainsFunc(examples, func(e shellExample) bool { return e.output != "" }) {

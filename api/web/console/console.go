@@ -111,7 +111,8 @@ func (c *Console) page(r *http.Request, title, current string, body any) web.Pag
 		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
 			{Text: "Audit log", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
 	if url := c.clientsURL(); url != "" && !c.config.Gateway {
-		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"})
+		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"},
+			web.Link{Text: "Manual", URL: url + "/manual"})
 	}
 	if c.config.Sandbox {
 		p.Place = "Sandbox: " + p.Place

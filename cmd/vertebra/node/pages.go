@@ -11,11 +11,15 @@ import (
 	"vertebra/api/web/console"
 	"vertebra/api/web/recordview"
 	"vertebra/cluster/placement"
+	"vertebra/docs"
 )
 
-// recordView puts the start page and the record view in front of a node's HTTP API.
+// recordView puts the start page, the record view and the manual in front of a node's HTTP API.
 func (s Settings) recordView(api, operator http.Handler, with Deps, now func() time.Time) http.Handler {
-	c := recordview.Config{API: api, Access: recordview.Access(s.Access), Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.Ready, Now: now}
+	c := recordview.Config{
+		API: api, Manual: docs.Manual, Access: recordview.Access(s.Access),
+		Node: s.NodeID, DataCentre: s.DataCentre, Ready: with.Ready, Now: now,
+	}
 	if s.Sandbox { // a production node does not reveal its admin address to clients
 		c.Console = "http://" + with.admin
 		if _, port, _ := net.SplitHostPort(with.admin); placement.IsWildcardAddress(with.admin) {

@@ -1,0 +1,5 @@
+// Package manual serves a node's documentation: the Markdown manual at /manual, and the forms for the API at /docs.
+//
+// The pages are written to be read in a repository too, so they link to each other by relative file names and GitHub's
+// heading anchors. They are rendered at the first request, and their navigation follows from their folders and titles.
+package manual

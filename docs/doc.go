@@ -1,0 +1,10 @@
+// Package docs embeds the manual, so that a node can serve it.
+package docs
+
+import "embed"
+
+// Manual holds the pages and their images. Deployment files are listed by name: the manual is served without
+// authentication, and a working copy may have an operator's own settings or keys beside them.
+//
+//go:embed *.md */*.md images deploy/alerts.yaml deploy/dashboard.json
+var Manual embed.FS
