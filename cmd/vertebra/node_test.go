@@ -43,7 +43,7 @@ func startDev(t *testing.T, p *testProgram, args ...string) (end func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	status := make(chan int, 1)
-	go func() { status <- p.run(ctx, devPorts(args...)) }()
+	go func() { status <- p.run(ctx, devPorts(append([]string{"--log-level", "info"}, args...)...)) }()
 	awaitLong(t, "the sandbox is ready", func() bool {
 		select {
 		case s := <-status:
@@ -103,6 +103,21 @@ func TestDevFillsPrintsServesAndEnds(t *testing.T) {
 	}
 	if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("temporary data is still there: %v", err)
+	}
+}
+
+func TestDevPrintsOnlyItsBanner(t *testing.T) {
+	p := newTestProgram()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	status := make(chan int, 1)
+	go func() { status <- p.run(ctx, devPorts("--patients", "3")) }()
+	awaitLong(t, "the banner", func() bool { return strings.Contains(p.out.String(), "/manual") })
+	cancel()
+	<-status
+	// A stalled machine may cause warnings or a progress line, so look only for routine output.
+	if log := p.err.String(); strings.Contains(log, "level=INFO") || strings.Contains(log, "loaded 3 people") {
+		t.Errorf("dev printed:\n%s", log)
 	}
 }
 

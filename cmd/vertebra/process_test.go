@@ -50,6 +50,9 @@ func startAt(t *testing.T, binary, http, grpc, admin string, arguments ...string
 	arguments = append(arguments, "--http", p.http, "--grpc", p.grpc, "--admin", p.admin)
 	p.command = exec.Command(binary, arguments...)
 	p.command.Env = append(os.Environ(), "TMPDIR="+p.temp)
+	if arguments[0] == "dev" { // tests search the log for leaks, and print it when they fail
+		p.command.Env = append(p.command.Env, "VERTEBRA_LOG_LEVEL=info")
+	}
 	p.command.Stdout, p.command.Stderr = &p.out, &p.log
 	if err := p.command.Start(); err != nil {
 		t.Fatal(err)

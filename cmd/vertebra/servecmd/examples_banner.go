@@ -75,6 +75,7 @@ func (f *fleet) printExamples(ctx context.Context, s node.Settings, running *nod
   console   http://%s/console/
   FHIR      %s%s
   gRPC      %s
+  manual    %s/manual
   docs      %s/docs
   sandbox   %s/sandbox/v1/
 %s  metrics   http://%s/metrics
@@ -82,7 +83,8 @@ func (f *fleet) printExamples(ctx context.Context, s node.Settings, running *nod
 Try
 
 %s
-`, nodes, s.Patients, data, base, admin.Address(), base, DemographicsPath, running.GRPCAddress, base, base, token, admin.Address(), others, strings.Join(lines, "\n\n"))
+`, nodes, s.Patients, data, base, admin.Address(), base, DemographicsPath, running.GRPCAddress,
+		base, base, base, token, admin.Address(), others, strings.Join(lines, "\n\n"))
 	return nil
 }
 
