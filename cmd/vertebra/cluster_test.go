@@ -22,7 +22,7 @@ import (
 	"vertebra/cmd/vertebra/node"
 )
 
-var rewriteTranscripts = flag.Bool("rewrite", false, "write what the cluster commands print into their transcripts")
+var rewriteTranscripts = flag.Bool("rewrite", false, "rewrite the cluster commands' transcripts and docs/reference")
 
 // TestClusterTranscripts runs the scripts in testdata/cluster. Each line has one of these forms:
 //

@@ -48,6 +48,7 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
 	_, page := get(t, "http://"+node.admin+"/metrics")
 	lintMetrics(t, page)
+	checkExportedMetrics(t, page)
 	labels := regexp.MustCompile(`(?:by|without) \(([^)]*)\)|(\w+)=~?"`)
 	for _, query := range monitoringQueries(t) {
 		var series string

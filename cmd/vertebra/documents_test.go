@@ -1,13 +1,13 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
-	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -100,29 +100,56 @@ func TestDocumentedCommandsParse(t *testing.T) {
 }
 
 func TestDocumentedMetricsExist(t *testing.T) {
-	var made strings.Builder
-	for _, dir := range []string{"../../api", "../../cluster", "../../consensus", "../../storage", "../../index", "."} {
-		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
-				return err
-			}
-			text, err := os.ReadFile(path)
-			made.Write(text)
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	pages := documents(t)
+	declared, pages := declaredMetrics(t), documents(t)
 	for _, name := range []string{"alerts.yaml", "dashboard.json"} {
 		pages[name] = deployFile(t, name)
 	}
 	for page, text := range pages {
 		for _, name := range metricPattern.FindAllString(text, -1) {
 			family := regexp.MustCompile(`_(bucket|sum|count)$`).ReplaceAllString(name, "")
-			if !strings.Contains(made.String(), strconv.Quote(family)) && !strings.Contains(made.String(), strconv.Quote(name)) {
+			if declared[family].kind != "histogram" && declared[name].kind == "" {
 				t.Errorf("%s: nothing makes %s", page, name)
+			}
+		}
+	}
+}
+
+// A code span that begins with a flag must name one that some command has.
+func TestDocumentedFlagsExist(t *testing.T) {
+	known := map[string]bool{"help": true}
+	for _, cmd := range subcommands(newTestProgram().rootCommand()) {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { known[f.Name] = true })
+	}
+	pattern := regexp.MustCompile("`--([a-z][a-z0-9-]*)")
+	for name, text := range documents(t) {
+		for _, match := range pattern.FindAllStringSubmatch(text, -1) {
+			if !known[match[1]] {
+				t.Errorf("%s: no command has the flag --%s; write another tool's flag with its command", name, match[1])
+			}
+		}
+	}
+}
+
+// Many examples need a production cluster and cannot run here, but their syntax can be checked.
+func TestDocumentedBlocksAreWellFormed(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("bash is not installed")
+	}
+	jsonPattern := regexp.MustCompile("(?s)```json\n(.*?)```")
+	for name, text := range documents(t) {
+		var script strings.Builder
+		for _, example := range shellExamples(text) {
+			script.WriteString(example.commands)
+		}
+		if out, err := exec.CommandContext(t.Context(), "bash", "-n", "-c", script.String()).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", name, err, out)
+		}
+		for _, block := range jsonPattern.FindAllStringSubmatch(text, -1) {
+			for values := json.NewDecoder(strings.NewReader(block[1])); values.More(); {
+				if err := values.Decode(new(any)); err != nil {
+					t.Errorf("%s: %v in\n%s", name, err, block[1])
+					break
+				}
 			}
 		}
 	}
