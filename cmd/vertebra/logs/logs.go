@@ -2,11 +2,13 @@ package logs
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/url"
+	"strings"
 
 	"google.golang.org/grpc/grpclog"
 
@@ -17,8 +19,20 @@ import (
 // RedirectLibraries redirects the standard logger and gRPC's logger to log, so that library messages use the same format and
 // never block.
 func RedirectLibraries(log *slog.Logger) {
-	slog.SetDefault(log)
+	slog.SetDefault(slog.New(standardLog{log.Handler()}))
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, grpcErrors{log})) // lower levels are per-connection noise
+}
+
+// standardLog handles the messages of the standard logger. If a server sends more than its Content-Length, net/http logs
+// the excess, which for the retrieval proxy is part of a patient's record.
+type standardLog struct{ slog.Handler }
+
+// Handle implements slog.Handler.
+func (h standardLog) Handle(ctx context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "Unsolicited response") {
+		r.Message = "an HTTP server sent data after the end of its response"
+	}
+	return h.Handler.Handle(ctx, r)
 }
 
 // grpcErrors adapts gRPC's error output to slog.
