@@ -43,7 +43,7 @@ func readRows(in io.Reader, format directory.Format, windows1252 bool, skip func
 		line, err := reader.Next()
 		switch {
 		case errors.Is(err, io.EOF) && len(rows) == 0:
-			return nil, fmt.Errorf("no row has the layout of %s, which has %d columns and no header", format.Name, format.Columns)
+			return nil, fmt.Errorf("the file has no valid row of %s", format.Name)
 		case errors.Is(err, io.EOF):
 			return rows, nil
 		case err != nil:
@@ -85,7 +85,7 @@ func readText(in io.Reader, windows1252 bool) ([]byte, error) {
 	case bytes.HasPrefix(text, []byte("PK\x03\x04")):
 		return nil, errors.New("the file is a ZIP archive or a workbook: unpack it, or save it as CSV UTF-8")
 	case bytes.IndexByte(text, 0) >= 0:
-		return nil, errors.New("the file is not text in UTF-8 or UTF-16: unpack it, or save it as CSV UTF-8")
+		return nil, errors.New("the file has zero bytes, so it is not text: unpack it, or save it as CSV UTF-8")
 	case utf8.Valid(text):
 		return text, nil
 	case windows1252:

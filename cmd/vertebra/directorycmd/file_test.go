@@ -74,7 +74,7 @@ func TestBadInputIsReported(t *testing.T) {
 		{edited("Y09901", "b86016"), "1: line 2 replaces it", 1},
 		{edited("NIGHT", "\xc9"), "line 2 is not UTF-8", 0},
 		{"PK\x03\x04", "ZIP archive", 0},
-		{"B86099,B86016,O,20211001,\n", "no row has the layout of epraccur", 0},
+		{"B86099,B86016,O,20211001,\n", "no valid row of epraccur", 0},
 	} {
 		if rows, messages := read(test.text, false); len(rows) != test.rows || !strings.Contains(messages, test.message) {
 			t.Errorf("got %d rows and %q, want %d and %q", len(rows), messages, test.rows, test.message)
