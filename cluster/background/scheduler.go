@@ -9,7 +9,7 @@ import (
 )
 
 // DefaultShare is the part of the cores that background work gets while requests arrive.
-const DefaultShare = 0.25
+const DefaultShare = 0.35
 
 const (
 	// idleAfter is how long after the last request background work returns to full speed.

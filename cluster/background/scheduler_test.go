@@ -113,6 +113,7 @@ func TestShare(t *testing.T) {
 func TestWorkThatCannotWaitTakesOnlyItsPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine()
+		m.SetShare(0.25)
 		m.NoteRequest()
 		m.Charge(Apply, time.Hour)
 		if backlog := m.Usage()[Apply].Backlog; backlog != 500*time.Millisecond {
@@ -160,6 +161,7 @@ func TestWaits(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			s, began := New(2), time.Now()
+			s.SetShare(0.25)
 			s.SetCopyRate(32 * mib)
 			s.SetPeersServing(test.pacing)
 			if err := test.wait(ctx, s); !errors.Is(err, test.err) || time.Since(began).Round(10*ms) != test.want {
