@@ -32,12 +32,13 @@ type parkedTimers struct {
 }
 
 // parking holds a timer's due time, failure count and retry time. While a job runs, until is never and since is the
-// job's start. The last field is then the earliest due time seen for the record during the job, which may equal due if
-// the timer was set again after the job's transaction.
+// job's start. meanwhile is then the earliest other due time that the scan has seen for the record. seenAgain means that
+// it has seen the same due time, which may have been set again after the job's transaction.
 type parking struct {
 	due                     int64
 	tries                   int
 	until, since, meanwhile int64
+	seenAgain               bool
 }
 
 func newParkedTimers() parkedTimers {
@@ -51,6 +52,8 @@ func (p *parkedTimers) take(t timer, now int64) bool {
 	switch {
 	case !known:
 		return true
+	case parked.until == never && parked.due == t.due:
+		parked.seenAgain = true
 	case parked.until == never:
 		parked.meanwhile = min(parked.meanwhile, t.due)
 	case parked.due != t.due:
@@ -61,12 +64,24 @@ func (p *parkedTimers) take(t timer, now int64) bool {
 	return false
 }
 
-// behind returns the earliest due time that was skipped while the record's job ran, or never.
+// behind returns the due time from which to rescan because another timer of the record was skipped while its job ran,
+// or never.
 func (p *parkedTimers) behind(key record.Key) int64 {
-	if parked, known := p.by[key]; known && parked.until == never {
-		return parked.meanwhile
+	if parked, known := p.by[key]; known && parked.until == never && parked.meanwhile != never {
+		return min(parked.due, parked.meanwhile)
 	}
 	return never
+}
+
+// finish removes a timer that has succeeded. If the scan saw only that timer again while its job ran, it becomes ready
+// once more, which does nothing unless it is still due. A rescan would pass the other running jobs, each of which would
+// then cause a rescan too.
+func (p *parkedTimers) finish(t timer, now int64) {
+	parked := p.by[t.key]
+	p.free(t)
+	if parked.seenAgain && parked.meanwhile == never {
+		p.rest(t, now, 0)
+	}
 }
 
 func (p *parkedTimers) free(t timer) { delete(p.by, t.key) }

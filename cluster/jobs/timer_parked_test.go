@@ -71,3 +71,34 @@ func TestParkedTimerOverflow(t *testing.T) {
 func timerKey(subject record.Subject, rest string) record.Key {
 	return record.Key{Subject: subject, Table: 200, Rest: rest}
 }
+
+func TestTimersSeenDuringAJob(t *testing.T) {
+	const now, due = 1000, 50
+	for _, test := range []struct {
+		name       string
+		seen       []int64
+		rescanFrom int64
+		retried    int
+	}{
+		{"none", nil, never, 0},
+		{"the job's own", []int64{due, due}, never, 1},
+		{"an earlier one", []int64{40}, 40, 0},
+		{"the job's own and a later one", []int64{due, 60}, due, 0},
+	} {
+		p, job := newParkedTimers(), timer{due: due, key: record.Key{Subject: "a"}}
+		p.keep(job, now)
+		for _, seen := range test.seen {
+			if p.take(timer{due: seen, key: job.key}, now) {
+				t.Errorf("%s: a second job began", test.name)
+			}
+		}
+		from := p.behind(job.key)
+		p.finish(job, now)
+		if retried := p.ready(now, timerBatch); from != test.rescanFrom || len(retried) != test.retried {
+			t.Errorf("%s: rescans from %d and retries %v", test.name, from, retried)
+		}
+		if p.finish(job, now); len(p.by) != 0 {
+			t.Errorf("%s: the timer is still parked after its retry", test.name)
+		}
+	}
+}

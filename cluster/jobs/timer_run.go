@@ -182,7 +182,7 @@ func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
 		t.goBackTo(t.parked.behind(each.timer.key))
 		switch {
 		case each.err == nil:
-			t.parked.free(each.timer)
+			t.parked.finish(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
 		case errors.Is(each.err, errJobBegun):
 			t.parked.keep(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
 		case errors.Is(each.err, errJobsBusy):
