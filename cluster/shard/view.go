@@ -210,7 +210,15 @@ func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age
 		r.Host.Counts.leased.Inc()
 		return 0, nil
 	}
-	return 0, r.ReadBarrier(ctx)
+	if f.Level != Bounded {
+		return 0, r.ReadBarrier(ctx)
+	}
+	// Let later bounded reads use this barrier, also on the leader.
+	asked := r.Clock.Base.Now()
+	if err = r.ReadBarrier(ctx); err == nil {
+		r.MarkFresh(asked)
+	}
+	return 0, err
 }
 
 // isFresh reports whether await can satisfy f without contacting another node.
