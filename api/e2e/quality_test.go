@@ -202,12 +202,13 @@ func TestQuality(t *testing.T) {
 				s.load(pairs[len(pairs)-1].plain())
 			}
 		}
-		for turn, reached := range []int{4, 10} {
-			s.pass([]time.Duration{41, 161}[turn] * time.Second) // a backlog gets larger and rarer turns
-			s.await(fmt.Sprint("turn ", turn), func() bool {
-				return s.isDuplicate(pairs[reached-1]) && s.stored(record.QualityQueues, pairs[0]) == 11-reached
-			})
-		}
+		s.await("the queue to close", func() bool {
+			s.pass(time.Minute)
+			return s.stored(record.QualityQueues, pairs[0]) == 0
+		})
+		s.await("all duplicates", func() bool {
+			return !slices.ContainsFunc(pairs, func(d details) bool { return !s.isDuplicate(d) })
+		})
 	})
 	run("people of an earlier build", func(t *testing.T) {
 		s.older.Store(true)

@@ -78,6 +78,9 @@ type Matcher struct {
 	Index Index
 	// Age is the maximum staleness of reads. Zero makes them linearizable.
 	Age time.Duration
+
+	// If set, except is a person whom searches leave out.
+	except fhir.Number
 }
 
 // Match returns the person that the details describe, or the reason why there is none.
@@ -165,6 +168,12 @@ func (m Matcher) MatchNumber(ctx context.Context, d Details) (Result, error) {
 func (m Matcher) Candidates(ctx context.Context, d Details, most int) ([]Candidate, error) {
 	found, _, err := m.best(ctx, Algorithmic, d.fuzzyProbes(), most, nil)
 	return found, err
+}
+
+// OtherCandidates is like Candidates, but leaves out the person with the surviving number n, whose record it does not read.
+func (m Matcher) OtherCandidates(ctx context.Context, n fhir.Number, d Details, most int) ([]Candidate, error) {
+	m.except = n
+	return m.Candidates(ctx, d, most)
 }
 
 // Score returns the person that a number stands for, with the score that the algorithmic step gives the person's own record. The
@@ -267,7 +276,7 @@ func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, 
 			break
 		}
 		known := func(n fhir.Number) bool {
-			return slices.ContainsFunc(best, func(c Candidate) bool { return c.Number == n })
+			return n == m.except || slices.ContainsFunc(best, func(c Candidate) bool { return c.Number == n })
 		}
 		if known(fhir.Number(h.Subject)) {
 			continue

@@ -2,10 +2,7 @@ package quality
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"vertebra/api/fhir"
@@ -23,20 +20,17 @@ const (
 	duplicateScore, candidateScore = 0.90, 0.80
 	// maxDuplicates limits the duplicates stored for one patient.
 	maxDuplicates = 10
-	// A slot's queue of loaded patients gets its first turn within queueInterval. That turn checks firstBatch patients,
-	// which is all of a small load. Later turns check queueBatch patients every backlogInterval, because each turn costs
-	// a mutation. Both rates come to 400 patients a second in a cluster.
-	firstBatch, queueInterval   = 4, 40 * time.Second
-	queueBatch, backlogInterval = 16, 160 * time.Second
 	// checkCost estimates the CPU time of one check.
-	checkCost = 700 * time.Microsecond
+	checkCost = 300 * time.Microsecond
 )
 
 // tasks returns the tasks that check one patient, process a slot's queue, and count all patients.
 func (s *server) tasks() map[record.Table]service.Task {
 	return map[record.Table]service.Task{
 		record.Quality: func(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-			return func(ctx context.Context) service.Timer { return resultTimer(s.check(ctx, fhir.Number(key.Subject))) }, nil
+			return func(ctx context.Context) service.Timer {
+				return resultTimer(s.check(ctx, fhir.Number(key.Subject), time.Now()))
+			}, nil
 		},
 		record.QualityQueues: s.processQueue,
 		record.QualitySummaries: func(record.Reader, record.Key, time.Time) (service.Job, error) {
@@ -59,14 +53,15 @@ func detailsOf(patient []byte) matching.Details {
 	return matching.Details{Names: []matching.Name{{Family: p.Family, Given: p.FirstGiven()}}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
 }
 
-// check updates a patient's possible duplicates, and schedules a check for each one added or removed.
-func (s *server) check(ctx context.Context, n fhir.Number) error {
+// check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees
+// every write that was acknowledged before began, so the checks of one job can share their read barriers.
+func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) error {
 	if err := s.env.Scheduler.Spend(ctx, background.Quality, checkCost); err != nil {
 		return err
 	}
 	var read state
 	var own matching.Details // empty for a superseded or invalidated number
-	err := s.env.Store.View(ctx, record.Subject(n), func(r record.Reader) error {
+	err := s.env.Store.Within(time.Since(began))(ctx, record.Subject(n), func(r record.Reader) error {
 		holder, err := people.HolderOf(r, n)
 		if err != nil {
 			return err
@@ -80,13 +75,17 @@ func (s *server) check(ctx context.Context, n fhir.Number) error {
 	if err != nil {
 		return err
 	}
-	found, err := s.matcher.Candidates(ctx, own, maxDuplicates+1)
+	search := s.matcher
+	if read.Asked == 0 { // otherwise the search must be newer than the request that this check will clear
+		search.Age = time.Since(began)
+	}
+	found, err := search.OtherCandidates(ctx, n, own, maxDuplicates)
 	if err != nil {
 		return err
 	}
 	others := slices.Clone(read.Duplicates)
 	for _, c := range found {
-		if c.Number != n && c.Score >= candidateScore && !slices.Contains(others, c.Number) {
+		if c.Score >= candidateScore && !slices.Contains(others, c.Number) {
 			others = append(others, c.Number)
 		}
 	}
@@ -148,108 +147,4 @@ func (s *server) update(ctx context.Context, n fhir.Number, change func(*state))
 		change(&state)
 		return state.write(tx, now, true, patient.Version)
 	})
-}
-
-// queueSubjects has a subject in each slot.
-var queueSubjects = sync.OnceValue(func() *[record.Slots]record.Subject {
-	var all [record.Slots]record.Subject
-	for i, left := 0, record.Slots; left > 0; i++ {
-		if subject := record.Subject(fmt.Sprint("quality/", i)); all[subject.Slot()] == "" {
-			all[subject.Slot()], left = subject, left-1
-		}
-	}
-	return &all
-})
-
-// A queue consists of a head record, which has the timer, and its entries. While the head is open, entries can be added
-// without writing it.
-const (
-	entryRest    = "e"
-	queueOpen    = "open"
-	queueClosing = "closing"
-)
-
-// head returns the write of a queue's head.
-func head(key record.Key, version uint64, body string, due time.Time) record.Write {
-	return record.Write{Key: key, Version: version, Body: []byte(body), Postings: []record.Posting{record.Due(due)}}
-}
-
-// enqueue adds a patient to their slot's queue. Only the first load writes the head, so later ones do not conflict.
-func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
-	slot := person.Slot()
-	key := record.Key{Subject: queueSubjects()[slot], Table: record.QualityQueues}
-	old, _, err := tx.Get(key)
-	if string(old.Body) != queueOpen { // stagger the slots to spread the work
-		tx.Put(head(key, old.Version+1, queueOpen, now.Add(15*time.Second+queueInterval*time.Duration(slot)/record.Slots)))
-	}
-	key.Rest = entryRest
-	tx.Append(key, []byte(person))
-	return err
-}
-
-// processQueue is the task of a queue's head. A scan cannot detect a concurrent append, so an empty queue is removed in two
-// steps. Marking the head as closing makes every load that saw it open conflict, so the next scan sees all entries.
-func (s *server) processQueue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-	queue, _, err := r.Get(key)
-	if err != nil {
-		return nil, err
-	}
-	batch := queueBatch
-	if queue.Version == 1 {
-		batch = firstBatch
-	}
-	var numbers []fhir.Number
-	var done []record.Write
-	for entry, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
-		if err != nil {
-			return nil, err
-		}
-		numbers = append(numbers, fhir.Number(entry.Body))
-		if done = append(done, record.Write{Key: record.Key{Subject: key.Subject, Table: key.Table, Rest: strings.Clone(entry.Key.Rest)}}); len(done) == batch {
-			break
-		}
-	}
-	return func(ctx context.Context) service.Timer {
-		for _, n := range numbers {
-			if err := s.check(ctx, n); err != nil {
-				return resultTimer(err)
-			}
-		}
-		return advanceQueue(done)
-	}, nil
-}
-
-// advanceQueue returns the timer that deletes the processed entries, and reschedules or removes the queue.
-func advanceQueue(done []record.Write) service.Timer {
-	return func(tx *txn.Tx, key record.Key, now time.Time) error {
-		r := tx.Untracked() // a timer already depends on its own record
-		old, _, err := r.Get(key)
-		if err != nil {
-			return err
-		}
-		left := 0
-		for _, err := range r.ScanFrom(key.Subject, key.Table, entryRest) {
-			if err != nil {
-				return err
-			}
-			if left++; left > len(done) {
-				break
-			}
-		}
-		next := head(key, old.Version+1, queueOpen, now.Add(queueInterval))
-		switch {
-		case left == 0 && string(old.Body) == queueClosing:
-			next = record.Write{Key: key}
-		case left <= len(done):
-			next.Body = []byte(queueClosing)
-		case old.Version == 1: // spread the slots over the longer interval
-			spread := queueInterval * time.Duration(key.Subject.Slot()) % backlogInterval
-			next = head(key, next.Version, queueOpen, now.Add(queueInterval+spread))
-		default:
-			next = head(key, next.Version, queueOpen, now.Add(backlogInterval))
-		}
-		tx.BlindWrite(done...)
-		tx.BlindWrite(next)
-		return nil
-	}
 }
