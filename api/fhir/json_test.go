@@ -261,3 +261,18 @@ func BenchmarkParseJSON(b *testing.B) {
 		}
 	}
 }
+
+func TestPartsOfACloneAreIndependent(t *testing.T) {
+	const text = `{"a":[1],"b":[{"c":2},{"d":3}],"e":[]}`
+	original, err := fhir.ParseJSON([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := original.Clone()
+	c.Get("a").Items = append(c.Get("a").Items, fhir.NewString("x"))
+	c.Get("b").At(0).Set("y", fhir.NewString("z"))
+	c.Get("b").At(1).Get("d").Text = "4"
+	if string(c.JSON()) != `{"a":[1,"x"],"b":[{"c":2,"y":"z"},{"d":4}],"e":[]}` || string(original.JSON()) != text {
+		t.Errorf("the clone is %s, and the original %s", c.JSON(), original.JSON())
+	}
+}

@@ -111,22 +111,57 @@ func (v *Value) Delete(name string) bool {
 	return false
 }
 
-// Clone returns a deep copy of v.
+// Clone returns a deep copy of v. The parts of the copy share three allocations.
 func (v *Value) Clone() *Value {
 	if v == nil {
 		return nil
 	}
-	c := &Value{Kind: v.Kind, Text: v.Text}
-	if v.Items != nil {
-		c.Items = make([]*Value, len(v.Items))
+	items, properties := v.countChildren()
+	slabs := cloner{make([]Value, 1+items+properties), make([]*Value, items), make([]Property, properties)}
+	return slabs.clone(v)
+}
+
+// countChildren returns the number of array elements and of fields at all levels of v.
+func (v *Value) countChildren() (items, properties int) {
+	if v == nil {
+		return 0, 0
+	}
+	items, properties = len(v.Items), len(v.Properties)
+	for _, item := range v.Items {
+		i, p := item.countChildren()
+		items, properties = items+i, properties+p
+	}
+	for _, property := range v.Properties {
+		i, p := property.Value.countChildren()
+		items, properties = items+i, properties+p
+	}
+	return items, properties
+}
+
+// cloner holds the unused parts of the slabs for one copy.
+type cloner struct {
+	values     []Value
+	items      []*Value
+	properties []Property
+}
+
+// clone limits the capacity of each slice, so that appending to it cannot overwrite its neighbour.
+func (s *cloner) clone(v *Value) *Value {
+	if v == nil {
+		return nil
+	}
+	c := &s.values[0]
+	c.Kind, c.Text, s.values = v.Kind, v.Text, s.values[1:]
+	if n := len(v.Items); v.Items != nil {
+		c.Items, s.items = s.items[:n:n], s.items[n:]
 		for i, item := range v.Items {
-			c.Items[i] = item.Clone()
+			c.Items[i] = s.clone(item)
 		}
 	}
-	if v.Properties != nil {
-		c.Properties = make([]Property, len(v.Properties))
+	if n := len(v.Properties); v.Properties != nil {
+		c.Properties, s.properties = s.properties[:n:n], s.properties[n:]
 		for i, p := range v.Properties {
-			c.Properties[i] = Property{Name: p.Name, Value: p.Value.Clone()}
+			c.Properties[i] = Property{Name: p.Name, Value: s.clone(p.Value)}
 		}
 	}
 	return c
