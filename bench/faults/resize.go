@@ -114,7 +114,8 @@ func (resize) inject(ctx context.Context, l *Lab) error {
 type ResizeStats struct {
 	// Took is the time from the first split to the last merge.
 	Took time.Duration `json:"took"`
-	// Failed counts the requests of the whole run whose first attempt got no definite response.
+	// Failed counts the requests of the whole run whose first attempt got no definite response. A write that
+	// gets 429 counts only if its retries fail too.
 	Failed int64 `json:"failed"`
 	// WritesPerSecond is the rate of acknowledged writes during the resize.
 	WritesPerSecond float64 `json:"writesPerSecond"`

@@ -267,10 +267,15 @@ func (w *Worker) finishWrite(ctx context.Context, s *Subject, k kind, expect uin
 }
 
 // retryWrite retries a write until its outcome is known, first at the home node and then at random nodes. It returns a 429
-// only from the first attempt, since a later one does not prove that earlier attempts had no effect.
+// only if every attempt got one, since only that proves that the write had no effect.
 func (w *Worker) retryWrite(ctx context.Context, r call.Request) call.Response {
 	began := time.Now()
 	a, _ := w.SendTo(ctx, w.Home, r)
+	// A resize allows no failed request, but a write that is rejected under load and then succeeds has not failed.
+	for w.load.Config.Mix == mixResize && a.Status == http.StatusTooManyRequests &&
+		time.Since(began) < writeRetryTimeout && Sleep(ctx, writeRetryDelay) == nil {
+		a, _ = w.SendTo(ctx, w.Home, r)
+	}
 	if a.OutcomeKnown() {
 		return a
 	}

@@ -30,6 +30,10 @@ type ExportRun struct {
 	Reads int
 	// Steady is how long reads are measured before the first export.
 	Steady time.Duration
+	// Settle is the longest wait for the duplicate checks that follow the load.
+	Settle time.Duration
+	// Single runs only the identifiable export during which nodes are killed.
+	Single bool
 }
 
 // ExportResult is the result of [Exports].
@@ -53,6 +57,8 @@ type ExportResult struct {
 	Released   int           `json:"released"`
 	OptedOut   int           `json:"optedOut"`
 	Findings   []string      `json:"findings"`
+	// Single means that there was only one export, under kills, which Resources and WritesPerSecond describe.
+	Single bool `json:"single,omitempty"`
 }
 
 // Wrong implements [faults.Report].
@@ -60,12 +66,17 @@ func (r ExportResult) Wrong() string { return countOf(r.Findings) }
 
 // WriteText implements [faults.Report].
 func (r ExportResult) WriteText(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
+	text := fmt.Sprintf("%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
 		"p99 of reads %.1f ms before, %.1f ms during (%.2f times); the nodes used %.2f cores before, %.2f during\n"+
 		"two extracts through %d kills in %v; without names %d people, %d opt-outs left out\n%d findings\n",
 		r.Nodes, r.People, r.Resources, r.Took.Round(100*time.Millisecond), faults.Ratio(float64(r.Resources), r.Took.Seconds()), r.WritesPerSecond,
 		faults.Milliseconds(r.ReadsBefore), faults.Milliseconds(r.ReadsDuring), faults.Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), r.CoresBefore, r.CoresDuring,
 		r.Kills, r.TookKilled.Round(100*time.Millisecond), r.Released, r.OptedOut, len(r.Findings))
+	if r.Single {
+		text = fmt.Sprintf("%d nodes, %d people: %d resources through %d kills in %v, beside %.0f writes/s\n%d findings\n",
+			r.Nodes, r.People, r.Resources, r.Kills, r.TookKilled.Round(100*time.Millisecond), r.WritesPerSecond, len(r.Findings))
+	}
+	_, err := io.WriteString(w, text)
 	for _, finding := range r.Findings {
 		fmt.Fprintln(w, "  "+finding)
 	}
@@ -103,7 +114,7 @@ func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResul
 	}, 2*time.Minute)}
 	b.client.MaxResponseBytes = 1 << 30
 	defer b.client.Close()
-	r.Nodes, r.People = c.Nodes, run.People
+	r.Nodes, r.People, r.Single = c.Nodes, run.People, run.Single
 	err = faults.WithLab(ctx, c, "export", func(l *faults.Lab) error {
 		b.Lab = l
 		if err := b.loadPeople(ctx); err != nil {
@@ -115,7 +126,12 @@ func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResul
 		defer stop()
 		b.began = time.Now()
 		b.beginClinic(working, &clients)
-		measured, err := b.measure(ctx, &r)
+		var measured bulkJob
+		if run.Single {
+			err = faults.Sleep(ctx, run.Steady)
+		} else {
+			measured, err = b.measure(ctx, &r)
+		}
 		if err != nil {
 			return err
 		}
@@ -125,11 +141,13 @@ func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResul
 		}
 		stop()
 		clients.Wait()
-		if r.Resources, err = b.checkIdentifiable(ctx, measured); err == nil {
-			_, err = b.checkIdentifiable(ctx, named)
-		}
-		if err == nil {
-			r.Released, r.OptedOut, err = b.checkPseudonymised(ctx, anonymous)
+		r.Resources, err = b.checkIdentifiable(ctx, named)
+		if run.Single {
+			r.WritesPerSecond = faults.Ratio(float64(b.written(named.asked, named.done)), r.TookKilled.Seconds())
+		} else if err == nil {
+			if r.Resources, err = b.checkIdentifiable(ctx, measured); err == nil {
+				r.Released, r.OptedOut, err = b.checkPseudonymised(ctx, anonymous)
+			}
 		}
 		r.Findings = b.list()
 		l.KeepData = len(r.Findings) > 0
@@ -165,7 +183,20 @@ func (b *exportBench) loadPeople(ctx context.Context) error {
 		return err
 	}
 	b.Config.Logf("%d people are loaded", b.run.People)
+	if meter.AwaitDuplicateChecks(ctx, adminsOf(b.Nodes), b.run.Settle) {
+		b.Config.Logf("the duplicate checks have finished")
+	} else {
+		b.Config.Logf("duplicate checks may still be running")
+	}
 	return faults.Prepare(ctx, "http://"+b.Nodes[0].Admin+"/admin/v1/domains", http.Header{}, `{"domain":"`+extractDomain+`"}`, http.StatusOK)
+}
+
+// adminsOf returns the nodes as sources of metrics.
+func adminsOf(nodes []*faults.Node) (servers []meter.Server) {
+	for _, n := range nodes {
+		servers = append(servers, meter.Server{Admin: n.Admin})
+	}
+	return servers
 }
 
 // ask retries a request at each node in rotation until its outcome is known.
@@ -232,7 +263,9 @@ func (b *exportBench) measure(ctx context.Context, r *ExportResult) (bulkJob, er
 func (b *exportBench) underKills(ctx context.Context, r *ExportResult) (named, anonymous bulkJob, err error) {
 	var jobs, killing errgroup.Group
 	jobs.Go(func() (err error) { named, err = b.extract(ctx, ""); return err })
-	jobs.Go(func() (err error) { anonymous, err = b.extract(ctx, "&_purpose=research"); return err })
+	if !b.run.Single {
+		jobs.Go(func() (err error) { anonymous, err = b.extract(ctx, "&_purpose=research"); return err })
+	}
 	running, done := context.WithCancel(ctx)
 	killing.Go(func() error {
 		for pause := time.Second / 4; faults.Sleep(running, pause) == nil; pause = killEvery {

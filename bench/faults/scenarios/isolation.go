@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/bench/faults"
@@ -74,14 +76,6 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 	if work.kind != kindQuality { // which measures the very work that the wait is for
 		_ = faults.Sleep(ctx, b.run.Settle)
 	}
-	if work.kind == kindOverload {
-		b.clients.capacity(ctx, b.run.Baseline/3) // to warm up
-		before, began := b.cpu(), time.Now()
-		if b.result.Capacity = b.clients.capacity(ctx, b.run.Baseline); b.result.Capacity == 0 {
-			return errors.Join(errors.New("no write succeeded"), ctx.Err())
-		}
-		b.result.WriteCPU = time.Duration(float64(b.cpu()-before) / b.result.Capacity / time.Since(began).Seconds())
-	}
 	b.result.Alone = b.readsBeside(ctx, func() { _ = faults.Sleep(ctx, b.run.Baseline) })
 	if work.prepare != nil {
 		if err := work.prepare(b, ctx); err != nil {
@@ -99,9 +93,7 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 		b.result.Rate = float64(total) / time.Since(began).Seconds()
 	})
 	if err == nil && work.kind == kindOverload {
-		span := min(b.run.Baseline, 3*time.Second) // with the warm-up, five seconds at most
-		b.clients.capacity(ctx, span*2/3)
-		b.result.CapacityAfter = b.clients.capacity(ctx, span)
+		b.result.ThroughputAfter = b.throughput(ctx)
 	}
 	return errors.Join(err, ctx.Err(), errors.Join(l.Crashes()...))
 }
@@ -155,6 +147,31 @@ func during(ctx context.Context, work func(), observe func(context.Context)) {
 	observer.Wait()
 }
 
+// throughput measures closed-loop writes per second. With its warm-up, it takes five seconds at most.
+func (b *isolationBench) throughput(ctx context.Context) float64 {
+	span := min(b.run.Baseline, 3*time.Second)
+	b.clients.throughput(ctx, span*2/3)
+	return b.clients.throughput(ctx, span)
+}
+
+// measureCapacity measures the normal throughput of writes, and then the highest.
+func (b *isolationBench) measureCapacity(ctx context.Context) error {
+	if b.result.Throughput = b.throughput(ctx); b.result.Throughput == 0 {
+		return errors.Join(errors.New("no write succeeded"), ctx.Err())
+	}
+	var written atomic.Int64
+	before := b.cpu()
+	b.result.Capacity = findCapacity(ctx, b.result.Throughput, b.run.Baseline, func(i int) int {
+		status := b.clients.write(ctx, i)
+		if status == http.StatusOK {
+			written.Add(1)
+		}
+		return status
+	})
+	b.result.WriteCPU = (b.cpu() - before) / time.Duration(max(written.Load(), 1))
+	return faults.Sleep(ctx, b.run.Baseline) // so that the overload meets nodes that are not yet rejecting writes
+}
+
 // overload offers writes at twice the capacity.
 func (b *isolationBench) overload(ctx context.Context) (int, error) {
 	during(ctx, func() {
@@ -174,5 +191,7 @@ func (b *isolationBench) overload(ctx context.Context) (int, error) {
 			}
 		}
 	})
-	return b.result.Writes.Succeeded, ctx.Err()
+	w := b.result.Writes
+	b.result.Offered = float64(w.Succeeded+w.Rejected+w.Failed) / b.run.For.Seconds()
+	return w.Succeeded, ctx.Err()
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// capacityClients is the number of closed-loop clients that measure the capacity.
-	capacityClients = 64
+	// closedLoopClients is the number of clients that measure the normal throughput. No node rejects so few writes.
+	closedLoopClients = 64
 	// maxOffered bounds the requests that an open loop has in progress. Further arrivals count as failed.
 	maxOffered = 8192
 )
@@ -157,12 +157,12 @@ func (c *isolationClients) write(ctx context.Context, i int) (status int) {
 	return status
 }
 
-// capacity returns the writes per second that closed-loop clients achieve.
-func (c *isolationClients) capacity(ctx context.Context, span time.Duration) float64 {
+// throughput returns the writes per second that closed-loop clients achieve.
+func (c *isolationClients) throughput(ctx context.Context, span time.Duration) float64 {
 	var clients sync.WaitGroup
 	var succeeded atomic.Int64
 	began := time.Now()
-	for i := range capacityClients {
+	for i := range closedLoopClients {
 		clients.Go(func() {
 			for more := true; more; more = time.Since(began) < span && ctx.Err() == nil {
 				if c.write(ctx, i) == http.StatusOK {
@@ -173,4 +173,22 @@ func (c *isolationClients) capacity(ctx context.Context, span time.Duration) flo
 	}
 	clients.Wait()
 	return float64(succeeded.Load()) / time.Since(began).Seconds()
+}
+
+// findCapacity returns the highest rate at which requests succeed. A closed loop understates it, because larger batches
+// are cheaper. Starting from a rate that is known to be sustained, it therefore offers half as much again, for span at
+// a time, until that gains less than a tenth.
+func findCapacity(ctx context.Context, known float64, span time.Duration, send func(i int) int) float64 {
+	const maxProbes = 8
+	for probe := range uint64(maxProbes) {
+		offering, stop := context.WithTimeout(ctx, span)
+		began := time.Now()
+		achieved := float64(offer(offering, 1.5*known, probe, send).Succeeded) / max(time.Since(began), span).Seconds()
+		stop()
+		if achieved < 1.1*known {
+			return max(known, achieved)
+		}
+		known = achieved
+	}
+	return known
 }

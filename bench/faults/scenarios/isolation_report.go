@@ -24,13 +24,16 @@ type IsolationTurn struct {
 	Rate   float64        `json:"rate"`
 	Unit   string         `json:"unit"`
 
-	// The remaining fields are set for an overload. Capacities are writes per second, and WriteCPU is the nodes' CPU
-	// time per write at capacity.
-	Capacity      float64        `json:"capacity,omitzero"`
-	CapacityAfter float64        `json:"capacityAfter,omitzero"`
-	WriteCPU      time.Duration  `json:"writeCPU,omitzero"`
-	Writes        RequestSummary `json:"writes,omitzero"`
-	LeaderChanges int            `json:"leaderChanges"`
+	// The remaining fields are set for an overload. Capacity is the highest rate of writes, Offered the rate of the
+	// overload, and the throughputs are those of a closed loop before and after it. WriteCPU is the nodes' CPU time per
+	// write near capacity.
+	Capacity        float64        `json:"capacity,omitzero"`
+	Offered         float64        `json:"offered,omitzero"`
+	Throughput      float64        `json:"throughput,omitzero"`
+	ThroughputAfter float64        `json:"throughputAfter,omitzero"`
+	WriteCPU        time.Duration  `json:"writeCPU,omitzero"`
+	Writes          RequestSummary `json:"writes,omitzero"`
+	LeaderChanges   int            `json:"leaderChanges"`
 }
 
 func (t IsolationTurn) build() string {
@@ -56,6 +59,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 		{"reads alone, p99 ms", faults.Milliseconds(t.Alone.P99), false},
 		{"reads beside, p50 ms", faults.Milliseconds(t.Beside.P50), false},
 		{"reads beside, p99 ms", faults.Milliseconds(t.Beside.P99), false},
+		{"p99 beside / alone", faults.Ratio(float64(t.Beside.P99), float64(t.Alone.P99)), false},
 		{"failed reads", float64(t.failedReads()), true},
 		{t.Unit + "/s beside reads", t.Rate, false},
 	}
@@ -70,8 +74,9 @@ func (t IsolationTurn) figures() []isolationFigure {
 		return append(all, []isolationFigure{
 			{"capacity, writes/s", t.Capacity, false},
 			{"CPU per write, ms", faults.Milliseconds(t.WriteCPU), false},
+			{"offered / capacity", faults.Ratio(t.Offered, t.Capacity), false},
 			{"goodput / capacity", faults.Ratio(t.Rate, t.Capacity), false},
-			{"capacity afterwards / before", faults.Ratio(t.CapacityAfter, t.Capacity), false},
+			{"throughput within 5 s / before", faults.Ratio(t.ThroughputAfter, t.Throughput), false},
 			{"accepted writes, p99 ms", faults.Milliseconds(t.Writes.P99), false},
 			{"rejected writes", float64(t.Writes.Rejected), true},
 			{"failed writes", float64(t.Writes.Failed), true},

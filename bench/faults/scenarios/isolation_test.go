@@ -23,16 +23,38 @@ func TestOfferKeepsItsRateWhileResponsesAreSlow(t *testing.T) {
 	})
 }
 
+func TestFindCapacityClimbsFromALowEstimate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		queue, core := make(chan struct{}, 20), make(chan struct{}, 1)
+		got := findCapacity(t.Context(), 60, 3*time.Second, func(int) int {
+			select {
+			case queue <- struct{}{}:
+			default:
+				return http.StatusTooManyRequests
+			}
+			core <- struct{}{}
+			time.Sleep(5 * time.Millisecond)
+			<-core
+			<-queue
+			return http.StatusOK
+		})
+		if got < 190 || got > 201 {
+			t.Errorf("capacity is %.0f/s, want 200", got)
+		}
+	})
+}
+
 func TestIsolationReport(t *testing.T) {
 	turn := func(old bool, p99 time.Duration, rejected int) IsolationTurn {
-		return IsolationTurn{Kind: kindLoad, Old: old, Beside: RequestSummary{P99: p99 * time.Millisecond, Rejected: rejected}}
+		return IsolationTurn{Kind: kindLoad, Old: old, Alone: RequestSummary{P99: 2 * time.Millisecond},
+			Beside: RequestSummary{P99: p99 * time.Millisecond, Rejected: rejected}}
 	}
 	turns := IsolationTurns{turn(true, 200, 7), turn(false, 90, 0), turn(false, 5, 0), turn(false, 4, 1)}
 	var text strings.Builder
 	if err := turns.WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
-	if want := "p99 ms 5.00 200 0.025 failed reads 1 7"; !strings.Contains(strings.Join(strings.Fields(text.String()), " "), want) {
+	if want := "p99 ms 5.00 200 0.025 p99 beside / alone 2.50 100 0.025 failed reads 1 7"; !strings.Contains(strings.Join(strings.Fields(text.String()), " "), want) {
 		t.Errorf("the report lacks %q:\n%s", want, &text)
 	}
 	if turns[:3].Wrong() != "" || turns.Wrong() == "" {

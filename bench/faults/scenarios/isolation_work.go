@@ -48,7 +48,7 @@ type isolationWork struct {
 // load, and collection from an overload of more than a minute.
 func isolationWorks() []isolationWork {
 	return []isolationWork{
-		{kindOverload, "writes", nil, (*isolationBench).overload},
+		{kindOverload, "writes", (*isolationBench).measureCapacity, (*isolationBench).overload},
 		{kindLoad, "patients", nil, (*isolationBench).load},
 		{kindQuality, "timers", (*isolationBench).awaitChecks, (*isolationBench).checks},
 		{"export", "resources", nil, (*isolationBench).export},
@@ -93,10 +93,7 @@ func (b *isolationBench) awaitChecks(ctx context.Context) error {
 
 // checks waits while the nodes check the loaded patients for duplicates. One timer checks several patients.
 func (b *isolationBench) checks(ctx context.Context) (int, error) {
-	var nodes []meter.Server
-	for _, n := range b.lab.Nodes {
-		nodes = append(nodes, meter.Server{Admin: n.Admin})
-	}
+	nodes := adminsOf(b.lab.Nodes)
 	before := meter.Timers(ctx, nodes)
 	err := faults.Sleep(ctx, b.run.For)
 	return int(meter.Timers(ctx, nodes) - before), err

@@ -82,6 +82,8 @@ type scenarioSettings struct {
 	MinLoad       float64       `koanf:"min-load"`
 	Faults        bool          `koanf:"faults"`
 	Kill          bool          `koanf:"kill"`
+	Single        bool          `koanf:"single"`
+	Settle        time.Duration `koanf:"settle"`
 	Leases        cli.LeaseMode `koanf:"read-leases"`
 	For           time.Duration `koanf:"for"`
 	Think         time.Duration `koanf:"think"`

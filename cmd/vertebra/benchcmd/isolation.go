@@ -23,10 +23,12 @@ func isolationScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) sc
 arrive. It then sends linearizable reads to all nodes at --rate, first alone and then beside
 one kind of work, which is repeated for at least --for. Latency counts from when a read was due.
 
-For an overload it first measures the capacity for PATCH requests, offers twice as many, and
-measures the capacity again within five seconds. A write that gets 429 counts as rejected, not
-as failed. With --old-binary the two programs take turns. The report shows medians of --runs
-turns, and the totals of failures and leader changes.
+For an overload it raises the rate of PATCH requests until no more succeed, and then offers
+twice that capacity. It compares the throughput of 64 clients before the overload and within
+five seconds after it. A write that gets 429 counts as rejected, not as failed.
+
+With --old-binary the two programs take turns. The report shows medians of --runs turns, and
+the totals of failures and leader changes.
 
 Duplicate checks begin 15 seconds after the load. Use --steady 2m to keep them out of long runs.
 

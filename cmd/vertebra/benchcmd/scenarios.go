@@ -103,10 +103,17 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{{"people", 20_000, 1000, 10_000_000, "number of patients"}, {"writes", 1000, 0, 100_000, "writes per second, in batches of 50 over gRPC"}},
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("for", 30*time.Second, "how long to measure reads before the first export")
+				f.Duration("settle", 0, "longest wait for the duplicate checks that follow the load")
+				f.Bool("single", false, "run only the identifiable export during which nodes are killed")
 			},
-			check: atLeastASecond,
+			check: func(s *scenarioSettings, f *cli.SettingErrors) {
+				atLeastASecond(s, f)
+				f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
+			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
-				return scenarios.Exports(ctx, c, scenarios.ExportRun{People: s.People, Writes: s.Writes, Steady: s.For})
+				return scenarios.Exports(ctx, c, scenarios.ExportRun{
+					People: s.People, Writes: s.Writes, Steady: s.For, Settle: s.Settle, Single: s.Single,
+				})
 			},
 		},
 		isolationScenario(atLeastASecond, oldBinary),
@@ -334,7 +341,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			numbers: []numberFlag{{"lines", 200_000, 1, 10_000_000, "number of lines in the file"}, {"people", 50_000, 100, cli.MaxPatients, "number of patients to load first"}},
 			flags: func(f *pflag.FlagSet) {
 				f.Bool("kill", false, "kill the node that processes the file halfway through")
-				f.Duration("steady", 0, "pause after loading, for data quality checks to finish (about 400 patients per second)")
+				f.Duration("steady", 0, "pause after loading, for data quality checks to finish")
 			},
 			check: func(s *scenarioSettings, f *cli.SettingErrors) {
 				f.Check(s.Steady >= 0, "steady", "%v is negative", s.Steady)
