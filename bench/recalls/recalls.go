@@ -181,14 +181,16 @@ func (p page) numbers() (all []string) {
 	return all
 }
 
-// whole reads all pages of a lot.
-func (r *run) whole(ctx context.Context, name string) (numbers []string, oldest time.Duration, err error) {
+// whole reads all pages of a lot. asOf is that of the first page, and oldest the greatest age of a page on arrival.
+func (r *run) whole(ctx context.Context, name string) (numbers []string, asOf time.Time, oldest time.Duration, err error) {
 	for after, more := "", true; more && err == nil; more = after != "" {
 		var p page
-		p, _, err = r.ask(ctx, name, largestPage, after)
+		if p, _, err = r.ask(ctx, name, largestPage, after); after == "" {
+			asOf = p.AsOf
+		}
 		numbers, after, oldest = append(numbers, p.numbers()...), p.Next, max(oldest, time.Since(p.AsOf))
 	}
-	return numbers, oldest, err
+	return numbers, asOf, oldest, err
 }
 
 // first reads and checks the first page of a lot.
@@ -216,7 +218,7 @@ func (r *run) idle(ctx context.Context, lots []lot) error {
 	}
 	for _, l := range lots[:1+len(lots)/20] {
 		began := time.Now()
-		numbers, _, err := r.whole(ctx, l.name)
+		numbers, _, _, err := r.whole(ctx, l.name)
 		if err != nil {
 			return err
 		}
@@ -232,15 +234,36 @@ func (r *run) idle(ctx context.Context, lots []lot) error {
 // acknowledged are the vaccinations of a run, by their lot. A new lot begins after each largestPage.
 type acknowledged struct {
 	mu     sync.Mutex
-	lots   map[string][]string
+	lots   map[string][]vaccinated
 	newest string
 	count  int
+	// slowest is the longest time that a write took, whatever its outcome.
+	slowest time.Duration
+}
+
+// vaccinated records when a patient's vaccination was acknowledged.
+type vaccinated struct {
+	number string
+	at     time.Time
+}
+
+// missing counts the vaccinations of a lot that a recall lacks, although they were acknowledged before the recall was
+// sent or before its asOf. The node runs on this machine, so the clocks agree.
+func (a *acknowledged) missing(lot string, recalled []string, sent, asOf time.Time) (n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, v := range a.lots[lot] {
+		if _, found := slices.BinarySearch(recalled, v.number); !found && (v.at.Before(sent) || v.at.Before(asOf)) {
+			n++
+		}
+	}
+	return n
 }
 
 // busy records vaccinations at the configured rate, while one client alternately recalls the newest lot and a preloaded
 // one.
 func (r *run) busy(ctx context.Context, lots []lot) error {
-	written := &acknowledged{lots: map[string][]string{}}
+	written := &acknowledged{lots: map[string][]vaccinated{}}
 	began := time.Now()
 	all, ctx := errgroup.WithContext(ctx)
 	var next atomic.Int64
@@ -258,20 +281,16 @@ func (r *run) busy(ctx context.Context, lots []lot) error {
 			}
 			loaded = append(loaded, took)
 			written.mu.Lock()
-			name, due := written.newest, written.lots[written.newest]
+			name, sent := written.newest, time.Now()
 			written.mu.Unlock()
 			if name == "" {
 				continue
 			}
-			numbers, age, err := r.whole(ctx, name)
+			numbers, asOf, age, err := r.whole(ctx, name)
 			if err != nil {
 				return err
 			}
-			for _, number := range due {
-				if _, found := slices.BinarySearch(numbers, number); !found {
-					missed++
-				}
-			}
+			missed += written.missing(name, numbers, sent, asOf)
 			fresh, oldest = fresh+1, max(oldest, age)
 		}
 		return nil
@@ -283,6 +302,7 @@ func (r *run) busy(ctx context.Context, lots []lot) error {
 		float64(written.count)/time.Since(began).Seconds(), len(loaded), quantile(loaded, 0.5), quantile(loaded, 0.99), r.wrong.Load()-before)
 	fmt.Fprintf(r.out, "%d recalls of the lot being written: %d vaccinations missing that were acknowledged before; asOf at most %v old on arrival\n",
 		fresh, missed, oldest.Round(time.Millisecond))
+	fmt.Fprintf(r.out, "the slowest write took %v\n", written.slowest.Round(time.Millisecond))
 	r.wrong.Add(int64(missed))
 	return nil
 }
@@ -302,7 +322,11 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		}
 		v := care.Vaccination{Number: r.listed[(r.Nonce/1000+uint64(nth)*7919)%uint64(len(r.listed))],
 			Identifier: fmt.Sprint("recall-", r.Nonce, "-", nth), Lot: fmt.Sprint("N", r.Nonce, "X", nth/largestPage)}
+		sent := time.Now()
 		a, err := r.client.Send(ctx, r.HTTP, v.Record())
+		written.mu.Lock()
+		written.slowest = max(written.slowest, time.Since(sent))
+		written.mu.Unlock()
 		switch {
 		case err != nil:
 			return err
@@ -312,7 +336,7 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 			return fmt.Errorf("a vaccination was answered %d %s", a.Status, a.Code())
 		}
 		written.mu.Lock()
-		written.lots[v.Lot], written.newest = append(written.lots[v.Lot], v.Number), v.Lot
+		written.lots[v.Lot], written.newest = append(written.lots[v.Lot], vaccinated{v.Number, time.Now()}), v.Lot
 		written.count++
 		written.mu.Unlock()
 	}
