@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 )
 
@@ -38,7 +39,7 @@ func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) e
 			return nil
 		}
 		if time.Since(began) > restMost {
-			said(fmt.Sprintf("the nodes are still busy with what was loaded after %v", restMost))
+			said(fmt.Sprintf("the nodes are still busy after %v", restMost))
 			return nil
 		}
 		select {
@@ -47,4 +48,42 @@ func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) e
 			return ctx.Err()
 		}
 	}
+}
+
+// Drain measures the work that the phases have left behind, such as duplicate checks, indexing and collection. That work
+// starts after delays, so Drain first waits for the given time, and then until the servers are idle.
+func (s *Stage) Drain(ctx context.Context, wait time.Duration) (err error) {
+	used := func() (total time.Duration) {
+		for _, server := range s.servers() {
+			cpu, local := server.CPU()
+			if !local {
+				cpu = server.Read(ctx).CPU
+			}
+			total += cpu
+		}
+		return total
+	}
+	deferred, err := deferredCPU(ctx, used, func() error {
+		if err := faults.Sleep(ctx, wait); err != nil {
+			return err
+		}
+		return awaitIdle(ctx, s.servers(), s.plan.OnProgress)
+	})
+	s.run.DeferredCPU = float64(deferred.Microseconds())
+	return err
+}
+
+// deferredCPU returns the CPU time used during drain, less what idle servers use in that time.
+func deferredCPU(ctx context.Context, used func() time.Duration, drain func() error) (time.Duration, error) {
+	const idleSample = 5 * time.Second
+	began, before := time.Now(), used()
+	if err := drain(); err != nil {
+		return 0, err
+	}
+	took, drained := time.Since(began), used()
+	if err := faults.Sleep(ctx, idleSample); err != nil {
+		return 0, err
+	}
+	idleCores := float64(used()-drained) / float64(idleSample)
+	return max(drained-before-time.Duration(idleCores*float64(took)), 0), nil
 }

@@ -14,6 +14,8 @@ type Run struct {
 	// Phases are the intervals that were measured, in order of time.
 	Phases   []Phase  `json:"phases"`
 	Timeline Timeline `json:"timeline"`
+	// DeferredCPU is the servers' CPU time in microseconds for work that the phases left behind, if it was measured.
+	DeferredCPU float64 `json:"deferred_cpu_us,omitempty"`
 	// Marks lists the injected faults in chronological order.
 	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.

@@ -123,6 +123,9 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		}
 		fmt.Fprintf(&b, "%s; clients %.2f cores; of %d\n", servers, clients/1e6/seconds, r.Environment.CPUs)
 	}
+	if cpu > 0 && r.DeferredCPU > 0 {
+		fmt.Fprintf(&b, "%.1f µs per operation with deferred work\n", outcome.CPUPerOperation(r.Phases...)*(1+r.DeferredCPU/cpu))
+	}
 	for _, s := range r.Findings {
 		fmt.Fprintf(&b, "! %s\n", s)
 	}

@@ -42,6 +42,7 @@ type runSettings struct {
 	Seed     uint64        `koanf:"seed"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Settle   time.Duration `koanf:"settle"`
+	Drain    time.Duration `koanf:"drain"`
 	Measure  time.Duration `koanf:"measure"`
 	Turns    int           `koanf:"turns"`
 	Nodes    int           `koanf:"nodes"`
@@ -81,6 +82,10 @@ response. With --rate, operations arrive on schedule even if all clients are bus
 includes the wait. --steps runs several rates. --search finds the highest rate that meets
 --p99-reads and --p99-writes.
 
+Writes leave work behind. --drain 15s counts CPU time until the nodes are idle again, which
+includes duplicate checks and indexing; --drain 80s also includes removing old versions. Use
+--warm-up 0s with it, or the work that the warm-up leaves behind is counted too.
+
 Workloads:
 ` + mixes.String() + `
 A single operation or trace can also be run by name, such as trace-exact.
@@ -97,6 +102,7 @@ be sustained.`,
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
 	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
 	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Duration("drain", 0, "also count the CPU time of deferred work, for at least this long after the run")
 	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
 	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
 	flags.StringSlice("break", nil, "faults to inject; the report shows errors, downtime and recovery time")
@@ -146,6 +152,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 	f.Check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
+	f.Check(s.Drain >= 0, "drain", "%v is negative", s.Drain)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.Check(s.Turns >= 1 && s.Turns <= 60, "turns", "%d is not between 1 and 60", s.Turns)
@@ -220,7 +227,9 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 	if err != nil {
 		return err
 	}
-	err = p.runPhases(ctx, s, stage, plan)
+	if err = p.runPhases(ctx, s, stage, plan); err == nil && s.Drain > 0 {
+		err = stage.Drain(ctx, s.Drain)
+	}
 	seen := stage.Run()
 	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 {
 		return err
