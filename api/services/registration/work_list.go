@@ -53,7 +53,7 @@ func listName(role, organisation, kind, status string) string {
 var positionForm = regexp.MustCompile(`^[0-9a-f]{14}_[0-9a-f-]{36}$`)
 
 func (t task) document(under record.Subject) index.Document {
-	d := index.Document{}.With(fieldHit, fmt.Sprintf("%014x_%s %s", t.created.UnixMicro(), t.id, under))
+	d := index.Document{}.With(fieldHit, fmt.Sprintf("%014x_%s %s", t.created.UnixMicro(), t.id, string(under)))
 	for _, role := range roles {
 		if organisation := t.organisation(role); organisation != "" {
 			d = d.With(fieldList, listName(role, organisation, t.kind(), t.status()))
