@@ -34,6 +34,8 @@ type GrowthResult struct {
 	Phase  outcome.Phase `json:"phase"`
 	// DiskBytes is the total size of the data directories.
 	DiskBytes int64 `json:"disk_bytes"`
+	// LoadRate is the patients per second of the load that reached this size.
+	LoadRate float64 `json:"loaded_per_s"`
 }
 
 // Grow runs the benchmark and passes each result to the callback. On error it returns the results so far.
@@ -50,7 +52,8 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Load.Seed, held, size) }); err != nil {
 			return all, err
 		}
-		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded a second", size, float64(size-held)/time.Since(began).Seconds()))
+		loadRate := float64(size-held) / time.Since(began).Seconds()
+		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded a second", size, loadRate))
 		if err := awaitIdle(ctx, serversOf(cluster), g.Plan.OnProgress); err != nil {
 			return all, err
 		}
@@ -60,6 +63,7 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 			if err != nil {
 				return all, fmt.Errorf("%s of %d people: %w", mix.Name, size, err)
 			}
+			one.LoadRate = loadRate
 			all = append(all, one)
 			if err := told(one); err != nil {
 				return all, err

@@ -1,0 +1,7 @@
+// Publish turns the raw results of bench/figures into the tables and charts of docs/benchmarks.md, so that no figure is
+// copied by hand. Run it in the root of the repository:
+//
+//	go run ./bench/publish [-write] FOLDER
+//
+// It prints the page and writes the charts to FOLDER/images. With -write, it updates the manual instead.
+package main

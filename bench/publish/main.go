@@ -1,0 +1,78 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+const pagePath = "docs/benchmarks.md"
+
+func main() {
+	write := flag.Bool("write", false, "update the manual instead of printing the page")
+	flag.Parse()
+	if flag.NArg() != 1 {
+		fmt.Fprintln(os.Stderr, "usage: publish [-write] FOLDER")
+		os.Exit(2)
+	}
+	if err := publish(flag.Arg(0), *write); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func publish(folder string, write bool) error {
+	old, err := os.ReadFile(pagePath)
+	if err != nil {
+		return err
+	}
+	r := newResults(os.DirFS(folder))
+	text, err := fill(string(old), r.tables())
+	if err := errors.Join(r.err, err); err != nil {
+		return err
+	}
+	if write {
+		folder = filepath.Dir(pagePath)
+	}
+	images := filepath.Join(folder, "images")
+	if err := os.MkdirAll(images, 0o755); err != nil {
+		return err
+	}
+	for name, svg := range r.charts {
+		if err := os.WriteFile(filepath.Join(images, name+".svg"), []byte(svg), 0o644); err != nil {
+			return err
+		}
+	}
+	if write {
+		return os.WriteFile(pagePath, []byte(text), 0o644)
+	}
+	_, err = fmt.Print(text)
+	return err
+}
+
+var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->.*?<!-- end -->`)
+
+// fill replaces each marked region of a page with the table of that name. Every region needs a table and every table a
+// region, so that no old figure stays on the page.
+func fill(page string, tables map[string]string) (filled string, err error) {
+	used := map[string]bool{}
+	filled = regionPattern.ReplaceAllStringFunc(page, func(region string) string {
+		name := regionPattern.FindStringSubmatch(region)[1]
+		table, found := tables[name]
+		if !found {
+			err = errors.Join(err, fmt.Errorf("there is no table %q", name))
+		}
+		used[name] = true
+		return fmt.Sprintf("<!-- table %s -->\n\n%s\n\n<!-- end -->", name, strings.TrimSpace(table))
+	})
+	for name := range tables {
+		if !used[name] {
+			err = errors.Join(err, fmt.Errorf("the page has no region for the table %q", name))
+		}
+	}
+	return filled, err
+}

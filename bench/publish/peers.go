@@ -1,0 +1,62 @@
+package main
+
+import "vertebra/bench/page"
+
+// peerReport is the part of a report of bench/peers that the tables need. That program is a separate module.
+type peerReport struct{ Results, Shapes []peerResult }
+
+type peerResult struct {
+	System, Shape, Through string
+	PerSecond              float64 `json:"ops_per_s"`
+	P50                    float64 `json:"p50_us"`
+	P99                    float64 `json:"p99_us"`
+	CPU                    float64 `json:"server_cpu_us_per_op"`
+}
+
+func (p peerResult) name() string {
+	switch p.System {
+	case "vertebra":
+		return "Vertebra, tuned"
+	case "vertebra-defaults":
+		return "Vertebra, defaults"
+	case "postgres":
+		return "PostgreSQL"
+	}
+	return p.System
+}
+
+func (r *results) peers() string {
+	t := newTable("operation", "system", "operations/s", "p99 ms", "CPU µs", "throughput relative to etcd")
+	var bars []page.Bar
+	for _, run := range []struct{ file, title string }{
+		{"read", "read, unary"}, {"read-stream", "read, streamed"},
+		{"write", "write, unary"}, {"write-stream", "write, streamed"}, {"patch", "FHIR PATCH"},
+	} {
+		all := decode[peerReport](r, "peers-"+run.file).Results
+		for _, p := range all {
+			var relative any = "-"
+			for _, etcd := range all {
+				if etcd.System == "etcd" {
+					relative = p.PerSecond / etcd.PerSecond
+				}
+			}
+			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, p.CPU, relative)
+			bars = append(bars, page.Bar{Group: run.title, Name: p.name(), Value: p.PerSecond})
+		}
+	}
+	r.charts["peers"] = page.BarChart("Operations per second; each group has its own scale", bars)
+	return t.String()
+}
+
+func (r *results) searches() string {
+	t := newTable("search", "path", "Vertebra p50, µs", "PostgreSQL p50, µs")
+	all := decode[peerReport](r, "peers-trace").Shapes
+	for _, ours := range all {
+		for _, theirs := range all {
+			if ours.System == "vertebra" && theirs.System == "postgres" && ours.Shape == theirs.Shape && ours.Through == theirs.Through {
+				t.row(requestName(ours.Shape), ours.Through, ours.P50, theirs.P50)
+			}
+		}
+	}
+	return t.String()
+}

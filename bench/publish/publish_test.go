@@ -1,0 +1,58 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestFill(t *testing.T) {
+	const page = "before\n<!-- table a -->\nold\n<!-- end -->\nafter\n"
+	got, err := fill(page, map[string]string{"a": "$1 new\n"})
+	if want := "before\n<!-- table a -->\n\n$1 new\n\n<!-- end -->\nafter\n"; got != want || err != nil {
+		t.Errorf("fill = %q, %v; want %q", got, err, want)
+	}
+	for _, tables := range []map[string]string{{}, {"a": "new", "b": "new"}} {
+		if _, err := fill(page, tables); err == nil {
+			t.Errorf("fill accepted the tables %v", tables)
+		}
+	}
+}
+
+func TestPageHasEveryTableAndChart(t *testing.T) {
+	page, err := os.ReadFile("../../" + pagePath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newResults(fstest.MapFS{})
+	if _, err := fill(string(page), r.tables()); err != nil {
+		t.Error(err)
+	}
+	for name := range r.charts {
+		if !strings.Contains(string(page), "images/"+name+".svg") {
+			t.Errorf("the page does not show the chart %s", name)
+		}
+	}
+	if r.err == nil {
+		t.Error("missing results were not reported")
+	}
+}
+
+func TestRows(t *testing.T) {
+	for _, test := range []struct{ table, file, content, want string }{
+		{"peers", "peers-read.json", `{"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
+			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | 5,000 | 1.50 | 40.0 | 2.50 |"},
+		{"searches", "peers-trace.json", `{"shapes":[{"system":"vertebra","shape":"s","through":"api","p50_us":200},
+			{"system":"postgres","shape":"s","through":"api","p50_us":100}]}`, "| s | api | 200 | 100 |"},
+		{"operations", "operations.txt", "cpu: a b c d\nBenchmarkA-2 9 5 ns/op 1.5 p50-ms\n", "---|\n| `BenchmarkA` | p50-ms | 1.50 |"},
+		{"recovery", "failover.json", `[{"took":9000000000},{"took":1000000000},{"took":2000000000}]`, "median of 3 | 2.00 |"},
+		{"wan", "wan.json", `{"calls":[{"kind":"write","from":"dc2","latency":{"count":9,"p50":20,"p99":30},"failed":{"a":1,"b":2}}]}`,
+			"| write | dc2 | any | 20.0 | 30.0 | 9 | 3 |"},
+	} {
+		got := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}}).tables()[test.table]
+		if !strings.Contains(got, test.want) {
+			t.Errorf("the table %s lacks %q:\n%s", test.table, test.want, got)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/bench/page"
+)
+
+// results reads a folder of raw results. Each method that returns a table adds its chart to charts, and any problem with
+// its files to err.
+type results struct {
+	folder fs.FS
+	charts map[string]string
+	err    error
+}
+
+func newResults(folder fs.FS) *results { return &results{folder: folder, charts: map[string]string{}} }
+
+// tables returns all tables by the names of their regions.
+func (r *results) tables() map[string]string {
+	return map[string]string{
+		"growth": r.growth(), "footprint": r.footprint(), "services": r.services(), "spine": r.spine(),
+		"wan": r.wan(), "recovery": r.recovery(), "background": r.background(), "overload": r.overload(),
+		"peers": r.peers(), "searches": r.searches(), "capacity": r.text("capacity.md"),
+		"matching": "```text\n" + r.text("matching.txt") + "```", "operations": r.operations(),
+	}
+}
+
+func (r *results) text(name string) string {
+	content, err := fs.ReadFile(r.folder, name)
+	if err == nil && len(content) == 0 {
+		err = fmt.Errorf("%s is empty", name)
+	}
+	r.err = errors.Join(r.err, err)
+	return string(content)
+}
+
+// decode returns the content of the file name.json.
+func decode[T any](r *results, name string) (value T) {
+	if text := r.text(name + ".json"); text != "" {
+		if err := json.Unmarshal([]byte(text), &value); err != nil {
+			r.err = errors.Join(r.err, fmt.Errorf("%s.json: %w", name, err))
+		}
+	}
+	return value
+}
+
+// table builds a Markdown table.
+type table struct{ strings.Builder }
+
+func newTable(headings ...any) *table {
+	t := &table{}
+	t.row(headings...)
+	t.WriteString(strings.Repeat("|---", len(headings)) + "|\n")
+	return t
+}
+
+// row adds a row. It shows durations in milliseconds.
+func (t *table) row(cells ...any) {
+	for _, cell := range cells {
+		switch v := cell.(type) {
+		case float64:
+			cell = page.Figure(v)
+		case time.Duration:
+			cell = page.Figure(milliseconds(v))
+		}
+		fmt.Fprintf(t, "| %v ", cell)
+	}
+	t.WriteString("|\n")
+}
+
+func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
+
+// median returns the median of a figure over all items, or 0 if there are none.
+func median[T any, F float64 | time.Duration](items []T, figure func(T) F) F {
+	var values []F
+	for _, item := range items {
+		values = append(values, figure(item))
+	}
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+}
