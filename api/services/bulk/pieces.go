@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -54,15 +53,18 @@ func (s segment) remove(ctx context.Context, env *service.Env) error {
 	})
 }
 
-var encoder = sync.OnceValue(func() *zstd.Encoder {
+// newEncoder returns the encoder of one node, which allocates its buffers on first use. It has a channel, so the
+// simulated clusters of one process cannot share it.
+func newEncoder() *zstd.Encoder {
 	e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20)) // the options are valid
 	return e
-})
+}
 
 // writer writes the segments of one turn. Its subjects are unique, so two nodes that run the same turn cannot mix their
 // pieces.
 type writer struct {
 	env      *service.Env
+	encoder  *zstd.Encoder
 	name     string
 	parquet  bool
 	expires  time.Time
@@ -76,9 +78,10 @@ type openSegment struct {
 	lines, frames []byte
 }
 
-func newWriter(env *service.Env, j jobState, o order) (*writer, error) {
-	name, err := service.NewUUID(env.Random)
-	return &writer{env: env, name: "bulk/" + name, parquet: o.Parquet, expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
+func (s *server) newWriter(j jobState, o order) (*writer, error) {
+	name, err := service.NewUUID(s.env.Random)
+	return &writer{env: s.env, encoder: s.encoder, name: "bulk/" + name, parquet: o.Parquet,
+		expires: j.Began.Add(runTime + keepTime + time.Hour)}, err
 }
 
 // add adds a line.
@@ -102,19 +105,19 @@ func (w *writer) add(list, resourceType string, line []byte) {
 	to.lines = append(append(to.lines, line...), '\n')
 	to.Count, to.Bytes, w.bytes = to.Count+1, to.Bytes+int64(len(line))+1, w.bytes+int64(len(line))+1
 	if len(to.lines) >= frameBytes {
-		to.compress()
+		to.compress(w.encoder)
 	}
 }
 
-func (s *openSegment) compress() {
-	s.frames, s.lines = encoder().EncodeAll(s.lines, s.frames), s.lines[:0]
+func (s *openSegment) compress(encoder *zstd.Encoder) {
+	s.frames, s.lines = encoder.EncodeAll(s.lines, s.frames), s.lines[:0]
 }
 
 // store writes the full pieces and, if all is set, the remainder.
 func (w *writer) store(ctx context.Context, all bool) error {
 	for _, s := range w.segments {
 		if all && len(s.lines) > 0 {
-			s.compress()
+			s.compress(w.encoder)
 		}
 		for len(s.frames) >= pieceBytes || all && len(s.frames) > 0 {
 			n := min(len(s.frames), pieceBytes)

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/api/fhir"
@@ -70,7 +71,7 @@ func (c Config) sources() []service.ExportSpec {
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, config: c, sources: c.sources(), written: prometheus.NewCounter(prometheus.CounterOpts{
+	s := &server{env: env, config: c, sources: c.sources(), encoder: newEncoder(), written: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has written for exports and invitation rounds."})}
 	line := func(operation string, needs ...string) access.Rule {
 		return access.Rule{Operation: operation, Application: access.Open, Privileged: access.Open, Scopes: needs}
@@ -124,6 +125,7 @@ type server struct {
 	env     *service.Env
 	config  Config
 	sources []service.ExportSpec
+	encoder *zstd.Encoder
 	written prometheus.Counter
 }
 

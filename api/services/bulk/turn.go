@@ -65,7 +65,7 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 	}
 	x, err := s.newExporter(ctx, j, o)
 	if err == nil {
-		x.files, err = newWriter(s.env, j, o)
+		x.files, err = s.newWriter(j, o)
 	}
 	if err != nil {
 		return nil, next, err
