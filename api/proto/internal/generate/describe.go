@@ -81,7 +81,7 @@ func headers(method string, operation object) []any {
 			header("Cache-Control", "max-age=5: any replica no older than five seconds. Nothing or no-cache: linearizable.", false),
 			header("Vertebra-Position", "A position from an earlier response. The read is at least as new.", false))
 	}
-	if id, _ := operation["operationId"].(string); method == "patch" || strings.HasSuffix(id, "_ReplaceCoverage") {
+	if id, _ := operation["operationId"].(string); strings.HasSuffix(id, "_PatchPatient") || strings.HasSuffix(id, "_ReplaceCoverage") {
 		all = append(all, header("If-Match", "The version that is changed, as its ETag.", true))
 	}
 	return all

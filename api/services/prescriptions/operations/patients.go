@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -56,13 +55,13 @@ func patientsPath(prefix string) service.Path {
 			if path != "/Bundle" {
 				return nil, false
 			}
-			return []string{http.MethodGet}, true
+			return []string{"GET"}, true
 		},
 		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue {
 			switch {
 			case own || issue.Coding.System == fhir.SpineCodes.System:
 				return issue
-			case issue.Status == http.StatusForbidden:
+			case issue.Status == 403:
 				return fhir.SpineCodes.Forbidden(issue.Diagnostics)
 			}
 			return fhir.SpineCodes.Translate(issue, false)
