@@ -51,6 +51,8 @@ func workloads() map[string]workload {
 		"deaths":        &deaths{},
 		"submissions":   &submissions{},
 		"bookings":      &bookings{},
+		"proxies":       &proxies{},
+		"registrations": &registrations{},
 		"backups":       &backups{},
 	}
 }
@@ -240,6 +242,8 @@ const (
 	firstHandedOver = 2500
 	firstBackedUp   = 2900
 	firstLife       = 3000
+	firstProxy      = 7490
+	firstApplicant  = 7500
 	firstVaccinated = 8000
 	firstRecalled   = 8050
 	firstRegistered = 8100

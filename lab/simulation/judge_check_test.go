@@ -27,6 +27,8 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		submissions  = `{"Rounds":[{"Reports":[{"Want":{"stored":2},"Got":{"stored":2}}],"Due":["a 1"],"Held":["a 1"]}]}`
 		bookings     = `{"Slots":[{"Told":[409,200],"Stands":1,"Busy":1}],"Acknowledged":[{"Number":"1","ID":"a","Status":"booked"}],` +
 			`"Mailed":[{"ID":"a","Number":"1","Status":"booked"}]}`
+		registrations = `{"Looks":[{"MovedBefore":false,"Status":"requested"},` +
+			`{"Acknowledged":"completed","Status":"completed","Transfers":1,"MovedAfter":true}]}`
 		// Two patients change, at 1 s and 3 s. The cut at 4 s is restored, and a disk from 5 s is recovered.
 		backups = `{"Writes":[{"Person":1,"Version":2,"Begun":1000000000,"Acknowledged":2000000000,"Shard":1,"Index":7},` +
 			`{"Person":2,"Version":2,"Begun":3000000000,"Acknowledged":3500000000,"Shard":2,"Index":7}],"Successors":[` +
@@ -55,6 +57,12 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"handovers", `{"Searches":[{"Found":true}]}`, `true`, `false`, "stale search"},
 		{"cancellations", `{"Answers":[{"Before":"R-0002","After":"R-0006"}]}`, `R-0006`, `R-0001`, "not cancelled"},
 		{"opt-outs", `{"Reads":[{"Restricted":true,"HasAddress":false}]}`, `false`, `true`, "opt-out shown wrongly"},
+		{"proxies", `{"Reads":[{"Revoked":true,"Status":403}]}`, `403`, `200`, "revoked proxy admitted"},
+		{"proxies", `{"Reads":[{"Status":200}]}`, `200`, `403`, "proxy rejected"},
+		{"registrations", registrations, `"Transfers":1`, `"Transfers":0`, "registration not atomic"},
+		{"registrations", registrations, `"MovedAfter":true`, `"MovedAfter":false`, "registration not atomic"},
+		{"registrations", registrations, `"MovedBefore":false`, `"MovedBefore":true`, "registration not atomic"},
+		{"registrations", registrations, `"Status":"completed"`, `"Status":"requested"`, "decision lost"},
 		{"vaccinations", vaccinations, `422`, `201`, "identifier not given once"},
 		{"vaccinations", vaccinations, `"Got":{"a":2}`, `"Got":{"a":1}`, "vaccinations shown wrongly"},
 		{"recalls", `{"Recalls":[{"Want":["1","2"],"Got":["1","2"]}]}`, `"Got":["1","2"]`, `"Got":["1"]`, "recalled wrongly"},
