@@ -15,23 +15,24 @@ import (
 func TestRetiredNodeServesWithoutLeading(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := startCluster(t, 3)
-		n := nodes[0]
-		leads := func() bool {
+		leads := func(n *Node) bool {
 			return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 		}
-		until(t, "the node leads a shard", leads)
+		var leader int
+		until(t, "a node leads", func() bool { leader = slices.IndexFunc(nodes, leads); return leader >= 0 })
+		n := nodes[leader]
 
 		ctx, cancel := context.WithCancel(t.Context())
 		var retiring sync.WaitGroup
 		retiring.Go(func() { Retire(ctx, n) })
 		defer retiring.Wait()
 		defer cancel()
-		for _, other := range nodes[1:] {
-			until(t, "the peer knows", func() bool { return other.Connections.Loads()[n.Server].Stopping })
+		for _, other := range nodes {
+			until(t, "every node knows", func() bool { return other.Connections.Loads()[n.Server].Stopping })
 		}
 		lastLed := time.Now()
 		until(t, "the node has led nothing for ten seconds", func() bool {
-			if leads() {
+			if leads(n) {
 				lastLed = time.Now()
 			}
 			return time.Since(lastLed) > 10*time.Second
