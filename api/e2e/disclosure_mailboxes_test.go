@@ -19,7 +19,8 @@ import (
 var testMailboxes = []string{"MAILBOX", "SENDER", "OTHER"}
 
 func mailboxNamed(id string) mailboxes.Mailbox {
-	return mailboxes.Mailbox{ID: id, ODS: map[string]string{"MAILBOX": "A83008", "SENDER": "X26", "OTHER": "RR8"}[id], Password: "password", SharedKey: "key"}
+	return mailboxes.Mailbox{ID: id, ODS: map[string]string{"MAILBOX": "A83008", "SENDER": "X26", "OTHER": "RR8"}[id], Password: "password", SharedKey: "key",
+		Receives: []string{"GPREG_TASK", "PATHOLOGY_RESULT"}}
 }
 
 // letter returns a message from SENDER with the patient's details in every free-text field.
