@@ -1,0 +1,76 @@
+package recordview
+
+import (
+	"cmp"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/web"
+)
+
+// registryEntry is an implant, a laboratory result or a registration Task.
+type registryEntry struct{ Name, Status, Date, Detail string }
+
+// registry is the panel of one of these kinds.
+type registry struct {
+	panel[registryEntry]
+	ID, Title string
+	// None is the text of an empty panel.
+	None string
+}
+
+// readRegistries returns a patient's implants and results. Only the patient may also list registrations. Like the other
+// clinical panels, these are not requested for a restricted patient.
+func readRegistries(client web.Client, p personPage) []registry {
+	all := []registry{
+		{ID: "implants", Title: "Implants", None: "None recorded."},
+		{ID: "results", Title: "Laboratory results", None: "None recorded."},
+	}
+	if p.Restricted() {
+		return all
+	}
+	search := query("patient:identifier", numberSystem+p.Number())
+	responses := client.DoAll(web.Request{Target: "/implant-registry/FHIR/R4/DeviceUseStatement" + search},
+		web.Request{Target: "/patient-data-manager/FHIR/R4/DiagnosticReport" + search})
+	all[0].panel = panelOf(responses[0], "DeviceUseStatement", readImplant)
+	all[1].panel = panelOf(responses[1], "DiagnosticReport", readResult)
+	all[1].Truncated = responses[1].Get(`link.#(relation=="next")`).Exists()
+	if !p.Own {
+		return all
+	}
+	all[1].None = "None to show. A final result appears here after seven days."
+	tasks := client.Do(web.Request{Target: "/register-with-a-gp-surgery/FHIR/R4/Task" + search})
+	return append(all, registry{panelOf(tasks, "Task", readRegistration), "registration", "GP registration", "No applications."})
+}
+
+func readImplant(r gjson.Result) registryEntry {
+	device := r.Get(`contained.#(resourceType=="Device")`)
+	labelled := func(label, path string) string {
+		if value := device.Get(path).Str; value != "" {
+			return label + " " + value
+		}
+		return ""
+	}
+	status := "in place"
+	if r.Get("status").Str == "completed" {
+		status = "removed"
+	}
+	name := cmp.Or(device.Get("deviceName.0.name").Str, web.Concept(device.Get("type")), "Implant")
+	return registryEntry{web.Join(", ", name, web.Concept(r.Get("bodySite"))), status, r.Get("timingPeriod.start").Str,
+		web.Join(", ", device.Get("manufacturer").Str, labelled("GTIN", "udiCarrier.0.deviceIdentifier"),
+			labelled("lot", "lotNumber"), labelled("serial number", "serialNumber"))}
+}
+
+func readResult(r gjson.Result) registryEntry {
+	return registryEntry{web.Concept(r.Get("code")), r.Get("status").Str,
+		cmp.Or(r.Get("effectiveDateTime").Str, r.Get("issued").Str, r.Get("meta.lastUpdated").Str), r.Get("conclusion").Str}
+}
+
+func readRegistration(r gjson.Result) registryEntry {
+	name := "Application to "
+	if r.Get("requester").Exists() {
+		name = "Record transfer from "
+	}
+	return registryEntry{name + web.Organisation(r.Get("owner")), r.Get("status").Str, r.Get("authoredOn").Str,
+		r.Get("statusReason.text").Str}
+}
