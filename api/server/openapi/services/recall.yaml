@@ -19,6 +19,7 @@ schemas:
             lot: {type: string}
             organisation: {type: string}
             practice: {type: string}
+            removed: {type: string}
             withheld: {type: boolean}
       next: {type: string}
 examples:
