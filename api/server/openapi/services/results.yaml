@@ -6,7 +6,6 @@ examples:
     summary: A laboratory reports a blood count
     operation: ReportResult
     as: app:lab
-    gives: {THE-ID: id}
     body: |
       {
         "resourceType": "Bundle",
@@ -57,13 +56,14 @@ examples:
           }
         }]
       }
-  - name: read-result
-    summary: Read the document
-    operation: ReadResult
-    as: user:clinician
-    parameters: {id: THE-ID}
   - name: search-results
     summary: List the patient's results
     operation: SearchResults
     as: user:clinician
     parameters: {"patient:identifier": "https://fhir.nhs.uk/Id/nhs-number|9993997404"}
+    gives: {THE-ID: entry.0.resource.id}
+  - name: read-result
+    summary: Read the document
+    operation: ReadResult
+    as: user:clinician
+    parameters: {id: THE-ID}
