@@ -17,6 +17,10 @@ const wholeRecord = "POST /admin/v1/history"
 
 // operatorRequests returns the query, for reads, or the body to send to each operator route.
 func operatorRequests(w *disclosureRig) map[string]string {
+	cardKey := ""
+	if w.rig != nil { // allDisclosurePaths needs only the routes
+		cardKey = w.idIn("PatientRecord/ReadCardKeys", `"kid":"`, `"`)
+	}
 	return map[string]string{
 		wholeRecord:                         `{"nhsNumber":"` + w.number + `"}`,
 		"POST /admin/v1/accesses":           `{}`,
@@ -34,7 +38,7 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/domains":            `{"domain":"dars-0002"}`,
 		"GET /admin/v1/card-keys":           "",
 		"POST /admin/v1/card-keys":          "",
-		"DELETE /admin/v1/card-keys":        "kid=" + w.idIn("PatientRecord/ReadCardKeys", `"kid":"`, `"`),
+		"DELETE /admin/v1/card-keys":        "kid=" + cardKey,
 		"GET /admin/v1/vaccine-types":       "",
 		"POST /admin/v1/vaccine-types":      `{"type":"VARICELLA","diseases":["38907003"]}`,
 		"POST /admin/v1/issuers":            `{"issuer":"https://example.org","provider":"cis2","keysUrl":"https://example.org/keys","audiences":["vertebra"]}`,
