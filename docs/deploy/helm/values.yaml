@@ -13,7 +13,7 @@ nodes: 3
 dataCentre: dc1
 # If set, each node takes its data centre from this label of its pod instead, such as topology.kubernetes.io/zone.
 dataCentreLabel: ""
-# The number of nodes, in all releases together, that form a new cluster: at most 9. 0 joins an existing one.
+# The number of nodes, in all releases together, that form a new cluster. 0 joins an existing one.
 bootstrapExpect: 3
 # Gossip addresses (host:7946) of nodes in other releases.
 join: []
