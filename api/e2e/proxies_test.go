@@ -172,3 +172,23 @@ func TestProxyRolesOverTime(t *testing.T) {
 		}
 	})
 }
+
+// The list has the newest 25 prescriptions under all of the patient's numbers.
+func TestOwnPrescriptionsAreTheNewest(t *testing.T) {
+	t.Parallel()
+	r := newPersonaRig(t, nil, "user:prescriber", "patient-access:"+self)
+	r.loadPerson(patientWithLocation(self, "U", "Quincey"))
+	r.loadPerson(patientWithLocation(someone, "U", "Quincey"))
+	order := prescriptionMessage(t, "order.json")
+	var ids []string
+	for i := range 27 {
+		ids = append(ids, prescriptionID(i*7%27))
+		r.cluster.Time = r.cluster.Time.Add(time.Minute)
+		body := strings.NewReplacer("E725A8-A83008-E4287S", ids[i], prescribed, []string{self, someone}[i%2]).Replace(order)
+		r.call("user:prescriber", "POST", prescriptionBase+"/$process-message", body).is(200)
+	}
+	r.merge(someone, self)
+	slices.Reverse(ids)
+	r.call("patient-access:"+self, "GET", ownPrescriptions, "").is(200, "total", "25",
+		"entry.#.resource.entry.0.resource.groupIdentifier.value", `["`+strings.Join(ids[:25], `","`)+`"]`)
+}
