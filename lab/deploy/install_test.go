@@ -92,7 +92,8 @@ func readFromPackage(t *testing.T, file string) {
 	}
 	t.Setenv("TMPDIR", "/run")
 	run(t, "cp", file, root+"/run/vertebra.deb")
-	inside("dpkg --install --ignore-depends=procps /run/vertebra.deb") // only systemd uses procps
+	// Triggers would rebuild the index of all manual pages. Only systemd uses procps.
+	inside("dpkg --install --no-triggers --ignore-depends=procps /run/vertebra.deb")
 
 	unit := inside("cat /usr/lib/systemd/system/vertebra.service")
 	command := []string{"chroot", "--userspec=" + firstMatch(`\nUser=(.*)`, unit), root}
@@ -109,7 +110,7 @@ func readFromPackage(t *testing.T, file string) {
 	token := strings.TrimSpace(inside("/usr/bin/vertebra access token test --key /run/test.key"))
 	readAndStop(t, node, base+patientsPath+number, token, "Achterberg")
 
-	inside("dpkg --purge vertebra")
+	inside("dpkg --purge --no-triggers vertebra")
 	if inside("find /var/lib/vertebra -type f -user vertebra") == "" {
 		t.Error("the node's data did not survive a purge")
 	}
