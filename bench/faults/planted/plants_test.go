@@ -70,7 +70,7 @@ func plants() []plant {
 			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.AsFollower.announced.Load())", "marker = r.AsFollower.announced.Load()"}},
 			slow: []edit{{
 				"cluster/shard/replica.go", "\tterm, marker, leading := r.Tenure()\n\tif leading {\n",
-				"\tterm, marker, leading := r.Tenure()\n\tif leading {\n\t\ttime.Sleep(800 * time.Millisecond)\n",
+				"\tterm, marker, leading := r.Tenure()\n\tif leading {\n\t\ttime.Sleep(300 * time.Millisecond)\n",
 			}},
 			mix: "none", nodes: 3, during: 20 * time.Second,
 		},
