@@ -40,6 +40,7 @@ type personPage struct {
 	Pointers      panel[pointer]
 	Vaccinations  panel[vaccination]
 	Referrals     panel[referral]
+	Registries    []registry
 	Issues        panel[string]
 	Newborn       newbornPanel
 	Accesses      accesses
@@ -135,6 +136,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		}
 		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
+	p.Registries = readRegistries(client, p)
 	p.nameOrganisations()
 	p.linkDocuments(s)
 	p.Newborn = readNewbornResults(client, p.Patient)

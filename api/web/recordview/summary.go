@@ -80,7 +80,7 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 	if s.Exists = len(references) > 0; !s.Exists {
 		return s
 	}
-	if s.MustAsk = references[0].Get("securityLabel.0.coding.0.code").Str == "Ask" && ground == ""; s.MustAsk {
+	if s.MustAsk = needsPermission(references[0]) && ground == ""; s.MustAsk {
 		return s
 	}
 	bundle := client.Do(web.Request{Header: map[string]string{"Vertebra-Reason": cmp.Or(grounds[ground], client.Header["Vertebra-Reason"])},

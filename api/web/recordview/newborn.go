@@ -1,0 +1,50 @@
+package recordview
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/web"
+)
+
+// newbornPanelYears is the age up to which a record's page shows the results of newborn screening.
+const newbornPanelYears = 16
+
+type newbornResult struct{ Screening, Test, Outcome, Status, Date string }
+
+type newbornPanel struct {
+	panel[newbornResult]
+	Withheld bool
+}
+
+// readNewbornResults reads the screening results of an unrestricted child. For any other patient it sends no request.
+func readNewbornResults(client web.Client, child web.Patient) newbornPanel {
+	if child.Restricted() || child.Get("birthDate").Str <= child.Now.AddDate(-newbornPanelYears, 0, 0).Format(time.DateOnly) {
+		return newbornPanel{}
+	}
+	response := client.Do(web.Request{Target: wholeRecordPath + child.Number() + "/$everything?_type=Observation"})
+	p := newbornPanel{panelOf(response, "Observation", readNewbornResult), len(response.Resources("OperationOutcome")) > 0}
+	p.Items = slices.DeleteFunc(p.Items, func(result newbornResult) bool { return result.Screening == "" })
+	slices.SortStableFunc(p.Items, func(a, b newbornResult) int { return cmp.Compare(b.Date, a.Date) })
+	return p
+}
+
+// readNewbornResult returns the zero value for an Observation whose category is not an event type.
+func readNewbornResult(o gjson.Result) newbornResult {
+	if !strings.HasSuffix(o.Get("category.0.coding.0.system").Str, "/CodeSystem/EventType-1") {
+		return newbornResult{}
+	}
+	quantity := o.Get("valueQuantity")
+	amount := web.Join(" ", quantity.Get("comparator").Str, quantity.Get("value").Raw,
+		cmp.Or(quantity.Get("unit").Str, quantity.Get("code").Str))
+	return newbornResult{
+		Screening: web.Concept(o.Get("category.0")), Status: o.Get("status").Str, Date: o.Get("effectiveDateTime").Str,
+		Test: web.Join(", ", web.Concept(o.Get("code")), web.Concept(o.Get("bodySite"))),
+		Outcome: cmp.Or(web.Concept(o.Get("valueCodeableConcept")), amount, o.Get("valueString").Str,
+			o.Get("valueBoolean").Raw, web.Join(": ", "No result", web.Concept(o.Get("dataAbsentReason")))),
+	}
+}
