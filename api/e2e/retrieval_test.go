@@ -210,6 +210,33 @@ func TestProxyProtectsRestrictedPatients(t *testing.T) {
 	})
 }
 
+// A practice whose registration has ended can neither fetch the patient's record nor grant a proxy role.
+func TestFormerPracticeLosesItsRights(t *testing.T) {
+	withProxy(t, provideDocuments, nil, func(r *proxyRig) {
+		r.tokens[access.TokenID("gp")] = access.Caller{Mode: access.HealthcareWorker, Application: "app", User: "555",
+			Organisation: "A83008", Scopes: []string{apiScopes[access.HealthcareWorker] + "validated-relationships"}}
+		r.loadPerson(patientWithLocation(nth(9), "U", "Carer"))
+		for _, test := range []struct {
+			number, security, end string
+			migrate, grant        int
+		}{
+			{nth(1), "U", "2026-11-20", 200, 201}, // the rig's date
+			{nth(2), "U", "2026-11-19", 403, 403},
+			{nth(3), "R", "2026-11-19", 403, 422},
+		} {
+			r.loadPerson(withJSON(patientWithLocation(test.number, test.security, "Quincey"), "resource.generalPractitioner",
+				`[{"type":"Organization","identifier":{"system":"`+odsCode+`","value":"A83008",`+
+					`"period":{"start":"2020-01-01","end":"`+test.end+`"}}}]`))
+			body := `{"parameter":[{"name":"patientNHSNumber","valueIdentifier":{"value":"` + test.number + `"}}]}`
+			migrate := r.call("", "POST", "/ssp/"+providerAddress, body, proxyHeaders("Ssp-InteractionID", migrateRecord)...)
+			grant := r.call("gp", "POST", proxyRoles, proxyRoleBody(test.number, nth(9)))
+			if migrate.Code != test.migrate || grant.Code != test.grant {
+				r.Errorf("%+v: migration %d, grant %d %s", test, migrate.Code, grant.Code, grant.Body)
+			}
+		}
+	})
+}
+
 func TestUserOpensADocument(t *testing.T) {
 	withProxy(t, provideDocuments, nil, func(r *proxyRig) {
 		const target = "/ssp/document?custodian=RR8&url=" + providerAddress + "/plan"

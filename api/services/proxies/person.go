@@ -21,9 +21,9 @@ type person struct {
 	people.Holder
 	numbers []fhir.Number
 	// body is the stored Patient, from which the next fields come.
-	body            []byte
-	birth, practice string
-	dead            bool
+	body  []byte
+	birth string
+	dead  bool
 	// roles are those in which this person is the patient, under any of their numbers.
 	roles []role
 }
@@ -57,9 +57,8 @@ func (p *person) read(r record.Reader, holder people.Holder) error {
 		return err
 	}
 	rec, _, err := r.Get(people.Key(holder.Number))
-	details := people.DemographicsOf(rec.Body)
 	p.Holder, p.body, p.dead = holder, bytes.Clone(rec.Body), people.DeathOf(rec.Body).Dead
-	p.birth, p.practice = details.Birth, details.Practice
+	p.birth = people.DemographicsOf(rec.Body).Birth
 	return err
 }
 

@@ -133,7 +133,7 @@ func (s *server) ReadProxyRequest(ctx context.Context, r *vertebrav1.ProxiesIDRe
 		switch {
 		case isAuthor(c.Caller(), author, found.patient, found.performer):
 			// Redacting the author's own text would confirm their guesses about a restricted proxy.
-		case mayGrant(c.Caller(), found.patient):
+		case mayGrant(c.Caller(), found.patient, s.env.Now()):
 			found.performer.Restrictions.For(c.Caller()).Apply(request)
 		default:
 			return fhir.Response{}, forbidden("Only its author and those who may grant the role can read a request")

@@ -147,7 +147,7 @@ func TestPatch(t *testing.T) {
 	} {
 		p, err := parsePatch([]byte("[" + c.operations + "]"))
 		if err == nil {
-			err = p.authorise(c.caller, patient, proxy)
+			err = p.authorise(c.caller, patient, proxy, time.Time{})
 		}
 		if err == nil {
 			err = p.change(testRole("status", `"`+c.from+`"`, "extension.1", ""), patient, proxy)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -79,17 +80,22 @@ func allow(operation string, c access.Caller) error {
 	switch rule := policy.Rule(operation); {
 	case !rule.Allows(c) || c.Mode == access.Patient && !c.IdentityVerified():
 		return forbidden("This kind of caller may not use the operation")
-	case rule.Verdict(c.Mode) == access.Conditional && c.Mode != access.HealthcareWorker && !mayGrant(c, person{}):
+	case rule.Verdict(c.Mode) == access.Conditional && c.Mode != access.HealthcareWorker && !hasGrantScope(c):
 		return forbidden("The application needs the scope " + grantScope)
 	}
 	return nil
 }
 
 // mayGrant reports whether the caller may grant and change a patient's roles.
-func mayGrant(c access.Caller, patient person) bool {
+func mayGrant(c access.Caller, patient person, now time.Time) bool {
 	if c.Mode == access.HealthcareWorker {
-		return patient.practice != "" && strings.EqualFold(c.Organisation, patient.practice)
+		practice := people.CurrentPractice(patient.body, now)
+		return practice != "" && strings.EqualFold(c.Organisation, practice)
 	}
+	return hasGrantScope(c)
+}
+
+func hasGrantScope(c access.Caller) bool {
 	return c.Mode != access.Patient && slices.Contains(c.Scopes, grantScope)
 }
 

@@ -3,6 +3,7 @@ package proxies
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -48,7 +49,7 @@ func (s *server) create(ctx context.Context, c service.Call, p proposal, request
 	return c.Write(ctx, subject, request, func(tx *txn.Tx) (fhir.Response, error) {
 		patient, err := patient.reread(tx)
 		if err == nil {
-			err = p.admit(c.Caller(), patient, proxy)
+			err = p.admit(c.Caller(), patient, proxy, s.env.Now())
 		}
 		if err == nil {
 			err = alias.Add(tx, name, subject)
@@ -67,11 +68,11 @@ func (s *server) create(ctx context.Context, c service.Call, p proposal, request
 
 // admit checks a new role against the records of its two people. The caller's practice is checked after the patient,
 // so that the response does not reveal the practice of a restricted one.
-func (p proposal) admit(c access.Caller, patient, proxy person) error {
+func (p proposal) admit(c access.Caller, patient, proxy person, now time.Time) error {
 	if err := checkPair(patient, proxy); err != nil {
 		return err
 	}
-	if p.request == nil && !mayGrant(c, patient) {
+	if p.request == nil && !mayGrant(c, patient, now) {
 		return notGrantor()
 	}
 	if err := checkUnique(patient, proxy, ""); err != nil || len(patient.roles) < maxRoles {
@@ -109,7 +110,7 @@ func (s *server) PatchProxyRole(ctx context.Context, r *vertebrav1.PatchProxyRol
 			}
 			current, _, err := roleTable.Get(tx, found.key)
 			if err == nil {
-				err = p.authorise(c.Caller(), patient, found.performer)
+				err = p.authorise(c.Caller(), patient, found.performer, s.env.Now())
 			}
 			if err == nil {
 				err = p.change(current, patient, found.performer)
@@ -124,9 +125,9 @@ func (s *server) PatchProxyRole(ctx context.Context, r *vertebrav1.PatchProxyRol
 }
 
 // authorise returns an error unless the caller may apply the patch to a role of the two people.
-func (p patch) authorise(c access.Caller, patient, proxy person) error {
+func (p patch) authorise(c access.Caller, patient, proxy person, now time.Time) error {
 	switch {
-	case mayGrant(c, patient):
+	case mayGrant(c, patient, now):
 		return nil
 	case !patient.isCaller(c) && !proxy.isCaller(c):
 		return notGrantor()

@@ -102,7 +102,7 @@ func (s *server) readPatient(ctx context.Context, n fhir.Number, withPractice bo
 				if err != nil {
 					return err
 				}
-				p.practice = people.DemographicsOf(rec.Body).Practice
+				p.practice = people.CurrentPractice(rec.Body, s.env.Now())
 			}
 			return fn(r)
 		})
