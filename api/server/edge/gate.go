@@ -36,6 +36,9 @@ const (
 	gateInterval = 250 * time.Millisecond
 	// minGateLimit is the minimum limit, unless Limits.Concurrent is lower.
 	minGateLimit = 64
+	// minLimitBesideWrites replaces minGateLimit while the bound on writes is in force and most requests are writes.
+	// Rejecting the excess can keep the cores contended by itself, and shedding reads would not relieve them.
+	minLimitBesideWrites = 512
 )
 
 // gate limits concurrent requests. The limit falls while goroutines wait too long for a core, and recovers afterwards.
@@ -55,6 +58,7 @@ type gate struct {
 	limit    int
 	writes   writeBound
 	inside   [3]int // by class
+	arrived  [3]int // calls of enter in this interval, by class
 	flows    map[string]*flow
 	sequence uint64     // the sequence number of the last waiter
 	queued   []*flow    // flows with waiters
@@ -84,6 +88,7 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.adjust(time.Now())
+	g.arrived[c]++
 	f := g.flow(name)
 	if !g.admits(c) || !f.fits(c, g.level) {
 		f.refused[c]++
@@ -289,6 +294,10 @@ func (g *gate) adjust(now time.Time) {
 	} else {
 		g.limit = min(g.maxLimit, g.limit+g.limit/8+1)
 	}
+	if g.writes.limit > 0 && g.arrived[classWrite] > g.arrived[classRead]+g.arrived[classBounded] {
+		g.limit = max(g.limit, min(minLimitBesideWrites, g.maxLimit))
+	}
+	g.arrived = [3]int{}
 	g.share()
 	g.serve()
 	g.adjusted(g.limit, wait)

@@ -22,6 +22,23 @@ func TestWriteOverloadShedsNoReads(t *testing.T) {
 	})
 }
 
+func TestReadsKeepRoomWhileRejectedWritesContendForCores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newBusyNode(4096, time.Millisecond)
+		var overload tally
+		contended := time.Now().Add(3 * time.Second)
+		n.coreWait = func() time.Duration {
+			if time.Now().After(contended) {
+				return time.Second
+			}
+			return time.Duration(n.total()) * n.work / 10
+		}
+		if n.offer(&overload, 10*time.Second, [3]int{2000, 200, 0}); overload.shed[classRead] > 0 {
+			t.Errorf("done %v, shed %v", overload.done, overload.shed)
+		}
+	})
+}
+
 func TestWriteBoundAppliesOnlyToOverload(t *testing.T) {
 	const ms = time.Millisecond
 	for _, test := range []struct {
