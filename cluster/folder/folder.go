@@ -71,6 +71,8 @@ func (f *Folder) Open() (Identity, error) {
 		return Identity{}, err
 	}
 	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.host.Workers.Indexer.Profiles(), Logger: f.host.Log, OnPersisted: f.host.Workers.Indexer.Persisted}
+	// Bleve keeps every term of a batch on the heap, so a node with little memory needs smaller batches.
+	options.BatchDocuments = int(min(max(f.config.CacheBytes/(100<<10), 500), 10_000))
 	options.Spend = func(worked time.Duration) {
 		_ = f.host.Workers.Scheduler.Spend(f.host.Background.Ctx, background.Index, worked)
 	}

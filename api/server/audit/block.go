@@ -27,6 +27,9 @@ type Block struct {
 const (
 	// blockBytes bounds the entries of a block, before they are compressed.
 	blockBytes = 512 << 10
+	// smallBlockBytes is the size up to which a block is compressed without a flate.Writer, which costs more to allocate
+	// than to use. The more nodes and shards a cluster has, the smaller and more numerous are its blocks.
+	smallBlockBytes = 32 << 10
 	// blockVersion is the current encoding. Version 1 did not use prefix compression.
 	blockVersion = 2
 	// maxBlockBytes limits the decompressed size of a block.
@@ -65,6 +68,10 @@ func (b *Block) encode() ([]byte, error) {
 	}
 	out := bytes.NewBuffer(appendText([]byte{blockVersion}, b.Log))
 	out.Write(binary.AppendUvarint(binary.AppendUvarint(nil, b.After), b.Through))
+	if len(plain) <= smallBlockBytes {
+		err := flate.StatelessDeflate(out, plain, true, nil)
+		return out.Bytes(), err
+	}
 	w, err := flate.NewWriter(out, flate.BestSpeed)
 	if err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
