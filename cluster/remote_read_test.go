@@ -21,6 +21,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 			"summary":  {1: {900}, 10: {500, 500, 500}, 20: {50_000}},
 			"large":    {1: {20_000}, 3: {100}, 10: {500}},
 			"many":     {1: {900}, 10: {9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000}, 20: {100}},
+			"audit":    {1: {900}, record.AuditBlocks: {500, 500}},
 			"mountain": {10: {400_000, 1, 400_000}},
 		}
 		for subject, tables := range sizes {
@@ -65,7 +66,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 // checkRecords reads a subject's records with both Get and Scan.
 func checkRecords(t *testing.T, v record.Reader, subject record.Subject, tables map[record.Table][]int) {
 	t.Helper()
-	for _, table := range []record.Table{1, 2, 3, 10, 20} {
+	for _, table := range []record.Table{1, 2, 3, 10, 20, record.AuditBlocks} {
 		var scanned []int
 		for r, err := range v.Scan(subject, table) {
 			if err != nil {

@@ -61,11 +61,15 @@ func (c Capacity) measureCluster(ctx context.Context, nodes, shards int) (r Capa
 	if err := cluster.WaitForLeaders(ctx); err != nil {
 		return r, err
 	}
-	if r.IdleCores, r.IdleMemory, err = c.measureIdle(ctx, serversOf(cluster)); err != nil || len(c.Mixes) == 0 {
+	servers := serversOf(cluster)
+	if r.IdleCores, r.IdleMemory, err = c.measureIdle(ctx, servers); err != nil || len(c.Mixes) == 0 {
 		return r, err
 	}
 	if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, load.Seed, 0, load.People) }); err != nil {
 		return r, err
+	}
+	if !meter.AwaitDuplicateChecks(ctx, servers, restMost) {
+		c.Plan.OnProgress("duplicate checks may still be running")
 	}
 	for _, mix := range c.Mixes {
 		one, err := Growth{Plan: c.Plan}.ask(ctx, cluster, mix, load.People)
@@ -78,8 +82,11 @@ func (c Capacity) measureCluster(ctx context.Context, nodes, shards int) (r Capa
 	return r, nil
 }
 
+// startUpTime is how long a new cluster is given to write its shards' markers, before it counts as idle.
+const startUpTime = 4 * time.Second
+
 func (c Capacity) measureIdle(ctx context.Context, servers []meter.Server) (cores float64, memory int64, err error) {
-	if err := faults.Sleep(ctx, c.Plan.WarmUp); err != nil {
+	if err := faults.Sleep(ctx, startUpTime); err != nil {
 		return 0, 0, err
 	}
 	before, began := make([]meter.Usage, len(servers)), make([]time.Time, len(servers))

@@ -293,7 +293,16 @@ func bundleOf(from *storage.View, subject record.Subject, request record.Request
 	if err != nil {
 		return b, err
 	}
-	if b, err = bundleOfTables(from, subject, tables); err != nil || request.IsZero() {
+	// Every node adds an audit block to every shard about once a second, and has no use for the oldest ones.
+	audit := slices.Index(tables, record.AuditBlocks)
+	if audit >= 0 {
+		tables = slices.Delete(tables, audit, audit+1)
+	}
+	b, err = bundleOfTables(from, subject, tables)
+	if audit >= 0 {
+		b.Complete, b.Partial = false, append(b.Partial, byte(record.AuditBlocks))
+	}
+	if err != nil || request.IsZero() {
 		return b, err
 	}
 	outcome, at, found, err := from.Outcome(subject, request)

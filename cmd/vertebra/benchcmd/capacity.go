@@ -38,18 +38,18 @@ of shards, it then loads --people patients and runs each --workload. The clients
 all nodes, and each sends its next request as soon as it receives a response.
 
 The results are printed as Markdown tables. CPU per operation covers all nodes, and includes their
-idle cost. The default run takes about three minutes, and needs an otherwise idle machine.
+idle cost. The default run takes three to four minutes, and needs an otherwise idle machine.
 
 Exit status: 0 success, 1 error, 2 invalid usage.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
 	flags.IntSlice("nodes", []int{3, 6, 12}, "numbers of nodes")
-	flags.IntSlice("shards", []int{12, 64, 256}, "numbers of data shards; the workloads run with the first")
+	flags.IntSlice("shards", []int{12, 256}, "numbers of data shards; the workloads run with the first")
 	flags.StringSlice("workload", []string{"reads", "trace-exact", "compare-and-set"}, "workloads to run")
-	flags.Int("people", 1000, "number of patients")
+	flags.Int("people", 500, "number of patients")
 	flags.Int("clients", 48, "number of concurrent clients, up to 1024")
-	flags.Duration("warm-up", 2*time.Second, "how long to wait before each measurement")
+	flags.Duration("warm-up", time.Second, "how long to run each workload before measuring")
 	flags.Duration("measure", 4*time.Second, "length of each measurement")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
 	cmd.RunE = cli.WithSettings(p.Program, (*capacitySettings).capacity, p.runCapacity)
