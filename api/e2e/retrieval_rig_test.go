@@ -96,6 +96,9 @@ func (r *proxyRig) startProvider(provide http.HandlerFunc) api.Providers {
 			r.mu.Unlock()
 			provide(w, request)
 		})}}
+	// net/http interrupts a read after each response. crypto/tls treats bufconn's timeout error as permanent, so the
+	// provider would close the connection just as the proxy reuses it.
+	provider.Config.SetKeepAlivesEnabled(false)
 	provider.StartTLS()
 	r.Cleanup(func() { _ = provider.Config.Close() })
 	roots := x509.NewCertPool()

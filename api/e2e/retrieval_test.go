@@ -269,7 +269,7 @@ func TestProxySurvivesBadProviders(t *testing.T) {
 			took       time.Duration
 		}{
 			{"plan", "rest", 200, false, 0},
-			{"closes", "transient", 502, false, 0}, // on a reused connection, where net/http would retry
+			{"closes", "transient", 502, false, 0},
 			{"huge", "too-long", 502, false, 0},
 			{"silent", "timeout", 504, false, 200 * time.Second},
 			{"stalls", "first", 200, true, 200 * time.Second},
