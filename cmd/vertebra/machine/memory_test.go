@@ -62,10 +62,10 @@ func TestDetectMemory(t *testing.T) {
 
 func TestDivide(t *testing.T) {
 	for _, want := range []Budget{
-		{Total: 256 * mib, Cache: 64 * mib, MemTable: 8 * mib, Buffers: 128 * mib, Go: 120 * mib},
-		{Total: 2048 * mib, Cache: 512 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 1184 * mib},
-		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 4320 * mib},
-		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 256 * mib, Buffers: 256 * mib, Go: 49632 * mib},
+		{Total: 256 * mib, Cache: 32 * mib, MemTable: 8 * mib, Buffers: 128 * mib, Go: 110 * mib},
+		{Total: 2048 * mib, Cache: 384 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 1048 * mib},
+		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 3792 * mib},
+		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 256 * mib, Buffers: 256 * mib, Go: 45776 * mib},
 	} {
 		if got := divide(want.Total, true); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
