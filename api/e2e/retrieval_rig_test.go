@@ -7,8 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"fmt"
-	"io"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -89,7 +88,7 @@ func dialerOf(l *bufconn.Listener) func(context.Context, string, string) (net.Co
 
 func (r *proxyRig) startProvider(provide http.HandlerFunc) api.Providers {
 	listener := bufconn.Listen(1 << 16)
-	provider := &httptest.Server{Listener: listener, Config: &http.Server{ErrorLog: log.New(io.Discard, "", 0),
+	provider := &httptest.Server{Listener: listener, Config: &http.Server{ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 			r.mu.Lock()
 			r.received = append(r.received, request.Clone(context.Background()))
@@ -181,6 +180,13 @@ func unsignedJWT(claims string) string {
 func proxyHeaders(more ...string) []string {
 	return append([]string{"Ssp-From", senderASID, "Ssp-To", receiverASID, "Ssp-InteractionID", directory.DocumentInteraction,
 		"Ssp-TraceID", "trace-1", "Authorization", unsignedJWT(`{"sub":"777"}`), "Test-Certificate", "GP.example"}, more...)
+}
+
+// call also waits until the provider is idle. bufconn applies a deadline asynchronously, so the one with which a server
+// ends a request could otherwise hit the next request on the connection.
+func (r *proxyRig) call(token, method, path, body string, headers ...string) personaResponse {
+	defer synctest.Wait()
+	return r.personaRig.call(token, method, path, body, headers...)
 }
 
 // fetch requests a document below providerAddress.

@@ -77,6 +77,10 @@ var forbidden = []struct {
 	{"services and the packages below them must not import cluster, net/http or gRPC", func(i imports) bool {
 		// Package service declares routes in terms of gRPC and HTTP, and package access reads credentials from them.
 		transport := !i.own && within(i.to, "net/http", "google.golang.org/grpc") && !within(i.from, "api/framework/service", "api/framework/access")
+		// The retrieval proxy is an HTTP client, and the directory tests its addresses against one.
+		if within(i.to, "net/http") && (i.from == "api/services/retrieval" || i.test && i.from == "api/framework/directory") {
+			return false
+		}
 		node := i.own && within(i.to, "cluster") && i.to != scheduler
 		return within(i.from, "api/services", "api/framework", "api/fhir") && (node || transport)
 	}},
@@ -135,7 +139,7 @@ var forbidden = []struct {
 		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
 	}},
 	{"log with log/slog: other loggers do not redact by type", func(i imports) bool {
-		return i.to == "log"
+		return i.to == "log" && !(i.test && i.from == "cmd/vertebra/logs") // which tests the redirection of package log
 	}},
 }
 

@@ -76,3 +76,8 @@ type HTTPResponse interface {
 	// Stream sends the headers and returns the writer for the body. If the handler then fails, the response is aborted.
 	Stream(status int) io.Writer
 }
+
+// MatchPath returns a [Route.Match] function that looks only at the path of a request.
+func MatchPath(matches func(path string) bool) func(*http.Request) bool {
+	return func(r *http.Request) bool { return matches(r.URL.Path) }
+}

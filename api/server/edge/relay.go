@@ -29,7 +29,9 @@ func (r relay) Describe(operation, requestID string, changes bool) {
 
 // Detach implements service.Relay.
 func (r relay) Detach() {
-	r.call.leave()
+	if !r.call.detached {
+		r.call.leave()
+	}
 	r.call.detached = true
 	r.setDeadline(time.Time{})
 }

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"vertebra/api/framework/access"
@@ -89,7 +88,7 @@ type routeCall struct {
 	auditRequestID string
 	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
-	// leave returns the admission permit, and may be called repeatedly. detached is set if the service has done so.
+	// leave returns the admission permit. detached is set if the service has done so.
 	leave    func()
 	detached bool
 }
@@ -152,8 +151,12 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 	if err != nil {
 		return err
 	}
-	c.leave = sync.OnceFunc(in.leave)
-	defer c.leave()
+	c.leave = in.leave
+	defer func() {
+		if !c.detached {
+			in.leave()
+		}
+	}()
 	answer, err := c.admit(ctx, route)
 	if err != nil {
 		return err

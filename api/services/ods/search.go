@@ -2,7 +2,6 @@ package ods
 
 import (
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -36,7 +35,7 @@ func (q search) matches(l *listing) bool {
 	return true
 }
 
-func badRequest(text string) error { return fhir.GenericError(http.StatusBadRequest, "invalid", text) }
+func badRequest(text string) error { return fhir.GenericError(400, "invalid", text) }
 
 // parseSearch parses the parameters of /organisations, ignoring the case of their names and values.
 func parseSearch(query url.Values, now time.Time) (search, error) {

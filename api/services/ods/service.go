@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"net/http"
 	"strconv"
 	"strings"
 
@@ -56,7 +55,7 @@ func (c Config) New(env *service.Env) service.Module {
 }
 
 func (s *server) route(name, path string, handle func(context.Context, service.HTTPCall) error) service.Route {
-	return service.Route{Name: name, Path: path, Methods: []string{http.MethodGet}, OpenData: true,
+	return service.Route{Name: name, Path: path, Methods: []string{"GET"}, OpenData: true,
 		Admit: func(_ context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
 			if !s.env.Cluster.Enabled() {
 				return access.Caller{}, nil, service.ErrNotUpgraded
@@ -77,7 +76,7 @@ func (s *server) read(ctx context.Context, c service.HTTPCall) error {
 			return err
 		}
 		if !o.Listed() {
-			return fhir.GenericError(http.StatusNotFound, "not-found", "No organisation has this code")
+			return fhir.GenericError(404, "not-found", "No organisation has this code")
 		}
 		rendered, err = renderOrganisation(r, o, s.env.Now())
 		return err
@@ -138,7 +137,7 @@ func (s *server) sync(ctx context.Context, c service.HTTPCall) error {
 		return err
 	}
 	c.Response().SetHeader("Content-Type", service.PlainJSON)
-	out := bufio.NewWriterSize(c.Response().Stream(http.StatusOK), 32<<10)
+	out := bufio.NewWriterSize(c.Response().Stream(200), 32<<10)
 	// Codes need no escaping, so the rest of each item is encoded only once.
 	item := strings.TrimSuffix(string(fhir.Object("OrgLink", link(c.Request().Origin(), "")).JSON()), `"}`)
 	separator := ""
@@ -161,7 +160,7 @@ func (s *server) sync(ctx context.Context, c service.HTTPCall) error {
 func send(c service.HTTPCall, value object) error {
 	body, err := json.Marshal(value)
 	if err == nil {
-		c.Response().Send(http.StatusOK, service.PlainJSON, body)
+		c.Response().Send(200, service.PlainJSON, body)
 	}
 	return err
 }
@@ -173,7 +172,7 @@ func renderError(f service.Failure) (body []byte, contentType string) {
 
 func unrouted(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
 	if len(allowed) > 0 {
-		return fhir.GenericError(http.StatusMethodNotAllowed, "not-supported", "Only GET is supported")
+		return fhir.GenericError(405, "not-supported", "Only GET is supported")
 	}
-	return fhir.GenericError(http.StatusNotFound, "not-found", "The paths are /organisations, /sync and /roles")
+	return fhir.GenericError(404, "not-found", "The paths are /organisations, /sync and /roles")
 }

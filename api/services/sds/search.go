@@ -2,7 +2,6 @@ package sds
 
 import (
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -46,7 +45,7 @@ func parseSearch(resourceType string, query url.Values) (search, error) {
 			system, value, _ := strings.Cut(token, "|")
 			field := fields[parameter{name, system}]
 			if field == nil || *field != "" || value == "" {
-				return q, reject(http.StatusBadRequest,
+				return q, reject(400,
 					"The parameter '"+fhir.Truncate(name)+"' is unknown, repeated or empty, or has the wrong system")
 			}
 			*field = value
@@ -55,11 +54,11 @@ func parseSearch(resourceType string, query url.Values) (search, error) {
 	}
 	switch {
 	case resourceType == device && q.organisation == "":
-		return q, reject(http.StatusBadRequest, "The parameter 'organization' is required")
+		return q, reject(400, "The parameter 'organization' is required")
 	case resourceType == device && q.interaction == "":
-		return q, reject(http.StatusBadRequest, "The parameter 'identifier' is required, with "+systemPrefix+systemInteraction)
+		return q, reject(400, "The parameter 'identifier' is required, with "+systemPrefix+systemInteraction)
 	case given < 2:
-		return q, reject(http.StatusBadRequest,
+		return q, reject(400,
 			"Two of 'organization', the interaction's 'identifier' and the party key's 'identifier' are required")
 	}
 	return q, nil

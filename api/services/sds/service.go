@@ -2,7 +2,6 @@ package sds
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,13 +40,13 @@ func (c Config) New(env *service.Env) service.Module {
 	s := &server{c, env}
 	const reason = "an API key is enough"
 	// The two routes receive every request, because the API key is checked before the path and the method.
-	get := []string{http.MethodGet}
+	get := []string{"GET"}
 	return service.Module{
 		Name: "systems", Since: c.Since,
 		API: service.API{Prefix: prefix, Routes: []service.Route{
 			{Name: "SearchEndpoints", Methods: get, Path: endpoint, Admit: s.admit,
-				Match: func(r *http.Request) bool { return resourceTypeOf(r.URL.Path) == endpoint }},
-			{Name: "SearchDevices", Methods: get, Path: device, Admit: s.admit, Match: func(*http.Request) bool { return true }},
+				Match: service.MatchPath(func(path string) bool { return resourceTypeOf(path) == endpoint })},
+			{Name: "SearchDevices", Methods: get, Path: device, Admit: s.admit, Match: service.MatchPath(func(string) bool { return true })},
 		}},
 		Access: service.Access{Policy: access.Policy{
 			{Operation: "SearchEndpoints", NoTokenReason: reason}, {Operation: "SearchDevices", NoTokenReason: reason},
@@ -73,7 +72,7 @@ func (s *server) admit(ctx context.Context, c service.HTTPCall) (access.Caller, 
 	}
 	caller, err := c.Identify(ctx)
 	if service.Is[*access.AuthError](err) {
-		return access.Caller{}, nil, reject(http.StatusUnauthorized, "Send a registered apikey header or an access token")
+		return access.Caller{}, nil, reject(401, "Send a registered apikey header or an access token")
 	}
 	return caller, handle, err
 }
@@ -86,12 +85,12 @@ func (s *server) search(ctx context.Context, c service.HTTPCall) error {
 	resourceType := resourceTypeOf(request.Path())
 	switch {
 	case resourceType != device && resourceType != endpoint:
-		return reject(http.StatusNotFound, "The paths are /Device and /Endpoint")
-	case request.Method() != http.MethodGet:
-		c.Response().SetHeader("Allow", http.MethodGet)
+		return reject(404, "The paths are /Device and /Endpoint")
+	case request.Method() != "GET":
+		c.Response().SetHeader("Allow", "GET")
 		return wrongMethod()
 	case !acceptsJSON(strings.Join(request.Headers()["Accept"], ",")):
-		return reject(http.StatusNotAcceptable, "The Accept header must allow "+fhirJSON)
+		return reject(406, "The Accept header must allow "+fhirJSON)
 	case !s.env.Cluster.Enabled():
 		return service.ErrNotUpgraded
 	}
@@ -110,7 +109,7 @@ func (s *server) search(ctx context.Context, c service.HTTPCall) error {
 		return err
 	})
 	if err == nil {
-		c.Response().Send(http.StatusOK, fhirJSON, bundle.JSON())
+		c.Response().Send(200, fhirJSON, bundle.JSON())
 	}
 	return err
 }
@@ -121,16 +120,16 @@ func acceptsJSON(accept string) bool {
 	})
 }
 
-// errorCodes holds the issue type and the Spine error code of each status.
-var errorCodes = map[int]struct{ issueType, code string }{
-	http.StatusBadRequest:          {"required", "BAD_REQUEST"},
-	http.StatusUnauthorized:        {"forbidden", "ACCESS_DENIED"},
-	http.StatusNotFound:            {"not-found", "NO_RECORD_FOUND"},
-	http.StatusMethodNotAllowed:    {"not-supported", "NOT_IMPLEMENTED"},
-	http.StatusNotAcceptable:       {"not-supported", "MISSING_OR_INVALID_HEADER"},
-	http.StatusTooManyRequests:     {"throttled", "TOO_MANY_REQUESTS"},
-	http.StatusInternalServerError: {"exception", "INTERNAL_SERVER_ERROR"},
-	http.StatusServiceUnavailable:  {"transient", "SERVICE_UNAVAILABLE"},
+// errorCodes holds the issue type, the Spine error code and its text of each status.
+var errorCodes = map[int]struct{ issueType, code, display string }{
+	400: {"required", "BAD_REQUEST", "Bad Request"},
+	401: {"forbidden", "ACCESS_DENIED", "Unauthorized"},
+	404: {"not-found", "NO_RECORD_FOUND", "Not Found"},
+	405: {"not-supported", "NOT_IMPLEMENTED", "Method Not Allowed"},
+	406: {"not-supported", "MISSING_OR_INVALID_HEADER", "Not Acceptable"},
+	429: {"throttled", "TOO_MANY_REQUESTS", "Too Many Requests"},
+	500: {"exception", "INTERNAL_SERVER_ERROR", "Internal Server Error"},
+	503: {"transient", "SERVICE_UNAVAILABLE", "Service Unavailable"},
 }
 
 func reject(status int, diagnostics string) *fhir.Issue {
@@ -139,11 +138,11 @@ func reject(status int, diagnostics string) *fhir.Issue {
 		codes = errorCodes[status/100*100]
 	}
 	return &fhir.Issue{Status: status, Severity: "error", Type: codes.issueType, Diagnostics: diagnostics, Coding: fhir.Coding{
-		System: "https://fhir.nhs.uk/STU3/ValueSet/Spine-ErrorOrWarningCode-1", Code: codes.code, Display: http.StatusText(status),
+		System: "https://fhir.nhs.uk/STU3/ValueSet/Spine-ErrorOrWarningCode-1", Code: codes.code, Display: codes.display,
 	}}
 }
 
-func wrongMethod() error { return reject(http.StatusMethodNotAllowed, "Only GET is supported") }
+func wrongMethod() error { return reject(405, "Only GET is supported") }
 
 func renderError(f service.Failure) (body []byte, contentType string) {
 	return fhir.OutcomeJSON(reject(f.Status, f.Text)), fhirJSON
