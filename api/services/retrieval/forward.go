@@ -171,6 +171,8 @@ func (t *transfer) begin(response *http.Response) error {
 		h.Set("Content-Security-Policy", "sandbox")
 		t.body, response.Body = response.Body, t
 		t.err = t.client.Begin(response.StatusCode, h)
+		// Relay flushes every write. Hide the length and type, for which ReverseProxy would start a flushing goroutine.
+		response.ContentLength, response.Header = 0, http.Header{}
 	}
 	return t.err
 }
