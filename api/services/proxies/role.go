@@ -31,6 +31,10 @@ const (
 	parentalAge = 16
 	// maxRoles limits a patient's roles, including those that requests have proposed.
 	maxRoles = 100
+	// Any patient can request a role with any other, and ended roles are kept. Requests therefore stop when the patient
+	// has requestLimit roles, or pairRequestLimit with the same proxy, which leaves the other places to grantors.
+	requestLimit     = 50
+	pairRequestLimit = 5
 )
 
 // role is a stored Consent.
@@ -103,7 +107,8 @@ func (r role) proxy() fhir.Number {
 func (r role) inForce(patient, proxy person, now time.Time) bool {
 	start, hasStart := fhir.ParseDateTime(r.period().Get("start").Str())
 	_, hasBirth := fhir.ParseDate(patient.birth)
-	return r.status() == active && proxy.has(r.proxy()) && proxy.exists() && patient.visible() && !patient.dead &&
+	return r.status() == active && proxy.has(r.proxy()) && proxy.exists() && !proxy.dead &&
+		patient.visible() && !patient.dead &&
 		!(hasStart && start.IsFuture(now)) && now.Before(r.end(patient.birth)) && (hasBirth || r.basis() != parental)
 }
 

@@ -182,6 +182,40 @@ func TestInForce(t *testing.T) {
 	}
 }
 
+func TestDeadProxyHasNoAccess(t *testing.T) {
+	patient, proxy := testPair()
+	for _, proxy.dead = range []bool{false, true} {
+		if got := testRole().inForce(patient, proxy, time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)); got == proxy.dead {
+			t.Errorf("dead = %t: in force = %t", proxy.dead, got)
+		}
+	}
+}
+
+func TestRequestsLeaveRoomForGrants(t *testing.T) {
+	const same, other, full = `"9000000017"`, `"9000000025"`, "422 TOO_COSTLY"
+	grantor := access.Caller{Mode: access.Application, Scopes: []string{grantScope}}
+	for _, c := range []struct {
+		ended                 int
+		proxy, request, grant string
+	}{
+		{4, same, accepted, accepted},
+		{5, same, full, accepted},
+		{49, other, accepted, accepted},
+		{50, other, full, accepted},
+		{99, same, full, accepted},
+		{100, other, full, full},
+	} {
+		patient, proxy := testPair()
+		ended := testRole("status", `"inactive"`, "performer.0.identifier.value", c.proxy)
+		patient.roles = slices.Repeat([]role{ended}, c.ended)
+		request := proposal{request: fhir.Object()}.admit(access.Caller{Mode: access.Patient}, patient, proxy, time.Time{})
+		grant := proposal{}.admit(grantor, patient, proxy, time.Time{})
+		if outcome(request) != c.request || outcome(grant) != c.grant {
+			t.Errorf("%+v: got %s and %s", c, outcome(request), outcome(grant))
+		}
+	}
+}
+
 // oneRecord is a reader whose Get always returns the same record.
 type oneRecord struct {
 	record.Reader

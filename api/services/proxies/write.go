@@ -75,10 +75,22 @@ func (p proposal) admit(c access.Caller, patient, proxy person, now time.Time) e
 	if p.request == nil && !mayGrant(c, patient, now) {
 		return notGrantor()
 	}
-	if err := checkUnique(patient, proxy, ""); err != nil || len(patient.roles) < maxRoles {
+	if err := checkUnique(patient, proxy, ""); err != nil {
 		return err
 	}
-	return tooCostly(fmt.Sprintf("A patient may have at most %d roles and requests", maxRoles))
+	ofPair := 0
+	for _, r := range patient.roles {
+		if proxy.has(r.proxy()) {
+			ofPair++
+		}
+	}
+	switch {
+	case p.request != nil && (len(patient.roles) >= requestLimit || ofPair >= pairRequestLimit):
+		return tooCostly("No more requests are accepted. Ask the patient's practice to grant the role")
+	case len(patient.roles) >= maxRoles:
+		return tooCostly(fmt.Sprintf("A patient may have at most %d roles and requests", maxRoles))
+	}
+	return nil
 }
 
 // PatchProxyRole implements vertebrav1.ProxiesServer.
