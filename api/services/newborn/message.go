@@ -92,15 +92,15 @@ func (m *message) isChild(subject gjson.Result) bool {
 	return m.childURLs[url] || strings.HasSuffix("/"+url, "/Patient/"+string(m.Person))
 }
 
-// screening returns the state that the message gives the screening stored at key. If the results are too large or any is
-// invalid it has none, because a part of them, or those that they replace, could pass for the whole outcome.
+// screening returns the state that the message gives the screening stored at key. If a result is invalid or does not
+// fit, a notice follows the others, so that they cannot pass for the whole outcome.
 func (m *message) screening(key record.Key) screening {
 	updated, _ := fhir.ParseDateTime(m.header.Get("meta.lastUpdated").Str) // the events service has checked it
 	s := screening{Updated: updated.Time, Withdrawn: m.Withdraws || m.encounter.Get("status").Str == "entered-in-error"}
 	if s.Withdrawn {
 		return s
 	}
-	size := 0
+	size, incomplete := 0, false
 	for _, source := range m.resources {
 		kind := source.Get("resourceType").Str
 		if kind != "Procedure" && kind != "Observation" || source.Get("status").Str == "entered-in-error" ||
@@ -108,12 +108,28 @@ func (m *message) screening(key record.Key) screening {
 			continue
 		}
 		body, err := json.Marshal(json.RawMessage(m.observation(source, key, len(s.Results)).JSON())) // as it is stored
-		if size += len(body); err != nil || size > maxBytes || validate.JSON(schema.R4, body) != nil {
-			return screening{Updated: s.Updated}
+		if size += len(body); size > maxBytes {
+			incomplete = true
+			break
+		}
+		if err != nil || validate.JSON(schema.R4, body) != nil {
+			incomplete = true
+			continue
 		}
 		s.Results = append(s.Results, body)
 	}
+	if incomplete {
+		s.Results = append(s.Results, notice(key, len(s.Results), eventNames[m.Event], "invalid or too large"))
+	}
 	return s
+}
+
+// notice returns an Observation that tells the reader of the record that results were published but not stored.
+func notice(key record.Key, index int, title, reason string) json.RawMessage {
+	absent := fhir.Object("system", "http://terminology.hl7.org/CodeSystem/data-absent-reason", "code", "error")
+	return fhir.Object("resourceType", "Observation", "id", resultID(key, index), "status", "unknown",
+		"code", fhir.Object("text", title+": some results were not stored"), "subject", subjectOf(key),
+		"dataAbsentReason", fhir.Object("coding", fhir.Array(absent), "text", reason)).JSON()
 }
 
 // observation converts an STU3 Procedure or Observation. The outcome of a Procedure becomes the value.

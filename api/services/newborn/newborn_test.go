@@ -11,6 +11,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -37,6 +39,7 @@ func convert(fields string) []json.RawMessage {
 }
 
 func TestConversion(t *testing.T) {
+	const missing = `["unknown","invalid or too large"]`
 	const facts = "[status,effectiveDateTime,valueCodeableConcept.text,valueQuantity.value,dataAbsentReason.text,bodySite.text]"
 	for _, c := range []struct{ fields, want string }{
 		{completed + aboutChild + `,"outcome":{"text":"Normal"},"bodySite":[{"text":"Left"}]`, `["final","2025-03-04","Normal","Left"]`},
@@ -46,7 +49,9 @@ func TestConversion(t *testing.T) {
 		{`"resourceType":"Procedure","status":"entered-in-error",` + aboutChild, ""},
 		{completed + `"subject":{"reference":"mother"}`, ""},
 		{completed + `"subject":{"reference":"Patient/9990000026"}`, ""},
-		{completed + aboutChild + `,"outcome":{"text":"` + strings.Repeat("x", maxBytes) + `"}`, ""},
+		{completed + aboutChild + `,"outcome":{"text":"` + strings.Repeat("x", maxBytes) + `"}`, missing},
+		{`"resourceType":"Observation","status":"odd",` + aboutChild + `}},{"resource":{` + completed + aboutChild,
+			`["final","2025-03-04"]` + missing},
 	} {
 		got := ""
 		for _, result := range convert(c.fields) {
@@ -107,6 +112,13 @@ func TestScreeningsAreLimited(t *testing.T) {
 		if got := store(t, shard, fmt.Sprint(i), screening{Updated: time.Unix(1, 0)}); got.Updated.IsZero() != (i == maxScreenings) {
 			t.Fatalf("screening %d is stored as %v", i, got)
 		}
+	}
+	for _, name := range []string{"a", "b"} {
+		store(t, shard, name, screening{Updated: time.Unix(1, 0), Results: []json.RawMessage{[]byte("{}")}})
+	}
+	got, version, err := screenings.Get(shard, screenings.Key(child, overflowName))
+	if err != nil || version != 1 || got.MaxResults != 1 || validate.JSON(schema.R4, got.Results[0]) != nil {
+		t.Errorf("got %s at version %d (%v), want one valid notice", got.Results, version, err)
 	}
 	if !store(t, shard, "0", screening{Updated: time.Unix(2, 0), Withdrawn: true}).Withdrawn {
 		t.Error("a withdrawal was ignored at the limit")

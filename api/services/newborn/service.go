@@ -19,6 +19,9 @@ import (
 // maxScreenings limits the screenings under one NHS number. A child has about five.
 const maxScreenings = 100
 
+// overflowName is the name of the record whose only result is the notice that maxScreenings was exceeded.
+const overflowName = "overflow"
+
 // screening is the stored state of one screening.
 type screening struct {
 	// Updated is the meta.lastUpdated of the latest message.
@@ -105,10 +108,15 @@ func put(tx *txn.Tx, key record.Key, next screening, request record.RequestID) e
 	}
 	if version == 0 {
 		counter := screenings.Key(key.Subject, "")
-		if tx.Version(counter) >= maxScreenings {
-			return nil
+		if tx.Version(counter) < maxScreenings {
+			tx.Put(record.Write{Key: counter})
+		} else {
+			key = screenings.Key(key.Subject, overflowName)
+			if len(next.Results) == 0 || tx.Version(key) != 0 {
+				return nil
+			}
+			next.Results = []json.RawMessage{notice(key, 0, "Newborn screening", "too many screenings")}
 		}
-		tx.Put(record.Write{Key: counter})
 	}
 	next.MaxResults = max(old.MaxResults, len(next.Results))
 	screenings.Put(tx, key, next)
