@@ -148,7 +148,7 @@ func namedNumbers(q *request) ([]record.Subject, error) {
 	// Interactions often share an address, so a sender could otherwise avoid an operation's rule by naming another.
 	path := strings.ToLower(directory.Unescape(q.url.Opaque))
 	if strings.Contains(path, getOperation) && q.interaction != getRecord ||
-		strings.Contains(path, migrateOperation) && q.interaction != migrateRecord {
+		strings.Contains(path, migrateOperation) && q.interaction != migrateRecord || q.posesAsOtherInteraction() {
 		return nil, badHeader(headerInteraction)
 	}
 	numbers, limit := numbersInQuery(q.url.RawQuery), maxPatients
@@ -164,6 +164,45 @@ func namedNumbers(q *request) ([]record.Subject, error) {
 		return nil, reject(http.StatusBadRequest, invalidNumber)
 	}
 	return numbers, nil
+}
+
+// posesAsOtherInteraction reports whether a request that does not name the document interaction is for a document.
+func (q *request) posesAsOtherInteraction() bool {
+	documents, _ := q.receiver.Interaction(directory.DocumentInteraction)
+	if !mayBeUnder(documents.Address, q.target) {
+		return false
+	}
+	if named, _ := q.receiver.Interaction(q.interaction); !mayBeUnder(documents.Address, named.Address) {
+		return true
+	}
+	// Every target of this interaction is under the document address, so only the method can distinguish the two.
+	return (q.interaction == getRecord || q.interaction == migrateRecord) && q.method != http.MethodPost
+}
+
+// mayBeUnder reports whether a lenient server could take a target to be at or under an address.
+func mayBeUnder(address, target string) bool {
+	base, valid := directory.ResolveTarget(address, address)
+	if !valid {
+		return false
+	}
+	u, sameOrigin := directory.ResolveTarget(base.Scheme+"://"+base.Host, target)
+	return sameOrigin && strings.HasPrefix(lenientPath(u.Opaque), lenientPath(base.Opaque))
+}
+
+// lenientPath returns a path in lower case, without escapes, parameters or empty segments, and with a slash after each
+// segment. The path must come from ResolveTarget, which limits the layers of escapes.
+func lenientPath(path string) string {
+	for previous := ""; path != previous; {
+		previous, path = path, directory.Unescape(path)
+	}
+	var plain strings.Builder
+	for segment := range strings.SplitSeq(strings.ToLower(path), "/") {
+		name, _, _ := strings.Cut(segment, ";")
+		if name = strings.Trim(name, " ."); name != "" {
+			plain.WriteString(name + "/")
+		}
+	}
+	return plain.String()
 }
 
 // numbersInQuery returns the NHS numbers in identifier parameters, including chained ones such as patient.identifier.

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 )
 
 const (
@@ -49,6 +50,34 @@ func TestNamedNumbers(t *testing.T) {
 		}
 		if strings.Join(got, " ") != test.want {
 			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
+func TestDocumentsNeedTheirOwnInteraction(t *testing.T) {
+	const address = "https://records.example/fhir"
+	for _, test := range []struct {
+		documents, interaction, method, path string
+		rejected                             bool
+	}{
+		{address + "/docs", "other", "GET", "/docs/1", true},
+		{address + "/docs/", "other", "GET", "/docs?id=1", true},
+		{address + "/docs", "other", "GET", "//%2544ocs;a/1", true},
+		{address + "/docs", getRecord, "POST", "/docs/1", true},
+		{address + "/docs", "other", "GET", "/docs2/1", false},
+		{"https://other.example/fhir/docs", "other", "GET", "/docs/1", false},
+		{"", "other", "GET", "/docs/1", false},
+		{address, getRecord, "GET", "/docs/1", true},
+		{address, getRecord, "POST", "/Patient/$" + getOperation, false},
+		{address, "other", "GET", "/Slot", false},
+	} {
+		q := &request{interaction: test.interaction, method: test.method, target: address + test.path, body: []byte(jsonBody)}
+		q.url, _ = directory.ResolveTarget(address, q.target)
+		q.receiver.Interactions = []directory.Interaction{
+			{ID: directory.DocumentInteraction, Address: test.documents}, {ID: test.interaction, Address: address},
+		}
+		if _, err := namedNumbers(q); (err != nil) != test.rejected {
+			t.Errorf("%+v: got %v", test, err)
 		}
 	}
 }
