@@ -356,11 +356,11 @@ func TestRoutesAreDescribed(t *testing.T) {
 		target := base + strings.ReplaceAll(path, "{nhsNumber}", "9000000009")
 		for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
 			_, described := operations[strings.ToLower(method)]
-			_, _, body := doURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
+			code, _, body := doURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
 			// Recognise a routed request by its first check: the request ID, the correlation ID for pointers, or the
 			// token for signals and referrals. An operation name also matches an {id} path segment.
 			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
-				strings.Contains(body, "The request has no access token")
+				strings.Contains(body, "The request has no access token") || code == 200 && strings.Contains(path, "/.well-known/")
 			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_")
 			if reached != described && (described || !named) {
 				t.Errorf("%s %s: described %v, answered %s", method, path, described, body)

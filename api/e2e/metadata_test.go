@@ -48,6 +48,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/prescriptions-for-patients-v2":    "Bundle search-type",
 		"/validated-relationships/FHIR/R4":  "Consent create read patch search-type; QuestionnaireResponse create read",
 		"/patient-record/FHIR/R4":           "Patient $everything $summary $health-cards-issue",
+		"/spine-directory/FHIR/R4":          "Endpoint search-type; Device search-type",
 		"/cpis/FHIR/R4":                     "CareTeam search-type",
 		"/access-record/FHIR/R4":            "AuditEvent search-type",
 		"/immunisation-fhir-api/FHIR/R4":    "Immunization create read update delete search-type",

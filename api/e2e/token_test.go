@@ -279,8 +279,8 @@ func TestNothingWithoutAToken(t *testing.T) {
 		if strings.HasPrefix(path, "/messageexchange") {
 			continue // mailboxes have keys of their own
 		}
-		if strings.HasSuffix(path, "/FHIR/R4/metadata") {
-			continue // the capability statement has no patient data
+		if strings.HasSuffix(path, "/FHIR/R4/metadata") || strings.Contains(path, "/.well-known/") {
+			continue // capability statements and public keys have no patient data
 		}
 		target := strings.NewReplacer("{nhsNumber}", "9000000009", "{planType}", "LAC", "{id}", "A83008-1").Replace(path)
 		for method := range operations {
@@ -315,8 +315,8 @@ func TestNoCallWithoutAToken(t *testing.T) {
 			continue
 		}
 		for _, method := range info.Methods {
-			if method.Name == "DescribePrescriptions" {
-				continue // the capability statement is public
+			if method.Name == "DescribePrescriptions" || strings.HasPrefix(method.Name, "ReadCard") {
+				continue // the capability statement and the keys of certificates are public
 			}
 			stream, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/"+name+"/"+method.Name)
 			if err == nil {

@@ -74,7 +74,7 @@ func TestAuditQueryCredentials(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", archive.ContentType)
 		authorization = r.Header.Get("Authorization")
-		caller, _ = access.Gateway{}.Identify(r.Context(), func(name string) (string, bool) { return r.Header.Get(name), true })
+		caller, _ = access.Gateway{}.Identify(r.Context(), func(name string) (string, bool) { return r.Header.Get(name), r.Header.Get(name) != "" })
 	}))
 	defer node.Close()
 	token := filepath.Join(t.TempDir(), "token")

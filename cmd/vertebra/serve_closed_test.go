@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -70,8 +71,8 @@ func TestServeIsClosed(t *testing.T) {
 	}
 	paths := strings.NewReplacer("{nhsNumber}", "9000000009", "{planType}", "LAC", "{id}", "A83008-1", "{version}", "1")
 	for path, operations := range description.Paths {
-		if strings.HasSuffix(path, "/FHIR/R4/metadata") {
-			continue // the capability statement is public
+		if strings.HasSuffix(path, "/FHIR/R4/metadata") || strings.Contains(path, "/.well-known/") {
+			continue // capability statements and the keys of certificates are public
 		}
 		for method := range operations {
 			for _, headers := range [][]string{
@@ -110,12 +111,12 @@ func (p *process) refusesCalls(t *testing.T) {
 					err = stream.SendMsg(&emptypb.Empty{})
 					_ = stream.CloseSend() // RecvMsg reports any error
 				}
-				if err == nil {
+				if err == nil || errors.Is(err, io.EOF) { // EOF means rejected; RecvMsg returns the status
 					err = stream.RecvMsg(&emptypb.Empty{})
 				}
 				called++
-				if strings.HasSuffix(name, "/DescribePrescriptions") {
-					continue // the capability statement is public
+				if strings.HasSuffix(name, "/DescribePrescriptions") || strings.Contains(name, "PatientRecord/ReadCard") {
+					continue // the capability statement and the keys of certificates are public
 				}
 				if code := status.Code(err); code != codes.Unauthenticated && code != codes.InvalidArgument && code != codes.PermissionDenied && code != codes.FailedPrecondition {
 					t.Errorf("%s: %v", name, err)

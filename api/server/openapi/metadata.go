@@ -3,6 +3,7 @@ package openapi
 import (
 	"net/http"
 	"slices"
+	"strconv"
 
 	"vertebra/api/fhir/capability"
 )
@@ -14,8 +15,13 @@ func (d *description) addMetadataRoutes() {
 		if prefix == "" || slices.ContainsFunc(d.routes, func(other *route) bool { return other.path == prefix+"/metadata" }) {
 			continue
 		}
+		id := r.tag + "_Capabilities"
+		// A service with several prefixes needs an ID for each.
+		for n := 2; slices.ContainsFunc(d.routes, func(other *route) bool { return other.id == id }); n++ {
+			id = r.tag + "_Capabilities" + strconv.Itoa(n)
+		}
 		metadata := &route{
-			operation: fhirOperation(), method: "get", path: prefix + "/metadata", id: r.tag + "_Capabilities", tag: r.tag,
+			operation: fhirOperation(), method: "get", path: prefix + "/metadata", id: id, tag: r.tag,
 			statuses: []int{http.StatusOK},
 		}
 		metadata.Summary, metadata.Security, metadata.Reads.Schema = "Read the service's CapabilityStatement.", none, none

@@ -23,8 +23,8 @@ type registry struct {
 // clinical panels, these are not requested for a restricted patient.
 func readRegistries(client web.Client, p personPage) []registry {
 	all := []registry{
-		{ID: "implants", Title: "Implants", None: "None recorded."},
-		{ID: "results", Title: "Laboratory results", None: "None recorded."},
+		{ID: "implants", Title: "Implants", None: "No implants recorded."},
+		{ID: "results", Title: "Laboratory results", None: "No results recorded."},
 	}
 	if p.Restricted() {
 		return all

@@ -83,6 +83,8 @@ func TestFailureIsNotShownAsEmpty(t *testing.T) {
 		{"9995000008", "/Bundle", 429, "Allergies: could not be read", "none listed"},
 		{"9995000008", "/nothing", 0, "Allergies: could not be read", "none listed"}, // the summary was replaced between two calls
 		{"9995000008", "/Task", 503, "Could not be read just now", "None recorded.</p>"},
+		{"9995000008", "/DeviceUseStatement", 503, "Could not be read just now", "No implants"},
+		{"9995000008", "/DiagnosticReport", 503, "Could not be read just now", "No results recorded"},
 		{"9995000008", "/9995000008", 503, "could not be read just now", "No person"},
 		{"okafor", "/Patient", 503, "People may be missing", "No person"},
 	} {
