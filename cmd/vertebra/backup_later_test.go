@@ -8,11 +8,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 // After a backup, a patient is restricted and opts out, and applications lose some rights and gain others. A restore
 // keeps the restrictions and revocations unless it is exact, and never keeps the grants.
 func TestARestoreKeepsLaterProtections(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	folder, w := filepath.Join(dir, "backups"), &pageWalk{t: t, binary: builtBinary(t)}

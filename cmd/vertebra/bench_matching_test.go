@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/lab/testenv"
 )
 
 // On a node loaded as documented, the care workload gets correct responses before and after deaths are registered.
 // Batch traces and death registrations match nearly all patients, and never a wrong one.
 func TestBenchOfCareAndMatching(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := startProcess(t, builtBinary(t), "serve", "--node-id", "n1", "--dc", "leeds", "--access", "gateway", "--shards", "2",

@@ -16,6 +16,7 @@ import (
 	"vertebra/cmd/vertebra/logs"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/cmd/vertebra/servecmd"
+	"vertebra/lab/testenv"
 	"vertebra/lab/wan"
 )
 
@@ -62,6 +63,7 @@ func startSandbox(t *testing.T, binary string, nodes int, arguments ...string) *
 
 // A sandbox keeps serving while its nodes are stopped, restarted, partitioned and slowed.
 func TestFaults(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
 	p := startSandbox(t, binary, 3, "--patients", "0", "--wan", "uk")

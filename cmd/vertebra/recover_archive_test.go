@@ -10,11 +10,13 @@ import (
 
 	"vertebra/cluster/faultpoint"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/lab/testenv"
 )
 
 // A node is stopped, copied, and started again to take a second backup. So the archive grows under an interrupted
 // restore, and ends up newer than the copy.
 func TestCommandsWithAGrowingArchive(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	dir, w := t.TempDir(), &pageWalk{t: t, binary: builtBinary(t)}
 	live, stale, location := filepath.Join(dir, "live"), filepath.Join(dir, "stale"), t.TempDir()

@@ -16,6 +16,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/people"
+	"vertebra/lab/testenv"
 )
 
 var recoveries = flag.Int("recoveries", 1, "how often TestRecoveryUnderLoad destroys two of three nodes")
@@ -24,6 +25,7 @@ var recoveries = flag.Int("recoveries", 1, "how often TestRecoveryUnderLoad dest
 // paused during the last writes. After recovery it must have every patient acknowledged before the time that the
 // command printed.
 func TestRecoveryUnderLoad(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
 	for round := range *recoveries {

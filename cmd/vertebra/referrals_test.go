@@ -64,6 +64,7 @@ func (c retryingClient) ask(node int, method, path, body string, header func() [
 // a cancellation. A referral is concurrently created, updated and revoked, partly in large messages, and the receiver's
 // mailbox must have each message once and in order. `vertebra bench bookings` is the long version, with crashes.
 func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	p := startSandbox(t, builtBinary(t), 3, "--patients", "0")
 	c := retryingClient{t: t}

@@ -13,6 +13,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/cmd/vertebra/servecmd"
+	"vertebra/lab/testenv"
 )
 
 // The commands that dev prints work when pasted, and SIGTERM leaves no files behind.
@@ -134,6 +135,7 @@ func TestNodeExitsWithoutDataDirectory(t *testing.T) {
 
 // A node exits even if its disk is hung.
 func TestNodeExitsWithHungDisk(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	faults := filepath.Join(t.TempDir(), "faults.json")
 	set := func(text string) {

@@ -12,10 +12,11 @@ import (
 // A node logs only a few lines about unreachable peers, however many shards there are. With one node down, all shards
 // have leaders; with two down, none has.
 func TestUnreachablePeersLogFewLines(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)
 	// The debug lines only show the test how often the node has tried to connect.
-	serveThree(t, binary, nodes, "--shards", testenv.Size("12", "40"), "--log-level", "debug")
+	serveThree(t, binary, nodes, "--shards", "40", "--log-level", "debug")
 	log := nodes[0].log.String
 	for _, n := range nodes[1:] {
 		before := len(log())
@@ -25,7 +26,7 @@ func TestUnreachablePeersLogFewLines(t *testing.T) {
 		})
 		before, start := len(log()), time.Now()
 		awaitLong(t, "n1 keeps trying to reach "+n.id, func() bool {
-			return strings.Count(log()[before:], `msg="cannot connect to peer" peer=`+n.id+"@") >= testenv.Size(4, 8)
+			return strings.Count(log()[before:], `msg="cannot connect to peer" peer=`+n.id+"@") >= 8
 		})
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(log()[before:])), func(line string) bool {
 			return strings.Contains(line, " level=DEBUG ")

@@ -25,6 +25,7 @@ var unread = flag.Duration("unread-log", 0, "the least time for which TestWrites
 // While the reader of the leader's log is blocked, writes succeed through every node, even with another node stopped.
 // When reading resumes, every line arrives except those counted as dropped.
 func TestWritesContinueWithBlockedLog(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary, nodes := builtBinary(t), threeNodes(t)
 	log := unreadLog(t, nodes[0])

@@ -6,11 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/lab/testenv"
 	"vertebra/lab/wan"
 )
 
 // Rewriting the --wan file partitions and reconnects running processes.
 func TestServeFollowsCuts(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
 	nodes := threeNodes(t)
