@@ -136,6 +136,10 @@ func TestServicePages(t *testing.T) {
 			if !slices.ContainsFunc(examples, func(e shellExample) bool { return e.output != "" }) {
 				t.Fatal("the page has no example with output")
 			}
+			if name == "registration.md" { // an application publishes the signal that subscriptions.md waits for
+				runShellExamples(t, startExampleSandbox(t), examples)
+				return
+			}
 			runShellExamples(t, sandbox, examples)
 		})
 	}
