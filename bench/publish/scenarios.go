@@ -38,7 +38,7 @@ func (r *results) wan() string {
 
 func (r *results) recovery() string {
 	t := newTable("event", "until", "seconds")
-	outages := decode[scenarios.Outages](r, "failover")
+	outages := decode[scenarios.Outages](r, "failover-kill")
 	var longest time.Duration
 	for _, o := range outages {
 		longest = max(longest, o.Took)
