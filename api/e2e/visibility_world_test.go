@@ -421,6 +421,7 @@ func (w *secretWorld) storeInvitation(p secretPatient) {
 }
 
 // storeSubmitted stores an activity with a product, and with a place in each element that all four types have.
+// The latitude has many digits, because a search for four of them can match part of a random UUID.
 func (w *secretWorld) storeSubmitted(p secretPatient, resourceType, lot, fields string) {
 	place := func(name string) string { return w.word(p.place(), p, name) }
 	w.storeRaw(p, record.Activities, resourceType, fmt.Sprintf(`%s,"meta":{"source":"https://%[2]s.example"},
@@ -429,7 +430,7 @@ func (w *secretWorld) storeSubmitted(p secretPatient, resourceType, lot, fields 
 		"extension":[{"url":"https://trust.example/ward","valueString":%[4]q},{"url":"https://trust.example/at","valueAddress":{"city":%[5]q}}],
 		"contained":[{"resourceType":"Location","id":"l","name":%[6]q,"address":{"city":%[5]q},"position":{"latitude":%[7]s,"longitude":1}},
 			{"resourceType":"Device","id":"d","lotNumber":%[8]q,"owner":%[3]s,"location":{"reference":"#l"}}]`,
-		fields, place("host"), w.site(p), place("ward"), place("town"), place("building"), w.draw(p.place(), p, "latitude", "5#.####"), lot))
+		fields, place("host"), w.site(p), place("ward"), place("town"), place("building"), w.draw(p.place(), p, "latitude", "5#.##########"), lot))
 }
 
 func (w *secretWorld) storeEncounter(p secretPatient) {
