@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"vertebra/cluster/shard"
 	"vertebra/index"
@@ -38,6 +39,35 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		until(t, "rebuilt", r.Indexing.Searchable.Load)
 		if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
 			t.Errorf("finds %d of 101", len(found))
+		}
+	})
+}
+
+// A snapshot has no index queue, and may have entries that are not yet visible. The rebuild must not miss them.
+func TestRebuildCoversEntriesThatAreNotYetVisible(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.Shards = 1
+		n := startNode(t, config)
+		t.Cleanup(func() { closeNode(t, n) })
+		populate(t, n, 3)
+		pause(t, 10*time.Second) // so that the entry which stalls is the test's own
+		r := n.Shards()[1].Local.Load()
+		r.Feed.Stall.Lock()
+		done := make(chan error, 1)
+		go func() {
+			_, err := n.Update(t.Context(), "late", record.RequestID{}, put("late", "zoe", "leeds"))
+			done <- err
+		}()
+		until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
+		err := errors.Join(n.Workers.Indexer.Discard(r), r.State.DropQueue(r.State.AppliedIndex()))
+		n.Workers.Indexer.Resume(r)
+		pause(t, time.Second)
+		r.Feed.Stall.Unlock()
+		noError(t, err, <-done)
+		until(t, "rebuilt", r.Indexing.Searchable.Load)
+		if found, _ := find(t, n, fieldTown, "leeds", 10); len(found) != 4 {
+			t.Errorf("found %d of 4", len(found))
 		}
 	})
 }

@@ -61,6 +61,9 @@ type indexed struct {
 	paused  bool
 	walk    *walk
 	backlog progress
+	// queuedAfter is the applied index when the replica was opened or its state replaced. A snapshot has no queue, so
+	// earlier entries may be missing from it, and a rebuild must not start until they are visible.
+	queuedAfter uint64
 }
 
 // progress records the start time and position of a task.
@@ -116,6 +119,7 @@ func (x *Indexer) open(r *Replica) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	engine, applied, b := x.host.Index, r.State.AppliedIndex(), r.State.Bounds()
+	r.Indexing.queuedAfter = applied
 	note, err := r.State.Local(droppedNote)
 	dropped, _ := binary.Uvarint(note)
 	switch has := engine.Indexed(uint16(r.ID)); {

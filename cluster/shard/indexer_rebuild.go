@@ -48,7 +48,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, now := r.Visible.Load(), x.host.Clock.Base.Now()
-	if r.Indexing.paused || r.Indexing.Searchable.Load() || at == 0 {
+	if r.Indexing.paused || r.Indexing.Searchable.Load() || at == 0 || at < r.Indexing.queuedAfter {
 		return nil, 0, false, nil
 	}
 	view, err := r.State.View(at)
@@ -131,7 +131,7 @@ func (x *Indexer) Discard(r *Replica) error {
 func (x *Indexer) Resume(r *Replica) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.Indexing.paused = r.Ctx.Err() != nil
+	r.Indexing.paused, r.Indexing.queuedAfter = r.Ctx.Err() != nil, r.State.AppliedIndex()
 	x.wake()
 }
 
