@@ -462,7 +462,7 @@ func TestClosingOnAFullDisk(t *testing.T) {
 	n := startNode(t, config)
 	decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
 	disks.set(t, n, labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
-	go func() { _, _ = n.Update(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }()
+	go func(n *Node) { _, _ = n.Update(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }(n)
 	until(t, "the write waits", n.watch.outOfSpace.Load)
 	if err := n.Close(); !errors.Is(err, storage.ErrNoSpace) {
 		t.Errorf("closing: %v", err)
