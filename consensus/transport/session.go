@@ -72,11 +72,11 @@ func (s *session) close(err error) {
 		return
 	}
 	s.ending.Do(func() {
+		s.peer.lost(s) // first, so that a sender that sees the failure does not retry on this session
 		s.cancel()
 		_ = rawConn(s.link.conn).Close()
 		s.queue.close(err)
 		s.calls.close(err)
-		s.peer.lost(s)
 		s.node.config.Logger.Debug("connection ended", "peer", s.peer.id, "error", err)
 	})
 }

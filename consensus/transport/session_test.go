@@ -532,3 +532,28 @@ func TestClockJumpKeepsConnections(t *testing.T) {
 		t.Errorf("the connection was cut: %v", err)
 	}
 }
+
+// A sender retries as soon as its request fails. If it were given the closed session again, it would use up all its
+// attempts before the peer has been redialled.
+func TestClosedSessionIsNotOfferedForRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMemoryNetwork()
+		a := echo(t, net, "a", nil)
+		echo(t, net, "b", nil)
+		p, err := a.peer("b@1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := p.connect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		offered := s
+		if _, err := s.calls.add(s.deadline(), func(frame, error) { offered = p.current() }); err != nil {
+			t.Fatal(err)
+		}
+		if s.close(ErrPeerLost); offered == s {
+			t.Error("a request failed while the peer still offered its session")
+		}
+	})
+}
