@@ -76,16 +76,14 @@ func (f *forwarder) forward(ctx context.Context, client service.Relay, q *reques
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	t := &transfer{request: q, client: client, timeout: time.Duration(cmp.Or(q.receiver.Timeout, defaultTimeoutSeconds)) * time.Second}
-	t.providerError = func() error { return cmp.Or(context.Cause(ctx), unreachable(q)) }
-	t.watchdog = time.AfterFunc(t.timeout, func() {
-		cancel(reject(http.StatusGatewayTimeout, "TIMEOUT_WAITING_FOR_ENDPOINT_URL_"+originOf(q.target)))
-	})
+	t.cancelled = func() error { return context.Cause(ctx) }
+	t.watchdog = time.AfterFunc(t.timeout, func() { cancel(timedOut(q)) })
 	defer t.watchdog.Stop()
 	in := client.Incoming().WithContext(ctx)
 	in.Header, in.Body, in.ContentLength, in.Trailer = q.header, nil, 0, nil
 	proxy := httputil.ReverseProxy{
 		Transport: f.transport, BufferPool: &f.buffers, Rewrite: q.rewrite, ModifyResponse: t.begin,
-		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { t.err = cmp.Or(t.err, t.providerError()) },
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { t.err = cmp.Or(t.err, t.cancelled(), unreachable(q)) },
 	}
 	proxy.ServeHTTP(t, in)
 	return t.err
@@ -93,6 +91,10 @@ func (f *forwarder) forward(ctx context.Context, client service.Relay, q *reques
 
 func unreachable(q *request) error {
 	return reject(http.StatusBadGateway, "ERROR_COMMUNICATING_TO_ENDPOINT_URL_"+originOf(q.target))
+}
+
+func timedOut(q *request) error {
+	return reject(http.StatusGatewayTimeout, "TIMEOUT_WAITING_FOR_ENDPOINT_URL_"+originOf(q.target))
 }
 
 func responseTooLarge() error {
@@ -148,8 +150,9 @@ type transfer struct {
 	// watchdog runs only while the proxy waits for the provider, so that a slow client does not trigger it.
 	watchdog *time.Timer
 	timeout  time.Duration
-	// providerError returns the reason why the request to the provider has failed.
-	providerError func() error
+	// cancelled returns the reason why the request was cancelled, or nil. Nothing that arrives afterwards is forwarded,
+	// because a provider that sees the cancellation may end an unfinished response as if it were complete.
+	cancelled func() error
 
 	body     io.ReadCloser
 	received int64
@@ -160,6 +163,8 @@ type transfer struct {
 func (t *transfer) begin(response *http.Response) error {
 	t.watchdog.Stop()
 	switch h := response.Header; {
+	case t.cancelled() != nil:
+		t.err = t.cancelled()
 	case response.StatusCode < http.StatusOK:
 		t.err = unreachable(t.request)
 	case response.ContentLength > maxResponseBytes:
@@ -179,17 +184,19 @@ func (t *transfer) begin(response *http.Response) error {
 
 // Read implements io.Reader.
 func (t *transfer) Read(p []byte) (int, error) {
-	if t.err != nil {
+	if t.err != nil || t.body == http.NoBody {
 		return 0, io.EOF
 	}
 	t.watchdog.Reset(t.timeout)
 	n, err := t.body.Read(p)
 	t.watchdog.Stop()
 	switch t.received += int64(n); {
+	case t.cancelled() != nil:
+		t.err = t.cancelled()
 	case t.received > maxResponseBytes:
 		t.err = responseTooLarge()
 	case err != nil && err != io.EOF:
-		t.err = t.providerError()
+		t.err = unreachable(t.request)
 	default:
 		return n, err
 	}

@@ -1,0 +1,57 @@
+package retrieval
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/service"
+)
+
+// discardingRelay is a client that records only whether its response has begun.
+type discardingRelay struct {
+	service.Relay
+	in    *http.Request
+	begun bool
+}
+
+func (r *discardingRelay) Incoming() *http.Request      { return r.in }
+func (r *discardingRelay) Begin(int, http.Header) error { r.begun = true; return nil }
+func (r *discardingRelay) Write(p []byte) (int, error)  { return len(p), nil }
+
+// stalledProvider stalls before or after its headers, and ends the response normally when the request is cancelled.
+type stalledProvider struct {
+	afterHeaders bool
+	ctx          context.Context
+}
+
+func (p stalledProvider) RoundTrip(r *http.Request) (*http.Response, error) {
+	if p.ctx = r.Context(); !p.afterHeaders {
+		<-p.ctx.Done()
+	}
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, ContentLength: -1, Body: io.NopCloser(p)}, nil
+}
+
+func (p stalledProvider) Read([]byte) (int, error) {
+	<-p.ctx.Done()
+	return 0, io.EOF
+}
+
+func TestResponseThatEndsAfterTheTimeoutIsNotComplete(t *testing.T) {
+	for _, afterHeaders := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newForwarder(Config{})
+			f.transport.RegisterProtocol("stalled", stalledProvider{afterHeaders: afterHeaders})
+			client := &discardingRelay{in: httptest.NewRequest(http.MethodGet, "stalled://provider.example/plan", nil)}
+			err := f.forward(t.Context(), client, &request{method: http.MethodGet, url: client.in.URL, header: http.Header{}})
+			if issue, ok := errors.AsType[*fhir.Issue](err); !ok || issue.Status != http.StatusGatewayTimeout || client.begun != afterHeaders {
+				t.Errorf("stalled after the headers: %v; response begun: %v; error: %v", afterHeaders, client.begun, err)
+			}
+		})
+	}
+}
