@@ -9,7 +9,7 @@ const locksAreWaits = true
 
 // isIdleInSynctest lists the wait reasons during which simulated time may advance. Package synctest excludes locks,
 // because a goroutine outside the bubble might hold them. But databases hold locks during simulated syncs, so a
-// contended sync would never end. No goroutine outside the bubble holds a lock for long.
+// contended sync would never end. Goroutines outside the bubble must therefore share no lock with those inside.
 //
 //go:linkname isIdleInSynctest runtime.isIdleInSynctest
 var isIdleInSynctest [47]bool

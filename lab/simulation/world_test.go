@@ -76,11 +76,15 @@ func inWorld(t *testing.T, p plan, log io.Writer, test func(*world)) {
 	var reached atomic.Int64 // simulated seconds
 	over := make(chan struct{})
 	defer close(over)
+	// The first timer of a process takes a lock in package time. If the watchdog held that lock outside the bubble,
+	// simulated time would run on while the bus waited for it. See countLocksAsWaits.
+	watchdog := time.NewTicker(stallsFor)
+	defer watchdog.Stop()
 	go func() {
 		for before := int64(-1); reached.Load() != before; {
 			before = reached.Load()
 			select {
-			case <-time.After(stallsFor):
+			case <-watchdog.C:
 			case <-over:
 				return
 			}
