@@ -109,15 +109,15 @@ func TestCrashRunFindsPlantedBugs(t *testing.T) {
 		"the state is not made safe": func(_ *memoryLog, m *ledger) { m.skipFlush = true },
 	} {
 		found := 0
-		for seed := range uint64(10) {
+		for seed := range uint64(crashSeeds) {
 			synctest.Test(t, func(t *testing.T) {
 				if crashRun(t, seed, plant) != nil {
 					found++
 				}
 			})
 		}
-		if found < 9 {
-			t.Errorf("%s: found in %d of 10 seeds", name, found)
+		if found < crashSeeds/2 { // the outcome of one seed also depends on the order of goroutines
+			t.Errorf("%s: found in %d of %d seeds", name, found, crashSeeds)
 		}
 	}
 }

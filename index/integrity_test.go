@@ -11,7 +11,7 @@ import (
 
 // Verifying a large index can take hours, during which bleve removes merged files.
 func TestVerifyWhileFilesAreMerged(t *testing.T) {
-	e := open(t, Options{BatchInterval: time.Hour})
+	e := open(t, Options{BatchInterval: time.Hour, MaxSegmentDocuments: 1}) // so that only the test removes files
 	for i := range uint64(3) {
 		feed(t, e, entry{Shard: 1, Index: i + 1, ID: fmt.Sprint(i), Profile: 1, Document: named("smith", "19700314")})
 		flush(t, e)

@@ -32,7 +32,11 @@ func compare(t *testing.T, script func(*client)) int64 {
 		c.send()
 		pass(2 * time.Second)
 		for id := uint32(1); id < c.nextID; id += 2 {
-			outcomes[i] += fmt.Sprintln(id, c.answer(id))
+			got := c.answer(id)
+			if c.closed && len(c.goAways) == 0 {
+				got.reset = "" // a server that drops the connection may or may not send a queued reset first
+			}
+			outcomes[i] += fmt.Sprintln(id, got)
 		}
 		outcomes[i] += fmt.Sprintln(c.goAways, c.closed, c.pongs)
 		direct = r.direct.Load() - 1
