@@ -34,21 +34,35 @@ const (
 	blockVersion = 2
 	// maxBlockBytes limits the decompressed size of a block.
 	maxBlockBytes = 4 << 20
+	// maxDisorder is how much older an entry may be than one before it in its block. It is below the hour that a
+	// patient's query allows for clock skew.
+	maxDisorder = 30 * time.Minute
 )
 
 // Blocks divides the accesses of one shard into blocks, none of which spans more than blockSpan.
 func Blocks(log string, after, through uint64, lines []Line) []Block {
 	var blocks []Block
 	for len(lines) > 0 {
-		n, size := 0, 0
-		for n < len(lines) && size < blockBytes && lines[n].Time-lines[0].Time < blockSpan.Microseconds() {
-			size += len(lines[n].entry)
-			n++
-		}
+		n := blockLength(lines)
 		blocks = append(blocks, Block{Log: log, After: after, Through: through, Part: len(blocks), Lines: lines[:n]})
 		lines = lines[n:]
 	}
 	return blocks
+}
+
+// blockLength returns how many of the lines go into the next block, at least one. Queries find a block by the time of
+// its newest entry, so a block also ends where the clock was set back. Otherwise the entries after that point would be
+// filed in the future.
+func blockLength(lines []Line) int {
+	size, oldest, newest := 0, lines[0].Time, lines[0].Time
+	for n, line := range lines {
+		oldest, newest = min(oldest, line.Time), max(newest, line.Time)
+		if size >= blockBytes || newest-oldest >= blockSpan.Microseconds() || newest-line.Time > maxDisorder.Microseconds() {
+			return n
+		}
+		size += len(line.entry)
+	}
+	return len(lines)
 }
 
 func (b *Block) last() time.Time {

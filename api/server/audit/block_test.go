@@ -233,3 +233,31 @@ func TestAnExportIsVerified(t *testing.T) {
 		t.Errorf("another node's: %v", found)
 	}
 }
+
+// Queries find a block by the time of its newest entry, so no other entry may be far from that time.
+func TestBlocksEndWhereTheClockJumps(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, test := range []struct {
+		name  string
+		times []time.Duration
+		want  []int // entries in each block
+	}{
+		{"requests that overlap", []time.Duration{time.Minute, 0, time.Second}, []int{3}},
+		{"a backlog", []time.Duration{0, day, 2 * day}, []int{2, 1}},
+		{"a backlog whose first entry is not the oldest", []time.Duration{time.Minute, 0, 2 * day}, []int{2, 1}},
+		{"a clock that is set back", []time.Duration{300 * day, 0, time.Second}, []int{1, 2}},
+		{"a clock that is set forward and back", []time.Duration{0, time.Hour, time.Second}, []int{2, 1}},
+	} {
+		var lines []Line
+		for _, at := range test.times {
+			lines = append(lines, Line{Time: at.Microseconds()})
+		}
+		var got []int
+		for _, block := range Blocks("n1@ab", 0, 3, lines) {
+			got = append(got, len(block.Lines))
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: blocks of %v entries, want %v", test.name, got, test.want)
+		}
+	}
+}
