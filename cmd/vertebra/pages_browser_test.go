@@ -7,11 +7,14 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"vertebra/lab/testenv"
 )
 
 // TestPagesInABrowser exercises every page and action in headless Chromium, with axe-core; see
 // testdata/browser/pages.js.
 func TestPagesInABrowser(t *testing.T) {
+	testenv.RequireLong(t)
 	folder := filepath.Join("testdata", "browser")
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
