@@ -209,6 +209,21 @@ func TestIndexAndLateBlocks(t *testing.T) {
 	finds("shipped while others were taken up")
 	goOn(one)
 	finds("shipped while others were taken up, and taken up")
+
+	// The index advances while the clock is wrong. Blocks written after the correction are then late.
+	correct, before := over.Time, looked
+	over.Time = over.Time.AddDate(1, 0, 0)
+	goOn(one)
+	over.Time, looked = correct.Add(time.Minute), before
+	look(one, 0)
+	one.ship()
+	finds("shipped after the clock was set back")
+	found := 0
+	_, err = (&archive.Archive{Cluster: over}).Newest(t.Context(), audit.Query{From: over.Time, To: over.Time}, []record.Subject{"9000000009"},
+		func(*audit.Record) bool { found++; return true })
+	if err != nil || found != 1 {
+		t.Errorf("after the clock was set back, the patient's query finds %d accesses, want 1: %v", found, err)
+	}
 }
 
 // Indexing continues even when there are many runs that are too far apart to merge.

@@ -98,7 +98,7 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]au
 	if behind := indexed.through.Add(time.Second); from.Before(behind) {
 		from = behind
 	}
-	return a.searchRange(ctx, q, from, a.Cluster.Now().Add(time.Hour), func(blocks []audit.FoundBlock) error {
+	return a.searchRange(ctx, q, from, indexed.latest, func(blocks []audit.FoundBlock) error {
 		return yield(slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] }))
 	})
 }

@@ -24,6 +24,8 @@ const (
 	indexEvery = 10 * time.Minute
 	// indexStartDelay delays the first step, so that all nodes learn that the cluster supports the index.
 	indexStartDelay = 10 * time.Second
+	// clockSkew is how far beyond the present a query searches.
+	clockSkew = time.Hour
 )
 
 // errIndexChanged means that another writer updated the index record during a step.
@@ -171,6 +173,9 @@ type indexResult struct {
 	// If set, late is the one second at which all late blocks have postings. Otherwise they may be at any time after
 	// through.
 	late time.Time
+	// latest is the latest time at which a block can have postings. It allows for clock skew, and for an index that
+	// advanced before the clock was set back.
+	latest time.Time
 }
 
 // indexedBlocks looks q up in the index. The parameter own limits the blocks that have only the patient's own accesses,
@@ -207,6 +212,7 @@ func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Query, own int) (o
 	}
 	slices.Reverse(of.blocks)
 	of.through = time.Unix(index.Through, 0)
+	of.latest = time.Unix(max(a.Cluster.Now().Add(clockSkew).Unix(), index.Closed+1), 0)
 	if index.Filling {
 		of.late = time.Unix(index.Closed+1, 0)
 	}

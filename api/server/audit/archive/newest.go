@@ -64,8 +64,7 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	from, to := w.question.BlockTimeRange()
-	latest := w.now.Add(time.Hour) // allow for clock skew
-	to = earlier(to, latest)
+	to = earlier(to, w.now.Add(clockSkew))
 	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MaxResults)
 	if err != nil {
 		return since, err
@@ -76,7 +75,7 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 		}
 		switch {
 		case indexed.late.IsZero(): // a late block may have postings at any later time
-			to = latest
+			to = indexed.latest
 		case to.Before(indexed.late):
 			if since, err = w.search(ctx, indexed.late, indexed.late, nil); err != nil || !since.IsZero() {
 				return since, err
