@@ -93,12 +93,12 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 		m, err := snapshot.Manifest()
 		h.reading.Store(0)
 		h.manifest, h.err = sealManifest(m.AppendBinary(nil)), err
-		close(h.manifestReady)
 		how := broken
 		if err != nil {
 			how = failed
 		}
-		s.release(h, how)
+		s.release(h, how) // first, so that a pull that completes is the last user and closes the snapshot
+		close(h.manifestReady)
 	})
 	return h, nil
 }
