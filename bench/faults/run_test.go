@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/lab/testenv"
+	"vertebra/storage/record"
 )
 
 // TestShortRun runs clients against three real nodes while the nodes are killed and paused, or their shards are split
@@ -84,6 +85,16 @@ func TestANodeStartsBesideADeadShard(t *testing.T) {
 	control, dead, again := leads(0), leads(1), leads(2)
 	if control == dead || control == again || dead == again {
 		t.Fatalf("the three shards are led by nodes %d, %d and %d", control, dead, again)
+	}
+	// NHS numbers are random, so all of the first patients may be in the shard that dies.
+	survives := func(s *Subject) bool {
+		slot := uint16(record.Subject(s.Number).Slot())
+		return status.Shards[2].Low <= slot && slot <= status.Shards[2].High
+	}
+	for !slices.ContainsFunc(clients.subjects.list(), survives) {
+		if err := clients.CreateSubjects(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 	}
 	l.Nodes[dead].Kill()
 	l.Nodes[again].Kill()

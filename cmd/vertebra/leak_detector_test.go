@@ -28,6 +28,10 @@ const leastHidden = 7
 
 var tenDigits = regexp.MustCompile(`\b\d{10}\b`)
 
+// sampleFraction matches the decimals of a metric's value, where a rounding error such as 0.012345679000000009 looks like
+// an NHS number.
+var sampleFraction = regexp.MustCompile(`(?m)\.\d+(e-\d+)?$`)
+
 // learn collects the identifying values in a URL or body.
 func (i *leakDetector) learn(text string) {
 	if plain, err := url.PathUnescape(text); err == nil {

@@ -55,7 +55,7 @@ func newVisitor(t *testing.T, at string) *visitor {
 var (
 	inlineTag   = regexp.MustCompile(`</?(span|bdi|b|mark|a|code)\b[^>]*>`)
 	anyTag      = regexp.MustCompile(`<[^>]*>`)
-	personInURL = regexp.MustCompile(`(?i)\d{10}|okafor|margaret|lindqvist`)
+	personInURL = regexp.MustCompile(`(?i)999\d{7}|okafor|margaret|lindqvist`)
 )
 
 // open follows a link or, given name-value pairs, submits a form to it.

@@ -399,6 +399,7 @@ func checkNoSecrets(t *testing.T, binary, dir string, nodes []*secureNode) {
 		for _, page := range []string{"/metrics", "/debug/pprof/goroutine?debug=2", "/debug/pprof/cmdline", "/cluster/v1/status", "/admin/v1/mailboxes", "/admin/v1/limits"} {
 			_, shown[page] = get(t, "http://"+n.admin+page)
 		}
+		shown["/metrics"] = sampleFraction.ReplaceAllString(shown["/metrics"], "")
 		for where, text := range shown {
 			for what, secret := range secrets {
 				if strings.Contains(text, secret) {

@@ -69,6 +69,7 @@ func TestSharedCasesStrict(t *testing.T) {
 func checkNoPatientData(t *testing.T, people *leakDetector, node *process, data string, spans *spanCollector) {
 	t.Helper()
 	_, metrics := get(t, "http://"+node.admin+"/metrics")
+	metrics = sampleFraction.ReplaceAllString(metrics, "")
 	_, status := get(t, "http://"+node.admin+adminapi.ClusterPrefix+"status")
 	if _, err := node.stop(); err != nil { // flushes spans and memtables
 		t.Error(err)

@@ -219,12 +219,14 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 		if b.run.Kill && b.result.Killed == "" && done >= b.run.Lines/2 {
 			b.result.Killed = killLeaderOf(ctx, b.lab, submissionService)
 		}
-		inbox, _ := b.asOwner(ctx, try, call.New(http.MethodGet, "/inbox")) // the loop retries
+		// Both requests go to one node, because the killed one may start between them and does not serve at once.
+		node := slices.Index(b.lab.Nodes, b.lab.RunningNode(try))
+		inbox, _ := b.asOwner(ctx, node, call.New(http.MethodGet, "/inbox")) // the loop retries
 		if id := gjson.GetBytes(inbox, "messages.0").Str; id != "" {
 			if b.result.Took = time.Since(began); b.result.Killed == "" {
 				b.result.CPU = cpu() - before
 			}
-			return b.asOwner(ctx, try, call.New(http.MethodGet, "/inbox/"+id))
+			return b.asOwner(ctx, node, call.New(http.MethodGet, "/inbox/"+id))
 		}
 	}
 	return nil, fmt.Errorf("faults: no report has come, and no line was dealt with for %v", submitTimeout)
