@@ -207,3 +207,17 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 		})
 	}
 }
+
+// Services reject requests while the cluster version is too low, so a new node must not report readiness before that.
+func TestServingNodeKnowsTheClusterVersion(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := aloneWithPeople(t, 1, func(*Config) {})
+		began := time.Now()
+		if err := AwaitServing(t.Context(), n); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := n.Directory.Version(), n.config.clusterVersion(); got != want || time.Since(began) > time.Second {
+			t.Errorf("after %v the cluster version is %d, want %d", time.Since(began), got, want)
+		}
+	})
+}

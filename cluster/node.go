@@ -231,6 +231,15 @@ func (n *Node) Ready(ctx context.Context) error {
 	return nil
 }
 
+// AwaitServing waits until a starting node can serve clients: its shards are [Node.Ready], and the cluster version, which
+// enables the services, is known.
+func AwaitServing(ctx context.Context, n *Node) error {
+	if err := n.Ready(ctx); err != nil {
+		return err
+	}
+	return control.AwaitVersions(ctx, n.Control)
+}
+
 // Retire prepares a node for shutdown while it keeps serving requests, and returns when ctx is done. The node gives up
 // its leaderships and read leases, and asks the others not to make it a leader again. The caller must then close it.
 func Retire(ctx context.Context, n *Node) {

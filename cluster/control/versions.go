@@ -1,10 +1,12 @@
 package control
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -16,6 +18,27 @@ var ErrTooOld = errors.New("cluster: this build is older than the cluster")
 
 // Writes reports whether all nodes support a cluster version, so that its features may be used.
 func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >= version }
+
+// versionsTimeout limits the wait in AwaitVersions, because a node may fail before it records its version.
+const versionsTimeout = 5 * time.Second
+
+// AwaitVersions waits until every node has recorded the version that it supports, for versionsTimeout at most. Until
+// then a new cluster has the lowest version, and rejects requests to most services.
+func AwaitVersions(ctx context.Context, g *Control) error {
+	timeout := g.Host.Clock.Base.After(versionsTimeout)
+	for {
+		if state := g.Directory.Load(); state.Stored && state.nodesBefore(shard.VersionFirst) == "" {
+			return nil
+		}
+		select {
+		case <-g.Host.Clock.Base.After(planSoon / 10):
+		case <-timeout:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
 
 // nodesBefore names the nodes that do not support a cluster version.
 func (e *ClusterState) nodesBefore(version int) string {

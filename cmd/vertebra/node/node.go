@@ -96,7 +96,8 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	ports.services.SetBaseURL(s.links(ports.http.Addr()))
 	return &Running{
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
-		Handler: ports.httpServer.Handler, Shards: node.Ready, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
+		Shards:  func(ctx context.Context) error { return cluster.AwaitServing(ctx, node) },
+		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
 			cluster.Retire(ctx, node)
