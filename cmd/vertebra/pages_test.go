@@ -134,6 +134,25 @@ func (v *visitor) runCommands(least int) {
 	}
 }
 
+// TestPagesShowAccesses has a sandbox of its own, because the patient's page lists at most 200 accesses. Every view of
+// the record adds several, and every query of the audit log adds one.
+func TestPagesShowAccesses(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "20")
+	player := fillForPages(t, node)
+	newVisitor(t, node.base()).open("/records/", "q", "9995000008").open("", "ground", "emergency")
+	auditor := player.token(t, "app:auditor")
+	v := newVisitor(t, "http://"+node.admin+"/console/audit")
+	awaitLong(t, "the audit log has the emergency access", func() bool {
+		v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
+		return strings.Contains(v.text, "could not be asked")
+	})
+	v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
+	v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
+	v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
+	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
+}
+
 func TestPagesOfASandbox(t *testing.T) {
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "20")
@@ -207,21 +226,6 @@ func TestPagesOfASandbox(t *testing.T) {
 		if v = find(t, "9995000032").sees(200, "This record is restricted", "hidden whether or not it has entries"); hiddenDetail(v.html) != "" {
 			t.Errorf("a restricted record tells %s", hiddenDetail(v.html))
 		}
-	})
-
-	t.Run("the audit log has the looks", func(t *testing.T) {
-		find(t, "9995000008").open("", "ground", "emergency")
-		auditor := player.token(t, "app:auditor")
-		v := newVisitor(t, "http://"+node.admin+"/console/audit")
-		// Each query is itself audited, and the patient's page below lists at most 200 entries.
-		awaitLong(t, "the audit log has the emergency access", func() bool {
-			v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
-			return strings.Contains(v.text, "could not be asked")
-		})
-		v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
-		v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
-		v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
-		newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
 	})
 
 	t.Run("changes, events and subscribers", func(t *testing.T) {
@@ -302,6 +306,8 @@ func TestPagesOfASandbox(t *testing.T) {
 		v.open("change?verb=maintenance&window=0s").sees(200, "vertebra cluster maintenance off")
 		confirm("maintenance")
 		v.sees(200, "!maintenance window is open")
+		// Dead letters are checked first, because the list can be briefly unavailable during a merge.
+		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 		v.open("change?verb=merge&shard=1&with=1").sees(409, "a merge takes two shards")
 		v.open("change?verb=split&shard=1").sees(200, "the new shard 3", "vertebra cluster split 1 --wait")
 		split := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "1"}
@@ -315,7 +321,6 @@ func TestPagesOfASandbox(t *testing.T) {
 		merge := []string{"seen", v.all(`name="seen" value="([^"]+)"`)[0], "sure", "3"}
 		v.open("", merge...).sees(200, "has accepted your change")
 		v.open("change?verb=merge&shard=3&with=2", merge...).sees(409)
-		v.open("dead-letters").sees(200, "0 dead letters").open("", "id", "1").sees(404, "was not sent again")
 	})
 }
 

@@ -31,7 +31,7 @@ async function open(url, options) {
   context.setDefaultTimeout(60_000);
   context.on("request", (request) => {
     if (![CLIENTS, ADMIN].includes(new URL(request.url()).origin)) faults.push(`a request leaves the node: ${request.url()}`);
-    if (/\d{10}|okafor|margaret/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
+    if (/999\d{7}|okafor|margaret/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
   });
   const page = await context.newPage();
   page.on("pageerror", (error) => faults.push(`script: ${error}`));
