@@ -194,6 +194,8 @@ func TestAClusterGrowsAndANodeLeaves(t *testing.T) {
 	})
 }
 
+// compareAll checks that every shard has at least three replicas, and that they are identical. It repeats a comparison
+// that is incomplete because a shard has no leader or gossip reports a node as down, but never one that finds a difference.
 func compareAll(t testing.TB, n *Node) {
 	t.Helper()
 	until(t, "every replica is heard of", func() bool { // a node not yet seen in gossip would be skipped
@@ -204,19 +206,25 @@ func compareAll(t testing.TB, n *Node) {
 		}
 		return true
 	})
-	shards := map[placement.ShardID]int{}
-	retryUntilLeader(t, func() (unled error) {
+	shards := map[placement.ShardID]control.Comparison{} // the last report of each
+	retryUntilLeader(t, func() (incomplete error) {
 		clear(shards)
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
-			if errors.Is(c.Err, ErrUnavailable) && c.At == 0 { // nothing was compared
-				unled = c.Err
-			} else if c.Err != nil || len(c.Differ) > 0 || len(c.Replicas) < 3 {
-				t.Errorf("shard %d at %d: %v, differ %v, replicas %v", c.Shard, c.At, c.Err, c.Differ, c.Replicas)
+			if len(c.Differ) > 0 {
+				t.Errorf("shard %d at %d: %v", c.Shard, c.At, c.Differ)
 			}
-			shards[c.Shard] = c.Slots
+			if errors.Is(c.Err, ErrUnavailable) && c.At == 0 || errors.Is(c.Err, control.ErrUnreachable) {
+				incomplete = ErrUnavailable
+			}
+			shards[c.Shard] = c
 		})
-		return cmp.Or(err, unled)
+		return cmp.Or(err, incomplete)
 	})
+	for _, c := range shards {
+		if c.Err != nil || len(c.Replicas) < 3 {
+			t.Errorf("shard %d at %d: %v, replicas %v", c.Shard, c.At, c.Err, c.Replicas)
+		}
+	}
 	if len(shards) != len(n.Shards()) {
 		t.Errorf("compared %v", shards)
 	}

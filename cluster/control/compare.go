@@ -29,6 +29,9 @@ type Comparison struct {
 	Err error
 }
 
+// ErrUnreachable means that a replica was not compared because gossip reports its node as down.
+var ErrUnreachable = errors.New("unreachable")
+
 const (
 	// compareSlots is the number of slots per checksum request.
 	compareSlots = 64
@@ -137,7 +140,7 @@ func (g Comparer) compareShard(ctx context.Context, s *shard.Shard, last bool, r
 		}
 		c.Slots = int(high-slots.Low) + 1
 		if c.Err == nil && high == slots.High && len(silent) > 0 {
-			c.Err = fmt.Errorf("%s (unreachable); the other replicas were compared", strings.Join(silent, ", "))
+			c.Err = fmt.Errorf("%s (%w); the other replicas were compared", strings.Join(silent, ", "), ErrUnreachable)
 		}
 		report(c)
 		if c.Err != nil || high == slots.High {
@@ -198,7 +201,7 @@ func (g Comparer) askReplica(ctx context.Context, id placement.ShardID, server p
 				return
 			}
 			if !g.control.Connections.Alive(server) {
-				cancel(errors.New("it became unreachable"))
+				cancel(fmt.Errorf("it became %w", ErrUnreachable))
 			}
 		}
 	}()

@@ -187,6 +187,35 @@ func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 	})
 }
 
+// Peers repeat a node's leave announcement for some seconds. It must not apply to the node's next process.
+func TestRestartedNodeStaysAlive(t *testing.T) {
+	for name, port := range map[string]int{"same address": 3, "new address": 8} {
+		t.Run(name, func(t *testing.T) {
+			for range 20 { // memberlist chooses its peers and delays at random
+				bubble(t, func(t *testing.T) {
+					n := newNetwork()
+					nodes, watchers := three(t, n)
+					if err := nodes[2].Close(); err != nil {
+						t.Fatal(err)
+					}
+					await(t, time.Minute, "n1 knows that n3 has left", func() bool { return liveness(nodes[0], "n3") != Alive })
+					again := testConfig(n, port)
+					again.Node.ID, again.Node.Incarnation = "n3", "inc3"
+					if err := startGossip(t, again).Join(t.Context(), []string{nodes[0].Address()}); err != nil {
+						t.Fatal(err)
+					}
+					await(t, 0, "n1 sees n3 when Join returns", func() bool { return liveness(nodes[0], "n3") == Alive })
+					before := len(watchers[0].of(Lost, "n3"))
+					pass(time.Minute)
+					if lost := watchers[0].of(Lost, "n3")[before:]; len(lost) > 0 {
+						t.Errorf("n1 lost the running node: %+v", lost)
+					}
+				})
+			}
+		})
+	}
+}
+
 func TestJoinTriesAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
