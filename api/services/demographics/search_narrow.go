@@ -116,12 +116,13 @@ func givenFields() nameFields {
 	return nameFields{words: []index.Field{fieldGiven, fieldPastGiven, fieldGivenWord}, sounds: []index.Field{fieldGivenSound, fieldMoreGivenSound}}
 }
 
-// nameNear returns a criterion that covers every name that sounded.fits accepts for one of the given names.
+// nameNear returns a criterion that covers every name that fuzzyName.fits accepts for one of the given names. The
+// criterion is empty if any of them has no word to look up, as with the placeholder "-".
 func nameNear(in nameFields, asked ...fuzzyName) index.Criterion {
 	var same, sounds []string
 	var or []index.Criterion
 	for _, a := range asked {
-		word := withoutSpaces(a.fold)
+		word, before := withoutSpaces(a.fold), len(same)
 		same = append(same, a.nicknames...)
 		for _, w := range []string{word, a.plain} {
 			if w != "" && strings.IndexFunc(w, betweenWords) < 0 {
@@ -133,13 +134,13 @@ func nameNear(in nameFields, asked ...fuzzyName) index.Criterion {
 				same = append(same, "st")
 			}
 		}
+		if len(same) == before {
+			return index.Criterion{}
+		}
 		sounds = append(sounds, a.sounds...)
 		if edits := mistakesIn(len(a.fold)); edits > 0 {
 			or = append(or, index.Criterion{Fields: in.words, Op: index.Near, Values: []string{word}, Edits: edits})
 		}
-	}
-	if len(same) == 0 {
-		return index.Criterion{}
 	}
 	or = append(or, index.Criterion{Fields: in.words, Op: index.Near, Values: same})
 	if len(sounds) > 0 {

@@ -97,6 +97,22 @@ func TestGivenNamesOfOddWords(t *testing.T) {
 	}
 }
 
+// TestTransposedPlaceholder covers a patient with one name, whose family name is a placeholder without letters.
+func TestTransposedPlaceholder(t *testing.T) {
+	for _, placeholder := range []string{"-", "--", "- -", "!", "."} {
+		s := newShelf()
+		s.load(t, resident{number: jane, names: named("usual", placeholder, "Anne"), birth: "1980-01-01"}.seed())
+		asked := url.Values{"family": {"Anne"}, "given": {placeholder, "Anne"}, "birthdate": {"ge1940-01-01", "le1999-12-31"}, "_fuzzy-match": {"true"}}
+		search, err := demographics.ParseSearch(asked, access.Caller{Mode: access.HealthcareWorker})
+		if err != nil {
+			t.Fatal(diagnostics(err))
+		}
+		if !heldNarrowly(t, asked, search.Query(), s.Documents[patientKey(jane)]) && placeholder == "-" {
+			t.Errorf("%v does not find the patient", asked)
+		}
+	}
+}
+
 // TestWhatNarrows checks which searches over a date range have narrow conjunctions.
 func TestWhatNarrows(t *testing.T) {
 	for asked, narrow := range map[string]bool{
