@@ -26,6 +26,7 @@ type page struct {
 	// Contents links to the second-level headings.
 	Contents []web.Link
 	HTML     template.HTML
+	passages []passage
 }
 
 // newMarkdown returns a converter that drops raw HTML. It aligns table cells with attributes, because the content
@@ -74,6 +75,7 @@ func render(files fs.FS, file string) (*page, error) {
 			relink(files, file, source, n, &n.Destination)
 		}
 	}
+	p.passages = passagesOf(urlOf(file), nodes[0], source)
 	var html strings.Builder
 	if err := newMarkdown().Renderer().Render(&html, source, nodes[0]); err != nil {
 		return nil, err

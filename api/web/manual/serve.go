@@ -3,6 +3,7 @@ package manual
 import (
 	"bytes"
 	"embed"
+	"fmt"
 	"io/fs"
 	"net/http"
 	"strings"
@@ -27,11 +28,23 @@ const filePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancesto
 // Layout returns the navigation and other surroundings of a body. current is the URL of the link to highlight.
 type Layout func(r *http.Request, title, current string, body any) web.Page
 
-// pageBody is the data of the template "page".
-type pageBody struct {
-	Page         *page
+// navigation is the list of pages. Section and URL identify the current page, if any.
+type navigation struct {
 	Sections     []section
 	Section, URL string
+}
+
+// pageBody is the data of the template "page".
+type pageBody struct {
+	navigation
+	Page *page
+}
+
+// searchBody is the data of the template "search". If Problem is set, the query was rejected.
+type searchBody struct {
+	navigation
+	results
+	Query, Problem string
 }
 
 type server struct {
@@ -39,14 +52,18 @@ type server struct {
 	layout    Layout
 	templates web.Templates
 	book      func() (*book, error)
+
+	indexOnce sync.Once
+	index     *index
 }
 
 // Mount adds the manual in files, and the API's forms, to mux.
 func Mount(mux *http.ServeMux, files fs.FS, layout Layout) {
 	s := &server{files: files, layout: layout, templates: web.Parse(own)}
 	s.book = sync.OnceValues(func() (*book, error) { return load(files) })
-	mux.HandleFunc("GET "+Path, s.serveManual)
-	mux.HandleFunc("GET "+Path+"/{file...}", s.serveManual)
+	mux.HandleFunc("GET "+Path, s.withBook(s.serveManual))
+	mux.HandleFunc("GET "+Path+"/search", s.withBook(s.serveSearch))
+	mux.HandleFunc("GET "+Path+"/{file...}", s.withBook(s.serveManual))
 	mux.HandleFunc("GET "+APIPath, func(w http.ResponseWriter, r *http.Request) {
 		s.templates.Render(w, http.StatusOK, "api", layout(r, "The API", APIPath, nil))
 	})
@@ -62,20 +79,42 @@ func Serves(r *http.Request) bool {
 	return ours && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// serveManual serves a page, with or without its extension, or another file of the manual.
-func (s *server) serveManual(w http.ResponseWriter, r *http.Request) {
-	b, err := s.book()
-	if err != nil {
-		http.Error(w, "The manual cannot be rendered: "+err.Error(), http.StatusInternalServerError)
-		return
+// withBook returns a handler that passes the rendered manual to serve.
+func (s *server) withBook(serve func(http.ResponseWriter, *http.Request, *book)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		b, err := s.book()
+		if err != nil {
+			http.Error(w, "The manual cannot be rendered: "+err.Error(), http.StatusInternalServerError)
+			return
+		}
+		serve(w, r, b)
 	}
+}
+
+// serveSearch serves the results for the parameter q. The title omits the query, which could be a patient's name that
+// was typed into the wrong field.
+func (s *server) serveSearch(w http.ResponseWriter, r *http.Request, b *book) {
+	s.indexOnce.Do(func() { s.index = newIndex(b) })
+	status, body := http.StatusOK, searchBody{navigation: navigation{Sections: b.sections}}
+	text := strings.TrimSpace(strings.ToValidUTF8(r.URL.Query().Get("q"), " "))
+	if q, ok := s.index.parseQuery(text); ok {
+		body.Query, body.results = text, s.index.search(q)
+	} else {
+		status = http.StatusBadRequest
+		body.Problem = fmt.Sprintf("Use at most %d words and %d characters.", maxTerms, maxQueryLength)
+	}
+	s.templates.Render(w, status, "search", s.layout(r, "Search the manual", Path, body))
+}
+
+// serveManual serves a page, with or without its extension, or another file of the manual.
+func (s *server) serveManual(w http.ResponseWriter, r *http.Request, b *book) {
 	url := urlOf(r.PathValue("file"))
 	p := b.pages[url]
 	if p == nil {
 		s.serveFile(w, r, s.files, r.PathValue("file"))
 		return
 	}
-	body := pageBody{Page: p, Sections: b.sections, Section: p.section(), URL: url}
+	body := pageBody{navigation{Sections: b.sections, Section: p.section(), URL: url}, p}
 	s.templates.Render(w, http.StatusOK, "page", s.layout(r, p.title, Path, body))
 }
 
