@@ -13,6 +13,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -56,6 +57,7 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
 		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
 	}
+	c.TaskWork = mergeMaps(c.TaskWork, map[record.Table]background.Kind{record.AuditIndexes: background.AuditIndex})
 	for i, s := range n.declared {
 		c.Documents = mergeMaps(c.Documents, s.Storage.Documents)
 		for table, timer := range s.Hooks.Timers {
@@ -63,6 +65,11 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 		}
 		for table := range s.Hooks.Tasks {
 			tasks[table] = func(e *Edge) cluster.TimerTask { return clusterTask(e.services[i].Hooks.Tasks[table]) }
+			c.TaskWork[table] = background.Task
+		}
+		maps.Copy(c.TaskWork, s.Hooks.TaskWork)
+		for _, q := range s.Hooks.Queues {
+			c.Queues = append(c.Queues, cluster.Queue(q))
 		}
 		for _, b := range s.Storage.Backfills {
 			c.Backfills = append(c.Backfills, cluster.Backfill{Name: b.Name, Since: b.Since, Table: b.Table, TxnFor: func(rec record.Record) (cluster.BatchTxn, bool) {

@@ -81,6 +81,10 @@ type Config struct {
 	Tasks map[record.Table]TimerTask
 	// TaskKind classifies a record's task. If it is nil or returns an unnamed kind, tasks are classified by table.
 	TaskKind func(record.Key) TaskKind
+	// TaskWork holds the kind of background work of each table whose tasks compute. Other tasks never wait for a core.
+	TaskWork map[record.Table]background.Kind
+	// Queues lists the tables whose entries count as a backlog.
+	Queues []Queue
 	// Outbox delivers events. If nil, events stay queued.
 	Outbox *Outbox
 	// Follow holds the observers of changes to control group tables.
@@ -188,6 +192,7 @@ func (c Config) WithVersion(knows int, limits consensus.Limits) Config {
 func (c Config) jobs() jobs.Config {
 	return jobs.Config{
 		Profiles: c.Profiles, Documents: c.Documents, Backfills: c.Backfills, Timers: c.Timers, Tasks: c.Tasks, TaskKind: c.TaskKind, Outbox: c.Outbox,
+		TaskWork: c.TaskWork, Queues: c.Queues,
 	}
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"runtime"
@@ -17,7 +18,7 @@ import (
 )
 
 var (
-	timersHeld  = flag.Int("timers", 100_000, "how many timers BenchmarkTimers holds")
+	timersHeld  = flag.Int("timers", 100_000, "how many timers BenchmarkTimers holds, and BenchmarkMidnight fires")
 	timersDir   = flag.String("timers-dir", "", "where BenchmarkTimers keeps its node; empty is a folder of the test")
 	benchShards = 2
 )
@@ -139,6 +140,53 @@ func BenchmarkTimers(b *testing.B) {
 	held(b, n)
 	perSecond(b, n, &f)
 	atOnce(b, n, &f)
+}
+
+// BenchmarkMidnight makes many timers due at one instant. It reports the process's CPU time for each, and the latency of
+// the writes and of another table's timers that arrive meanwhile.
+//
+//	go test ./cluster -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
+func BenchmarkMidnight(b *testing.B) {
+	var fired atomic.Int64
+	otherFired := make(chan struct{}, 1)
+	config := testConfig(b.TempDir())
+	config.Shards, config.CacheBytes, config.MemTableBytes = 6, 256<<20, 64<<20
+	config.Timers = map[record.Table]TimerFunc{
+		calls: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+			fired.Add(1)
+			return forget(r, key, now)
+		},
+		alarms: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+			select {
+			case otherFired <- struct{}{}:
+			default:
+			}
+			return forget(r, key, now)
+		},
+	}
+	n := startNode(b, config)
+	defer closeNode(b, n)
+	writeTimers(b, n, calls, *timersHeld, n.Now().Add(time.Hour))
+	began, before := time.Now(), cpuTime()
+	advanced := make(chan error, 1)
+	go func() { advanced <- n.AdvanceClock(b.Context(), time.Hour) }()
+	var writes, others []time.Duration
+	for tick := time.Tick(50 * time.Millisecond); len(writes) == 0 || fired.Load() < int64(*timersHeld); <-tick {
+		sent := time.Now()
+		n.Workers.Scheduler.NoteRequest()
+		setAlarm(b, n, alarmKey(record.Subject(fmt.Sprint("s", len(writes))), ""), "0")
+		writes = append(writes, time.Since(sent))
+		<-otherFired
+		others = append(others, time.Since(sent))
+	}
+	if err := <-advanced; err != nil && !errors.Is(err, ErrTimersLeft) {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(*timersHeld), "cpu-µs/timer")
+	b.ReportMetric(float64(*timersHeld)/time.Since(began).Seconds(), "timers/s")
+	slices.Sort(writes)
+	b.ReportMetric(1000*writes[len(writes)*99/100].Seconds(), "write-p99-ms")
+	b.ReportMetric(1000*slices.Max(others).Seconds(), "other-timer-max-ms")
 }
 
 // alarmBody returns the body of a stored alarm. It is used to detect a directory that is already filled.

@@ -53,6 +53,8 @@ type (
 	Outbox = jobs.Outbox
 	// TaskKind is a class of jobs with its own concurrency limit.
 	TaskKind = jobs.TaskKind
+	// Queue describes a table that holds a queue of work in each slot.
+	Queue = jobs.Queue
 	// TimerFunc is the transaction function that runs when a record's timer fires.
 	TimerFunc = jobs.TimerFunc
 	// TimerTask handles a timer that has external side effects.

@@ -79,6 +79,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	}
 	n.Background.Run(func() { n.Workers.Indexer.Run(n.Background.Ctx) })
 	n.Background.Run(func() { n.CollectLoop(n.Background.Ctx) })
+	n.Background.Run(func() { n.Backlogs.Run(n.Background.Ctx) })
 	n.Background.Run(func() { n.ReindexLoop(n.Background.Ctx) })
 	n.Background.Run(func() { n.SplitLoop(n.Background.Ctx, planned, merged) })
 	n.Background.Run(func() { n.resizeLoop(n.Background.Ctx, split, placed) })

@@ -42,6 +42,10 @@ type Scheduler struct {
 	settled  time.Time // when debts were last paid
 	accounts [kinds]account
 	copies   byteLimiter
+	queues   [kinds]jobQueue
+	// retry calls dispatch at retryAt, for the jobs that wait for time to pass. It is nil until one has done so.
+	retry   *time.Timer
+	retryAt time.Time
 }
 
 // account holds the running totals of one kind of work.
@@ -157,12 +161,19 @@ func (s *Scheduler) timeToPay(kind Kind, total time.Duration) time.Duration {
 	return time.Duration(float64(all) / s.rate)
 }
 
-// settle divides the CPU time that has accrued since its last call equally among the kinds that are in debt. What one
-// kind does not need goes to the others. The caller holds s.mu.
+// settle accounts for the time since its last call. It charges each kind in full for the cores that its jobs occupy, and
+// divides the share equally among the kinds that are in debt. What one kind does not need goes to the others.
+// The caller holds s.mu.
 func (s *Scheduler) settle() {
 	now := time.Now()
-	budget := time.Duration(float64(min(now.Sub(s.settled), time.Hour)) * s.rate)
+	elapsed := min(now.Sub(s.settled), time.Hour)
+	budget := time.Duration(float64(elapsed) * s.rate)
 	s.settled = now
+	if s.Pacing() {
+		for i := range s.accounts {
+			s.accounts[i].charged += elapsed * time.Duration(s.queues[i].computing)
+		}
+	}
 	for {
 		debtors := 0
 		for i := range s.accounts {

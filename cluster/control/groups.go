@@ -26,6 +26,14 @@ type groupsResponse struct {
 	Notices []placement.Problem `json:"notices,omitempty"`
 	// Claims holds all shards' slots if there has been a split or merge.
 	Claims []shard.Claim `json:"claims,omitempty"`
+	// Backlogs lists the work that waits on the shards that the node leads. Earlier releases omit and ignore it.
+	Backlogs []placement.Backlog `json:"backlogs,omitempty"`
+}
+
+// nodeReports holds the parts of all nodes' reports that only the status shows.
+type nodeReports struct {
+	notices  []placement.Problem
+	backlogs []placement.Backlog
 }
 
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
@@ -34,6 +42,7 @@ func (g *Control) groups() (says groupsResponse) {
 	self, _ := placement.ParseServer(g.Host.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
 	says.Notices = g.config.Notices()
+	says.Backlogs = g.Jobs.Backlogs.Report()
 	for _, s := range g.Table.Shards() {
 		r := s.Local.Load()
 		if r == nil || r.Group() == nil {
@@ -83,8 +92,8 @@ func (g *Control) groups() (says groupsResponse) {
 }
 
 // gatherGroups collects reports from all live nodes. It returns the groups, the settings with write origins filled in,
-// and the nodes' problems. It sets Down on each element of nodes that does not respond.
-func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]placement.Group, placement.Settings, []placement.Problem) {
+// and the nodes' problems and backlogs. It sets Down on each element of nodes that does not respond.
+func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]placement.Group, placement.Settings, nodeReports) {
 	says := make([]groupsResponse, len(nodes))
 	var asking sync.WaitGroup
 	for i, of := range nodes {
@@ -109,14 +118,15 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}
-	var notices []placement.Problem
+	var reports nodeReports
 	for i, said := range says {
 		g.Table.ApplyClaims(said.Claims...)
 		for _, notice := range said.Notices {
 			notice.Node = nodes[i].ID
 			notice.Text = fmt.Sprintf("%s (%s): %s", nodes[i].ID, nodes[i].DataCentre, notice.Text)
-			notices = append(notices, notice)
+			reports.notices = append(reports.notices, notice)
 		}
+		reports.backlogs = append(reports.backlogs, said.Backlogs...)
 		for _, g := range said.Leads {
 			if has, known := byShard[g.Shard]; !known || has.Index < g.Index {
 				byShard[g.Shard] = g // if two nodes claim to lead, the newer configuration wins
@@ -135,5 +145,5 @@ func (g *Control) gatherGroups(ctx context.Context, nodes []placement.Node) ([]p
 		g.Holding = holding[id]
 		groups = append(groups, g)
 	}
-	return groups, settings, notices
+	return groups, settings, reports
 }

@@ -34,10 +34,11 @@ type Operator struct{ control *Control }
 // Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
 func (g Operator) Status(ctx context.Context) (placement.Status, error) {
 	nodes := g.control.nodes()
-	groups, settings, notices := g.control.gatherGroups(ctx, nodes)
+	groups, settings, reports := g.control.gatherGroups(ctx, nodes)
 	s := placement.Describe(g.control.Directory.Load().Placement, nodes, groups, settings, g.control.Now())
 	s.From = g.control.identity.Node
-	s.AddProblems(notices...)
+	s.AddProblems(reports.notices...)
+	s.AddBacklogs(reports.backlogs...)
 	if gossip := g.control.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
 		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.control.Directory.Load().ancestors)

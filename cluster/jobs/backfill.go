@@ -63,7 +63,10 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 		return nil
 	}
 	for walk.next <= high {
-		if err := j.backfillSome(ctx, b, walk, high); err != nil {
+		err := j.Replica.Host.Workers.Scheduler.Run(ctx, background.Backfill, func(ctx context.Context) error {
+			return j.backfillSome(ctx, b, walk, high)
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -89,6 +92,7 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgr
 		for _, answer := range j.all.UpdateAll(ctx, some) {
 			err = errors.Join(err, answer.Err)
 		}
+		err = errors.Join(err, background.Yield(ctx))
 		asks, walk.owed = asks[len(some):], walk.owed+len(some)
 	}
 	if !j.Replica.Established() {
@@ -98,6 +102,7 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgr
 		return err
 	}
 	walk.next = next
+	defer background.Waiting(ctx).Done()
 	return j.Replica.Host.Workers.Scheduler.WaitBytes(ctx, background.Backfill, looked*lookedBytes, background.NoLimit)
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage"
@@ -18,6 +19,7 @@ type jobs struct {
 	pending pendingWork
 	timers  timers
 	outbox  outbox
+	queues  queueState
 	// whole and made cache true results of HasAllTerms and IsReindexed.
 	whole, made atomic.Bool
 	// reindexing and backfills are owned by ReindexLoop. reindexing is nil until reindexing starts.
@@ -51,6 +53,8 @@ type Supervisor struct {
 	config Config
 	timers timerMetrics
 	Outbox outboxMetrics
+	// Backlogs measures the work that waits on the shards that this node leads.
+	Backlogs *Backlogs
 }
 
 // Config configures the jobs. Its fields are documented in cluster.Config.
@@ -61,18 +65,23 @@ type Config struct {
 	Timers    map[record.Table]TimerFunc
 	Tasks     map[record.Table]TimerTask
 	TaskKind  func(record.Key) TaskKind
+	TaskWork  map[record.Table]background.Kind
+	Queues    []Queue
 	Outbox    *Outbox
 }
 
 // New creates the job manager for a node.
 func New(table *shard.Table, host *shard.Host, config Config) Supervisor {
-	return Supervisor{Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics()}
+	return Supervisor{
+		Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics(),
+		Backlogs: newBacklogs(table, host, config),
+	}
 }
 
 // Begin creates the jobs for a replica that is being opened.
 func (a *Supervisor) Begin(r *shard.Replica) shard.Jobs {
 	j := &jobs{Replica: r, all: a, backfills: map[string]*backfillProgress{}, absorbing: make(chan struct{}, 1)}
-	j.timers.nudged, j.timers.low = make(chan struct{}, 1), never
+	j.timers.nudged, j.timers.written.low = make(chan struct{}, 1), never
 	j.outbox.nudged = make(chan struct{}, 1)
 	return j
 }
@@ -100,7 +109,16 @@ func (j *jobs) Wake() {
 }
 
 func (j *jobs) OnApplied(entries []storage.Entry, results [][]record.Result) {
-	j.pending.add(work{entries[len(entries)-1].Index, dueOf(entries, results), hasEvents(entries)})
+	written, now := writtenTimers{low: never}, j.Replica.Clock.Now().UnixMicro()
+	for i, entry := range entries {
+		for k := range entry.Commands {
+			if results[i][k].Conflict == nil && results[i][k].Replay == nil {
+				written.addMutation(&entry.Commands[k].Mutation, now)
+				j.noteQueueChanges(entry.Index, &entry.Commands[k].Mutation)
+			}
+		}
+	}
+	j.pending.add(work{entries[len(entries)-1].Index, written, hasEvents(entries)})
 }
 
 func (j *jobs) OnVisible(visible uint64) {
@@ -108,7 +126,7 @@ func (j *jobs) OnVisible(visible uint64) {
 	if !any {
 		return
 	}
-	j.timers.notice(seen.due)
+	j.timers.notice(seen.timers)
 	if seen.events {
 		j.outbox.wake()
 	}
@@ -126,7 +144,7 @@ type pendingWork struct {
 // work summarises the entries applied up to an index. The zero value means none.
 type work struct {
 	index  uint64
-	due    int64 // earliest due time written, or never
+	timers writtenTimers
 	events bool
 }
 
@@ -135,11 +153,12 @@ func (w *work) join(also work) {
 		*w = also
 		return
 	}
-	*w = work{also.index, min(w.due, also.due), w.events || also.events}
+	w.index, w.events = also.index, w.events || also.events
+	w.timers.join(also.timers)
 }
 
 func (p *pendingWork) add(more work) {
-	if more.due == never && !more.events {
+	if more.timers.empty() && !more.events {
 		return
 	}
 	p.mu.Lock()

@@ -14,7 +14,7 @@ type jobsCollector struct{ all *Supervisor }
 
 func (c jobsCollector) collectors() []prometheus.Collector {
 	o := &c.all.Outbox
-	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures, c.all.timers.failed, c.all.timers.lateness}
+	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures, c.all.timers.failed, c.all.timers.lateness, c.all.Backlogs}
 }
 
 // Describe implements prometheus.Collector.

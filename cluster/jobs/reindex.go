@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -252,10 +253,13 @@ func (j *jobs) Reindex(ctx context.Context) error {
 			to.since = walk.since
 		}
 		for low = max(low, walk.next[table]); low <= high; low = walk.next[table] {
-			some, err := j.scanOutdated(ctx, table, to, low, high)
-			if err == nil {
-				err = j.reindexAll(ctx, to, some.lacking)
-			}
+			var some scanResult
+			err := j.Replica.Host.Workers.Scheduler.Run(ctx, background.Backfill, func(ctx context.Context) (err error) {
+				if some, err = j.scanOutdated(ctx, table, to, low, high); err != nil {
+					return err
+				}
+				return j.reindexAll(ctx, to, some.lacking)
+			})
 			if !j.Replica.Established() {
 				return errors.Join(errLeaderChanged, err)
 			}
@@ -337,7 +341,7 @@ func (j *jobs) walk(ctx context.Context, table record.Table, low, high record.Sl
 		}
 		next = slot
 		visited++
-		if err := visit(view, found); err != nil {
+		if err := cmp.Or(visit(view, found), background.Yield(ctx)); err != nil {
 			return visited, next, err
 		}
 	}
@@ -382,6 +386,9 @@ func (to reindexSpec) postings(document index.Document, has []record.Posting) (p
 // reindexAll gives records the postings that they lack.
 func (j *jobs) reindexAll(ctx context.Context, to reindexSpec, keys []record.Key) error {
 	for some := range slices.Chunk(keys, reindexAtOnce) {
+		if err := background.Yield(ctx); err != nil {
+			return err
+		}
 		asks := make([]shard.BatchTxn, len(some))
 		for i, key := range some {
 			asks[i] = shard.BatchTxn{Subject: key.Subject, Rule: to.rule(key)}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -38,11 +37,14 @@ var (
 )
 
 const (
-	// timerBatch is the number of timers per pass, and timerWorkers is how many run concurrently. timerScanLimit limits the
-	// postings scanned per pass, which include stale ones that await collection.
-	timerBatch     = 1024
-	timerWorkers   = 256
-	timerScanLimit = 8192
+	// timerBatch is the number of a table's transactions that a shard starts together.
+	timerBatch = 256
+	// timerScanLimit limits the postings that one scan passes. A posting whose record must be read, if only to find that
+	// the posting is stale, counts lookupCost times.
+	timerScanLimit, lookupCost = 1 << 16, 16
+	// A timer is backdated if it is written more than backdatedBy microseconds after its due time. Up to maxBackdated are
+	// reported to the loop individually, because rewinding the scan to them would repeat everything due since.
+	backdatedBy, maxBackdated = 1_000_000, 1024
 	// timerTimeout is the timeout for a timer's transaction, so that a blocked one does not delay later timers.
 	timerTimeout = 2 * time.Second
 	// TimerSleep is the loop's maximum sleep, in case the system clock is changed.
@@ -51,7 +53,8 @@ const (
 	timerAgain = 100 * time.Millisecond
 	// jobTime is the timeout for a Job.
 	jobTime = 30 * time.Second
-	// DefaultMaxJobs is the default limit on concurrent jobs per kind and shard.
+	// DefaultMaxJobs is the default limit on concurrent jobs per kind and shard. The scheduler also limits the
+	// jobs that compute, for the whole node.
 	DefaultMaxJobs = 64
 )
 
@@ -65,8 +68,10 @@ type timers struct {
 	fired atomic.Uint64
 
 	mu sync.Mutex
-	// low is the earliest due time written since the loop last checked.
-	low int64
+	// written describes the timers written since the loop last checked.
+	written writtenTimers
+	// backlogs is the state of the lanes that had work after the loop's last pass. The slice is never modified.
+	backlogs []laneBacklog
 	// until is the loop's wake-up time. Later timers need not wake it.
 	until int64
 	// drains holds the callers waiting for all timers up to some time.
@@ -83,32 +88,55 @@ func (t *timers) wake() {
 	}
 }
 
-// notice records the earliest due time of newly visible writes, and wakes the loop if necessary.
-func (t *timers) notice(due int64) {
-	if due == never {
+// writtenTimers summarises the timers that some log entries wrote.
+type writtenTimers struct {
+	backdated []timer
+	low       int64 // the earliest due time of the others, or never
+}
+
+func (w *writtenTimers) empty() bool { return w.low == never && len(w.backdated) == 0 }
+
+func (w *writtenTimers) add(t timer, backdated bool) {
+	if backdated && len(w.backdated) < maxBackdated {
+		w.backdated = append(w.backdated, t)
+	} else {
+		w.low = min(w.low, t.due)
+	}
+}
+
+func (w *writtenTimers) join(other writtenTimers) {
+	w.low = min(w.low, other.low)
+	for _, t := range other.backdated {
+		w.add(t, true)
+	}
+}
+
+// notice records newly visible timers, and wakes the loop if necessary.
+func (t *timers) notice(written writtenTimers) {
+	if written.empty() {
 		return
 	}
 	t.mu.Lock()
-	t.low = min(t.low, due)
-	wake := due < t.until
+	t.written.join(written)
+	wake := written.low < t.until || len(written.backdated) > 0
 	t.mu.Unlock()
 	if wake {
 		t.wake()
 	}
 }
 
-// noticed returns the earliest due time written since the last call.
-func (t *timers) noticed() (low int64) {
+// noticed returns the timers written since the last call.
+func (t *timers) noticed() (written writtenTimers) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	low, t.low = t.low, never
-	return low
+	written, t.written = t.written, writtenTimers{low: never}
+	return written
 }
 
 // sleep blocks until the given cluster time, an earlier timer or a wake-up.
 func (t *timers) sleep(ctx context.Context, clock *shard.ClusterClock, until int64) {
 	t.mu.Lock()
-	early := t.low < until
+	early := t.written.low < until || len(t.written.backdated) > 0
 	t.until = until
 	t.mu.Unlock()
 	if early {
@@ -144,25 +172,16 @@ func (j *jobs) timerLoop() {
 	j.timers.drains.Release(j.timers.drains.Pending(), shard.ErrNotLeader)
 }
 
-// dueOf returns the earliest due time that the entries wrote, or never.
-func dueOf(entries []storage.Entry, results [][]record.Result) int64 {
-	earliest := int64(never)
-	for i := range entries {
-		for j := range entries[i].Commands {
-			if results[i][j].Conflict == nil && results[i][j].Replay == nil {
-				earliest = min(earliest, dueOfMutation(&entries[i].Commands[j].Mutation))
+// addMutation adds the timers of a mutation that was applied at the given time.
+func (w *writtenTimers) addMutation(m *record.Mutation, now int64) {
+	for i := range m.Writes {
+		write := &m.Writes[i]
+		for _, p := range write.Postings {
+			if due, ok := p.Due(); ok && write.Version != 0 {
+				w.add(timer{due, write.Key}, due < now-backdatedBy)
 			}
 		}
 	}
-	return earliest
-}
-
-func dueOfMutation(m *record.Mutation) int64 {
-	earliest := int64(never)
-	for i := range m.Writes {
-		earliest = min(earliest, dueOfWrite(&m.Writes[i]))
-	}
-	return earliest
 }
 
 func dueOfWrite(w *record.Write) int64 {

@@ -4,18 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strconv"
+	"fmt"
+	"slices"
 	"sync"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
-
-// errJobBegun means that the timer's job has started and will report its result later.
-var errJobBegun = errors.New("cluster: the timer's job has begun")
-
-// errJobsBusy means that the shard has reached its limit of concurrent jobs of the kind.
-var errJobsBusy = errors.New("cluster: too many jobs at once")
 
 // ErrLater is returned by a TimerTask to be called again shortly. It does not count as a failure.
 var ErrLater = errors.New("cluster: the task is not to be begun yet")
@@ -27,41 +22,6 @@ type TaskKind struct {
 	MaxConcurrent int
 }
 
-// kind returns the class of a record's task. By default each table is a class.
-func (j *jobs) kind(key record.Key) TaskKind {
-	if j.all.config.TaskKind != nil && key.Table != record.OutboxTargets {
-		if kind := j.all.config.TaskKind(key); kind.Name != "" {
-			return TaskKind{kind.Name, cmp.Or(kind.MaxConcurrent, DefaultMaxJobs)}
-		}
-	}
-	return TaskKind{strconv.Itoa(int(key.Table)), DefaultMaxJobs}
-}
-
-// jobLimiter counts a shard's running jobs. The zero value is ready to use.
-type jobLimiter struct {
-	mu    sync.Mutex
-	taken map[string]int // by TaskKind.Name
-}
-
-func (p *jobLimiter) take(k TaskKind) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.taken[k.Name] >= k.MaxConcurrent {
-		return false
-	}
-	if p.taken == nil {
-		p.taken = map[string]int{}
-	}
-	p.taken[k.Name]++
-	return true
-}
-
-func (p *jobLimiter) leave(k TaskKind) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.taken[k.Name]--
-}
-
 // task returns the table's TimerTask, or nil.
 func (j *jobs) task(table record.Table) TimerTask {
 	if table == record.OutboxTargets && j.all.config.Outbox != nil {
@@ -70,28 +30,54 @@ func (j *jobs) task(table record.Table) TimerTask {
 	return j.all.config.Tasks[table]
 }
 
-// begin prepares a job and starts it in the background.
-func (t *timerRun) begin(ctx context.Context, of timer, task TimerTask) error {
-	kind := t.jobs.kind(of.key)
-	if !t.places.take(kind) {
-		return errJobsBusy
-	}
-	job, err := t.prepare(ctx, of, task)
-	if err != nil {
-		t.places.leave(kind)
-		if errors.Is(err, errTimerObsolete) {
-			return nil
+// spawn calls run in the background, and passes its results to the loop.
+func (t *timerRun) spawn(run func() []timerResult) {
+	t.jobs.Replica.Host.Background.Run(func() { // fails only if the node is closing, which ends the loop too
+		select {
+		case t.done <- run():
+			t.jobs.timers.wake()
+		case <-t.ended:
 		}
-		return err
+	})
+}
+
+// runTransactions runs timers that have no job. Those of one subject run sequentially, in order of due time.
+func (t *timerRun) runTransactions(ctx context.Context, kind background.Kind, batch []timer) []timerResult {
+	slices.SortStableFunc(batch, func(a, b timer) int { return cmp.Compare(a.due, b.due) })
+	results, bySubject := make([]timerResult, len(batch)), map[record.Subject][]int{}
+	for i, each := range batch {
+		bySubject[each.key.Subject] = append(bySubject[each.key.Subject], i)
 	}
-	if !t.jobs.Replica.Host.Background.Run(func() { t.do(of, job); t.places.leave(kind) }) {
-		t.places.leave(kind)
-		return shard.ErrClosed
+	var running sync.WaitGroup
+	for first, each := range batch {
+		indexes := bySubject[each.key.Subject]
+		if indexes[0] != first {
+			continue
+		}
+		running.Go(func() {
+			for _, i := range indexes {
+				results[i] = timerResult{batch[i], t.runTransaction(ctx, kind, batch[i])}
+			}
+		})
 	}
-	return errJobBegun
+	running.Wait()
+	return results
+}
+
+// runTransaction waits for the scheduler, and then runs a timer unless its record is no longer due.
+func (t *timerRun) runTransaction(ctx context.Context, kind background.Kind, of timer) error {
+	rule := t.jobs.all.config.Timers[of.key.Table]
+	if rule == nil {
+		return fmt.Errorf("%w %d", errNoTimerRule, of.key.Table)
+	}
+	return t.jobs.Replica.Host.Workers.Scheduler.Run(ctx, kind, func(ctx context.Context) error {
+		return t.jobs.commitTimer(ctx, of, rule)
+	})
 }
 
 func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, error) {
+	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
+	defer cancel()
 	view, err := t.jobs.Replica.View(ctx)
 	if err != nil {
 		return nil, err
@@ -103,19 +89,26 @@ func (t *timerRun) prepare(ctx context.Context, of timer, task TimerTask) (Job, 
 	return task(view, of.key, t.jobs.Replica.Clock.Now())
 }
 
-// do runs a job and commits its result.
-func (t *timerRun) do(of timer, job Job) {
-	ctx, cancel := context.WithTimeout(t.jobs.Replica.Ctx, jobTime)
+// runJob waits for the scheduler, and then prepares a timer's job, runs it and commits its result. A job that has been
+// prepared outlives ctx.
+func (t *timerRun) runJob(ctx context.Context, kind background.Kind, of timer) error {
+	metered, err := t.jobs.Replica.Host.Workers.Scheduler.Begin(ctx, kind)
+	if err != nil {
+		return err
+	}
+	defer metered.End()
+	job, err := t.prepare(ctx, of, t.jobs.task(of.key.Table))
+	if errors.Is(err, errTimerObsolete) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	ctx = metered.Context(t.jobs.Replica.Ctx)
+	limited, cancel := context.WithTimeout(ctx, jobTime)
 	defer cancel()
-	err := errNoRule
-	if rule := job(ctx); rule != nil {
-		deciding, cancel := context.WithTimeout(t.jobs.Replica.Ctx, timerTimeout)
-		defer cancel()
-		err = t.jobs.commitTimer(deciding, of, rule)
+	rule := job(limited)
+	if rule == nil {
+		return errNoRule
 	}
-	select {
-	case t.done <- jobDone{of, err}:
-		t.jobs.timers.wake()
-	case <-t.ended:
-	}
+	return t.jobs.commitTimer(ctx, of, rule)
 }

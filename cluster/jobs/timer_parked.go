@@ -68,7 +68,10 @@ func (p *parkedTimers) take(t timer, now int64) bool {
 // or never.
 func (p *parkedTimers) behind(key record.Key) int64 {
 	if parked, known := p.by[key]; known && parked.until == never && parked.meanwhile != never {
-		return min(parked.due, parked.meanwhile)
+		if parked.seenAgain {
+			return min(parked.due, parked.meanwhile)
+		}
+		return parked.meanwhile
 	}
 	return never
 }
@@ -101,7 +104,7 @@ func (p *parkedTimers) rest(t timer, now, long int64) {
 // park schedules the retry of a failed timer.
 func (p *parkedTimers) park(t timer, now int64) {
 	tries := p.by[t.key].tries + 1
-	if _, known := p.by[t.key]; !known && len(p.by) >= parkedLimit {
+	if p.free(t); tries == 1 && len(p.by) >= parkedLimit {
 		p.passed, p.passedAt = min(p.passed, t.due), min(p.passedAt, now+maxTimerBackoff)
 		p.next = min(p.next, p.passedAt)
 		return

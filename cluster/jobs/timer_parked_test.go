@@ -82,6 +82,7 @@ func TestTimersSeenDuringAJob(t *testing.T) {
 	}{
 		{"none", nil, never, 0},
 		{"the job's own", []int64{due, due}, never, 1},
+		{"a later one", []int64{60}, 60, 0},
 		{"an earlier one", []int64{40}, 40, 0},
 		{"the job's own and a later one", []int64{due, 60}, due, 0},
 	} {

@@ -3,11 +3,11 @@ package jobs
 import (
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"strconv"
-	"sync"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -23,26 +23,27 @@ func (t timer) posting() record.Posting {
 	return record.Posting{Field: record.FieldDue, Value: record.DueValue(t.due)}
 }
 
-// timerRun runs a shard's timers for one term of leadership. It is owned by the loop's goroutine, and jobs report to it
-// through done.
+// timerRun runs a shard's timers for one term of leadership. It is owned by the loop's goroutine, which only finds timers
+// and never waits for one. They run in other goroutines, which report through done.
 //
-// Each pass scans the visible state for due timers and fires them. The postings of fired timers remain until garbage
-// collection, so the scan resumes from a cursor. Restarting it each time would take quadratic time when many timers are
-// due at once.
+// Each pass scans the visible state for due timers, and adds each to the lane of its class. The postings of fired timers
+// remain until garbage collection, so the scan resumes from a cursor. Restarting it each time would take quadratic time
+// when many timers are due at once. The scan skips the timers of a full lane, which catches up at its own pace. A backlog
+// therefore takes no memory and delays no other class.
 type timerRun struct {
 	jobs *jobs
 	term uint64
-	// at is the scan cursor. All earlier timers are done, parked or skipped.
-	at storage.Posting
+	// Every timer before cursor is done, parked, or after the cursor of a lane that is behind.
+	cursor timerCursor
 	// next is the due time of the first posting after the cursor.
 	next   int64
+	lanes  []*lane
 	parked parkedTimers
-	places jobLimiter
-	done   chan jobDone  // a job counts as running until it has sent its result
-	ended  chan struct{} // closed when the loop exits
+	done   chan []timerResult // a timer counts as running until the loop has received its result
+	ended  chan struct{}      // closed when the loop exits
 }
 
-type jobDone struct {
+type timerResult struct {
 	timer timer
 	err   error
 }
@@ -50,7 +51,7 @@ type jobDone struct {
 func newTimerRun(j *jobs, term uint64) *timerRun {
 	return &timerRun{
 		jobs: j, term: term, parked: newParkedTimers(),
-		done: make(chan jobDone, DefaultMaxJobs), ended: make(chan struct{}),
+		done: make(chan []timerResult, DefaultMaxJobs), ended: make(chan struct{}),
 	}
 }
 
@@ -60,179 +61,205 @@ func (t *timerRun) loop(ctx context.Context) {
 	defer end()
 	defer close(t.ended)
 	j := t.jobs
+	defer j.timers.setBacklogs(nil)
+	j.timers.noticed() // the first scan finds these, in order
 	generation := j.claim().Generation
 	for ctx.Err() == nil {
 		if term, _, leading := j.Replica.Tenure(); !leading || term != t.term || j.claim().Generation != generation || j.isFrozen() {
 			return
 		}
-		t.collectJobs()
+		t.collect(ctx)
 		drains := j.timers.drains.Pending() // before the scan, so that it sees their writes
-		now := j.Replica.Clock.Now()
-		batch, more, err := t.find(ctx, now)
-		if err != nil {
+		now := j.Replica.Clock.Now().UnixMicro()
+		if err := t.find(ctx, now); err != nil {
 			j.Replica.Host.Log.Warn("timer run failed; will retry", "shard", j.Replica.ID, "error", err)
 			select {
-			case <-t.jobs.Replica.Clock.Base.After(timerAgain):
+			case <-j.Replica.Clock.Base.After(timerAgain):
 			case <-ctx.Done():
 			}
 			continue
 		}
-		earliest := t.parked.earliest()
-		for _, each := range batch {
-			earliest = min(earliest, each.due)
-		}
-		t.jobs.timers.overdue.Store(max(0, now.UnixMicro()-earliest))
-		if len(batch) > 0 {
-			t.fire(ctx, batch)
+		t.start(ctx)
+		j.timers.overdue.Store(max(0, now-t.parked.earliest()))
+		j.timers.setBacklogs(t.backlogs())
+		if t.next <= now || slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.behind && !l.full() }) {
 			continue
 		}
-		if !more {
-			// Release the drains, unless a timer is likely to succeed on retry, as after a conflict.
-			if !t.parked.fresh(now.UnixMicro()) {
-				j.timers.drains.ReleaseUpTo(drains, now.UnixMicro())
-			}
-			j.timers.sleep(ctx, j.Replica.Clock, min(t.next, t.parked.next))
+		if len(drains) > 0 && t.drained(now) {
+			j.timers.drains.ReleaseUpTo(drains, now)
 		}
+		j.timers.sleep(ctx, j.Replica.Clock, min(t.next, t.parked.next))
 	}
 }
 
-// find returns the next batch of due timers and retries, and whether there may be more.
-func (t *timerRun) find(ctx context.Context, now time.Time) (batch []timer, more bool, err error) {
-	due := now.UnixMicro()
-	t.goBackTo(t.jobs.timers.noticed())
-	t.goBackTo(t.parked.forgotten(due))
+// drained reports whether the only due timers left are slow jobs and those that keep failing.
+func (t *timerRun) drained(now int64) bool {
+	return !t.parked.fresh(now) && !slices.ContainsFunc(t.lanes, func(l *lane) bool {
+		return l.behind || len(l.ready) > 0 || !l.hasJobs && l.running > 0
+	})
+}
+
+// find adds retries and due timers to their lanes.
+func (t *timerRun) find(ctx context.Context, now int64) (err error) {
+	written := t.jobs.timers.noticed()
+	defer func() {
+		if err != nil {
+			t.jobs.timers.notice(written) // for the next pass
+		}
+	}()
+	t.goBackTo(written.low)
+	t.goBackTo(t.parked.forgotten(now))
 	view, _, err := t.jobs.Replica.StateView(ctx)
 	if err != nil {
-		return nil, false, err
+		return err
 	}
 	defer view.Close()
-	if batch, more, err = t.walk(view, due); err != nil {
-		return nil, false, err
+	for _, retry := range t.parked.ready(now, parkedLimit) {
+		t.laneOf(retry.key).retrying--
+		t.enqueue(retry, now)
 	}
-	return append(t.parked.ready(due, timerBatch), batch...), more, nil
-}
-
-// walk scans from the cursor up to the first timer that is not due.
-func (t *timerRun) walk(view *storage.View, now int64) (batch []timer, more bool, err error) {
-	looked := 0
-	for p, err := range view.PostingsFrom(record.FieldDue, t.at, nil) {
-		if err != nil {
-			return nil, false, err
+	for _, each := range written.backdated {
+		l := t.laneOf(each.key)
+		cursor := t.cursor
+		if l.behind {
+			cursor = l.cursor
 		}
-		due, ok := record.Posting{Field: record.FieldDue, Value: p.Value}.Due()
-		if ok && due > now {
-			t.next = due
-			return batch, false, nil
-		}
-		if looked++; looked > timerScanLimit || len(batch) >= timerBatch {
-			return batch, true, nil
-		}
-		found := timer{due: due, key: p.Key}
-		_, carried, err := view.HasPosting(found.key, found.posting())
-		if err != nil {
-			return nil, false, err
-		}
-		t.at = storage.Posting{Value: found.posting().Value, Key: p.Key}
-		if ok && carried && t.parked.take(found, now) {
-			batch = append(batch, found)
-		}
-	}
-	t.next = never
-	return batch, false, nil
-}
-
-// goBackTo rewinds the cursor to a due time if it has passed that time.
-func (t *timerRun) goBackTo(due int64) {
-	if at, ok := (record.Posting{Field: record.FieldDue, Value: t.at.Value}).Due(); ok && due <= at {
-		t.at = storage.Posting{Value: record.DueValue(due)}
-	}
-}
-
-// fire runs a batch of timers. Those of one subject run sequentially, in order of due time.
-func (t *timerRun) fire(ctx context.Context, batch []timer) {
-	lines := map[record.Subject][]timer{}
-	var order []record.Subject
-	for _, each := range batch {
-		if _, known := lines[each.key.Subject]; !known {
-			order = append(order, each.key.Subject)
-		}
-		lines[each.key.Subject] = append(lines[each.key.Subject], each)
-	}
-	results := make(chan jobDone, len(batch))
-	workers := make(chan struct{}, timerWorkers)
-	var firing sync.WaitGroup
-	for _, subject := range order {
-		workers <- struct{}{}
-		firing.Go(func() {
-			defer func() { <-workers }()
-			for _, each := range lines[subject] {
-				results <- jobDone{each, t.fireOne(ctx, each)}
+		switch {
+		case !cursor.reached(each.due): // the scan will find it
+		case each.due > now || len(l.ready) >= maxBackdated:
+			t.goBackTo(each.due)
+		default:
+			if err := t.offer(view, each, now); err != nil {
+				return err
 			}
-		})
+		}
 	}
-	firing.Wait()
-	close(results)
-	t.take(ctx, results)
+	for _, l := range t.lanes {
+		if l.behind && !l.full() {
+			if err := t.catchUp(view, l, now); err != nil {
+				return err
+			}
+		}
+	}
+	t.next, err = t.cursor.advance(view, now, timerScanLimit, func(found timer) (int, error) {
+		l := t.laneOf(found.key)
+		if !l.behind && l.full() {
+			l.behind, l.cursor = true, t.cursor
+		}
+		if l.behind {
+			return 1, nil
+		}
+		return lookupCost, t.offer(view, found, now)
+	})
+	return err
 }
 
-// take records the results of timers.
-func (t *timerRun) take(ctx context.Context, results <-chan jobDone) {
-	failed, first := 0, jobDone{}
-	for each := range results {
+// catchUp fills a lane that is behind from its own cursor.
+func (t *timerRun) catchUp(view *storage.View, l *lane, now int64) error {
+	next, err := l.cursor.advance(view, now, timerScanLimit, func(found timer) (int, error) {
+		if t.laneOf(found.key) != l {
+			return 1, nil
+		}
+		if err := t.offer(view, found, now); err != nil || l.full() {
+			return timerScanLimit, err
+		}
+		return lookupCost, nil
+	})
+	if err == nil && next > now {
+		l.behind = false
+		t.cursor.rewind(next) // has an effect only if the clock was set back
+	}
+	return err
+}
+
+// offer adds a timer to its lane, unless its posting is stale or its record is parked.
+func (t *timerRun) offer(view *storage.View, found timer, now int64) error {
+	_, carried, err := view.HasPosting(found.key, found.posting())
+	if err == nil && carried && t.parked.take(found, now) {
+		t.enqueue(found, now)
+	}
+	return err
+}
+
+func (t *timerRun) enqueue(found timer, now int64) {
+	t.parked.keep(found, now)
+	l := t.laneOf(found.key)
+	l.ready = append(l.ready, found)
+}
+
+// goBackTo rewinds the cursors that have passed a due time.
+func (t *timerRun) goBackTo(due int64) {
+	t.cursor.rewind(due)
+	for _, l := range t.lanes {
+		l.cursor.rewind(due)
+	}
+}
+
+// start starts as many ready timers as their lanes allow. The transactions of all tables run together, so that those of
+// a subject keep their order. Only a table with a whole batch runs apart, where it cannot delay the others.
+func (t *timerRun) start(ctx context.Context) {
+	var together []timer
+	for _, l := range t.lanes {
+		n := min(len(l.ready), l.capacity())
+		batch, kind := slices.Clone(l.ready[:n]), l.kind
+		l.ready, l.running = slices.Delete(l.ready, 0, n), l.running+n
+		switch {
+		case l.hasJobs:
+			for _, each := range batch {
+				t.spawn(func() []timerResult { return []timerResult{{each, t.runJob(ctx, kind, each)}} })
+			}
+		case n == l.limit:
+			t.spawn(func() []timerResult { return t.runTransactions(ctx, background.TimerBacklog, batch) })
+		default:
+			together = append(together, batch...)
+		}
+	}
+	if len(together) > 0 {
+		t.spawn(func() []timerResult { return t.runTransactions(ctx, background.Timer, together) })
+	}
+}
+
+// collect records the results of the timers that have finished.
+func (t *timerRun) collect(ctx context.Context) {
+	var results []timerResult
+	for len(t.done) > 0 {
+		results = append(results, <-t.done...)
+	}
+	j, now := t.jobs, t.jobs.Replica.Clock.Now().UnixMicro()
+	failed, last := 0, timerResult{}
+	for _, each := range results {
+		l := t.laneOf(each.timer.key)
+		l.running--
 		t.goBackTo(t.parked.behind(each.timer.key))
 		switch {
 		case each.err == nil:
-			t.parked.finish(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
-		case errors.Is(each.err, errJobBegun):
-			t.parked.keep(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
-		case errors.Is(each.err, errJobsBusy):
-			t.parked.rest(each.timer, t.jobs.Replica.Clock.Now().UnixMicro(), minTimerBackoff)
+			t.parked.finish(each.timer, now)
+			if !j.all.config.isQueue(l.id.table) {
+				j.all.Backlogs.noteDone(l.backlogName(), 1)
+			}
 		case errors.Is(each.err, ErrLater):
-			t.parked.rest(each.timer, t.jobs.Replica.Clock.Now().UnixMicro(), parkedLater)
+			t.parked.rest(each.timer, now, parkedLater)
 		case ctx.Err() == nil:
-			t.parked.park(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())
-			failed, first = failed+1, each
+			t.parked.park(each.timer, now)
+			failed, last = failed+1, each
+		}
+		if _, parked := t.parked.by[each.timer.key]; parked {
+			l.retrying++
 		}
 	}
 	if failed > 0 {
-		t.jobs.all.timers.failed.WithLabelValues(strconv.Itoa(int(t.jobs.Replica.ID))).Add(float64(failed))
-		t.jobs.Replica.Host.Log.Warn("timers failed; will retry", "shard", t.jobs.Replica.ID, "failed", failed, "table", int(first.timer.key.Table), "one", first.err)
+		j.all.timers.failed.WithLabelValues(strconv.Itoa(int(j.Replica.ID))).Add(float64(failed))
+		j.Replica.Host.Log.Warn("timers failed; will retry", "shard", j.Replica.ID, "failed", failed,
+			"table", int(last.timer.key.Table), "one", last.err)
 	}
-}
-
-// collectJobs records the results of finished jobs.
-func (t *timerRun) collectJobs() {
-	for {
-		select {
-		case each := <-t.done:
-			one := make(chan jobDone, 1)
-			one <- each
-			close(one)
-			t.take(t.jobs.Replica.Ctx, one)
-		default:
-			return
-		}
-	}
-}
-
-// fireOne runs one timer, unless its record is no longer due.
-func (t *timerRun) fireOne(ctx context.Context, of timer) error {
-	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
-	defer cancel()
-	if task := t.jobs.task(of.key.Table); task != nil {
-		return t.begin(ctx, of, task)
-	}
-	rule := t.jobs.all.config.Timers[of.key.Table]
-	if rule == nil {
-		return fmt.Errorf("%w %d", errNoTimerRule, of.key.Table)
-	}
-	return t.jobs.commitTimer(ctx, of, rule)
 }
 
 // errTimerObsolete means that the record is no longer due at that time, or that another node now leads the shard.
 var errTimerObsolete = errors.New("cluster: the timer is over")
 
 func (j *jobs) commitTimer(ctx context.Context, of timer, rule TimerFunc) error {
+	ctx, cancel := context.WithTimeout(ctx, timerTimeout)
+	defer cancel()
 	fired := false
 	_, err := j.Replica.Shard.Update(ctx, of.key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		fired = false

@@ -19,6 +19,8 @@ type Status struct {
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
 	Merges  []MergeStatus `json:"merges,omitempty"`
+	// Backlogs lists the background work that waits on the reachable nodes, sorted by kind.
+	Backlogs []Backlog `json:"backlogs,omitempty"`
 	// Replicas is the desired number of voters per shard.
 	Replicas int       `json:"replicas"`
 	Blocked  []Blocked `json:"blocked"`

@@ -67,6 +67,12 @@ func (s Status) Text() string {
 			return fmt.Sprintf("%d\t%d\t%s\t%s", merge.Shard, merge.Into, formatElapsed(merge.Started, s.At), orDash(merge.Waits))
 		})
 	}
+	if len(s.Backlogs) > 0 {
+		table(&b, "BACKLOG\tITEMS\tITEMS/S\tDONE IN", len(s.Backlogs), func(i int) string {
+			backlog := s.Backlogs[i]
+			return fmt.Sprintf("%s\t%d\t%.0f\t%s", backlog.Kind, backlog.Items, backlog.PerSecond, backlog.TimeLeft())
+		})
+	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
@@ -37,6 +38,7 @@ const (
 // AtLeader calls here if this node leads the shard, and otherwise calls there with the presumed leader. It retries on
 // ErrNotLeader until LeaderTimeout has passed or ctx is done.
 func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there func(leader string) error) error {
+	defer background.Waiting(ctx).Done()
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
 	for attempt := 0; ; attempt++ {
@@ -145,6 +147,9 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 
 // confirmWithQuorum is like ConfirmLeadership but always contacts a quorum.
 func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
+	if !r.Group().Leadership.IsSoleVoter() {
+		defer background.Waiting(ctx).Done()
+	}
 	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	asked := r.Clock.Base.Now()
 	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
@@ -195,6 +200,7 @@ type proposalResult struct {
 // proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
 // fail with ErrNotLeader and have no effect.
 func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposalResult {
+	defer background.Waiting(ctx).Done()
 	if r := s.LocalLeader(); r != nil {
 		return r.proposeLocal(ctx, commands, s.Host.DataCentre)
 	}

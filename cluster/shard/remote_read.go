@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -86,6 +87,7 @@ var errServedHere = errors.New("cluster: the shard is served here now")
 // It returns errServedHere if the local replica starts serving, which is the only way forward for a single node that is
 // starting up.
 func (s *Shard) callNearest(ctx context.Context, kind byte, question []byte) (answer []byte, server string, err error) {
+	defer background.Waiting(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
 	defer cancel()
 	mayTurnUp := s.Serving() == nil
@@ -211,6 +213,7 @@ func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (
 // ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
 // index.
 func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
+	defer background.Waiting(r.ctx).Done()
 	question := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
 	answer, err := []byte(nil), ErrNoReplica
 	if r.server != "" {

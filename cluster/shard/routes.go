@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -240,6 +241,7 @@ const (
 // awaitRoutes fetches claims from the shard's replicas until known, which receives the number of attempts, returns
 // true. Using the replicas keeps requests independent of the control group.
 func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) error {
+	defer background.Waiting(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, min(2*wait, LeaderPoll) {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -49,6 +50,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 	var searching errgroup.Group
 	if len(here) > 0 {
 		searching.Go(func() (err error) {
+			defer background.Working(ctx).Done()
 			part, err = t.SearchLocal(ctx, q, f, here)
 			return err
 		})
@@ -65,6 +67,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 }
 
 func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, away []*Shard, indexed bool, found *SearchResult) error {
+	defer background.Waiting(ctx).Done()
 	if q.Name == "" {
 		return fmt.Errorf("%w: it has no name", ErrUnknownQuery)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -71,6 +72,7 @@ func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	turn := make(chan struct{})
 	l.waiting = append(l.waiting, turn)
 	stripe.mu.Unlock()
+	defer background.Waiting(ctx).Done()
 	select {
 	case <-turn:
 		return nil

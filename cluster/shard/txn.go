@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -66,10 +67,13 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, decided TxnResult, err error)
 			if errors.Is(err, ErrOutcomeUnknown) {
 				wait = maxTxnBackoff // allow time for an election
 			}
+			backoff := background.Waiting(ctx)
 			select {
 			case <-d.Shard.Host.Clock.Base.After(rand.N(wait)):
+				backoff.Done()
 				wait = min(2*wait, maxTxnBackoff)
 			case <-ctx.Done():
+				backoff.Done()
 				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
 			}
 		}

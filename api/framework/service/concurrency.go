@@ -1,13 +1,17 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"vertebra/cluster/background"
 )
 
 // ErrPanic is wrapped by every PanicError.
@@ -51,8 +55,27 @@ func Parallel(ctx context.Context, n, limit int, fn func(ctx context.Context, i 
 	return group.Wait()
 }
 
+// ParallelFor is like Parallel, but each goroutine stops after the call during which the time slice ends. Unless there is
+// an error, fn has been called for 0 to done-1.
+func ParallelFor(ctx context.Context, slice time.Duration, n, limit int,
+	fn func(ctx context.Context, i int) error,
+) (done int, err error) {
+	var next atomic.Int64
+	began := time.Now()
+	err = Parallel(ctx, min(n, limit), limit, func(ctx context.Context, _ int) error {
+		for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+			if err := cmp.Or(fn(ctx, i), ctx.Err()); err != nil || time.Since(began) >= slice {
+				return err
+			}
+		}
+		return nil
+	})
+	return min(n, int(next.Load())), err
+}
+
 // Pause waits for d, or returns the context's error if it ends first.
 func Pause(ctx context.Context, d time.Duration) error {
+	defer background.Waiting(ctx).Done()
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

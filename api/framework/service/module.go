@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -124,6 +125,11 @@ type Hooks struct {
 	// Timers and Tasks handle the records of a table whose record.Due posting has come due.
 	Timers map[record.Table]Timer
 	Tasks  map[record.Table]Task
+	// TaskWork holds the kind of background work as which a table's tasks run. The default is background.Task. A job that
+	// waits for anything but the Store must be background.Unmetered, or it would occupy a core meanwhile.
+	TaskWork map[record.Table]background.Kind
+	// Queues lists the tables whose entries the cluster's status reports as a backlog.
+	Queues []Queue
 	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. It
 	// does not run for timers, backfills or Store.RunProcedure.
 	OnMutation func(tx *txn.Tx, now time.Time) error

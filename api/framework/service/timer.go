@@ -18,6 +18,14 @@ type Task func(r record.Reader, key record.Key, now time.Time) (Job, error)
 // Job does the work of a Task and returns the transaction that records the result. Another node may run it again.
 type Job func(context.Context) Timer
 
+// Queue describes a table that holds a queue of work in each slot. A queue has a head record with an empty Rest, which
+// exists as long as there are entries. The entries are appended, and the head's Task deletes them.
+type Queue struct {
+	Table record.Table
+	// Subject returns the subject of a slot's queue.
+	Subject func(record.Slot) record.Subject
+}
+
 // Rule runs the timer once and returns its mutation. It has the signature that the cluster expects.
 func (t Timer) Rule(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	tx := txn.Begin(r, key.Subject)

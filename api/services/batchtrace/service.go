@@ -36,8 +36,8 @@ const (
 	partRows, partBytes, chunkParts = 500, 384 << 10, 250
 	// rowConcurrency is the number of rows matched concurrently, to hide the latency of remote shards.
 	rowConcurrency = 32
-	// rowCost estimates the CPU time of a row that is only cross-checked, and searchCost that of each step that searches.
-	rowCost, searchCost = 150 * time.Microsecond, 200 * time.Microsecond
+	// partTime is the time after which a part ends early, so that it is stored before the turn times out.
+	partTime = 5 * time.Second
 )
 
 // Config configures the service.
@@ -157,20 +157,17 @@ func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *te
 		}
 		lines = append(lines, line{row: row, end: in.Offset()})
 	}
-	err := service.Parallel(ctx, len(lines), rowConcurrency, func(ctx context.Context, i int) (err error) {
-		var result matching.Result
-		sent := request{lines[i].row, p.Layout}
-		details, fault := sent.parse()
-		if err := s.env.Scheduler.Spend(ctx, background.BatchTrace, rowCost); err != nil {
+	matched, err := service.ParallelFor(ctx, partTime, len(lines), rowConcurrency, func(ctx context.Context, i int) error {
+		return s.env.Scheduler.Run(ctx, background.BatchTrace, func(ctx context.Context) (err error) {
+			var result matching.Result
+			sent := request{lines[i].row, p.Layout}
+			details, fault := sent.parse()
+			if fault == "" {
+				result, err = s.matcher.Match(ctx, details)
+			}
+			lines[i].row, lines[i].found = sent.reply(fault, result)
 			return err
-		}
-		if fault == "" {
-			result, err = s.matcher.Match(ctx, details)
-			searches := max(0, result.Step-matching.Alphanumeric+1)
-			s.env.Scheduler.Charge(background.BatchTrace, time.Duration(searches)*searchCost)
-		}
-		lines[i].row, lines[i].found = sent.reply(fault, result)
-		return err
+		})
 	})
 	if err != nil {
 		return err
@@ -178,7 +175,7 @@ func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *te
 	var part bytes.Buffer
 	var found []record.Subject
 	before := p.Answered
-	for i := 0; i < len(lines) && part.Len() < partBytes; i++ {
+	for i := 0; i < matched && part.Len() < partBytes; i++ {
 		appendRow(&part, lines[i].row...)
 		if lines[i].found != "" {
 			found = append(found, record.Subject(lines[i].found))

@@ -20,6 +20,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -115,6 +116,7 @@ func (c Config) New(env *service.Env) service.Module {
 				record.BulkPieces: expireRecord, record.BulkMembers: expireRecord, record.BulkNotes: expireRecord, record.Removals: expireRecord,
 			},
 			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
+			TaskWork:   map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
 			OnMutation: recordRemovals(s.sources),
 			Metrics:    []prometheus.Collector{s.written},
 		},

@@ -77,7 +77,11 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 	}
 	next = j.Cursor
 	_, err = job.Run(ctx, timeSlice, func() (_ bool, err error) {
-		if next, err = x.page(ctx, next); err == nil {
+		err = s.env.Scheduler.Run(ctx, background.Export, func(ctx context.Context) (err error) {
+			next, err = x.page(ctx, next)
+			return err
+		})
+		if err == nil {
 			err = errors.Join(x.invite(ctx, false), x.files.store(ctx, false), x.members.store(ctx, s.env, next, false), ctx.Err())
 		}
 		return next.Done() || x.files.bytes >= turnBytes, err
@@ -120,10 +124,9 @@ func (x *exporter) warnOfOmittedColumns(ctx context.Context) error {
 
 // page visits the next few people.
 func (x *exporter) page(ctx context.Context, from record.Cursor) (next record.Cursor, err error) {
-	worker := x.server.env.Scheduler.Worker(background.Export)
 	if x.People == nil {
 		return x.server.env.Cluster.Snapshots().Walk(ctx, x.Moment, from, x.tables, func(subject record.Subject, r record.Reader) error {
-			if err := worker.Pace(ctx); err != nil {
+			if err := background.Yield(ctx); err != nil {
 				return err
 			}
 			if n, ok := fhir.ParseNumber(string(subject)); ok {
@@ -141,7 +144,7 @@ func (x *exporter) page(ctx context.Context, from record.Cursor) (next record.Cu
 		if err := x.at(ctx, record.Subject(n), func(r record.Reader) error { return x.visit(ctx, r, n) }); err != nil {
 			return from, err
 		}
-		if err := worker.Pace(ctx); err != nil {
+		if err := background.Yield(ctx); err != nil {
 			return from, err
 		}
 		next = cursorAfter(n)

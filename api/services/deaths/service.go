@@ -16,7 +16,9 @@ import (
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/background"
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
 // Config configures the service.
@@ -47,7 +49,10 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
 		}},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
-		Hooks:   service.Hooks{Tasks: s.tasks(), Admin: s.adminCalls(), Metrics: s.metrics()},
+		Hooks: service.Hooks{
+			Tasks: s.tasks(), Admin: s.adminCalls(), Metrics: s.metrics(),
+			TaskWork: map[record.Table]background.Kind{record.DeathRegistrations: background.Rematch},
+		},
 	}
 }
 

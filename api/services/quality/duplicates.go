@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -20,8 +19,6 @@ const (
 	duplicateScore, candidateScore = 0.90, 0.80
 	// maxDuplicates limits the duplicates stored for one patient.
 	maxDuplicates = 10
-	// checkCost estimates the CPU time of one check.
-	checkCost = 300 * time.Microsecond
 )
 
 // tasks returns the tasks that check one patient, process a slot's queue, and count all patients.
@@ -56,9 +53,6 @@ func detailsOf(patient []byte) matching.Details {
 // check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees
 // every write that was acknowledged before began, so the checks of one job can share their read barriers.
 func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) error {
-	if err := s.env.Scheduler.Spend(ctx, background.Quality, checkCost); err != nil {
-		return err
-	}
 	var read state
 	var own matching.Details // empty for a superseded or invalidated number
 	err := s.env.Store.Within(time.Since(began))(ctx, record.Subject(n), func(r record.Reader) error {

@@ -9,81 +9,73 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/background"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
 
-func TestQueuesWithABacklogTakeTurnsEvenly(t *testing.T) {
-	now, secondTurns := time.Unix(1e9, 0), map[time.Duration]int{}
-	for _, subject := range queueSubjects()[:40] {
-		key := record.Key{Subject: subject, Table: record.QualityQueues}
-		shelf := recordtest.New()
-		loaded, err := txn.Run(shelf, subject, func(tx *txn.Tx) error { return enqueue(tx, subject, now) })
-		if err := errors.Join(err, shelf.Apply(loaded)); err != nil {
+// storedQueue returns the key of an open queue's head, and the head followed by its entries.
+func storedQueue(entries int) (record.Key, []record.Record) {
+	key := record.Key{Subject: queueSubject(0), Table: record.QualityQueues}
+	records := []record.Record{{Key: key, Version: 1, Body: []byte(queueOpen)}}
+	for i := range entries {
+		entry := record.Record{Key: key, Version: 1, Body: fmt.Appendf(nil, "%04d", i)}
+		entry.Key.Rest = entryRest + string(entry.Body)
+		records = append(records, entry)
+	}
+	return key, records
+}
+
+func TestQueueContinuesAtOnceUntilItIsEmpty(t *testing.T) {
+	key, records := storedQueue(maxBatch + 1)
+	now, store := time.Unix(1e9, 0), recordtest.New(records...)
+	for i, want := range []struct {
+		checks int
+		head   string
+		rest   time.Duration
+	}{{maxBatch, queueOpen, time.Microsecond}, {1, queueClosing, queueDelay}, {}} {
+		planned, err := planTurn(store, key)
+		if err != nil || len(planned.numbers) != want.checks {
+			t.Fatalf("turn %d has %d checks, want %d; error %v", i, len(planned.numbers), want.checks, err)
+		}
+		m, err := advanceQueue(planned.deletions).Rule(store, key, now)
+		if err := errors.Join(err, store.Apply(m)); err != nil {
 			t.Fatal(err)
 		}
-		takeTurn := func() (rest time.Duration) {
-			turn, err := advanceQueue(nil).Rule(shelf, key, now)
-			if err := errors.Join(err, shelf.Apply(turn)); err != nil {
-				t.Fatal(err)
-			}
-			return shelf.Due[key].Sub(now)
-		}
-		secondTurns[takeTurn()]++
-		if rest := takeTurn(); rest != backlogInterval {
-			t.Errorf("the third turn follows after %v", rest)
-		}
-	}
-	for rest := queueInterval; rest <= backlogInterval; rest += queueInterval {
-		if secondTurns[rest] != 10 {
-			t.Fatalf("second turns follow after %v", secondTurns)
+		head, exists, _ := store.Get(key)
+		if rest := store.Due[key].Sub(now); string(head.Body) != want.head || exists && rest != want.rest {
+			t.Errorf("after turn %d the head is %q and due in %v, want %+v", i, head.Body, rest, want)
 		}
 	}
 }
 
 func TestTurnLength(t *testing.T) {
 	for _, test := range []struct {
-		name              string
-		version           uint64
-		entries           int
-		loading, requests bool
-		checkTakes        time.Duration
-		want              int
+		name       string
+		checkTakes time.Duration
+		failing    fhir.Number
+		want       int
 	}{
-		{name: "idle", version: 1, entries: 50, want: 50},
-		{name: "long queue", version: 2, entries: maxBatch + 9, want: maxBatch},
-		{name: "first turn during a load", version: 1, entries: 50, loading: true, want: firstBatch},
-		{name: "later turn during a load", version: 2, entries: 50, loading: true, want: queueBatch},
-		{name: "short queue during a load", version: 2, entries: 3, loading: true, want: 3},
-		{name: "beside requests", version: 2, entries: 50, requests: true, want: queueBatch},
-		{name: "slow checks", version: 2, entries: 50, checkTakes: turnTime / 20, want: 20},
-		{name: "very slow checks", version: 2, entries: 50, checkTakes: turnTime, want: queueBatch},
+		{name: "fast checks", want: 50},
+		{name: "slow checks", checkTakes: turnTime / 20, want: 20},
+		{name: "very slow checks", checkTakes: 2 * turnTime, want: 1},
+		{name: "a check fails", failing: "0007", want: 7},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			now, key := time.Now(), record.Key{Subject: queueSubjects()[0], Table: record.QualityQueues}
-			records := []record.Record{{Key: key, Version: test.version}}
-			for i := range test.entries {
-				entry := record.Record{Key: key, Version: 1, Time: now.Add(-loadPause).UnixMicro(), Body: fmt.Appendf(nil, "%04d", i)}
-				entry.Key.Rest = entryRest + string(entry.Body)
-				records = append(records, entry)
-			}
-			if test.loading {
-				records[test.entries].Time = now.UnixMicro()
-			}
-			planned, err := planTurn(recordtest.New(records...), key, now)
+			key, records := storedQueue(50)
+			planned, err := planTurn(recordtest.New(records...), key)
 			if err != nil {
 				t.Fatal(err)
 			}
-			scheduler := background.New(2)
-			scheduler.SetPeersServing(test.requests)
 			var checked []fhir.Number
-			done, err := planned.run(scheduler, func(n fhir.Number) error {
+			done, err := planned.run(t.Context(), func(n fhir.Number) error {
+				if n == test.failing {
+					return txn.ErrCorrupt
+				}
 				checked = append(checked, n)
 				time.Sleep(test.checkTakes)
 				return nil
 			})
-			if err != nil || len(checked) != test.want || len(done) != test.want {
+			if (err != nil) != (test.failing != "") || len(checked) != test.want || len(done) != test.want {
 				t.Fatalf("%s: checked %d and deleted %d, want %d; error %v", test.name, len(checked), len(done), test.want, err)
 			}
 			for i, deletion := range done {

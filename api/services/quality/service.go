@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -47,7 +48,15 @@ func (c Config) New(env *service.Env) service.Module {
 			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
 			Backfills: []service.Backfill{{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill}},
 		},
-		Hooks: service.Hooks{OnMutation: onMutation, Tasks: s.tasks()},
+		Hooks: service.Hooks{
+			OnMutation: onMutation, Tasks: s.tasks(),
+			TaskWork: map[record.Table]background.Kind{
+				record.Quality:          background.QualityChange,
+				record.QualityQueues:    background.Quality,
+				record.QualitySummaries: background.QualityCount,
+			},
+			Queues: []service.Queue{{Table: record.QualityQueues, Subject: queueSubject}},
+		},
 	}
 }
 

@@ -2,6 +2,7 @@ package submissions
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -212,10 +213,12 @@ func (all *updateBatch) add(subject record.Subject, bytes int, step txn.Func) {
 
 // inStripes is like service.Parallel, but reuses goroutines, because a read costs less than growing a new stack.
 func (s *server) inStripes(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
-	return service.Parallel(ctx, min(n, readers), readers, func(ctx context.Context, first int) (err error) {
-		for i := first; i < n && err == nil; i += readers {
-			err = do(ctx, i)
-		}
-		return err
+	return service.Parallel(ctx, min(n, readers), readers, func(ctx context.Context, first int) error {
+		return s.env.Scheduler.Run(ctx, background.Submission, func(ctx context.Context) (err error) {
+			for i := first; i < n && err == nil; i += readers {
+				err = cmp.Or(do(ctx, i), background.Yield(ctx))
+			}
+			return err
+		})
 	})
 }

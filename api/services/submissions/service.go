@@ -30,8 +30,6 @@ const (
 	timeSlice = 10 * time.Second
 	// surveyBytes is how much of a file is validated between checkpoints.
 	surveyBytes = 64 << 20
-	// lineCost estimates the CPU time to store one line after it has been parsed.
-	lineCost = 50 * time.Microsecond
 )
 
 // Config configures the service.
@@ -67,6 +65,7 @@ func (c Config) New(env *service.Env) service.Module {
 	return service.Module{Name: "submissions", Since: c.Since, Hooks: service.Hooks{
 		Inbox:      service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Tasks:      map[record.Table]service.Task{record.Unmatched: s.retryUnmatched, erasures.ID: s.runErasure},
+		TaskWork:   map[record.Table]background.Kind{record.Unmatched: background.Rematch},
 		OnMutation: c.Research.schedule,
 		Metrics:    []prometheus.Collector{s.lines, s.files, s.retries},
 	}}
@@ -232,7 +231,11 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 		return err
 	}
 	// A view no older than this turn includes every write acknowledged before the file was sent.
-	ahead, err := s.storeBatch(ctx, lines, p.Stamp, from, min(time.Since(began), time.Second))
+	var ahead uint64
+	err = s.env.Scheduler.Run(ctx, background.Submission, func(ctx context.Context) (err error) {
+		ahead, err = s.storeBatch(ctx, lines, p.Stamp, from, min(time.Since(began), time.Second))
+		return err
+	})
 	if errors.Is(err, job.ErrSuperseded) {
 		// If the save succeeds, no other turn is ahead, and the stamp is left over from a sandbox reset.
 		p.Stamp = ahead + 1
@@ -256,7 +259,6 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 	}
 	if ended {
 		s.files.WithLabelValues("read").Inc()
-		return nil
 	}
-	return s.env.Scheduler.Spend(ctx, background.Submission, time.Duration(len(lines))*lineCost)
+	return nil
 }

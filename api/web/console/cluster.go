@@ -52,6 +52,9 @@ type clusterPage struct {
 	Changed bool
 }
 
+// Size formats the number of items in a backlog.
+func (clusterPage) Size(b placement.Backlog) string { return web.Figure(float64(b.Items)) }
+
 func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
 	body.Changed = r.URL.Query().Has("changed")

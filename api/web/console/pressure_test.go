@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/placement"
 )
 
 func TestPageShowsPressure(t *testing.T) {
@@ -18,10 +20,14 @@ func TestPageShowsPressure(t *testing.T) {
 		opts := prometheus.CounterOpts{Name: m.name, ConstLabels: m.labels}
 		registry.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return m.value }))
 	}
-	c := consoleOf(statusOf(t, 2, 0))
+	status := statusOf(t, 2, 0)
+	status.AddBacklogs(placement.Backlog{Kind: "quality", Items: 90_000_000, PerSecond: 5000, SecondsLeft: 18_000})
+	c := consoleOf(status)
 	c.config.Metrics = registry
 	text := regexp.MustCompile(`(<[^>]*>|[\s\pZ])+`).ReplaceAllString(pageOf(t, c, Path), " ")
-	for _, want := range []string{"Rejected writes 412", "Rejected reads 0", "Write stalls 73", "Batch trace 250 ms"} {
+	for _, want := range []string{
+		"Rejected writes 412", "Rejected reads 0", "Write stalls 73", "Batch trace 250 ms", "quality 90,000,000 5,000 5h0m0s",
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page lacks %q", want)
 		}

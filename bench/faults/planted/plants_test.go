@@ -1,6 +1,11 @@
 package planted
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"vertebra/storage/record"
+)
 
 // edit replaces a text that a source file has exactly once.
 type edit struct{ file, old, new string }
@@ -309,11 +314,11 @@ func plants() []plant {
 		},
 		{
 			name:  "the scan of timers misses what is due before its place",
-			edits: []edit{{"cluster/jobs/timer_run.go", "t.goBackTo(t.jobs.timers.noticed())", "t.jobs.timers.noticed()"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "t.goBackTo(written.low)", "written.backdated = nil"}},
 		},
 		{
 			name:  "a timer that has failed is not tried again",
-			edits: []edit{{"cluster/jobs/timer_run.go", "t.parked.park(each.timer, t.jobs.Replica.Clock.Now().UnixMicro())", "t.parked.free(each.timer)"}},
+			edits: []edit{{"cluster/jobs/timer_run.go", "t.parked.park(each.timer, now)", "t.parked.free(each.timer)"}},
 		},
 		{
 			name: "a moved replica does not index its copy", nodes: 4,

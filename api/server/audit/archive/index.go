@@ -13,7 +13,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -57,12 +56,9 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 	}
 	return func(ctx context.Context) cluster.TimerFunc {
 		defer x.mu.Unlock()
-		began := time.Now()
 		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.DefaultStepSizes, x.Log)
 		if err == nil && step.More {
 			step.Delay = time.Millisecond
-			// The step is complete, so it is recorded even if ctx ends during the wait.
-			_ = backend.SchedulerOf(x.Cluster).Spend(ctx, background.AuditIndex, time.Since(began))
 		}
 		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			if err != nil {

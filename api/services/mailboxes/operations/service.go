@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -50,6 +51,8 @@ func (s *Server) Module() service.Module {
 		Hooks: service.Hooks{
 			Seed: seedMailboxes, Admin: s.adminCalls(),
 			Tasks: map[record.Table]service.Task{record.MailboxTasks: s.followUp},
+			// The service that receives a message meters its own work.
+			TaskWork: map[record.Table]background.Kind{record.MailboxTasks: background.Unmetered},
 			Timers: map[record.Table]service.Timer{
 				record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue,
 				record.MailboxNonces: mailboxes.NonceDue,
