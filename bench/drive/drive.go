@@ -29,6 +29,8 @@ type Pacing struct {
 	Rate func(since time.Duration) float64
 	// Seed draws the arrivals.
 	Seed uint64
+	// If set, Until ends an open loop early when it is done. Earlier arrivals still count.
+	Until context.Context
 }
 
 // Stats reports how well an open loop kept to its schedule.
@@ -37,6 +39,8 @@ type Stats struct {
 	Lateness outcome.Histogram
 	// Unsent counts the arrivals that were not started before the end.
 	Unsent int64
+	// UnsentWait records how long they had waited when a client became free, which is a lower bound of their latency.
+	UnsentWait outcome.Histogram
 }
 
 // faultPause keeps a closed loop from spinning while no node responds.
@@ -48,7 +52,14 @@ func Run(ctx context.Context, clients []Client, p Pacing, d time.Duration) (Stat
 		return Stats{Lateness: outcome.NewHistogram()}, closed(ctx, clients, d)
 	}
 	began := time.Now()
-	return open(ctx, clients, &arrivals{schedule: NewSchedule(p, d), began: began, end: began.Add(d), lateness: outcome.NewHistogram()})
+	a := &arrivals{
+		schedule: NewSchedule(p, d), began: began, end: began.Add(d), grace: min(d/50, time.Second),
+		stats: Stats{Lateness: outcome.NewHistogram(), UnsentWait: outcome.NewHistogram()},
+	}
+	if p.Until != nil {
+		defer context.AfterFunc(p.Until, a.stop)()
+	}
+	return open(ctx, clients, a)
 }
 
 // closed runs a closed loop, in which each client sends at least one request.
@@ -120,7 +131,7 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 		})
 	}
 	err := group.Wait()
-	return Stats{Lateness: a.lateness, Unsent: a.unsent}, err
+	return a.stats, err
 }
 
 func wait(ctx context.Context, d time.Duration) error {
@@ -139,29 +150,39 @@ type arrivals struct {
 	mu         sync.Mutex
 	schedule   *Schedule
 	began, end time.Time
-	lateness   outcome.Histogram
-	unsent     int64
+	// grace is how long after the end a waiting arrival may still start. A short queue is normal at any rate.
+	grace time.Duration
+	stats Stats
 }
 
 // next returns the next arrival, or false at the end. Once time is up, it counts the remaining arrivals as unsent.
 func (a *arrivals) next() (due time.Time, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	since, ok := a.schedule.Next()
-	if !ok {
-		return due, false
-	}
-	if !time.Now().Before(a.end) {
-		for ; ok; _, ok = a.schedule.Next() {
-			a.unsent++
+	for now := time.Now(); ; {
+		since, ok := a.schedule.Next()
+		if due = a.began.Add(since); !ok || due.After(a.end) {
+			return due, false
 		}
-		return due, false
+		if now.Sub(a.end) < a.grace {
+			return due, true
+		}
+		a.stats.Unsent++
+		a.stats.UnsentWait.Record(now.Sub(due))
 	}
-	return a.began.Add(since), true
+}
+
+// stop ends the schedule now, unless it has already ended.
+func (a *arrivals) stop() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now := time.Now(); now.Before(a.end) {
+		a.end = now
+	}
 }
 
 func (a *arrivals) late(d time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lateness.Record(d)
+	a.stats.Lateness.Record(d)
 }

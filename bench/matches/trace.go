@@ -10,12 +10,14 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
+	"vertebra/bench/drive"
 	"vertebra/bench/meter"
 )
 
@@ -41,8 +43,8 @@ func (t TraceResult) String() string {
 const (
 	// traceService is the mailbox that takes files.
 	traceService = "X26HC037"
-	// readEvery is the interval between background reads.
-	readEvery = 5 * time.Millisecond
+	// readRate is the number of background reads per second.
+	readRate = 200
 	// chunkBytes bounds a chunk of a reply.
 	chunkBytes = 100 << 20
 )
@@ -126,26 +128,39 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	return result, t.judge(ctx, reply, &result)
 }
 
-// watch reads patients at a steady rate, polling done four times per second. It returns the p99 latency and the node's
+// watch reads patients in an open loop, polling done four times per second. It returns the p99 latency and the node's
 // peak memory.
 func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time.Duration, memory int64, err error) {
-	var times []time.Duration
-	for pace := time.Tick(readEvery); ; <-pace {
-		read := call.New(http.MethodGet, call.Demographics+"/Patient/"+string(t.Generator.Number(t.dice.IntN(t.People))))
-		began := time.Now()
-		if a, err := t.clinician.Send(ctx, t.HTTP, read); err != nil || !a.OutcomeKnown() {
-			return 0, 0, errors.Join(err, fmt.Errorf("a read was answered %d", a.Status))
-		}
-		if times = append(times, time.Since(began)); len(times)%200 == 1 {
-			figures, _ := meter.ReadMetrics(ctx, t.Admin) // a missed sample is harmless
-			memory = max(memory, int64(figures["process_resident_memory_bytes"]))
-		}
-		if len(times)%50 == 0 {
-			if over, err := done(); over || err != nil {
-				return quantile(times, 0.99), memory, err
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		defer stop()
+		for i, over, tick := 0, false, time.Tick(time.Second/4); !over && err == nil && reading.Err() == nil; i++ {
+			if i%4 == 0 {
+				figures, _ := meter.ReadMetrics(ctx, t.Admin) // a missed sample is harmless
+				memory = max(memory, int64(figures["process_resident_memory_bytes"]))
 			}
+			<-tick
+			over, err = done()
 		}
-	}
+	})
+	var mu sync.Mutex // guards times and readErr
+	var times []time.Duration
+	var readErr error
+	drive.Offer(reading, readRate, t.Generator.Seed(), func(i int, due time.Time) {
+		const stride = 1_000_003 // a prime, which scatters the reads
+		req := call.New(http.MethodGet, call.Demographics+"/Patient/"+string(t.Generator.Number(i*stride%t.People)))
+		resp, err := t.clinician.Send(ctx, t.HTTP, req)
+		mu.Lock()
+		defer mu.Unlock()
+		if times = append(times, time.Since(due)); !resp.OutcomeKnown() {
+			readErr = errors.Join(err, fmt.Errorf("a read failed with status %d", resp.Status))
+			stop()
+		}
+	})
+	polling.Wait()
+	return quantile(times, 0.99), memory, errors.Join(err, readErr, ctx.Err())
 }
 
 // judge downloads a reply, and counts its right and wrong matches.

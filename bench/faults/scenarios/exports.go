@@ -136,6 +136,8 @@ func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResul
 			return err
 		}
 		named, anonymous, err := b.underKills(ctx, &r)
+		// By now, the reads that were waiting at the end of the measured export have completed.
+		r.ReadsBefore, r.ReadsDuring = b.readsP99(b.quietFrom, measured.asked), b.readsP99(measured.asked, measured.done)
 		if err != nil {
 			return err
 		}
@@ -255,7 +257,7 @@ func (b *exportBench) measure(ctx context.Context, r *ExportResult) (bulkJob, er
 	j, err := b.extract(ctx, "")
 	r.Took = j.done - j.asked
 	r.CoresBefore, r.CoresDuring = faults.Ratio(float64(before-idle), float64(j.asked-from)), faults.Ratio(float64(used()-before), float64(r.Took))
-	r.ReadsBefore, r.ReadsDuring, r.WritesPerSecond = b.readsP99(from, j.asked), b.readsP99(j.asked, j.done), faults.Ratio(float64(b.written(j.asked, j.done)), r.Took.Seconds())
+	b.quietFrom, r.WritesPerSecond = from, faults.Ratio(float64(b.written(j.asked, j.done)), r.Took.Seconds())
 	b.Config.Logf("the first extract took %v", r.Took.Round(time.Second))
 	return j, err
 }

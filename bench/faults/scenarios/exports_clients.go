@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -27,6 +28,8 @@ type clientHistory struct {
 	changes map[string][]change
 	optOuts []optOut
 	reads   []change
+	// quietFrom is the start of the period before the first export in which reads are measured.
+	quietFrom time.Duration
 }
 
 // change records when a request was first sent and when it was acknowledged.
@@ -46,25 +49,19 @@ const clinicReaders = 96
 // beginClinic starts clients that write, read and opt out until the context ends.
 func (b *exportBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) {
 	b.changes = map[string][]change{}
-	// paced calls work at a fixed total rate. While all workers are busy, it queues up to one second of calls.
-	paced := func(perSecond float64, workers int, work func(worker int, due time.Duration)) {
-		due := make(chan time.Duration, 1+int(perSecond))
+	// paced calls work at a fixed total rate. It skips calls that have waited longer than maxWait for a worker.
+	paced := func(perSecond float64, workers int, maxWait time.Duration, work func(worker int, due time.Duration)) {
+		var arrivals atomic.Int64
 		for worker := range workers {
 			clients.Go(func() {
-				for at := range due {
-					work(worker, at)
+				for perSecond > 0 && ctx.Err() == nil {
+					due := time.Duration(float64(arrivals.Add(1)) / perSecond * float64(time.Second))
+					if waited := b.now() - due; waited <= maxWait && faults.Sleep(ctx, -waited) == nil {
+						work(worker, due)
+					}
 				}
 			})
 		}
-		clients.Go(func() {
-			defer close(due)
-			for n := 1.0; perSecond > 0 && faults.Sleep(ctx, time.Duration(n/perSecond*float64(time.Second))-b.now()) == nil; n++ {
-				select {
-				case due <- b.now():
-				default:
-				}
-			}
-		})
 	}
 	var locators []vertebrav1.LocatorClient
 	for _, n := range b.Nodes {
@@ -76,13 +73,14 @@ func (b *exportBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) 
 		context.AfterFunc(ctx, func() { conn.Close() })
 		locators = append(locators, vertebrav1.NewLocatorClient(conn))
 	}
-	paced(float64(b.run.Writes)/faults.SteadyBatch, faults.SteadyStreams, func(worker int, _ time.Duration) { b.changeSome(ctx, locators, worker) })
+	paced(float64(b.run.Writes)/faults.SteadyBatch, faults.SteadyStreams, time.Second,
+		func(worker int, _ time.Duration) { b.changeSome(ctx, locators, worker) })
 	clerk := call.NewClient(http.Header{
 		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"clinic"},
 		"Nhsd-User-Role-Ids": {"1"}, "Nhsd-User-Roles": {"R8010"}, "Nhsd-Session-Urid": {"1"},
 	}, faults.RequestTimeout)
 	context.AfterFunc(ctx, clerk.Close)
-	paced(float64(cmp.Or(b.run.Reads, clinicReads)), clinicReaders, func(worker int, due time.Duration) {
+	paced(float64(cmp.Or(b.run.Reads, clinicReads)), clinicReaders, never, func(worker int, due time.Duration) {
 		a, _ := clerk.Send(ctx, b.Nodes[worker%len(b.Nodes)].HTTP, call.New(http.MethodGet, call.Demographics+"/Patient/"+b.plain[rand.IntN(len(b.plain))]))
 		if a.Status != http.StatusOK && a.OutcomeKnown() {
 			b.addFinding("a read has status %d: %.300s", a.Status, a.Body)
@@ -93,7 +91,7 @@ func (b *exportBench) beginClinic(ctx context.Context, clients *sync.WaitGroup) 
 			b.reads = append(b.reads, change{due, b.now()})
 		}
 	})
-	paced(clinicOptOuts, 1, func(int, time.Duration) {
+	paced(clinicOptOuts, 1, time.Second, func(int, time.Duration) {
 		if ctx.Err() != nil || len(b.optOuts) >= len(b.plain)/2 {
 			return
 		}

@@ -39,35 +39,26 @@ type RequestSummary struct {
 // number of the request, and returns its HTTP status. Latency counts from when the request was due.
 func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) (s RequestSummary) {
 	var mu sync.Mutex
-	var requests sync.WaitGroup
 	var inProgress atomic.Int64
-	latencies, began := measured.NewHistogram(), time.Now()
-	arrivals := drive.NewSchedule(drive.Pacing{Rate: drive.Steady(rate), Seed: seed}, 24*time.Hour)
-	for i := 0; ctx.Err() == nil; i++ {
-		due, more := arrivals.Next()
-		if early := due - time.Since(began); !more || early > 0 && faults.Sleep(ctx, early) != nil {
-			break
+	latencies := measured.NewHistogram()
+	drive.Offer(ctx, rate, seed, func(i int, due time.Time) {
+		status := 0
+		if inProgress.Add(1) <= maxOffered {
+			status = send(i)
 		}
-		requests.Go(func() {
-			status := 0
-			if inProgress.Add(1) <= maxOffered {
-				status = send(i)
-			}
-			inProgress.Add(-1)
-			mu.Lock()
-			defer mu.Unlock()
-			switch status {
-			case http.StatusOK:
-				s.Succeeded++
-				latencies.Record(time.Since(began) - due)
-			case http.StatusTooManyRequests:
-				s.Rejected++
-			default:
-				s.Failed++
-			}
-		})
-	}
-	requests.Wait()
+		inProgress.Add(-1)
+		mu.Lock()
+		defer mu.Unlock()
+		switch status {
+		case http.StatusOK:
+			s.Succeeded++
+			latencies.Record(time.Since(due))
+		case http.StatusTooManyRequests:
+			s.Rejected++
+		default:
+			s.Failed++
+		}
+	})
 	s.P50, s.P99 = latencies.At(50), latencies.At(99)
 	return s
 }
