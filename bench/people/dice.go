@@ -10,6 +10,7 @@ const (
 	saltHousehold uint64 = 0x9e3779b97f4a7c15
 	saltPerson    uint64 = 0xbf58476d1ce4e5b9
 	saltAdult     uint64 = 0x94d049bb133111eb
+	saltName      uint64 = 0xd6e8feb86659fd93
 )
 
 func newDice(seed, salt, n uint64) dice {

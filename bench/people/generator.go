@@ -17,6 +17,8 @@ type Generator struct {
 	kinds     []string
 	placeHead []string
 	placeTail []string
+	syllables syllables
+	national  bool
 }
 
 // culture is an origin, ready to draw from.
@@ -35,7 +37,7 @@ const (
 // New returns the generator of a seed.
 func New(seed uint64) *Generator {
 	g := &Generator{
-		seed: seed, areas: areas(),
+		seed: seed, areas: areas(), syllables: newSyllables(),
 		streets: strings.Fields(streetNames), kinds: strings.Fields(streetKinds),
 		placeHead: strings.Fields(composedStarts), placeTail: strings.Fields(composedEnds),
 	}
@@ -85,10 +87,21 @@ func (p Person) AppendLine(dst []byte) []byte {
 func (g *Generator) Person(i int) Person {
 	block := newDice(g.seed, saltHousehold, uint64(i/blockPeople))
 	all := seats(&block)
+	var births [blockPeople]date
+	if g.national {
+		births = cohortBirths(i)
+		all = cohortSeats(all, births)
+	}
 	at := all[i%blockPeople]
 	home := newDice(g.seed, saltHousehold, 1<<40+uint64(i/blockPeople*blockPeople+at.household))
 	h := g.household(home, slices.Contains(all[:], seat{at.household, firstChild}))
-	l := g.life(&h, at.role, newDice(g.seed, saltPerson, uint64(i)))
+	if h.twins && at.role == secondChild {
+		births[3] = births[2]
+	}
+	l := g.life(&h, at.role, births[i%blockPeople], newDice(g.seed, saltPerson, uint64(i)))
+	if g.national {
+		l.startAddressesAtBirth()
+	}
 	// One in a thousand is merged or withdrawn, and as many are restricted.
 	switch at := l.ids.below(10000); {
 	case at < 6 && i > 0:
@@ -111,7 +124,7 @@ func (g *Generator) Adult(n fhir.Number) Person {
 		key = key*10 + uint64(c-'0')
 	}
 	h := g.household(newDice(g.seed, saltAdult, key), false)
-	l := g.life(&h, single, newDice(g.seed, saltPerson^saltAdult, key))
+	l := g.life(&h, single, date{}, newDice(g.seed, saltPerson^saltAdult, key))
 	l.born.year = min(l.born.year, thisYear-20)
 	l.died, l.formerName, l.formerAddress, l.security, l.merged, l.withdrawn = date{}, "", nil, 'U', "", false
 	l.version, l.temporary = 1, false
@@ -133,6 +146,9 @@ func (g *Generator) culture(d *dice) *culture {
 
 // surname picks a surname. Two thirds of English ones are composed, to model the long tail of rare names.
 func (g *Generator) surname(c *culture, d *dice) string {
+	if g.national {
+		return g.nationalSurname(c, d)
+	}
 	if c.composed && d.chance(6500) {
 		return g.composedName(d)
 	}

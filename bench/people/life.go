@@ -1,6 +1,7 @@
 package people
 
 import (
+	"cmp"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -33,7 +34,8 @@ type life struct {
 	ids dice
 }
 
-func (g *Generator) life(h *household, r role, d dice) life {
+// life generates a member of a household. If set, born replaces the random birth date.
+func (g *Generator) life(h *household, r role, born date, d dice) life {
 	l := life{household: h, family: h.surname, gender: d.below(2), address: h.address, security: 'U', version: 1}
 	switch r {
 	case head:
@@ -58,6 +60,7 @@ func (g *Generator) life(h *household, r role, d dice) life {
 	default:
 		l.born = someDay(&d, h.headYear+d.between(-2, 4))
 	}
+	l.born = cmp.Or(born, l.born)
 	c := l.household.culture
 	generation := 2
 	switch {

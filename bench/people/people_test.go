@@ -19,7 +19,7 @@ import (
 
 // A seed's output must not change, so that benchmarks of different builds are comparable.
 func TestGolden(t *testing.T) {
-	g := people.New(7)
+	g := people.New(7).WithNationalDensity(false)
 	sum := sha256.New()
 	var first strings.Builder
 	for i := range 5000 {

@@ -13,6 +13,9 @@ const MaxPatients = people.MaxPeople
 // MaxVaccinations limits the vaccinations per synthetic patient.
 const MaxVaccinations = 100
 
+// NationalDensityUsage is the help text of --national-density.
+const NationalDensityUsage = "2,500 patients share each birth date, and many family names are rare, as in a nation"
+
 // SyntheticPatients returns the generator of synthetic patients for a seed.
 func SyntheticPatients(seed uint64) PatientGenerator {
 	generator := people.New(seed)

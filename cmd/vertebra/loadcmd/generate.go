@@ -18,6 +18,7 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 	var patients, vaccinations int
 	var seed uint64
 	var out string
+	var national bool
 	cmd := cli.Command("generate", "Generate synthetic patients as NDJSON for 'vertebra load'", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if patients < 1 || patients > cli.MaxPatients {
 			return cli.UsageError(&cli.SettingError{Name: "patients", Reason: fmt.Sprintf("%d is not between 1 and %d", patients, cli.MaxPatients)})
@@ -25,11 +26,14 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 		if vaccinations < 0 || vaccinations > cli.MaxVaccinations {
 			return cli.UsageError(&cli.SettingError{Name: "vaccinations", Reason: fmt.Sprintf("%d is not between 0 and %d", vaccinations, cli.MaxVaccinations)})
 		}
+		generator, person := people.New(seed).WithNationalDensity(national), p.People(seed)
+		if national {
+			person = func(i int, line []byte) []byte { return generator.Person(i).AppendLine(line) }
+		}
 		return p.WriteOutput(out, func(w io.Writer) error {
-			if err := WritePeople(ctx, w, p.People(seed), patients); err != nil || vaccinations == 0 {
+			if err := WritePeople(ctx, w, person, patients); err != nil || vaccinations == 0 {
 				return err
 			}
-			generator := people.New(seed)
 			return WriteRecords(ctx, w, patients, func(dst []byte, i int) ([]byte, error) {
 				return care.AppendVaccinations(dst, generator.Person(i), vaccinations), nil
 			})
@@ -38,6 +42,7 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().IntVar(&patients, "patients", 1000, "number of patients")
 	cmd.Flags().IntVar(&vaccinations, "vaccinations", 0, "vaccinations per patient, written after the patients")
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "random seed; the same seed generates the same patients")
+	cmd.Flags().BoolVar(&national, "national-density", false, cli.NationalDensityUsage)
 	cmd.Flags().StringVar(&out, "out", "", "output file (default standard output)")
 	return cmd
 }
