@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,15 @@ type LoadSettings struct {
 	Nonce uint64
 	// Uniform selects patients uniformly instead of from a Zipf distribution.
 	Uniform bool
+	// NationalDensity reports whether the patients are generated at national density.
+	NationalDensity bool
+	// If set, Listed holds the patients to read and search for instead of generated ones. Its length must be People.
+	Listed []people.Person `json:"-"`
+}
+
+// Population returns the settings that identify the generated patients.
+func (s LoadSettings) Population() Settings {
+	return Settings{Patients: s.People, Seed: s.Seed, NationalDensity: s.NationalDensity}
 }
 
 // LoadGenerator generates the load of a mix. It provides the clients for drive.Run and holds their shared state.
@@ -46,6 +56,8 @@ type LoadGenerator struct {
 	// registered counts the deaths.
 	registered    atomic.Uint64
 	prescriptions *prescriptionQueues
+	// spellings is the set of misspelt names that drawUnseenTrace has used.
+	spellings sync.Map
 }
 
 type acknowledged struct{ version, at atomic.Int64 }
@@ -95,7 +107,8 @@ func NewLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder) (*L
 
 // newLoadGenerator creates the clients. draws has one generator for each share of the mix.
 func newLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder, draws []operationFunc) *LoadGenerator {
-	c := &LoadGenerator{settings: s, recorder: r, people: newPopulation(Settings{Seed: s.Seed, Patients: s.People}), acknowledged: make([]acknowledged, s.People)}
+	c := &LoadGenerator{settings: s, recorder: r, people: newPopulation(s.Population()), acknowledged: make([]acknowledged, s.People)}
+	c.people.listed = s.Listed
 	for i := range s.Clients {
 		m := &loadClient{crowd: c, target: targets[i%len(targets)], number: i, rng: randomOf(s.Seed, s.Mix.Name, i), versions: map[int]patientState{}, sessions: map[Protocol]session{}}
 		m.zipf = rand.NewZipf(m.rng, zipfExponent, zipfFlat, uint64(s.People-1))

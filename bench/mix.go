@@ -37,6 +37,8 @@ func Mixes() []Mix {
 			{"trace-exact", 50}, {"trace-postcode", 10}, {"trace-prefix", 10}, {"trace-year", 10},
 			{"trace-sound", 8}, {"trace-typo", 6}, {"trace-transposed", 3}, {"trace-wildcard", 3}}, false},
 		{"compare-and-set", "patient updates, conditional on the version last read", alone(opUpdate), false},
+		{"demographics", "reads, exact and fuzzy searches, creates and updates of patients", []Share{
+			{opRead, 60}, {"trace-exact", 15}, {"trace-sound", 5}, {"trace-typo", 5}, {opCreate, 5}, {opUpdate, 10}}, false},
 		{"bulk", "batch loads of new patients", alone(opPut), false},
 		{"prescriptions", "orders, releases, dispense notifications and tracker queries", []Share{{opOrder, 1}, {opRelease, 1}, {opNotify, 1}, {opTrack, 1}}, false},
 		{"events", "patient updates, with a subscriber polling its mailbox for the events", []Share{{opUpdate, 4}, {opInbox, 1}}, false},
@@ -86,6 +88,7 @@ const (
 	opRead       = "patient-read"
 	opEverything = "person-read"
 	opUpdate     = "patient-update"
+	opCreate     = "patient-create"
 	opPut        = "person-load"
 	opOrder      = "prescription-order"
 	opRelease    = "prescription-release"
@@ -97,7 +100,7 @@ const (
 // kindOf classifies an operation as a read, a search or a write.
 func kindOf(operation string) outcome.Kind {
 	switch operation {
-	case opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
+	case opCreate, opUpdate, opPut, opOrder, opRelease, opNotify, "summary-upload", opVaccinate, opCorrectVaccination, opDeleteVaccination,
 		opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opBook, opCancelBooking:
 		return outcome.KindWrite
 	case "pointer-search", opTrack, opVaccinations, opPracticeIssues, opReferrals, opEncounters, opSlots:

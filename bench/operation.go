@@ -41,7 +41,8 @@ func operations() map[string]operationFunc {
 	all := map[string]operationFunc{
 		opRead: (*loadClient).drawRead, opEverything: (*loadClient).drawEverything, opUpdate: (*loadClient).drawUpdate, opPut: (*loadClient).drawPut,
 		opOrder: (*loadClient).drawOrder, opRelease: (*loadClient).drawRelease, opNotify: (*loadClient).drawNotify, opTrack: (*loadClient).drawTrack,
-		opInbox: (*loadClient).drawInbox,
+		opInbox: (*loadClient).drawInbox, opCreate: (*loadClient).drawCreate,
+		"trace-unseen": (*loadClient).drawUnseenTrace, "trace-any-age": Workload{trace: traceAnyAge}.draw,
 	}
 	maps.Copy(all, careOperations())
 	for _, w := range slices.Concat(workloads(), RecordWorkloads()) {

@@ -22,10 +22,19 @@ type population struct {
 	generator   *people.Generator
 	count       int
 	part, parts int
+	// If set, listed replaces the generated patients.
+	listed []people.Person
 }
 
 func newPopulation(s Settings) population {
-	return population{people.New(s.Seed), s.Patients, 0, 1}
+	return population{generator: s.Generator(), count: s.Patients, parts: 1}
+}
+
+func (p population) person(i int) people.Person {
+	if p.listed != nil {
+		return p.listed[i]
+	}
+	return p.generator.Person(i)
 }
 
 // of returns one of several disjoint partitions.
@@ -47,7 +56,7 @@ func (p population) draw(next func() int) (place int, person people.Person, err 
 	for range maxDraws {
 		place = next()
 		// A restricted person is not found by postcode, and cannot be changed.
-		if person = p.generator.Person(place); person.Live && gjson.GetBytes(person.Resource, "meta.security.0.code").Str == "U" {
+		if person = p.person(place); person.Live && gjson.GetBytes(person.Resource, "meta.security.0.code").Str == "U" {
 			return place, person, nil
 		}
 	}

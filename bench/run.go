@@ -8,9 +8,12 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/bench/drive"
 	"vertebra/bench/meter"
 	"vertebra/bench/outcome"
+	"vertebra/bench/people"
 )
 
 // Target holds a node's addresses, as host:port, and the clients' credentials.
@@ -45,6 +48,13 @@ type Settings struct {
 	Measure time.Duration `json:"measure_ns"`
 	// Nonce seeds the names that Fresh writes. It must differ between runs, because fuzzy searches match former names.
 	Nonce uint64 `json:"nonce"`
+	// NationalDensity reports whether the patients were generated at national density.
+	NationalDensity bool `json:"national_density,omitempty"`
+}
+
+// Generator returns the generator of the node's patients.
+func (s Settings) Generator() *people.Generator {
+	return people.New(s.Seed).WithNationalDensity(s.NationalDensity)
 }
 
 // ErrPatientsNotLoaded means that the node was not loaded with the expected patients.
@@ -58,7 +68,7 @@ const checkPeople = 8
 func Check(ctx context.Context, t Target, s Settings) error {
 	session := newHTTPSession(t)
 	defer session.close()
-	generator := newPopulation(s).generator
+	generator := s.Generator()
 	for k := range min(2*checkPeople, s.Patients) {
 		i := k / 2
 		if k%2 == 1 {
@@ -75,6 +85,10 @@ func Check(ctx context.Context, t Target, s Settings) error {
 		}
 		switch fault := q.check(0, answers[0]).fault; fault {
 		case "":
+			// Both densities use the same NHS numbers. A very restricted record has no birth date.
+			if born := gjson.GetBytes(answers[0].body, "birthDate"); born.Exists() && born.Str != person.BirthDate {
+				return ErrPatientsNotLoaded
+			}
 		case faultOfStatus(404), faultOther:
 			return ErrPatientsNotLoaded
 		default:
@@ -91,6 +105,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 	crowd := newLoadGenerator([]Target{t}, LoadSettings{
 		Mix:      Mix{Name: w.Name, Shares: []Share{{w.Name, 1}}},
 		Protocol: w.Protocol, Clients: s.Clients, People: s.Patients, Seed: s.Seed, Batch: w.Batch, Uniform: true,
+		NationalDensity: s.NationalDensity,
 	}, recorder, []operationFunc{w.draw})
 	defer crowd.Close()
 	// Each client sends at least one request, so all connections are open after the warm-up.

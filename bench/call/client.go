@@ -46,6 +46,18 @@ func Patch(number, version string, body []byte) Request {
 	return r
 }
 
+// Create returns a request that registers a new patient.
+func Create(family, given, gender, birthDate, postcode string) Request {
+	r := New(http.MethodPost, Demographics+"/Patient")
+	r.Header.Set("Content-Type", "application/json")
+	r.Body = fmt.Appendf(nil, `{"resourceType":"Patient","name":[{"use":"usual","period":{"start":"2020-01-01"},"given":[%q],"family":%q}],`+
+		`"gender":%q,"birthDate":%q,"address":[{"use":"home","period":{"start":"2020-01-01"},"line":["1 Test Street","","","Leeds",""],"postalCode":%q}],`+
+		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-RegisteringAuthority","extension":[`+
+		`{"url":"registeringAuthorityType","valueCodeableConcept":{"coding":[{"system":"https://fhir.nhs.uk/CodeSystem/UKCore-RegisteringAuthorityType","code":"x"}]}},`+
+		`{"url":"organisationIdentifier","valueString":"Y12345"}]}]}`, given, family, gender, birthDate, postcode)
+	return r
+}
+
 // Response is an HTTP response. The zero value means that none arrived.
 type Response struct {
 	Status int

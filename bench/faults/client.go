@@ -100,14 +100,7 @@ const givenName = "Elizabeth"
 
 // createRequest returns a request that creates a synthetic patient.
 func createRequest(family, birthDate string) call.Request {
-	r := call.New(http.MethodPost, call.Demographics+"/Patient")
-	r.Header.Set("Content-Type", "application/json")
-	r.Body = fmt.Appendf(nil, `{"resourceType":"Patient","name":[{"use":"usual","period":{"start":"2020-01-01"},"given":[%q],"family":%q}],`+
-		`"gender":"female","birthDate":%q,"address":[{"use":"home","period":{"start":"2020-01-01"},"line":["1 Test Street","","","Leeds",""],"postalCode":"LS1 4AP"}],`+
-		`"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-RegisteringAuthority","extension":[`+
-		`{"url":"registeringAuthorityType","valueCodeableConcept":{"coding":[{"system":"https://fhir.nhs.uk/CodeSystem/UKCore-RegisteringAuthorityType","code":"x"}]}},`+
-		`{"url":"organisationIdentifier","valueString":"Y12345"}]}]}`, givenName, family, birthDate)
-	return r
+	return call.Create(family, givenName, "female", birthDate, "LS1 4AP")
 }
 
 // FamilyOf returns the family name in a Patient resource.

@@ -65,7 +65,7 @@ func (c Capacity) measureCluster(ctx context.Context, nodes, shards int) (r Capa
 	if r.IdleCores, r.IdleMemory, err = c.measureIdle(ctx, servers); err != nil || len(c.Mixes) == 0 {
 		return r, err
 	}
-	if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, load.Seed, 0, load.People) }); err != nil {
+	if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, load, 0, load.People) }); err != nil {
 		return r, err
 	}
 	if !meter.AwaitDuplicateChecks(ctx, servers, restMost) {

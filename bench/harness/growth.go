@@ -12,7 +12,6 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/outcome"
-	"vertebra/bench/people"
 )
 
 // Growth configures a benchmark that loads a cluster in steps and measures it at each size.
@@ -49,12 +48,12 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 	held := 0
 	for _, size := range g.People {
 		began := time.Now()
-		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Load.Seed, held, size) }); err != nil {
+		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Load, held, size) }); err != nil {
 			return all, err
 		}
 		loadRate := float64(size-held) / time.Since(began).Seconds()
 		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded a second", size, loadRate))
-		if err := awaitIdle(ctx, serversOf(cluster), g.Plan.OnProgress); err != nil {
+		if err := g.Plan.settle(ctx, serversOf(cluster), size-held); err != nil {
 			return all, err
 		}
 		held = size
@@ -73,8 +72,8 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 	return all, nil
 }
 
-func writePeople(w io.Writer, seed uint64, from, to int) error {
-	buffered, generator := bufio.NewWriterSize(w, 1<<18), people.New(seed)
+func writePeople(w io.Writer, load bench.LoadSettings, from, to int) error {
+	buffered, generator := bufio.NewWriterSize(w, 1<<18), load.Population().Generator()
 	var line []byte
 	for i := from; i < to; i++ {
 		line = append(generator.Person(i).AppendLine(line[:0]), '\n')
@@ -92,9 +91,7 @@ func (g Growth) ask(ctx context.Context, cluster *faults.Cluster, mix bench.Mix,
 	if g.WorkingSet > 0 {
 		p.Load.People = min(g.WorkingSet, size)
 	}
-	for _, place := range cluster.Nodes() {
-		p.Running = append(p.Running, Node{DataCentre: place.DataCentre, HTTP: place.HTTP, GRPC: place.GRPC, Admin: place.Admin})
-	}
+	p.Running = nodesOf(cluster)
 	stage, err := Prepare(ctx, p)
 	if err != nil {
 		return one, err

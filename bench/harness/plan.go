@@ -46,6 +46,15 @@ type Plan struct {
 type Node struct {
 	DataCentre        string
 	HTTP, GRPC, Admin string
+	// process is the process ID of a node that the harness started.
+	process int
+}
+
+func nodesOf(cluster *faults.Cluster) (nodes []Node) {
+	for _, n := range cluster.Nodes() {
+		nodes = append(nodes, Node{DataCentre: n.DataCentre, HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, process: n.Process})
+	}
+	return nodes
 }
 
 // settings converts the plan for the result file.
@@ -57,7 +66,7 @@ func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 	s := outcome.Settings{
 		System: system, Workload: p.Load.Mix.Name, Client: client, Clients: p.Load.Clients, Rate: p.Rate,
 		People: p.Load.People, Seed: p.Load.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
-		Freshness: "linearizable", Links: p.Links, Command: p.Command,
+		Freshness: "linearizable", Links: p.Links, Command: p.Command, NationalDensity: p.Load.NationalDensity,
 	}
 	if p.MaxAge > 0 {
 		s.Freshness = "max-age=" + p.MaxAge.String()

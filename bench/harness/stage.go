@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"vertebra/bench"
@@ -15,7 +14,6 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/outcome"
-	"vertebra/bench/people"
 )
 
 // Stage is a loaded cluster together with its clients.
@@ -25,6 +23,7 @@ type Stage struct {
 	cluster  *faults.Cluster // nil for an existing cluster
 	existing []meter.Server  // the nodes of an existing cluster
 	crowd    *bench.LoadGenerator
+	clients  []drive.Client
 	recorder *outcome.Recorder
 	samples  *samples
 	began    time.Time
@@ -56,6 +55,7 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	if err := s.crowd.OpenServices(ctx, targets[0]); err != nil {
 		return s, err
 	}
+	s.clients = s.crowd.Clients()
 	s.run = outcome.Run{Environment: p.Environment, Settings: p.settings("vertebra", targets)}
 	s.samples = &samples{servers: s.servers, end: make(chan struct{}), cores: make([][]float64, len(s.servers()))}
 	s.samples.done.Go(func() { s.samples.sample(s.began) })
@@ -85,10 +85,13 @@ func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error)
 			t = t.BehindGateway()
 		}
 		targets = append(targets, t)
-		s.existing = append(s.existing, meter.Server{Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin})
+		s.existing = append(s.existing, meter.Server{Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin, Process: n.process})
+	}
+	if s.plan.Load.Listed != nil { // the caller has loaded them
+		return targets, nil
 	}
 	if targets != nil {
-		return targets, bench.Check(ctx, targets[0], bench.Settings{Patients: s.plan.Load.People, Seed: s.plan.Load.Seed})
+		return targets, bench.Check(ctx, targets[0], s.plan.Load.Population())
 	}
 	lab := s.plan.Lab
 	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Faults) == 0
@@ -121,11 +124,16 @@ func (s *Stage) populate(ctx context.Context) error {
 			return err
 		}
 	}
+	return s.plan.settle(ctx, s.servers(), s.plan.Load.People)
+}
+
+// settle waits for the work that follows a load of the given number of patients.
+func (p Plan) settle(ctx context.Context, servers []meter.Server, loaded int) error {
 	const largeLoad = 5000 // smaller runs are quick checks, which the wait would make many times longer
-	if s.plan.Load.People >= largeLoad && !meter.AwaitDuplicateChecks(ctx, s.servers(), s.plan.Settle) {
-		s.plan.OnProgress("duplicate checks may still be running")
+	if loaded >= largeLoad && !meter.AwaitDuplicateChecks(ctx, servers, p.Settle) {
+		p.OnProgress("duplicate checks may still be running")
 	}
-	return awaitIdle(ctx, s.servers(), s.plan.OnProgress)
+	return awaitIdle(ctx, servers, p.OnProgress)
 }
 
 // fill loads the lines that write writes.
@@ -146,10 +154,10 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 // writeLines writes all people, and their records when the mix needs them: people first,
 // since a record needs its person.
 func writeLines(w io.Writer, c bench.LoadSettings) error {
-	if err := writePeople(w, c.Seed, 0, c.People); err != nil {
+	if err := writePeople(w, c, 0, c.People); err != nil {
 		return err
 	}
-	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), people.New(c.Seed)
+	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), c.Population().Generator()
 	var line []byte
 	for i := range c.People {
 		if line = line[:0]; c.Mix.NeedsRecords() {
@@ -169,68 +177,6 @@ func writeLines(w io.Writer, c bench.LoadSettings) error {
 		}
 	}
 	return buffered.Flush()
-}
-
-// RunPhase warms up and measures one phase, and adds it to the run. A rate of 0 selects a closed loop.
-func (s *Stage) RunPhase(ctx context.Context, name string, rate float64) (outcome.Phase, error) {
-	return s.runPhase(ctx, name, rate, true)
-}
-
-func (s *Stage) runPhase(ctx context.Context, name string, rate float64, warm bool) (outcome.Phase, error) {
-	var saying sync.WaitGroup
-	played := make(chan struct{})
-	defer func() { close(played); saying.Wait() }()
-	saying.Go(func() {
-		for {
-			select {
-			case <-played:
-				return
-			case <-s.progress:
-				now := time.Now()
-				answered, p99, failed := s.recorder.Progress(now)
-				s.plan.OnProgress(fmt.Sprintf("%3.0f s, %s: %d/s answered, worst p99 %.1f ms, %d failed so far", s.recorder.Since(now), name, answered, p99/1000, failed))
-			}
-		}
-	})
-	if s.plan.WarmUp > 0 && warm {
-		if _, err := drive.Run(ctx, s.crowd.Clients(), s.paced(rate, s.plan.WarmUp, true), s.plan.WarmUp); err != nil {
-			return outcome.Phase{}, err
-		}
-	}
-	before, ownBefore, began := s.read(ctx), ownCPU(), time.Now()
-	broken := s.startFaults(ctx, began)
-	s.recorder.Begin()
-	driven, err := drive.Run(ctx, s.crowd.Clients(), s.paced(rate, s.measure, false), s.measure)
-	elapsed := time.Since(began)
-	operations := s.recorder.End()
-	after, ownAfter := s.read(ctx), ownCPU()
-	if err = errors.Join(err, broken()); err != nil {
-		return outcome.Phase{}, err
-	}
-	phase := outcome.Phase{Name: name, Began: s.recorder.Since(began), Seconds: elapsed.Seconds(), Rate: rate, Clients: s.plan.Load.Clients,
-		Operations: operations, ClientCPU: float64(ownAfter-ownBefore) / float64(time.Microsecond), Unsent: driven.Unsent}
-	if rate > 0 {
-		phase.Lateness = &driven.Lateness
-	}
-	for i, server := range s.servers() {
-		phase.Servers = append(phase.Servers, server.Since(before[i], after[i]))
-	}
-	s.run.Phases = append(s.run.Phases, phase)
-	return phase, nil
-}
-
-const progressEvery = 5 * time.Second
-
-// RunTurns divides the measurement into phases, with a warm-up before the first only.
-func (s *Stage) RunTurns(ctx context.Context, turns int) error {
-	s.measure = s.plan.Measure / time.Duration(turns)
-	for i := range turns {
-		name := fmt.Sprintf("turn %d", i+1)
-		if _, err := s.runPhase(ctx, name, s.plan.Rate, i == 0); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // paced returns the pacing of a phase. A warm-up uses the phase's initial rate.

@@ -49,6 +49,8 @@ type Settings struct {
 	// People is the number of loaded patients. Seed generates both them and the operations.
 	People int    `json:"people"`
 	Seed   uint64 `json:"seed"`
+	// NationalDensity reports whether the patients were generated at national density.
+	NationalDensity bool `json:"national_density,omitempty"`
 	// Nodes, Shards and Replicas are the cluster's; 0 where they are not known.
 	Nodes    int `json:"nodes,omitempty"`
 	Shards   int `json:"shards,omitempty"`
@@ -98,6 +100,8 @@ type Phase struct {
 	// Unsent counts open-loop arrivals that were never started. Lateness records how late idle clients started.
 	Unsent   int64      `json:"unsent,omitempty"`
 	Lateness *Histogram `json:"lateness_ns,omitempty"`
+	// UnsentWait records how long the unsent arrivals waited.
+	UnsentWait *Histogram `json:"unsent_wait_ns,omitempty"`
 }
 
 // Successes returns the number of successful operations.
@@ -116,9 +120,12 @@ func (p Phase) Wrong() (n int64) {
 	return n
 }
 
-// Latency returns the combined histogram of all operations.
+// Latency returns the combined histogram of all operations, including the waits of unsent arrivals.
 func (p Phase) Latency() Histogram {
 	all := NewHistogram()
+	if p.UnsentWait != nil {
+		all.Add(*p.UnsentWait)
+	}
 	for _, o := range p.Operations {
 		all.Add(o.Latency)
 	}

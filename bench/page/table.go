@@ -163,6 +163,9 @@ func describe(r outcome.Run) string {
 		text += fmt.Sprintf(", %.0f/s offered", s.Rate)
 	}
 	text += fmt.Sprintf(", %d people", s.People)
+	if s.NationalDensity {
+		text += " at national density"
+	}
 	if s.Nodes > 0 {
 		text += fmt.Sprintf(", %d nodes", s.Nodes)
 	}

@@ -21,8 +21,8 @@ type data struct {
 	filler []byte
 }
 
-func newData(n int, seed uint64) data {
-	generator, random := people.New(seed), rand.New(rand.NewPCG(seed, 0))
+func newData(n int, generator *people.Generator) data {
+	random := rand.New(rand.NewPCG(generator.Seed(), 0))
 	d := data{filler: make([]byte, 1<<20)}
 	for i := range d.filler {
 		d.filler[i] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789 -"[random.IntN(64)]

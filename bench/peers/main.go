@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"vertebra/bench/people"
 )
 
 // The workloads.
@@ -53,6 +55,8 @@ type settings struct {
 	settle time.Duration
 	binary string
 	shards int
+	// If national is set, the patients are generated at national density.
+	national bool
 	// leases enables Vertebra's read leases.
 	leases bool
 	// If leads is set, clients send writes directly to the leader.
@@ -91,6 +95,7 @@ func parse(arguments []string) (s settings, err error) {
 	flags.IntVar(&s.WarmUp, "warm-up", 1, "seconds of a turn before it is counted")
 	flags.IntVar(&s.Records, "records", 10_000, "how many records there are")
 	flags.Uint64Var(&s.Seed, "seed", 1, "seed of the data and of the choice among it")
+	flags.BoolVar(&s.national, "national-density", false, "2,500 patients share each birth date, and many family names are rare")
 	flags.StringVar(&s.JSON, "json", "", "file for the report")
 	flags.StringVar(&s.binary, "binary", "", "the program to measure; by default it is built from the folder above")
 	flags.BoolVar(&s.leads, "leaders", true, "gRPC clients of vertebra and etcd write to the leader; otherwise each writes to its own node")
@@ -172,7 +177,8 @@ func compare(ctx context.Context, s settings) (err error) {
 	if err != nil {
 		return err
 	}
-	c := &comparison{settings: s, data: newData(s.Records, s.Seed), say: func(format string, arguments ...any) {
+	generator := people.New(s.Seed).WithNationalDensity(s.national)
+	c := &comparison{settings: s, data: newData(s.Records, generator), say: func(format string, arguments ...any) {
 		fmt.Fprintf(os.Stderr, format+"\n", arguments...)
 	}}
 	running, err := c.start(ctx, all, dir)

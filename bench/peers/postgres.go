@@ -149,6 +149,7 @@ func (p *postgres) prepare(ctx context.Context) error {
 // schema is a table of records.
 const schema = `
 CREATE EXTENSION IF NOT EXISTS pg_trgm;
+CREATE EXTENSION IF NOT EXISTS fuzzystrmatch;
 CREATE TABLE IF NOT EXISTS patient (nhs text PRIMARY KEY, body jsonb NOT NULL);
 ` + peopleSchema + `;`
 

@@ -62,9 +62,11 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 		return fmt.Sprintf("family %% %s AND given = %s", place(family), place(given)), arguments
 	case query.Get("_fuzzy-match") == "true":
 		// The mistake is unknown, so allow a misspelt or similar-sounding family name, or swapped names. The birth date
-		// must match.
+		// must match. With the given name, it narrows a nation to a few dozen rows of person_birth_given. Among those, an
+		// edit distance finds the exchanged letters that trigrams miss in short names.
 		f, g, sounds := place(family), place(given), place(index.PhoneticCodes(family))
-		conditions = append(conditions, fmt.Sprintf("(given = %s AND (family %% %s OR sounds && %s) OR family = %s AND given = %s)", g, f, sounds, g, f))
+		conditions = append(conditions, fmt.Sprintf(
+			"(given = %s AND (levenshtein_less_equal(family, %s, 2) <= 2 OR sounds && %s) OR family = %s AND given = %s)", g, f, sounds, g, f))
 		given = ""
 	case strings.Contains(family, "*"):
 		add("family LIKE %s", strings.ReplaceAll(family, "*", "%"))
@@ -116,6 +118,7 @@ func (p *postgres) loadPeople(ctx context.Context, d data) error {
 const peopleIndexes = `
 CREATE INDEX person_family_birth ON person (family text_pattern_ops, birth)
 CREATE INDEX person_birth_family ON person (birth, family text_pattern_ops)
+CREATE INDEX person_birth_given ON person (birth, given, family text_pattern_ops)
 CREATE INDEX person_postcode ON person (postcode)
 CREATE INDEX person_sounds ON person USING gin (sounds)
 CREATE INDEX person_family_trigrams ON person USING gin (family gin_trgm_ops)

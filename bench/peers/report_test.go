@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"vertebra/bench/people"
 )
 
 func turnOf(operations int64, cpu time.Duration, latencies ...int64) turn {
@@ -52,7 +54,7 @@ func TestReportsForm(t *testing.T) {
 
 // Records have equal lengths, and identify their patient and write.
 func TestData(t *testing.T) {
-	d := newData(200, 1)
+	d := newData(200, people.New(1))
 	for i := range d.keys {
 		value := d.value(i, 7)
 		if len(value) != valueBytes || !d.isOf(i, value) || d.isOf((i+1)%len(d.keys), value) || !json.Valid(value) {

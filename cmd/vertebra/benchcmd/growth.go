@@ -22,9 +22,11 @@ type growthSettings struct {
 	Clients  int           `koanf:"clients"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Measure  time.Duration `koanf:"measure"`
+	Settle   time.Duration `koanf:"settle"`
 	Nodes    int           `koanf:"nodes"`
 	Shards   int           `koanf:"shards"`
 	Seed     uint64        `koanf:"seed"`
+	National bool          `koanf:"national-density"`
 	Binary   string        `koanf:"binary"`
 	JSON     string        `koanf:"json"`
 }
@@ -50,8 +52,10 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.Int("clients", 4, "number of concurrent clients, up to 1024")
 	flags.Duration("warm-up", 5*time.Second, "how long to run before measuring")
 	flags.Duration("measure", 10*time.Second, "how long to measure each workload")
+	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
 	flags.Int("nodes", 1, "number of nodes")
 	flags.Int("shards", 2, "number of data shards")
+	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Uint64("seed", 1, "random seed for patients and operations")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
 	flags.String("json", "", "write the results to this file")
@@ -78,6 +82,7 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 		"%v must be ascending sizes from 16 to %d", s.People, cli.MaxPatients)
 	f.Check(s.Asked == 0 || s.Asked >= 16, "asked", "%d must be 0 or at least 16", s.Asked)
 	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
+	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
@@ -91,6 +96,7 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 		Lab: config, WarmUp: s.WarmUp, Measure: s.Measure, Environment: runEnvironment(),
 		Load: bench.LoadSettings{Protocol: bench.HTTP, Clients: s.Clients, Seed: s.Seed, Uniform: true, Nonce: uint64(time.Now().UnixNano())},
 	}
+	g.Plan.Load.NationalDensity, g.Plan.Settle = s.National, s.Settle
 	return g, errors.Join(f...)
 }
 

@@ -21,6 +21,7 @@ type matchingSettings struct {
 	Admin         string `koanf:"admin"`
 	Patients      int    `koanf:"patients"`
 	Seed          uint64 `koanf:"seed"`
+	National      bool   `koanf:"national-density"`
 	Clients       int    `koanf:"clients"`
 	Registrations int    `koanf:"registrations"`
 	Rows          int    `koanf:"rows"`
@@ -52,6 +53,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked d
 	flags.String("grpc", "", "gRPC address of the node, for loading relatives; 127.0.0.1:9090 if --http has its default")
 	flags.String("admin", "127.0.0.1:7070", "admin address of the node")
 	flags.Int("patients", 1000, "number of synthetic patients that the node holds")
+	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Uint64("seed", 1, "random seed for the patients and the injected mistakes")
 	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
 	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
@@ -75,7 +77,8 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.Check(s.Registrations >= 0 && s.Registrations <= s.Patients/5, "registrations", "%d is not between 0 and a fifth of the people", s.Registrations)
 	f.Check(s.Rows >= 0 && s.Rows <= maxTracedRows, "rows", "%d is not between 0 and %d", s.Rows, maxTracedRows)
-	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed), People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
+	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed).WithNationalDensity(s.National),
+		People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
 }
 
 func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node matches.Node) error {

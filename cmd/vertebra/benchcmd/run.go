@@ -30,6 +30,7 @@ type runSettings struct {
 	Client   string        `koanf:"client"`
 	Clients  int           `koanf:"clients"`
 	Rate     float64       `koanf:"rate"`
+	Share    float64       `koanf:"capacity-share"`
 	Steps    []string      `koanf:"steps"`
 	Search   bool          `koanf:"search"`
 	Reads    time.Duration `koanf:"p99-reads"`
@@ -40,6 +41,7 @@ type runSettings struct {
 	MaxAge   time.Duration `koanf:"max-age"`
 	People   int           `koanf:"people"`
 	Seed     uint64        `koanf:"seed"`
+	National bool          `koanf:"national-density"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Settle   time.Duration `koanf:"settle"`
 	Drain    time.Duration `koanf:"drain"`
@@ -99,6 +101,7 @@ be sustained.`,
 	flags := cmd.Flags()
 	addRunFlags(flags)
 	flags.StringSlice("steps", nil, "rates to run in sequence")
+	flags.Float64("capacity-share", 0, "measure the capacity in a closed loop, then offer this share of it, such as 0.5")
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
 	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
 	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
@@ -128,6 +131,7 @@ func addRunFlags(flags *pflag.FlagSet) {
 	flags.Bool("uniform", false, "choose patients uniformly instead of from a Zipf distribution")
 	flags.Duration("max-age", 0, "maximum staleness of reads; 0 means linearizable")
 	flags.Int("people", 2000, "number of patients")
+	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Uint64("seed", 1, "random seed for patients, operations and arrival times")
 	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
 	flags.Duration("warm-up", 2*time.Second, "how long to run before measuring")
@@ -161,6 +165,8 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
 	f.Check(s.Voters >= 1 && s.Voters <= cli.MaxNodes, "replicas", "%d is not between 1 and %d", s.Voters, cli.MaxNodes)
 	f.Check(!s.Search || s.Rate > 0, "search", "requires a starting --rate")
+	f.Check(s.Share >= 0 && s.Share <= 1, "capacity-share", "%v is not between 0 and 1", s.Share)
+	f.Check(s.Share == 0 || s.Rate == 0 && len(s.Steps)+len(s.Break) == 0, "capacity-share", "cannot be used with --rate, --steps or --break")
 	mix, err := bench.LookupMix(s.Workload)
 	f.Check(err == nil, "workload", "%v", err)
 	protocol, err := bench.ParseProtocol(s.Client)
@@ -172,7 +178,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
 		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
 		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
-			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform},
+			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National},
 		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
 	}
 	f.Check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
@@ -278,6 +284,11 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 			}
 		}
 		return nil
+	case s.Share > 0:
+		var err error
+		if s.Rate, err = stage.Calibrate(ctx, s.Share, min(s.Measure, maxCalibration)); err != nil {
+			return err
+		}
 	}
 	turns := s.Turns
 	if plan.Load.Mix.Day && !s.Flat && s.Rate > 0 || len(s.Break) > 0 {
@@ -285,6 +296,10 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 	}
 	return stage.RunTurns(ctx, turns)
 }
+
+// maxCalibration limits the closed loop of --capacity-share. It is long enough to include the duplicate checks that
+// follow writes.
+const maxCalibration = 30 * time.Second
 
 // maxRate is the upper limit of --rate. One machine cannot generate more.
 const maxRate = 1_000_000
