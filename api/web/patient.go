@@ -98,10 +98,35 @@ func (p Patient) Born() string {
 	return "not known"
 }
 
-// Died is the day of death, or empty.
-func (p Patient) Died() string { return day(p.Get("deceasedDateTime").Str) }
+// deathStatus returns the code of the death notification: 1 is informal, 2 is formal, and U is a removed one.
+func (p Patient) deathStatus() string {
+	status := Extension(Extension(p.Result, "DeathNotificationStatus"), "deathNotificationStatus")
+	return status.Get("valueCodeableConcept.coding.0.code").Str
+}
 
-// Age returns the current age or the age at death, in a suitable unit. It is empty if a date is partial.
+// Died returns the day of death, "(date not recorded)" for a death without one, or "" if no death is recorded.
+func (p Patient) Died() string {
+	if date := p.Get("deceasedDateTime").Str; date != "" {
+		return day(date)
+	}
+	if p.Get("deceasedBoolean").Type == gjson.True || p.DeathSource() != "" {
+		return "(date not recorded)"
+	}
+	return ""
+}
+
+// DeathSource says whether a registrar has confirmed the death. It is empty without a death notification.
+func (p Patient) DeathSource() string {
+	switch p.deathStatus() {
+	case "1":
+		return "Reported, but not yet confirmed by a registrar"
+	case "2":
+		return "Confirmed by a registrar"
+	}
+	return ""
+}
+
+// Age returns the current age or the age at death, in a suitable unit. It is empty if a date is partial or missing.
 func (p Patient) Age() string {
 	born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
 	until, prefix := fhir.BritishTime(p.Now), ""

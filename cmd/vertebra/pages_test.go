@@ -30,7 +30,7 @@ func fillForPages(t *testing.T, node *process) *transcriptPlayer {
 	player := &transcriptPlayer{base: node.base(), admin: "http://" + node.admin, seed: []byte(`{"seed":{}}`)}
 	player.play(t, string(steps))
 	for range 2 { // creating the example is idempotent
-		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin; Latex", "1 pointer")
+		newVisitor(t, node.base()).open("/records/example", "", "").sees(200, "Allergies: Penicillin; Latex", "2 records")
 	}
 	return player
 }
@@ -153,6 +153,18 @@ func TestPagesShowAccesses(t *testing.T) {
 	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
 }
 
+func TestExampleRecordFillsEveryPanel(t *testing.T) {
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "0") // the example needs no fixtures
+	v := newVisitor(t, node.base()).open("/records/example", "", "").sees(200,
+		"Dose One tablet twice a day for 10 days; do not take with other paracetamol products Quantity 20 tablet",
+		"Total knee replacement", "INR 2.6", "swollen left wrist", "Practice was none now Y12345")
+	if empty := v.all(`class="(?:none|broken)">(.*)`); len(empty) > 0 {
+		t.Errorf("empty or failed panels: %q", empty)
+	}
+	v.open("/records/sign-in", "persona", "9995000008").sees(200, "Application to Y12345 completed")
+}
+
 func TestPagesOfASandbox(t *testing.T) {
 	t.Parallel()
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "20")
@@ -246,12 +258,12 @@ func TestPagesOfASandbox(t *testing.T) {
 | {"patches":[{"op":"replace","path":"/gender","value":"unknown"}]}
 < 200`)
 		find(t, "9995000016").sees(200, "Gender was", "now unknown", "pds-record-change", "A83008 Notified at A83008OT001", "vaccinations-1")
-		find(t, "9995000008").sees(200, "No subscription names this person")
+		find(t, "9995000008").sees(200, "RR8 Notified at RR8EXAMPLE", "!A83008OT001")
 		find(t, "9995000032").sees(200, "They are for operators", "!The oldest version")
 	})
 
 	t.Run("referrals and data quality", func(t *testing.T) {
-		find(t, "9995000059").sees(200, "None open, as far as", "To check with the person: No home address; No full birth date;")
+		find(t, "9995000059").sees(200, "No open referrals or bookings", "To check with the person: No home address; No full birth date;")
 		message, err := os.ReadFile("../../api/services/referrals/testdata/referral.json")
 		if err != nil {
 			t.Fatal(err)

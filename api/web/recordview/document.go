@@ -14,16 +14,23 @@ const documentPath = "/records/document/"
 // documentPolicy keeps a provider's page from running scripts, using the node's origin or loading anything.
 const documentPolicy = "default-src 'none'; sandbox; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'none'"
 
+// documentLink opens the document at Address.
+type documentLink struct {
+	web.Link
+	Address string
+}
+
 // linkDocuments gives each pointer the links that open its documents. Referrals have their own panel instead.
 func (p *personPage) linkDocuments(s session) {
 	for i := range p.Pointers.Items {
 		one := &p.Pointers.Items[i]
 		for _, address := range one.Addresses {
-			link := web.Link{Text: address}
+			link := web.Link{Text: "See referrals and bookings", URL: "#referrals"}
 			if !strings.Contains(address, "/booking-and-referral/") {
+				link.Text = "Open the document"
 				link.URL = s.seal(documentPath, p.Number()+" "+query("url", address, "custodian", one.custodianCode))
 			}
-			one.Documents = append(one.Documents, link)
+			one.Documents = append(one.Documents, documentLink{link, address})
 		}
 	}
 }
@@ -43,7 +50,7 @@ func (v *view) document(w http.ResponseWriter, r *http.Request, s session, about
 	case code == "PATIENT_SENSITIVE":
 		n.Text = "The record is restricted or withdrawn. Ask the organisation that holds the document."
 	case code == "POINTER_CHECK_FAILED":
-		n.Text = "The pointer has been removed, or does not allow your organisation to open this document."
+		n.Text = "The document is no longer shared, or your organisation may not open it."
 	case strings.Contains(code, "_ENDPOINT_URL_"), strings.HasPrefix(code, "TOO_MANY_REQUESTS"):
 		n.Text = "The system that holds the document is not responding. Try again later."
 	}

@@ -12,75 +12,13 @@ import (
 	"vertebra/api/web"
 )
 
-// prescription is a Task of the prescription tracker.
-type prescription struct {
-	ID, Status, Prescriber, Pharmacy, Repeat string
-	Written, Dispensed                       string
-	Items                                    []web.Fact // a medicine and its status
-	// Steps are empty once nothing more is to be dispensed.
-	Steps []step
-}
-
-// step is a stage in a prescription's progress. State is done, now or todo.
-type step struct{ Name, When, State string }
-
-// stages maps each open business status to its stage.
-var stages = map[string]int{"0000": 0, "9000": 0, "9001": 0, "0001": 1, "0002": 2, "0003": 3}
-
-func readPrescription(task gjson.Result) prescription {
-	release := task.Get("output.0.extension.0")
-	p := prescription{
-		ID: task.Get("focus.identifier.value").Str, Status: web.Concept(task.Get("businessStatus")), Written: task.Get("authoredOn").Str,
-		Prescriber: web.Organisation(task.Get("requester")), Pharmacy: web.Organisation(task.Get("owner")),
-		Dispensed: web.Extension(release, "dateLastIssuedDispensed").Get("valueDate").Str,
-	}
-	if repeat := web.Extension(task, "RepeatInformation"); repeat.Exists() {
-		number := func(name string) string {
-			return web.Extension(repeat, name).Get("[valueInteger,valueUnsignedInt].0").String()
-		}
-		p.Repeat = "repeat " + web.Join(" of ", number("numberOfRepeatsIssued"), number("numberOfRepeatsAllowed"))
-	}
-	for _, item := range task.Get("input").Array() {
-		status := web.Extension(item.Get("extension.0"), "dispenseStatus").Get("valueCoding.display").Str
-		p.Items = append(p.Items, web.Fact{Label: cmp.Or(item.Get("valueReference.display").Str, "A medicine without a name"), Values: []string{status}})
-	}
-	stage, open := stages[task.Get("businessStatus.coding.0.code").Str]
-	if !open {
-		return p
-	}
-	p.Steps = []step{
-		{Name: "Signed", When: p.Written}, {Name: "Ready for a pharmacy"},
-		{Name: "With the pharmacy", When: web.Extension(release, "dateDownloaded").Get("valueDate").Str},
-		{Name: "Dispensed in part", When: p.Dispensed}, {Name: "Dispensed"},
-	}
-	if stage == 0 {
-		p.Steps[0].Name = "Signed, not yet due"
-	}
-	if stage != 3 {
-		p.Steps = slices.Delete(p.Steps, 3, 4)
-	}
-	for i := range p.Steps {
-		p.Steps[i].State = []string{"done", "now", "todo"}[cmp.Compare(i, stage)+1]
-	}
-	return p
-}
-
-// Medicines names the items.
-func (p prescription) Medicines() string {
-	var names []string
-	for _, item := range p.Items {
-		names = append(names, item.Label)
-	}
-	return cmp.Or(strings.Join(names, "; "), "No items")
-}
-
 // pointer describes a record that is held elsewhere.
 type pointer struct {
 	Type, Description, Custodian, Date string
 	custodianCode                      string
 	// Addresses are never links. Documents has each of them with the link that opens it through the retrieval proxy.
 	Addresses []string
-	Documents []web.Link
+	Documents []documentLink
 }
 
 func readPointer(reference gjson.Result) pointer {

@@ -36,7 +36,7 @@ type personPage struct {
 
 	Content       contentSearch
 	Summary       summary
-	Prescriptions panel[prescription]
+	Prescriptions prescriptionPanel
 	Pointers      panel[pointer]
 	Vaccinations  panel[vaccination]
 	Referrals     panel[referral]
@@ -126,7 +126,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 				Header: map[string]string{organisationHeader: s.Organisation}},
 			findVaccinations(subject), findIssues(p.Number()))
 		p.Summary = readSummary(client, answers[0], ground, false)
-		p.Prescriptions = panelOf(answers[1], "Task", readPrescription)
+		p.Prescriptions = readPrescriptions(client, answers[1], p.Number())
 		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
 		p.Referrals, p.Issues = pointedReferrals(client, p.Pointers, p.Number()), readIssues(answers[4])
@@ -134,7 +134,6 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		if v.Operator != nil {
 			p.operatorPanels = v.readOperatorPanels(r, p.Number())
 		}
-		slices.SortStableFunc(p.Prescriptions.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	}
 	p.Registries = readRegistries(client, p)
 	p.nameOrganisations()
@@ -149,11 +148,9 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	v.pages.Render(w, http.StatusOK, "person", page)
 }
 
-// alerts returns the warnings that a clinician needs before speaking to the patient, most serious first.
+// alerts returns the warnings that a clinician needs before speaking to the patient, most serious first. A death has
+// its own strip in the banner.
 func alerts(p web.Patient, asked string) (all []string) {
-	if p.Died() != "" {
-		all = append(all, "Died "+p.Died())
-	}
 	if p.Restricted() {
 		all = append(all, "Restricted: say nothing about where this person is")
 	}
@@ -176,7 +173,7 @@ func (p personPage) timeline() (all []timelineEntry) {
 			all = append(all, timelineEntry{at, what, detail})
 		}
 	}
-	add(p.Get("deceasedDateTime").Str, "Died", web.Concept(web.Extension(web.Extension(p.Result, "DeathNotificationStatus"), "deathNotificationStatus").Get("valueCodeableConcept")))
+	add(p.Get("deceasedDateTime").Str, "Died", p.DeathSource())
 	for _, one := range p.Prescriptions.Items {
 		add(one.Dispensed, "Dispensed", web.Join(", ", one.Medicines(), one.Pharmacy))
 		add(one.Written, "Prescribed", one.Medicines())
@@ -186,6 +183,11 @@ func (p personPage) timeline() (all []timelineEntry) {
 	}
 	for _, one := range p.Vaccinations.Items {
 		add(one.Date, one.Name, one.Status)
+	}
+	for _, r := range p.Registries {
+		for _, one := range r.Items {
+			add(one.Date, one.Name, "Current status: "+one.Status)
+		}
 	}
 	add(p.Summary.Date, "Summary written", "")
 	born := p.Get("birthDate").Str

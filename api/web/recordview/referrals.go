@@ -23,7 +23,7 @@ func readReferral(r gjson.Result) referral {
 		return referral{"Booking", r.Get("status").Str, r.Get("start").Str, r.Get("description").Str}
 	}
 	return referral{"Referral", r.Get("status").Str, cmp.Or(r.Get("authoredOn").Str, r.Get("meta.lastUpdated").Str),
-		web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...)}
+		cmp.Or(web.Concept(r.Get("reasonCode.0")), web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...))}
 }
 
 func referralsRequest(target string) web.Request {

@@ -8,6 +8,11 @@ import (
 	"vertebra/api/web"
 )
 
+const (
+	implantsPath      = "/implant-registry/FHIR/R4/DeviceUseStatement"
+	registrationsPath = "/register-with-a-gp-surgery/FHIR/R4/Task"
+)
+
 // registryEntry is an implant, a laboratory result or a registration Task.
 type registryEntry struct{ Name, Status, Date, Detail string }
 
@@ -30,7 +35,7 @@ func readRegistries(client web.Client, p personPage) []registry {
 		return all
 	}
 	search := query("patient:identifier", numberSystem+p.Number())
-	responses := client.DoAll(web.Request{Target: "/implant-registry/FHIR/R4/DeviceUseStatement" + search},
+	responses := client.DoAll(web.Request{Target: implantsPath + search},
 		web.Request{Target: "/patient-data-manager/FHIR/R4/DiagnosticReport" + search})
 	all[0].panel = panelOf(responses[0], "DeviceUseStatement", readImplant)
 	all[1].panel = panelOf(responses[1], "DiagnosticReport", readResult)
@@ -39,7 +44,7 @@ func readRegistries(client web.Client, p personPage) []registry {
 		return all
 	}
 	all[1].None = "None to show. A final result appears here after seven days."
-	tasks := client.Do(web.Request{Target: "/register-with-a-gp-surgery/FHIR/R4/Task" + search})
+	tasks := client.Do(web.Request{Target: registrationsPath + search})
 	return append(all, registry{panelOf(tasks, "Task", readRegistration), "registration", "GP registration", "No applications."})
 }
 
