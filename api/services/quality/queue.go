@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// queueDelay is the time before a queue's first turn, and before an empty queue is removed. It lets a load add more
-	// entries, because each turn costs a mutation.
-	queueDelay = 5 * time.Second
+	// A queue's first turn follows after openDelay, and an empty queue is removed after closeDelay. Both let a load add
+	// more entries, because each turn costs a mutation.
+	openDelay, closeDelay = 15 * time.Second, 5 * time.Second
 	// A turn ends after maxBatch patients or turnTime. The scheduler decides how fast it proceeds.
 	maxBatch, turnTime = 512, 2 * time.Second
 )
@@ -53,7 +53,7 @@ func enqueue(tx *txn.Tx, person record.Subject, now time.Time) error {
 	key := record.Key{Subject: queueSubject(person.Slot()), Table: record.QualityQueues}
 	old, _, err := tx.Get(key)
 	if string(old.Body) != queueOpen {
-		tx.Put(head(key, old.Version+1, queueOpen, now.Add(queueDelay)))
+		tx.Put(head(key, old.Version+1, queueOpen, now.Add(openDelay)))
 	}
 	key.Rest = entryRest
 	tx.Append(key, []byte(person))
@@ -126,7 +126,7 @@ func advanceQueue(done []record.Write) service.Timer {
 		if len(done) > 0 {
 			from = done[len(done)-1].Key.Rest + "\x00"
 		}
-		next := head(key, old.Version+1, queueClosing, now.Add(queueDelay))
+		next := head(key, old.Version+1, queueClosing, now.Add(closeDelay))
 		if len(done) == 0 && string(old.Body) == queueClosing {
 			next = record.Write{Key: key}
 		}

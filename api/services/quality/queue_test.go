@@ -32,7 +32,7 @@ func TestQueueContinuesAtOnceUntilItIsEmpty(t *testing.T) {
 		checks int
 		head   string
 		rest   time.Duration
-	}{{maxBatch, queueOpen, time.Microsecond}, {1, queueClosing, queueDelay}, {}} {
+	}{{maxBatch, queueOpen, time.Microsecond}, {1, queueClosing, closeDelay}, {}} {
 		planned, err := planTurn(store, key)
 		if err != nil || len(planned.numbers) != want.checks {
 			t.Fatalf("turn %d has %d checks, want %d; error %v", i, len(planned.numbers), want.checks, err)
