@@ -53,7 +53,7 @@ type UpdateFunc = func(ctx context.Context, subject record.Subject, fn txn.Func)
 type SearchResult struct {
 	// Matches are unordered, with at most one for each Match.Subject.
 	Matches []index.Match
-	// TooMany reports that the query's limit was exceeded. Matches must not be used then.
+	// TooMany reports that the query's limit was exceeded. Matches is then an arbitrary subset, possibly empty.
 	TooMany bool
 	// View reads a shard at the position at which it was searched, so that its records still match.
 	View people.ViewFunc
