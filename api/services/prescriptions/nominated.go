@@ -180,54 +180,36 @@ func (s Service) candidates(ctx context.Context, pharmacy string, before []Candi
 	found = slices.DeleteFunc(found, func(c Candidate) bool {
 		return slices.ContainsFunc(before, func(b Candidate) bool { return b.Person == c.Person && b.ID == c.ID })
 	})
-	slices.SortFunc(found, func(a, b Candidate) int {
-		return cmp.Or(strings.Compare(a.written, b.written), strings.Compare(string(a.ID), string(b.ID)))
-	})
 	return found[:min(len(found), MaxNominated)], nil
 }
 
-// oldest returns at least the MaxNominated oldest releasable prescriptions, or all if there are fewer. Search results
-// are unordered and limited, so it looks for a cut-off time at which they fit the limit.
+// oldest returns at least the MaxNominated oldest releasable prescriptions in order, or all if there are fewer. If too
+// many share one second, it returns an arbitrary subset of those.
+//
+// A search that exceeds its limit returns a sample. No prescription after the sample's first MaxNominated is needed, so
+// the next search ends there, which cuts the matches to about a third or less. The rest of the sample stays at the end
+// of the result, in case concurrent requests release all the older ones.
 func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, error) {
-	now := s.Shards.Now()
-	low, high := now.AddDate(-1, -1, 0), now.AddDate(1, 0, 0)
-	found, more, err := s.search(ctx, pharmacy, high)
-	for try := 0; err == nil && more && high.Sub(low) >= time.Second; try++ {
-		middle := nextCutOff(found, low, high, try)
-		some, many, err := s.search(ctx, pharmacy, middle)
-		switch {
-		case err != nil:
-			return nil, err
-		case many:
-			high, found = middle, some
-		case len(some) < MaxNominated:
-			low = middle
-		default:
-			return some, nil
+	var later []Candidate
+	for until := s.Shards.Now().AddDate(1, 0, 0); ; {
+		found, more, err := s.search(ctx, pharmacy, until)
+		if err != nil || !more || len(found) < MaxNominated {
+			return append(found, later...), err
 		}
+		cutOff, err := time.Parse(dateForm, found[MaxNominated-1].written)
+		if err != nil {
+			return nil, txn.ErrCorrupt
+		}
+		if found[MaxNominated-1].written == found[len(found)-1].written { // most of the sample is from that second
+			cutOff = cutOff.Add(-time.Second)
+		}
+		until = cutOff
+		last := until.UTC().Format(dateForm)
+		later = append(slices.DeleteFunc(found, func(c Candidate) bool { return c.written <= last }), later...)
 	}
-	return found, err // all of them, or a sample if too many share one second
 }
 
-// guesses is how often the cut-off is estimated before falling back to bisection, which needs many more searches.
-const guesses = 4
-
-// nextCutOff chooses the next cut-off between low and high. found is only a sample, so it picks the time of one of its
-// oldest few. After several tries it bisects, which guarantees termination.
-func nextCutOff(found []Candidate, low, high time.Time, try int) time.Time {
-	var between []time.Time
-	for _, c := range found {
-		if at, err := time.Parse(dateForm, c.written); err == nil && at.After(low) && at.Before(high) {
-			between = append(between, at)
-		}
-	}
-	if len(between) == 0 || try >= guesses {
-		return low.Add(high.Sub(low) / 2)
-	}
-	slices.SortFunc(between, time.Time.Compare)
-	return between[min(MaxNominated/2>>try, len(between)-1)]
-}
-
+// search returns the releasable prescriptions dated up to until, oldest first. If more is set, they are only a sample.
 func (s Service) search(ctx context.Context, pharmacy string, until time.Time) (found []Candidate, more bool, err error) {
 	result, err := s.Shards.Search(ctx, makeReady(pharmacy, until.UTC().Format(dateForm)))
 	for _, match := range result.Matches {
@@ -235,5 +217,8 @@ func (s Service) search(ctx context.Context, pharmacy string, until time.Time) (
 			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})
 		}
 	}
+	slices.SortFunc(found, func(a, b Candidate) int {
+		return cmp.Or(strings.Compare(a.written, b.written), strings.Compare(string(a.ID), string(b.ID)))
+	})
 	return found, result.TooMany, err
 }
