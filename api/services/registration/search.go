@@ -26,6 +26,8 @@ type selection struct {
 	Kinds        []string `json:"kinds"`
 	// Exceptions asks for the restricted, invalidated and merged patients of the matching Tasks, instead of the Tasks.
 	Exceptions bool `json:"exceptions"`
+	// If set, Part selects one of listParts disjoint sets of patients, counting from 1. Nodes of earlier releases ignore it.
+	Part int `json:"part,omitempty"`
 }
 
 func (s selection) matches(t task) bool {

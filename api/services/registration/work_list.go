@@ -30,8 +30,11 @@ const (
 
 const (
 	queryName = "registration/1"
-	// maxListed keeps the matches of a work list within the 2 MiB limit of a response between nodes.
-	maxListed          = 25_000
+	// searchLimit keeps the matches of a search within the 2 MiB limit of a response between nodes.
+	searchLimit = 25_000
+	// A longer work list is searched in listParts parts. maxListed leaves room for parts of unequal size.
+	listParts, maxListed = 4, 90_000
+
 	pageSize           = 100
 	maxConcurrentReads = 16
 )
@@ -71,15 +74,22 @@ func (s selection) query() *index.Query {
 	}
 	args, _ := json.Marshal(s) // strings cannot fail
 	q := &index.Query{
-		Profile: profile(), Any: [][]index.Criterion{{lists}}, Limit: maxListed, Name: queryName, Args: args,
+		Profile: profile(), Any: [][]index.Criterion{{lists}}, Limit: searchLimit, Name: queryName, Args: args,
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Subject: d.First(fieldHit), Score: 1}, true
+			text := d.First(fieldHit)
+			_, number, _ := strings.Cut(text, " ")
+			return index.Match{Subject: text, Score: 1}, s.includes(number)
 		},
 	}
 	if s.Exceptions {
 		q.SubjectCheck = &index.SubjectCheck{Table: uint8(record.Demographics), Match: exceptionOf}
 	}
 	return q
+}
+
+// includes reports whether an NHS number is in the selected part.
+func (s selection) includes(number string) bool {
+	return s.Part == 0 || s.Part == 1+int(record.Subject(number).Slot())%listParts
 }
 
 func makeQuery(args []byte) (*index.Query, error) {
@@ -102,12 +112,16 @@ func exceptionOf(number string, attributes []byte) index.Match {
 }
 
 // hit is a Task that the index lists.
-type hit struct{ position, number string }
+type hit struct {
+	position, number string
+	// view reads the state that was searched.
+	view people.ViewFunc
+}
 
 // read returns the newest version of the Task, or the zero task if that is hidden or no longer matches.
-func (h hit) read(ctx context.Context, view people.ViewFunc, wanted selection) (task, error) {
+func (h hit) read(ctx context.Context, wanted selection) (task, error) {
 	all := taskSet{}
-	p, err := people.Resolve(ctx, view, access.Caller{}, fhir.Number(h.number), all.add)
+	p, err := people.Resolve(ctx, h.view, access.Caller{}, fhir.Number(h.number), all.add)
 	_, id, _ := strings.Cut(h.position, "_")
 	switch {
 	case errors.Is(err, people.ErrCircle):
@@ -118,31 +132,48 @@ func (h hit) read(ctx context.Context, view people.ViewFunc, wanted selection) (
 	return all[id], nil
 }
 
-// hits returns the visible Tasks of a work list, oldest first. A second query finds the few patients whose Tasks may be
+// hits returns the visible Tasks of a work list, oldest first.
+func hits(ctx context.Context, c service.Call, wanted selection) ([]hit, error) {
+	all, tooMany, err := appendHits(ctx, c, wanted, nil)
+	if tooMany {
+		for wanted.Part = 1; wanted.Part <= listParts; wanted.Part++ {
+			if all, tooMany, err = appendHits(ctx, c, wanted, all); tooMany || err != nil {
+				break
+			}
+		}
+	}
+	if tooMany || len(all) > maxListed {
+		return nil, rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
+	}
+	slices.SortFunc(all, func(a, b hit) int { return cmp.Compare(a.position, b.position) })
+	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), err
+}
+
+// appendHits appends the visible Tasks that one search finds. A second query finds the few patients whose Tasks may be
 // hidden or outdated, so that the total does not need a read for each Task.
-func hits(ctx context.Context, c service.Call, wanted selection) (all []hit, view people.ViewFunc, err error) {
+func appendHits(ctx context.Context, c service.Call, wanted selection, all []hit) (_ []hit, tooMany bool, err error) {
 	var found [2]service.SearchResult
 	for i := range found {
 		wanted.Exceptions = i == 1
-		if found[i], err = c.Search(ctx, wanted.query()); found[i].TooMany {
-			err = rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
-		}
-		if err != nil {
-			return nil, nil, err
+		if found[i], err = c.Search(ctx, wanted.query()); found[i].TooMany || err != nil {
+			return nil, found[i].TooMany, err
 		}
 	}
-	exceptions, view := map[string]bool{}, found[1].View
+	exceptions := map[string]bool{}
 	for _, m := range found[1].Matches {
 		exceptions[m.Subject] = true
 	}
 	for _, m := range found[0].Matches {
-		var h hit
+		h := hit{view: found[1].View}
 		h.position, h.number, _ = strings.Cut(m.Subject, " ")
+		if !wanted.includes(h.number) {
+			continue
+		}
 		listed := !exceptions[matchHidden+h.number]
 		if exceptions[matchMerged+h.number] {
-			t, err := h.read(ctx, view, wanted)
+			t, err := h.read(ctx, wanted)
 			if err != nil {
-				return nil, nil, err
+				return nil, false, err
 			}
 			listed = t.version != 0
 		}
@@ -150,8 +181,7 @@ func hits(ctx context.Context, c service.Call, wanted selection) (all []hit, vie
 			all = append(all, h)
 		}
 	}
-	slices.SortFunc(all, func(a, b hit) int { return cmp.Compare(a.position, b.position) })
-	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), view, nil
+	return all, false, nil
 }
 
 // workList returns one page of an organisation's Tasks.
@@ -164,7 +194,7 @@ func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
 	case after != "" && !positionForm.MatchString(after):
 		return b, rest.Invalid("_after must come from a next link")
 	}
-	all, view, err := hits(ctx, c, wanted)
+	all, err := hits(ctx, c, wanted)
 	if err != nil {
 		return b, err
 	}
@@ -175,7 +205,7 @@ func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
 	}
 	page := make([]task, len(all))
 	err = service.Parallel(ctx, len(all), maxConcurrentReads, func(ctx context.Context, i int) (err error) {
-		page[i], err = all[i].read(ctx, view, wanted)
+		page[i], err = all[i].read(ctx, wanted)
 		return err
 	})
 	for i, t := range page {
