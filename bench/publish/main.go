@@ -14,24 +14,33 @@ const pagePath = "docs/benchmarks.md"
 
 func main() {
 	write := flag.Bool("write", false, "update the manual instead of printing the page")
+	var only []string
+	flag.Func("only", "replace only these `tables`, separated by commas", func(list string) error {
+		only = strings.Split(list, ",")
+		return nil
+	})
 	flag.Parse()
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: publish [-write] FOLDER")
+		fmt.Fprintln(os.Stderr, "usage: publish [-write] [-only TABLE,...] FOLDER")
 		os.Exit(2)
 	}
-	if err := publish(flag.Arg(0), *write); err != nil {
+	if err := publish(flag.Arg(0), *write, only); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func publish(folder string, write bool) error {
+func publish(folder string, write bool, only []string) error {
 	old, err := os.ReadFile(pagePath)
 	if err != nil {
 		return err
 	}
 	r := newResults(os.DirFS(folder))
-	text, err := fill(string(old), r.tables())
+	tables := r.tables(only...)
+	if len(only) > 0 {
+		keepOthers(string(old), tables)
+	}
+	text, err := fill(string(old), tables)
 	if err := errors.Join(r.err, err); err != nil {
 		return err
 	}
@@ -54,7 +63,16 @@ func publish(folder string, write bool) error {
 	return err
 }
 
-var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->.*?<!-- end -->`)
+var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->(.*?)<!-- end -->`)
+
+// keepOthers adds the page's current content of each table that is missing from tables.
+func keepOthers(page string, tables map[string]string) {
+	for _, region := range regionPattern.FindAllStringSubmatch(page, -1) {
+		if _, found := tables[region[1]]; !found {
+			tables[region[1]] = region[2]
+		}
+	}
+}
 
 // fill replaces each marked region of a page with the table of that name. Every region needs a table and every table a
 // region, so that no old figure stays on the page.

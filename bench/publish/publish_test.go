@@ -20,6 +20,17 @@ func TestFill(t *testing.T) {
 	}
 }
 
+func TestOnlyNamedTablesAreReplaced(t *testing.T) {
+	const page = "<!-- table density -->\n\nold\n\n<!-- end -->\n<!-- table peers -->\n\nkept\n\n<!-- end -->"
+	r := newResults(fstest.MapFS{"density.md": {Data: []byte("new")}})
+	tables := r.tables("density")
+	keepOthers(page, tables)
+	got, err := fill(page, tables)
+	if got != strings.Replace(page, "old", "new", 1) || err != nil || r.err != nil || len(r.charts) > 0 {
+		t.Errorf("page %q with %d charts; errors %v, %v", got, len(r.charts), err, r.err)
+	}
+}
+
 func TestPageHasEveryTableAndChart(t *testing.T) {
 	page, err := os.ReadFile("../../" + pagePath)
 	if err != nil {

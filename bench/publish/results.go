@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -22,14 +23,28 @@ type results struct {
 
 func newResults(folder fs.FS) *results { return &results{folder: folder, charts: map[string]string{}} }
 
-// tables returns all tables by the names of their regions.
-func (r *results) tables() map[string]string {
-	return map[string]string{
-		"growth": r.growth(), "footprint": r.footprint(), "services": r.services(), "spine": r.spine(),
-		"wan": r.wan(), "recovery": r.recovery(), "background": r.background(), "overload": r.overload(),
-		"peers": r.peers(), "searches": r.searches(), "capacity": r.text("capacity.md"),
-		"matching": "```text\n" + r.text("matching.txt") + "```", "operations": r.operations(),
+// tables returns the named tables, or all if there are no names, by the names of their regions.
+func (r *results) tables(names ...string) map[string]string {
+	builders := map[string]func() string{
+		"growth": r.growth, "footprint": r.footprint, "services": r.services, "spine": r.spine,
+		"wan": r.wan, "recovery": r.recovery, "background": r.background, "overload": r.overload,
+		"peers": r.peers, "searches": r.searches, "operations": r.operations,
+		"capacity": func() string { return r.text("capacity.md") },
+		"density":  func() string { return r.text("density.md") },
+		"matching": func() string { return "```text\n" + r.text("matching.txt") + "```" },
 	}
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(builders))
+	}
+	tables := map[string]string{}
+	for _, name := range names {
+		if build := builders[name]; build != nil {
+			tables[name] = build()
+		} else {
+			r.err = errors.Join(r.err, fmt.Errorf("there is no table %q", name))
+		}
+	}
+	return tables
 }
 
 func (r *results) text(name string) string {

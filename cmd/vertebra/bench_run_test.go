@@ -22,6 +22,8 @@ func TestBenchRunUsageErrors(t *testing.T) {
 		{"run --rate -1", "--rate"},
 		{"run --rate inf", "--rate"},
 		{"run --steps 500,2k", "--steps"},
+		{"run --capacity-share 2", "--capacity-share"},
+		{"run --capacity-share 0.5 --rate 10", "--capacity-share"},
 		{"run --people 1", "--people"},
 		{"run --batch 0", "--batch"},
 		{"run --max-age 100ms", "--max-age"},
@@ -35,6 +37,9 @@ func TestBenchRunUsageErrors(t *testing.T) {
 		{"run --http 127.0.0.1:1", "--grpc"},
 		{"run --http 192.0.2.1:1 --grpc 127.0.0.1:2", "--http"},
 		{"run --binary no-such-file", "--binary"},
+		{"density --people 10", "--people"},
+		{"density --dense no-such-file", "--dense"},
+		{"density --control doc.go", "line 1 is not a Patient"},
 		{"compare --old a", "--old and --new"},
 		{"compare --old a --new b --stages 1 --pairs 7", "between 8 and 60"},
 		{"gate --limits no-such-file a.json", "--limits"},
@@ -44,6 +49,15 @@ func TestBenchRunUsageErrors(t *testing.T) {
 		if status != cli.ExitUsage || !strings.Contains(p.err.String(), test.flag) {
 			t.Errorf("%s: status %d: %s", test.arguments, status, p.err.String())
 		}
+	}
+}
+
+// Both densities use the same NHS numbers, so a read alone would not reveal the wrong population.
+func TestBenchRunRejectsAnotherDensity(t *testing.T) {
+	address, p := startReads(t, 40), newTestProgram()
+	status := p.run(t.Context(), []string{"bench", "run", "--http", address, "--grpc", address, "--people", "40", "--national-density"})
+	if status == 0 || !strings.Contains(p.err.String(), "does not hold these people") {
+		t.Errorf("status %d: %s", status, p.err.String())
 	}
 }
 

@@ -21,6 +21,7 @@ type benchSettings struct {
 	Token    string   `koanf:"token"`
 	Patients int      `koanf:"patients"`
 	Seed     uint64   `koanf:"seed"`
+	National bool     `koanf:"national-density"`
 	Clients  int      `koanf:"clients"`
 	Seconds  int      `koanf:"seconds"`
 	WarmUp   int      `koanf:"warm-up"`
@@ -54,10 +55,11 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	addTargetFlags(flags, 5, 1)
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.StringSlice("workload", nil, "workloads to run, or none (default all)")
+	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
 	cmd.RunE = cli.WithSettings(p.Program, (*benchSettings).validate, p.runBench)
 	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
-		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand())
+		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand(), p.benchDensityCommand())
 	for _, one := range p.scenarios() {
 		cmd.AddCommand(p.scenarioCommand(one))
 	}
@@ -105,7 +107,7 @@ func (s *benchSettings) validate() ([]bench.Workload, error) {
 func (p *benchProgram) runBench(ctx context.Context, s benchSettings, workloads []bench.Workload) error {
 	err := bench.Check(ctx, s.target(), s.runSettings(time.Now()))
 	if errors.Is(err, bench.ErrPatientsNotLoaded) {
-		return fmt.Errorf("%s: %w: --patients and --seed must match the loaded data", s.HTTP, err)
+		return fmt.Errorf("%s: %w: --patients and --seed must match the loaded data, and so must --national-density", s.HTTP, err)
 	}
 	if err != nil {
 		return err
@@ -119,7 +121,7 @@ func (s benchSettings) target() bench.Target {
 
 func (s benchSettings) runSettings(started time.Time) bench.Settings {
 	return bench.Settings{
-		Patients: s.Patients, Seed: s.Seed, Clients: s.Clients, Nonce: uint64(started.UnixNano()),
+		Patients: s.Patients, Seed: s.Seed, Clients: s.Clients, Nonce: uint64(started.UnixNano()), NationalDensity: s.National,
 		WarmUp: time.Duration(s.WarmUp) * time.Second, Measure: time.Duration(s.Seconds) * time.Second,
 	}
 }
