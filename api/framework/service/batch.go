@@ -18,8 +18,8 @@ type Batches interface {
 	// Stream runs the batches from next concurrently until io.EOF, and sends the response to each. It stops calling
 	// next while there is no memory for more responses.
 	Stream(ctx context.Context, next func() (Batch, error), send func(answer any) error) error
-	// Leaders returns the slot ranges that are led in this data centre, with their leaders' addresses.
-	Leaders(ctx context.Context) ([]*vertebrav1.Leader, error)
+	// Leaders returns the slot ranges that are led in this data centre, and the addresses of all nodes.
+	Leaders(ctx context.Context) (*vertebrav1.LeadersResponse, error)
 }
 
 // Batch is a group of operations. Operations on the same subject run in order.

@@ -282,7 +282,8 @@ func result(found *vertebrav1.Held, f *Failure) *vertebrav1.Result {
 }
 
 // Leaders implements service.Batches.
-func (s *batches) Leaders(ctx context.Context) (leaders []*vertebrav1.Leader, err error) {
+func (s *batches) Leaders(ctx context.Context) (*vertebrav1.LeadersResponse, error) {
+	resp := &vertebrav1.LeadersResponse{}
 	x, op := exchangeOf(ctx), s.operation("Leaders", false)
 	failure := s.edge.guard(ctx, x, op, func(ctx context.Context) error {
 		caller, flow, err := s.enter(ctx, classRead, x)
@@ -294,12 +295,18 @@ func (s *batches) Leaders(ctx context.Context) (leaders []*vertebrav1.Leader, er
 			return err
 		}
 		for _, led := range s.edge.cluster.Leaders() {
-			leaders = append(leaders, &vertebrav1.Leader{FirstSlot: uint32(led.First), LastSlot: uint32(led.Last), Address: led.GRPC})
+			resp.Leaders = append(resp.Leaders,
+				&vertebrav1.Leader{FirstSlot: uint32(led.First), LastSlot: uint32(led.Last), Address: led.GRPC})
+		}
+		for _, member := range s.edge.members() {
+			if member.GRPC != "" {
+				resp.Nodes = append(resp.Nodes, member.GRPC)
+			}
 		}
 		return nil
 	})
 	if failure != nil {
 		return nil, failure
 	}
-	return leaders, nil
+	return resp, nil
 }

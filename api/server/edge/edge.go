@@ -54,6 +54,8 @@ type Edge struct {
 	rules map[string]access.Policy
 	// pages holds the endpoints that belong to no service, by path.
 	pages map[string]Page
+	// members lists the nodes of the cluster.
+	members func() []backend.Member
 	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
 	audit   AuditLog
 	entries sync.Pool
@@ -111,6 +113,7 @@ func New(c Config) *Edge {
 		c.CoreWait = newCoreWait().since
 	}
 	e.gate = newGate(e.limits, c.CoreWait, e.metrics.adjusted)
+	e.members = func() []backend.Member { return backend.Members(c.Cluster) }
 	e.scheduler = backend.SchedulerOf(c.Cluster)
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.gate.writes.cores = e.scheduler.Cores()
@@ -136,7 +139,9 @@ type Endpoints struct {
 // Install installs the services, and registers their metrics unless metrics is nil. Call it once, before the first
 // request.
 func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
-	e.services, e.failer, e.pages = o.Services, &errorMapper{o.Services.Errors(), e.random}, o.Pages
+	e.services, e.failer = o.Services, &errorMapper{o.Services.Errors(), e.random}
+	e.pages = map[string]Page{nodesPath: {Serve: e.serveNodes}}
+	maps.Copy(e.pages, o.Pages)
 	maps.Copy(e.rules, o.Rules)
 	e.rates.named, e.rates.declared = o.ApplicationName, map[string]int{}
 	for _, s := range o.Services {

@@ -103,11 +103,7 @@ func (s *server) Stream(stream vertebrav1.Locator_StreamServer) error {
 
 // Leaders implements vertebrav1.LocatorServer.
 func (s *server) Leaders(ctx context.Context, _ *vertebrav1.LeadersRequest) (*vertebrav1.LeadersResponse, error) {
-	leaders, err := s.env.Batches.Leaders(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &vertebrav1.LeadersResponse{Leaders: leaders}, nil
+	return s.env.Batches.Leaders(ctx)
 }
 
 // unknown is the task for an empty or unknown operation.

@@ -1075,7 +1075,9 @@ func (*LeadersRequest) Descriptor() ([]byte, []int) {
 type LeadersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Sorted by slot. Shards with no leader, or with one in another data centre, are omitted.
-	Leaders       []*Leader `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
+	Leaders []*Leader `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
+	// The gRPC addresses of the nodes in all data centres, host:port, for use when this node fails.
+	Nodes         []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1113,6 +1115,13 @@ func (*LeadersResponse) Descriptor() ([]byte, []int) {
 func (x *LeadersResponse) GetLeaders() []*Leader {
 	if x != nil {
 		return x.Leaders
+	}
+	return nil
+}
+
+func (x *LeadersResponse) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -1321,9 +1330,10 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"\x04held\x18\x01 \x01(\v2\x11.vertebra.v1.HeldH\x00R\x04held\x12*\n" +
 	"\x05error\x18\x02 \x01(\v2\x12.vertebra.v1.ErrorH\x00R\x05errorB\b\n" +
 	"\x06result\"\x10\n" +
-	"\x0eLeadersRequest\"@\n" +
+	"\x0eLeadersRequest\"V\n" +
 	"\x0fLeadersResponse\x12-\n" +
-	"\aleaders\x18\x01 \x03(\v2\x13.vertebra.v1.LeaderR\aleaders\"^\n" +
+	"\aleaders\x18\x01 \x03(\v2\x13.vertebra.v1.LeaderR\aleaders\x12\x14\n" +
+	"\x05nodes\x18\x02 \x03(\tR\x05nodes\"^\n" +
 	"\x06Leader\x12\x1d\n" +
 	"\n" +
 	"first_slot\x18\x01 \x01(\rR\tfirstSlot\x12\x1b\n" +

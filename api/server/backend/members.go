@@ -1,0 +1,75 @@
+package backend
+
+import (
+	"net"
+
+	"vertebra/cluster/placement"
+)
+
+// Member describes a node to the clients that route their own requests.
+type Member struct {
+	ID         string `json:"id"`
+	DataCentre string `json:"dataCentre"`
+	// HTTP and GRPC have the form host:port, or are empty if the address is unknown.
+	HTTP string `json:"http,omitempty"`
+	GRPC string `json:"grpc,omitempty"`
+	// Holds and Leads list the first and last slots of the shards that the node has a replica of, and that it leads.
+	Holds [][2]uint16 `json:"holds,omitempty"`
+	Leads [][2]uint16 `json:"leads,omitempty"`
+}
+
+// Members returns the nodes of the cluster behind c, from local knowledge only. It is empty for a test cluster.
+func Members(c Cluster) []Member {
+	node, ok := c.(Node)
+	if !ok {
+		return []Member{}
+	}
+	leaders := map[placement.ShardID]string{}
+	for _, s := range node.Shards()[1:] {
+		leaders[placement.ShardID(s.ID)] = s.Leader()
+	}
+	state := node.Directory.Load()
+	return membersOf(state.Nodes, state.Placement, leaders)
+}
+
+// membersOf describes the nodes that have not been removed. leaders has an entry for each data shard, with the raft ID
+// of its leader if that is known.
+func membersOf(nodes []placement.Node, p placement.Placement, leaders map[placement.ShardID]string) []Member {
+	members := []Member{}
+	for _, n := range nodes {
+		if n.State == placement.Removed {
+			continue
+		}
+		a, server := n.Addresses, placement.Server{Node: n.ID, Incarnation: n.Incarnation}
+		m := Member{ID: n.ID, DataCentre: n.DataCentre, HTTP: clientAddress(a.HTTP, a), GRPC: clientAddress(a.GRPC, a)}
+		for _, replica := range p.ReplicasOn(server) {
+			leader, isData := leaders[replica.Shard]
+			shard, placed := p.Shard(replica.Shard)
+			if !isData || !placed {
+				continue
+			}
+			slots := [2]uint16{shard.Low, shard.High}
+			m.Holds = append(m.Holds, slots)
+			if leader == server.String() {
+				m.Leads = append(m.Leads, slots)
+			}
+		}
+		members = append(members, m)
+	}
+	return members
+}
+
+// clientAddress returns the address at which clients reach a listener. A wildcard host is replaced by the host that the
+// node advertises to gRPC clients, or else to its peers.
+func clientAddress(listener string, all placement.Addresses) string {
+	_, port, err := net.SplitHostPort(listener)
+	if err != nil || port == "0" {
+		return ""
+	}
+	for _, address := range []string{listener, all.GRPC, all.Peer} {
+		if host, _, err := net.SplitHostPort(address); err == nil && !placement.IsWildcardAddress(address) {
+			return net.JoinHostPort(host, port)
+		}
+	}
+	return ""
+}
