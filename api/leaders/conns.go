@@ -25,15 +25,20 @@ const (
 	patience = 5 * time.Second
 )
 
-// Conns holds connections to one node and to the shard leaders in its data centre. It is safe for concurrent use.
+// Conns holds connections to the nodes of a cluster. It is safe for concurrent use.
+//
+// A call on a connection whose node is down goes to another node, so a generated client may keep its connection. A call
+// that is in progress when its node fails is not repeated.
 type Conns struct {
 	node    *grpc.ClientConn
 	options []grpc.DialOption
 	led     atomic.Pointer[[]led]
 	end     context.CancelFunc
 	asking  sync.WaitGroup
-	// leaders maps addresses to connections. A former leader is kept while it is connected, because it is likely to
-	// lead again.
+	// fallbacks lists the connections that can replace a failed one, best first.
+	fallbacks atomic.Pointer[[]*grpc.ClientConn]
+	// leaders maps the addresses of leaders and other nodes to connections. A node that is no longer listed is kept
+	// while it is connected.
 	leaders map[string]*grpc.ClientConn
 }
 
@@ -50,13 +55,16 @@ type led struct {
 // Dial returns the gRPC error if the node is unreachable or does not support the Leaders method.
 func Dial(ctx context.Context, target string, options ...grpc.DialOption) (*Conns, error) {
 	// Keepalives detect a dead peer quickly. TCP alone would leave calls hanging for about 15 minutes.
-	options = append([]grpc.DialOption{grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 5 * time.Second})}, options...)
-	node, err := grpc.NewClient(target, options...)
+	keepalives := grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 5 * time.Second})
+	c := &Conns{leaders: map[string]*grpc.ClientConn{}}
+	c.fallbacks.Store(new([]*grpc.ClientConn))
+	c.options = slices.Concat([]grpc.DialOption{keepalives}, options, c.failoverOptions())
+	node, err := grpc.NewClient(target, c.options...)
 	if err != nil {
 		return nil, err
 	}
 	asking, end := context.WithCancel(context.WithoutCancel(ctx))
-	c := &Conns{node: node, options: options, end: end, leaders: map[string]*grpc.ClientConn{}}
+	c.node, c.end = node, end
 	if err := c.ask(ctx); err != nil {
 		_ = c.Close() // report the original error
 		return nil, err
@@ -78,14 +86,8 @@ func (c *Conns) Of(nhsNumber string) *grpc.ClientConn {
 		}
 		return 0
 	})
-	if !found {
-		return c.node
-	}
-	switch leader := all[i].leader; leader.GetState() {
-	case connectivity.Ready:
-		return leader
-	case connectivity.Idle: // connect in the background, because the node may be down
-		leader.Connect()
+	if found && isReady(all[i].leader) {
+		return all[i].leader
 	}
 	return c.node
 }
@@ -114,7 +116,7 @@ func (c *Conns) keepAsking(ctx context.Context) {
 	}
 }
 
-// ask refreshes the routes, and closes the inactive connections to former leaders.
+// ask refreshes the routes, and closes the inactive connections to nodes that are no longer listed.
 func (c *Conns) ask(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -123,28 +125,47 @@ func (c *Conns) ask(ctx context.Context) error {
 		return err
 	}
 	all := make([]led, 0, len(response.GetLeaders()))
-	for _, l := range response.GetLeaders() {
-		leader := c.leaders[l.GetAddress()]
-		if leader == nil {
-			if leader, err = grpc.NewClient(l.GetAddress(), c.options...); err != nil {
-				return err
-			}
-			leader.Connect()
-			c.leaders[l.GetAddress()] = leader
+	fallbacks := []*grpc.ClientConn{c.node}
+	for _, l := range response.GetLeaders() { // these come first, because they are in the same data centre
+		leader, err := c.connect(l.GetAddress())
+		if err != nil {
+			return err
 		}
+		fallbacks = append(fallbacks, leader)
 		all = append(all, led{record.Slot(l.GetFirstSlot()), record.Slot(l.GetLastSlot()), leader})
+	}
+	for _, address := range response.GetNodes() {
+		if conn, err := c.connect(address); err == nil { // the other nodes are still useful
+			fallbacks = append(fallbacks, conn)
+		}
 	}
 	c.led.Store(&all)
 	maps.DeleteFunc(c.leaders, func(_ string, leader *grpc.ClientConn) bool {
-		if slices.ContainsFunc(all, func(l led) bool { return l.leader == leader }) {
+		if slices.Contains(fallbacks, leader) {
 			return false
 		}
 		state := leader.GetState()
 		if state != connectivity.Idle && state != connectivity.TransientFailure { // a call may still be using it
+			fallbacks = append(fallbacks, leader)
 			return false
 		}
 		_ = leader.Close() // fails only if already closed
 		return true
 	})
+	c.fallbacks.Store(&fallbacks)
 	return nil
+}
+
+// connect returns the connection to a discovered node, and starts to open it. The node is verified with the same
+// transport credentials as the one passed to Dial.
+func (c *Conns) connect(address string) (_ *grpc.ClientConn, err error) {
+	conn := c.leaders[address]
+	if conn == nil {
+		if conn, err = grpc.NewClient(address, c.options...); err != nil {
+			return nil, err
+		}
+		c.leaders[address] = conn
+	}
+	conn.Connect()
+	return conn, nil
 }

@@ -8,5 +8,6 @@
 // Any node accepts a write and forwards it to the leader, but the extra hop is 10% to 20% of the write's cost (see
 // docs/benchmarks.md). Outdated routing is harmless, because a former leader forwards the write too.
 //
-// Reads do not need this package, because any replica serves them.
+// Any replica serves reads, so send them on [Conns.Node]. While that node is down, its calls go to another. Package
+// client adds sign-in and retries, over HTTP.
 package leaders
