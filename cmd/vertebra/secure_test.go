@@ -58,6 +58,11 @@ func serveProcess(t *testing.T, binary string, n *secureNode, arguments ...strin
 	n.process = &process{t: t, http: ports[0], grpc: ports[1], admin: ports[2], temp: t.TempDir(), done: make(chan struct{})}
 	arguments = append([]string{"serve", "--node-id", n.id, "--dc", "dc-" + n.id, "--data", filepath.Join(n.temp, "data"), "--shards", "1",
 		"--access", "gateway", "--peer", n.peer, "--gossip", n.gossip, "--http", n.http, "--grpc", n.grpc, "--admin", n.admin}, arguments...)
+	n.start(t, binary, arguments)
+}
+
+func (n *secureNode) start(t *testing.T, binary string, arguments []string) {
+	t.Helper()
 	n.command = exec.Command(binary, arguments...)
 	n.command.Stdout, n.command.Stderr = &n.out, &n.log
 	if n.stderr != nil {
@@ -79,11 +84,16 @@ func serveThree(t *testing.T, binary string, nodes []*secureNode, arguments ...s
 		serveProcess(t, binary, n, arguments...)
 	}
 	for _, n := range nodes {
-		awaitLong(t, n.id+" is ready", func() bool {
-			n.checkRunning()
-			return isReady(t.Context(), "http://"+n.admin)
-		})
+		n.awaitReady(t)
 	}
+}
+
+func (n *secureNode) awaitReady(t *testing.T) {
+	t.Helper()
+	awaitLong(t, n.id+" is ready", func() bool {
+		n.checkRunning()
+		return isReady(t.Context(), "http://"+n.admin)
+	})
 }
 
 func threeNodes(t *testing.T) (nodes []*secureNode) {

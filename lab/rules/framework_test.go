@@ -104,7 +104,7 @@ func TestFrameworkInterfacesAreSmall(t *testing.T) {
 func layoutRule(t *tree) (violations []string) {
 	for _, s := range t.sources {
 		dir, ok := strings.CutPrefix(s.dir, "api/")
-		if ok && !within(dir, "services", "framework", "fhir", "server", "web", "proto", "leaders", "load", "e2e") {
+		if ok && !within(dir, "services", "framework", "fhir", "server", "web", "proto", "client", "leaders", "load", "e2e") {
 			violations = append(violations, s.name+" belongs in one of the existing folders of api")
 		}
 	}

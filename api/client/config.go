@@ -1,0 +1,130 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+)
+
+// maxTimeout keeps all attempts of a request well within the 24 hours for which the cluster remembers its ID.
+const maxTimeout = 12 * time.Hour
+
+// Config configures a Client. Only Endpoints is required.
+type Config struct {
+	// Endpoints lists the HTTP addresses of nodes or load balancers of one cluster, as https://HOST:PORT. Plain http is
+	// accepted only for loopback addresses.
+	Endpoints []string
+	// If set, TLS has the trusted CAs and the client certificate. It applies to configured and discovered nodes alike.
+	TLS *tls.Config
+	// Credentials identifies the caller.
+	Credentials Credentials
+	// EndpointsOnly stops the client from connecting to the other nodes that it discovers. It is implied if the client
+	// cannot verify their identity, which is the case with plain http and with TLS.InsecureSkipVerify.
+	EndpointsOnly bool
+	// Timeout limits a request with all its retries. The default is one minute, and the maximum is 12 hours.
+	Timeout time.Duration
+	// AttemptTimeout limits one attempt, including the transfer of its bodies. The default is 15 seconds.
+	AttemptTimeout time.Duration
+	// If set, MaxAttempts limits the attempts of a request. The value 1 disables retries.
+	MaxAttempts int
+	// If set, OnRetry is called before each retry, with the request's context and the previous attempt's error. It must
+	// be safe for concurrent use.
+	OnRetry func(ctx context.Context, err error)
+	// If set, DialContext opens the TCP connections.
+	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// LoadTLS returns a TLS configuration from PEM files. If caFile is empty, the system's CAs are trusted. If certFile and
+// keyFile are empty, the client presents no certificate.
+func LoadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS13}
+	if caFile != "" {
+		data, err := os.ReadFile(caFile)
+		if err != nil {
+			return nil, fmt.Errorf("client: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(data) {
+			return nil, fmt.Errorf("client: %s contains no PEM certificate", caFile)
+		}
+	}
+	if certFile != "" || keyFile != "" {
+		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil {
+			return nil, fmt.Errorf("client: %w", err)
+		}
+		config.Certificates = []tls.Certificate{cert}
+	}
+	return config, nil
+}
+
+// normalize validates c, and returns it with defaults and with canonical endpoints.
+func (c Config) normalize() (Config, error) {
+	switch {
+	case len(c.Endpoints) == 0:
+		return c, errors.New("client: Config.Endpoints is empty")
+	case c.Timeout < 0 || c.AttemptTimeout < 0 || c.MaxAttempts < 0:
+		return c, errors.New("client: Config.Timeout, AttemptTimeout and MaxAttempts must not be negative")
+	case c.Timeout > maxTimeout:
+		return c, errors.New("client: Config.Timeout is over 12 hours")
+	}
+	c.Timeout, c.AttemptTimeout = cmp.Or(c.Timeout, time.Minute), cmp.Or(c.AttemptTimeout, 15*time.Second)
+	var endpoints []string
+	for _, endpoint := range c.Endpoints {
+		u, err := parseEndpoint(endpoint)
+		if err != nil {
+			return c, err
+		}
+		if u.Scheme == "http" || c.TLS != nil && c.TLS.InsecureSkipVerify {
+			c.EndpointsOnly = true
+		}
+		endpoints = append(endpoints, u.String())
+	}
+	c.Endpoints = endpoints
+	return c, nil
+}
+
+// parseEndpoint checks a configured or discovered address, and returns a URL with only a scheme and a host.
+func parseEndpoint(endpoint string) (*url.URL, error) {
+	u, err := url.Parse(strings.TrimSuffix(endpoint, "/"))
+	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" ||
+		*u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
+		return nil, fmt.Errorf("client: endpoint %q is not of the form https://HOST:PORT", endpoint)
+	}
+	if u.Scheme == "http" && !isLoopback(u) {
+		return nil, fmt.Errorf("client: endpoint %q is not loopback: use https to protect patient data", endpoint)
+	}
+	return u, nil
+}
+
+func isLoopback(u *url.URL) bool {
+	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+}
+
+// newTransport returns the connection pool for all nodes. The client calls it directly, because an http.Client would
+// follow redirects and put URLs, which contain NHS numbers, in its errors.
+func (c Config) newTransport() *http.Transport {
+	t := &http.Transport{
+		DialContext:         c.DialContext,
+		TLSClientConfig:     c.TLS.Clone(),
+		TLSHandshakeTimeout: 10 * time.Second,
+		ForceAttemptHTTP2:   true,
+		MaxIdleConnsPerHost: 1024,
+		IdleConnTimeout:     time.Minute, // a node closes idle connections after two
+		// Pings detect a dead machine. TCP alone would keep its connection in use for about 15 minutes.
+		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
+	}
+	if t.DialContext == nil {
+		t.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
+	}
+	return t
+}
