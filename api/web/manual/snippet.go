@@ -23,9 +23,8 @@ func (q query) snippet(text string, tokens []token) (fragments []fragment) {
 	last := min(first+snippetWords, len(tokens))
 	from, to := 0, len(text)
 	if first > 0 {
-		// Keep the punctuation that begins the first word, such as the dashes of a flag.
-		gap := text[tokens[first-1].end:tokens[first].start]
-		from = int(tokens[first-1].end) + strings.LastIndexByte(gap, ' ') + 1
+		// Cut only at spaces, so that a flag or a version number stays whole.
+		from = strings.LastIndexByte(text[:tokens[first].start], ' ') + 1
 		fragments = append(fragments, fragment{Text: "… "})
 	}
 	for _, t := range tokens[first:last] {
@@ -36,7 +35,8 @@ func (q query) snippet(text string, tokens []token) (fragments []fragment) {
 	}
 	ellipsis := ""
 	if last < len(tokens) {
-		to, ellipsis = int(tokens[last-1].end), " …"
+		rest, _, _ := strings.Cut(text[tokens[last-1].end:], " ")
+		to, ellipsis = int(tokens[last-1].end)+len(rest), " …"
 	}
 	return append(fragments, fragment{Text: text[from:to] + ellipsis})
 }

@@ -69,7 +69,10 @@ func readAccesses(client web.Client, names organisationNames, subject string, no
 	for _, period := range []struct {
 		words  string
 		length time.Duration
-	}{{"30 days", 30 * 24 * time.Hour}, {"24 hours", 24 * time.Hour}, {"hour", time.Hour}, {"2 minutes", 2 * time.Minute}} {
+	}{
+		{"30 days", 30 * 24 * time.Hour}, {"24 hours", 24 * time.Hour}, {"hour", time.Hour}, {"2 minutes", 2 * time.Minute},
+		{"30 seconds", 30 * time.Second}, // in a sandbox, the refreshes of one open record can fill two minutes
+	} {
 		a.Period = period.words
 		answer = client.Do(web.Request{Target: "/access-record/FHIR/R4/AuditEvent" + query("patient", subject, "date", "ge"+now.Add(-period.length).UTC().Format(time.RFC3339))})
 		if answer.Status != http.StatusBadRequest {

@@ -67,6 +67,8 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 		switch {
 		case answer.Status >= 500 || answer.Status == http.StatusTooManyRequests || answer.Cut:
 			failed = append(failed, answer)
+		case answer.Refused():
+			p.Truncated = true
 		case answer.OK() && slices.Contains(about, "Patient/"+number): // a pointer could name another patient's referral
 			p.Calls, p.Items = append(p.Calls, answer), append(p.Items, readReferral(gjson.ParseBytes(answer.Body)))
 		}

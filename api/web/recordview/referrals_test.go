@@ -18,6 +18,7 @@ func TestUnreadReferralsDoNotLookAbsent(t *testing.T) {
 		{http.StatusOK, maxReferrals, false, false},
 		{http.StatusOK, maxReferrals + 1, false, true},
 		{http.StatusNotFound, 1, false, false},
+		{http.StatusForbidden, 1, false, true},
 		{http.StatusTooManyRequests, 1, true, false},
 		{http.StatusServiceUnavailable, 1, true, false},
 	} {

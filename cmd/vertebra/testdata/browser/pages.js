@@ -62,6 +62,7 @@ async function inspect(page, name) {
     assert.ok(passes.length > 0, "axe-core has looked");
     for (const { id, nodes } of violations) faults.push(`${name}${suffix}: ${id}: ${nodes[0].html.slice(0, 200)}`);
     if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) faults.push(`${name}${suffix} scrolls sideways`);
+    if (await page.locator(".band").evaluateAll((bands) => bands.some((b) => b.scrollWidth > b.clientWidth))) faults.push(`${name}${suffix} clips the banner`);
     if (screenshots) await page.screenshot({ path: `${screenshots}/${name}${suffix}.png`, fullPage: true });
   }
   const { bytes, paint } = await page.evaluate(() => ({
@@ -101,6 +102,53 @@ test("a developer reads the manual and sends a request from the API's forms", as
   await press(page, "Send");
   await shows(page, "200 OK");
   await inspect(page, "api");
+});
+
+for (const javaScriptEnabled of [true, false]) {
+  test(`a developer searches the manual by keyboard, ${javaScriptEnabled ? "with" : "without"} JavaScript`, async () => {
+    const page = await open(CLIENTS + "/manual/architecture", { javaScriptEnabled });
+    const keys = async (...names) => { for (const name of names) await page.keyboard.press(name); };
+    await keys("Tab", "Enter", "Tab"); // the skip link, then the field
+    await page.keyboard.type("rotating certificate\n");
+    await page.waitForURL(/\/manual\/search\?/);
+    await page.locator(".results mark", { hasText: /^rotate$/i }).first().waitFor();
+    const heading = await page.locator(".results h2").first().textContent();
+    assert.match(heading, /rotat|certificate/i);
+    if (javaScriptEnabled) await inspect(page, "manual-search");
+    await keys("Tab", "Enter", "Tab", "Tab", "Tab", "Enter"); // past the field and its button to the first result
+    await page.waitForURL((url) => url.pathname !== "/manual/search");
+    assert.equal(await page.locator(":target").textContent(), heading);
+  });
+}
+
+test("the manual's search shows markup and long words as text", async () => {
+  const page = await open(CLIENTS + "/manual");
+  const query = `"><img src=x onerror=alert(1)> ${"w".repeat(120)}`;
+  await page.getByRole("searchbox").fill(query);
+  await press(page, "Search");
+  await shows(page, query, "h1");
+  assert.equal(await page.getByRole("searchbox").inputValue(), query);
+  assert.equal(await page.locator("main img").count(), 0);
+  await inspect(page, "manual-search-odd");
+});
+
+test("a death is marked in the search, above the name, after scrolling and on paper", async () => {
+  const page = await open(CLIENTS);
+  await find(page, "okafore");
+  await shows(page, "died 02-Nov-2024", ".hit");
+  await follow(page, "OKAFORE, Margaret");
+  await shows(page, "Died 02-Nov-2024", ".band [role=alert]");
+  await inspect(page, "person-deceased");
+  const strip = page.locator(".band .deceased");
+  assert.ok((await strip.boundingBox()).y < (await page.locator("h1").boundingBox()).y);
+  await page.setViewportSize({ width: 320, height: 600 });
+  await follow(page, "Prescriptions");
+  assert.ok(await page.locator(".slip .deceased").evaluate((label) => {
+    const { x, y, width, height } = label.getBoundingClientRect();
+    return document.elementFromPoint(x + width / 2, y + height / 2) === label;
+  }), "the label stays in view");
+  await page.emulateMedia({ media: "print" });
+  assert.equal(await strip.evaluate((e) => getComputedStyle(e).color), "rgb(0, 0, 0)", "printers omit backgrounds");
 });
 
 test("a clinician opens the care plan, and the patient sees that access", async () => {
@@ -207,6 +255,24 @@ test("an auditor asks who looked, and an operator what changed", async () => {
   await press(page, "Show versions");
   await shows(page, "m.okafor@example.com", "ins");
   await inspect(page, "versions");
+});
+
+// This follows the tests of the access history, because each view of the record adds to that bounded list.
+test("the full record shows a dose, and each jump link reveals a panel with data", async () => {
+  const page = await open(CLIENTS);
+  await press(page, "open a full record");
+  await shows(page, "One tablet twice a day for 10 days", "#prescriptions");
+  await shows(page, "20 tablet", "#prescriptions");
+  await page.waitForLoadState();
+  assert.deepEqual(await page.locator("main :is(.none, .deceased)").allTextContents(), []);
+  for (const width of [1366, 320]) {
+    await page.setViewportSize({ width, height: 850 });
+    for (const id of await page.locator(".panel").evaluateAll((panels) => panels.map(({ id }) => id))) {
+      await page.locator(`.jump a[href="#${id}"]`).click();
+      const heading = await page.locator(`#${id}:target h2`).boundingBox(), banner = await page.locator(".slip p").boundingBox();
+      assert.ok(heading.y >= banner.y + banner.height && heading.y < 850, `${id} is out of view at a width of ${width}`);
+    }
+  }
 });
 
 test("the console follows the loss and return of a node under load", async (t) => {
