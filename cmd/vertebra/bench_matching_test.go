@@ -56,4 +56,6 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 		t.Error(report)
 	}
 	run(care...)
+	run(append(care, "--workload", "patient-create", "--measure", "100ms")...)
+	run(append(care, "--workload", "trace-unseen", "--measure", "100ms")...)
 }
