@@ -41,6 +41,9 @@ func (e *Engine) Begin() (*Searcher, error) {
 // Close releases the snapshot.
 func (r *Searcher) Close() error { return r.reader.Close() }
 
+// Segments returns the number of segments, each of which Candidates searches separately.
+func (r *Searcher) Segments() int { return len(r.reader.Segments()) }
+
 // Candidate is a document that may match.
 type Candidate struct {
 	Slot uint16
@@ -55,7 +58,7 @@ type Candidate struct {
 func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidate) bool) error {
 	r.engine.counts.searches.Add(1)
 	yielded := map[Candidate]bool{} // false if changed but not matching
-	certain, matcher, passed := q.Certain, q.Matcher(), 0
+	certain, mayMatch, matcher, passed := q.Certain, q.Prefilter(), q.Matcher(), 0
 	for s := r.done.next.Load(); s != nil; s = s.next.Load() {
 		certain = certain && s.wipe == nil
 		for i := range s.updates {
@@ -66,7 +69,8 @@ func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidat
 			if u.Profile != q.Profile.Number {
 				continue
 			}
-			c, matches := Candidate{Slot: u.Slot, ID: u.ID}, u.SkipsStates || len(u.Document) > 0 && matcher.Matches(u.Document)
+			c := Candidate{Slot: u.Slot, ID: u.ID}
+			matches := u.SkipsStates || len(u.Document) > 0 && mayMatch(u.Document) && matcher.Matches(u.Document)
 			if (matches || certain) && !yielded[c] {
 				if yielded[c] = matches; matches && !yield(c) {
 					return nil
@@ -78,6 +82,7 @@ func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidat
 	for i, all := range q.Any {
 		conjunctions[i] = q.Profile.requirements(all)
 	}
+	addAutomata(conjunctions)
 	return r.engine.guarded(func() error {
 		for _, segment := range r.reader.Segments() {
 			if err := ctx.Err(); err != nil {

@@ -57,6 +57,24 @@ func (q *Query) WithoutEngine() *Query {
 	return &alone
 }
 
+// Alternative returns scans that can replace those from Plan if they rely on a Selective composite, whose value may
+// turn out to be a common one. It returns nil if they do not, or if no other composites serve the query.
+func (q *Query) Alternative(planned []Scan, whole bool) []Scan {
+	isSelective := func(c Composite) bool { return c.Selective }
+	isUsed := func(c Composite) bool {
+		return c.Selective && slices.ContainsFunc(planned, func(s Scan) bool { return s.Field == c.Number })
+	}
+	if !slices.ContainsFunc(q.Profile.Composites, isUsed) {
+		return nil
+	}
+	other, profile := *q, *q.Profile
+	profile.Composites, other.Profile = slices.DeleteFunc(slices.Clone(profile.Composites), isSelective), &profile
+	if scans, open := other.Plan(whole); len(open) == 0 {
+		return scans
+	}
+	return nil
+}
+
 // WithoutAdded returns the profile with only its original composites and terms, which every document has.
 func (p *Profile) WithoutAdded() *Profile {
 	if !slices.ContainsFunc(p.Composites, Composite.isAdded) && !slices.ContainsFunc(p.Terms, TermSpec.isAdded) {

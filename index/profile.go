@@ -12,6 +12,8 @@ type Profile struct {
 	Composites []Composite
 	// Terms lists the fields that bleve indexes.
 	Terms []TermSpec
+	// Sketch summarises a Document. It must be pure and fast, and is needed only for queries with a Sieve.
+	Sketch func(document []byte) Sketch `json:"-"`
 	// DocumentVersion is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are
 	// regenerated in the background. Until then, old documents and older releases must keep working, so a change may
 	// add values but must not remove any.

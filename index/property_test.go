@@ -175,12 +175,17 @@ func TestPlansAndTermsMissNothing(t *testing.T) {
 
 // byTerms returns the documents that meet the requirements of some conjunction.
 func byTerms(q *Query, documents map[string]Document) map[string]bool {
+	var conjunctions [][]requirement
+	for _, all := range q.Any {
+		conjunctions = append(conjunctions, q.Profile.requirements(all))
+	}
+	addAutomata(conjunctions)
 	ids := map[string]bool{}
 	for id, d := range documents {
 		terms := map[string]bool{}
 		q.Profile.termsOf(d, func(term string) { terms[term] = true })
-		for _, all := range q.Any {
-			meets := !slices.ContainsFunc(q.Profile.requirements(all), func(r requirement) bool {
+		for _, needed := range conjunctions {
+			meets := !slices.ContainsFunc(needed, func(r requirement) bool {
 				return !r.metBy(terms)
 			})
 			if meets {

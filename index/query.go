@@ -53,7 +53,10 @@ type Query struct {
 	// Narrow, if set, is a more selective form of Any for the engine. Every document that satisfies Any and Check must
 	// satisfy one of its conjunctions. A search switches to it when the scans for Any find too many candidates.
 	Narrow [][]Criterion
-	Check  func(Document) (Match, bool)
+	// Sieve, if set, rejects most candidates before Any and Check see them. Like Narrow, it never changes the result, and
+	// is used only once all documents have the profile's DocumentVersion.
+	Sieve *Sieve
+	Check func(Document) (Match, bool)
 	// Certain declares that Any is a single Equal criterion on a TermExact field and that Check accepts all its
 	// matches, so bleve's results need not be verified.
 	Certain bool

@@ -145,12 +145,7 @@ func (p *Profile) termsFor(f Field, c *Criterion) (requirement, bool) {
 					case c.Edits == 0:
 						r.terms = append(r.terms, a.term(kindWord, v))
 					default:
-						dfa, err := automata()[min(c.Edits, tooManyEdits-1)-1].BuildDfa(v, uint8(c.Edits))
-						if err != nil {
-							return requirement{}, false
-						}
-						head := a.term(kindWord, "")
-						r.lookups = append(r.lookups, lookup{head: head, word: v, edits: c.Edits, automaton: prefixAutomaton{head, dfa}})
+						r.lookups = append(r.lookups, lookup{head: a.term(kindWord, ""), word: v, edits: c.Edits})
 					}
 				}
 				return r, true

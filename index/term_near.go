@@ -16,7 +16,7 @@ type lookup struct {
 	head      string
 	word      string // the word to match approximately
 	edits     int
-	automaton segments.Automaton // if nil, all terms with the prefix match
+	automaton segments.Automaton // set by addAutomata; if nil, all terms with the prefix match
 }
 
 // automata returns the Levenshtein automaton builders for distances 1 and 2. They count characters rather than bytes,
@@ -31,6 +31,29 @@ var automata = sync.OnceValue(func() []*levenshtein.LevenshteinAutomatonBuilder 
 	}
 	return builders
 })
+
+// addAutomata completes the approximate lookups of a query. Building an automaton costs more than running it, so the
+// lookups of one word in several fields and conjunctions share one.
+func addAutomata(conjunctions [][]requirement) {
+	built := map[lookup]*levenshtein.DFA{}
+	for _, r := range slices.Concat(conjunctions...) {
+		for i := range r.lookups {
+			l := &r.lookups[i]
+			if l.edits == 0 {
+				continue
+			}
+			key := lookup{word: l.word, edits: l.edits}
+			if built[key] == nil {
+				dfa, err := automata()[min(l.edits, tooManyEdits-1)-1].BuildDfa(l.word, uint8(l.edits))
+				if err != nil {
+					continue // the word is too long, so every word is a candidate
+				}
+				built[key] = dfa
+			}
+			l.automaton = prefixAutomaton{l.head, built[key]}
+		}
+	}
+}
 
 // prefixAutomaton is an automaton that matches a literal prefix and then delegates to another.
 type prefixAutomaton struct {

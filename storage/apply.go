@@ -135,6 +135,7 @@ type applier struct {
 	absorbed *Shard           // shard absorbed by a merge in this batch
 	heads    map[string]*head // by record key without version
 	written  []newVersion     // updates for the store's readCache
+	searched []*record.Write  // writes with a new document, for the store's sketchCache
 	outcomes map[string]outcomeAt
 
 	// Per-entry counters, each used as the suffix of one kind of key.
@@ -194,6 +195,10 @@ func (a *applier) commit() error {
 		a.shard.store.reads.forget()
 	}
 	a.shard.store.reads.applyWrites(a.shard, a.written, a.next.index)
+	if a.wiped || a.child != nil || a.absorbed != nil {
+		a.shard.store.sketches.forget(a.shard.id)
+	}
+	a.shard.store.sketches.applyWrites(a.shard, a.searched)
 	a.shard.publish(a.next)
 	a.cacheHeads()
 	if a.shard.recent.at = a.next.index; a.absorbed != nil {

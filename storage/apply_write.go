@@ -120,6 +120,9 @@ func (a *applier) writeDocument(w *record.Write, h, next *head) error {
 		d = documentValue{version: w.Version, document: w.Document, postings: w.Postings}
 		next.document, next.postings = w.Document, w.Postings
 	}
+	if len(d.document) > 0 {
+		a.searched = append(a.searched, w)
+	}
 	if err := a.loadDocument(w.Key, h); err != nil {
 		return err
 	}

@@ -91,6 +91,7 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 		return err
 	}
 	s.reads.forget()
+	s.sketches.forget(id)
 	if err := errors.Join(s.state.Flush(), s.fs.RemoveAll(s.importDir(id))); err != nil {
 		return err
 	}

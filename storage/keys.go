@@ -234,7 +234,16 @@ func appendField(b []byte, shard ShardID, field uint16) []byte {
 }
 
 func appendPosting(b []byte, shard ShardID, p record.Posting, k record.Key) []byte {
-	b = appendPart(appendField(b, shard, p.Field), p.Value)
+	return appendPostingOwner(appendPostingValue(b, shard, p.Field, p.Value), k)
+}
+
+// appendPostingValue appends the prefix of all postings with one value.
+func appendPostingValue(b []byte, shard ShardID, field uint16, value []byte) []byte {
+	return appendPart(appendField(b, shard, field), value)
+}
+
+// appendPostingOwner appends the end of a posting key, which identifies the record.
+func appendPostingOwner(b []byte, k record.Key) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(k.Slot()))
 	b = appendPart(b, string(k.Subject))
 	return appendPart(append(b, byte(k.Table)), k.Rest)
@@ -248,20 +257,31 @@ func cutPosting(b []byte) (field uint16, p Posting, err error) {
 	}
 	field = binary.BigEndian.Uint16(b[3:])
 	value, b, err := cutPart(b[header:])
-	if err != nil || len(b) < 2 {
+	if err != nil {
 		return 0, Posting{}, errKey
+	}
+	key, err := cutPostingOwner(b)
+	if err != nil {
+		return 0, Posting{}, err
+	}
+	return field, Posting{Value: value, Key: key}, nil
+}
+
+// cutPostingOwner is the inverse of appendPostingOwner.
+func cutPostingOwner(b []byte) (record.Key, error) {
+	if len(b) < 2 {
+		return record.Key{}, errKey
 	}
 	subject, b, err := cutPart(b[2:])
 	if err != nil || len(b) < 1 {
-		return 0, Posting{}, errKey
+		return record.Key{}, errKey
 	}
 	table := record.Table(b[0])
 	rest, b, err := cutPart(b[1:])
 	if err != nil || len(b) != 0 {
-		return 0, Posting{}, errKey
+		return record.Key{}, errKey
 	}
-	key := record.Key{Subject: record.Subject(subject), Table: table, Rest: string(rest)}
-	return field, Posting{Value: value, Key: key}, nil
+	return record.Key{Subject: record.Subject(subject), Table: table, Rest: string(rest)}, nil
 }
 
 // appendSpace appends the prefix of a per-shard key space.

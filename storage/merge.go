@@ -104,6 +104,7 @@ func (a *applier) commitAbsorb() error {
 	}
 	store.reads.markAllWritten(a.absorbed, ^uint64(0)) // its views miss later writes and must not fill the cache
 	store.reads.markAllWritten(s, a.next.index)
+	store.sketches.forget(a.absorbed.id)
 	s.heads.forget() // may be stale for slots that were split off and now return
 	s.collected.Store(0)
 	s.expired.Store(0)

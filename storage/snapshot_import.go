@@ -220,6 +220,7 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	shard.expired.Store(0)
 	i.store.reads.markAllWritten(shard, i.manifest.Index)
 	i.store.reads.forget()
+	i.store.sketches.forget(shard.id)
 	shard.publish(i.manifest.shardMeta())
 	i.store.fs.RemoveAll(i.dir) // on failure, the next Open cleans up
 	return shard, nil

@@ -84,6 +84,7 @@ func (r *splitRun) work(changes int) {
 			Request: record.RequestID{1, byte(r.index), byte(r.index >> 8)},
 		}})
 	}
+	checkSiftOfStore(r.t, r.split.store)
 }
 
 // sort completes key migration, calling between after each command, and returns the number of commands.

@@ -55,6 +55,7 @@ type Options struct {
 	FS FS
 	// CacheBytes is the memory for reads: an eighth for records, and the rest for blocks of both databases. 0 means
 	// DefaultCacheBytes. Two memtables of each database are added to it, and blocks may use what they leave free.
+	// Cached sketches (see View.Sift) take up to a quarter as much again.
 	CacheBytes int64
 	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB. Writes stall when four are full.
 	MemTableBytes int64
@@ -112,6 +113,7 @@ type Store struct {
 	views       sync.Pool
 	readers     *readers
 	reads       *readCache
+	sketches    *sketchCache
 	gaps        gaps
 	stalls      *stalls
 
@@ -172,7 +174,8 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		fs: o.FS, dir: dir, diskUsage: o.DiskUsage, tables: stateOptions(o, nil), logTables: logOptions(o, nil),
 		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
-		reads: &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
+		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
+		sketches: newSketchCache(int(o.CacheBytes / 4)),
 	}
 	paced.state.Store(state)
 	s.tables.EnsureDefaults()

@@ -85,11 +85,19 @@ func (d documentValue) appendCover(b []byte, since uint64) []byte {
 
 // cutCover returns the document in a covering posting if it is visible at the given index, and nil otherwise.
 func cutCover(b []byte, at uint64) []byte {
-	since, size := binary.Uvarint(b)
-	if size <= 0 || since > at {
-		return nil
+	if since, document := splitCover(b); since <= at {
+		return document
 	}
-	return b[size:]
+	return nil
+}
+
+// splitCover is the inverse of appendCover. The document is nil if the posting has none.
+func splitCover(b []byte) (since uint64, document []byte) {
+	since, size := binary.Uvarint(b)
+	if size <= 0 {
+		return 0, nil
+	}
+	return since, b[size:]
 }
 
 func cutDocument(b []byte) (documentValue, valueReader) {

@@ -24,6 +24,8 @@ type View struct {
 	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
 	// but postings may have moved.
 	outgrown bool
+	// sketchClock is the sketch cache's clock just before the iterator was created.
+	sketchClock uint64
 }
 
 // View opens a view of the shard at a log index. The caller must close it. View returns [ErrNotApplied] if the index
@@ -98,6 +100,7 @@ func (v *View) open() error {
 	if v.it != nil {
 		return nil
 	}
+	v.sketchClock = v.shard.store.sketches.clock.Load()
 	it, err := v.shard.db.NewIter(pointReads())
 	if err != nil {
 		return fmt.Errorf("storage: view: %w", err)

@@ -41,8 +41,7 @@ func (v *View) PostingsFrom(field uint16, from Posting, high []byte) iter.Seq2[P
 	}
 }
 
-// postings yields the postings in a span. It reuses one iterator, because a fuzzy search scans about a dozen mostly
-// empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
+// postings yields the postings in a span.
 func (v *View) postings(s span, yield func(Posting, error) bool) {
 	if err := v.open(); err != nil || v.outgrown {
 		yield(Posting{}, cmp.Or(err, errReshaped))
@@ -52,22 +51,12 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 		v.bothPostings(s, yield)
 		return
 	}
-	it := v.spare
-	v.spare = nil
-	if it == nil {
-		var err error
-		if it, err = v.clone(spaceSpan(spacePosting, v.shard.id)); err != nil {
-			yield(Posting{}, err)
-			return
-		}
+	it, err := v.takePostingIterator()
+	if err != nil {
+		yield(Posting{}, err)
+		return
 	}
-	defer func() {
-		if v.spare == nil {
-			v.spare = it
-		} else {
-			it.Close() // any error has been yielded
-		}
-	}()
+	defer v.returnPostingIterator(it)
 	for ok := it.SeekGE(s.low); ok && bytes.Compare(it.Key(), s.high) < 0; ok = it.Next() {
 		if !v.yieldPosting(it, yield) {
 			return
@@ -75,6 +64,25 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}
 	if err := it.Error(); err != nil {
 		yield(Posting{}, err)
+	}
+}
+
+// takePostingIterator returns an iterator over the shard's postings. The view reuses one, because a search may scan a
+// dozen mostly empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
+func (v *View) takePostingIterator() (*pebble.Iterator, error) {
+	if it := v.spare; it != nil {
+		v.spare = nil
+		return it, nil
+	}
+	return v.clone(spaceSpan(spacePosting, v.shard.id))
+}
+
+// returnPostingIterator keeps an iterator for the next scan, or closes it.
+func (v *View) returnPostingIterator(it *pebble.Iterator) {
+	if v.spare == nil {
+		v.spare = it
+	} else {
+		it.Close() // any error has been yielded
 	}
 }
 

@@ -1,0 +1,198 @@
+package storage
+
+import (
+	"container/list"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"vertebra/storage/record"
+)
+
+const (
+	// minSketchedRun is the number of postings from which a run is worth caching.
+	minSketchedRun = 16
+	// runOverhead is the approximate size of a cached run without its rows.
+	runOverhead = 320
+)
+
+// sketchCache keeps the sketches of recently sifted runs. A run is a shard's covering postings with one field and value,
+// such as the patients born on one day. Testing a cached sketch is dozens of times faster than reading its posting.
+//
+// A run enters the cache in two steps, so that neither apply nor a search ever waits for the other's scan:
+//
+//  1. A view that has scanned a long run registers it. From then on, apply adds a row for each posting that it commits.
+//  2. A view whose iterator was created after the registration fills in the rows of its own scan. Every posting was
+//     either committed before that iterator was created, or is added by apply.
+//
+// Rows are never changed or removed, so a filled run has the sketch of every version since the state that filled it.
+// A run is dropped when too many of its rows may be outdated, and the least recently used runs make room for others.
+type sketchCache struct {
+	maxBytes int
+	// minRun is minSketchedRun, except in tests.
+	minRun int
+	// clock counts registrations and fills. A view reads it before it creates its iterator. It is written under mu.
+	clock atomic.Uint64
+
+	mu     sync.Mutex // guards the fields below and every cachedRun
+	runs   map[runKey]*cachedRun
+	recent list.List // of *cachedRun, most recently used first
+	bytes  int
+}
+
+// runKey identifies a run.
+type runKey struct {
+	shard *Shard
+	field uint16
+	value string
+}
+
+// cachedRun is a registered or filled run.
+type cachedRun struct {
+	key     runKey
+	element *list.Element
+	sketch  func(document []byte) Sketch
+	// since is the cache's clock at the registration, and then at the fill. Older iterators do not use the run.
+	since uint64
+	// index and generation identify the shard's state that filled the run.
+	filled     bool
+	index      uint64
+	generation uint32
+	rows       sketchRows
+	// room is the number of rows that apply may still add.
+	room int
+}
+
+// sketchRows is an append-only list of sketches and their records. A copy stays valid while the original grows. The
+// rows contain no pointers, so the garbage collector does not scan them.
+type sketchRows struct {
+	sketches []Sketch
+	owners   []byte   // the results of appendPostingOwner, concatenated
+	ends     []uint32 // the end of each row's part of owners
+}
+
+func (r *sketchRows) add(s Sketch, owner []byte) {
+	r.sketches, r.owners = append(r.sketches, s), append(r.owners, owner...)
+	r.ends = append(r.ends, uint32(len(r.owners)))
+}
+
+func (r *sketchRows) owner(i int) []byte {
+	if i == 0 {
+		return r.owners[:r.ends[0]]
+	}
+	return r.owners[r.ends[i-1]:r.ends[i]]
+}
+
+func (r *sketchRows) size() int {
+	return cap(r.sketches)*8*len(Sketch{}) + cap(r.owners) + cap(r.ends)*4
+}
+
+func newSketchCache(maxBytes int) *sketchCache {
+	return &sketchCache{maxBytes: maxBytes, minRun: minSketchedRun, runs: map[runKey]*cachedRun{}}
+}
+
+// find returns a run's rows if v may use them. Otherwise it returns the registered run if v may fill it.
+func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, unfilled *cachedRun) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	run := c.runs[key]
+	switch {
+	case run == nil || v.sketchClock < run.since:
+		return sketchRows{}, false, nil
+	case !run.filled:
+		return sketchRows{}, false, run
+	}
+	c.recent.MoveToFront(run.element)
+	return run.rows, v.at >= run.index && v.bounds.Generation == run.generation, nil
+}
+
+// register adds an unfilled run that was found to have the given number of postings, unless it is too short.
+func (c *sketchCache) register(key runKey, postings int, sketch func([]byte) Sketch) {
+	if postings < c.minRun {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.runs[key] != nil {
+		return
+	}
+	run := &cachedRun{key: key, sketch: sketch, since: c.clock.Add(1), room: postings/2 + minSketchedRun}
+	run.element, c.runs[key] = c.recent.PushFront(run), run
+	c.grow(runOverhead)
+}
+
+// fits reports whether rows are few enough to cache without displacing most other runs.
+func (c *sketchCache) fits(rows *sketchRows) bool { return rows.size() <= c.maxBytes/2 }
+
+// fill completes a registered run with the rows of a whole scan of the given state.
+func (c *sketchCache) fill(run *cachedRun, rows sketchRows, state shardMeta) {
+	// The copies have no spare capacity, which could double the run's size.
+	rows = sketchRows{slices.Clone(rows.sketches), slices.Clone(rows.owners), slices.Clone(rows.ends)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.runs[run.key] != run || run.filled {
+		return
+	}
+	added := run.rows
+	for i, s := range added.sketches {
+		rows.add(s, added.owner(i))
+	}
+	run.rows, run.filled, run.since = rows, true, c.clock.Add(1)
+	run.index, run.generation = state.index, state.Generation
+	c.recent.MoveToFront(run.element)
+	c.grow(rows.size() - added.size())
+}
+
+// applyWrites adds the documents of a batch to their runs. It must be called after the batch is committed and before its
+// index is published.
+func (c *sketchCache) applyWrites(shard *Shard, writes []*record.Write) {
+	if len(writes) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var owner []byte
+	for _, w := range writes {
+		for _, p := range w.Postings {
+			if !p.Covers {
+				continue
+			}
+			switch run := c.runs[runKey{shard, p.Field, string(p.Value)}]; {
+			case run == nil:
+			case run.room == 0:
+				c.drop(run)
+			default:
+				before := run.rows.size()
+				owner = appendPostingOwner(owner[:0], w.Key)
+				run.rows.add(run.sketch(w.Document), owner)
+				run.room--
+				c.grow(run.rows.size() - before)
+			}
+		}
+	}
+}
+
+// forget drops a shard's runs after its postings have changed other than by writes and garbage collection.
+func (c *sketchCache) forget(id ShardID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, run := range c.runs {
+		if key.shard.id == id {
+			c.drop(run)
+		}
+	}
+}
+
+// grow accounts for more memory, and evicts runs to stay within the limit. The caller holds c.mu.
+func (c *sketchCache) grow(bytes int) {
+	for c.bytes += bytes; c.bytes > c.maxBytes; {
+		c.drop(c.recent.Back().Value.(*cachedRun))
+	}
+}
+
+// drop removes a run. The caller holds c.mu.
+func (c *sketchCache) drop(run *cachedRun) {
+	delete(c.runs, run.key)
+	c.recent.Remove(run.element)
+	c.bytes -= runOverhead + run.rows.size()
+}
