@@ -1,19 +1,17 @@
 package shard
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"vertebra/cluster/background"
 	"vertebra/index"
-	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -184,10 +182,14 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 		return SearchResult{}, err
 	}
 	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
-	s := NewSearch(ctx, q, whole, len(q.Narrow) > 0 && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) }))
-	if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, errWide) {
-		s = newNarrowSearch(ctx, q)
-		found.Position, err = s.searchIn(t.Host, in)
+	reindexed := (len(q.Narrow) > 0 || q.Sieve != nil) && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) })
+	ticket := t.searches.ticket(searchSlots(t.Host.Workers.Scheduler.Cores()))
+	s := NewSearch(ctx, q, whole, reindexed)
+	for {
+		if found.Position, err = s.searchIn(t.Host, in, ticket); !errors.Is(err, errWide) {
+			break
+		}
+		s = s.next()
 	}
 	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
 		t.Host.Workers.Indexer.damaged.Store(true)
@@ -198,7 +200,7 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
 			return SearchResult{}, errNotIndexed
 		}
-		if found.Position, err = s.searchIn(t.Host, in); errors.Is(err, ErrTooBroad) {
+		if found.Position, err = s.searchIn(t.Host, in, ticket); errors.Is(err, ErrTooBroad) {
 			err = errNotIndexed
 		}
 	}
@@ -213,7 +215,9 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 }
 
 // searchIn runs the search on the replicas and returns the position that it read.
-func (s *search) searchIn(h *Host, in []*Replica) (at Position, err error) {
+func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Position, err error) {
+	s.ticket = ticket
+	defer ticket.release()
 	defer func() {
 		if err == nil && len(s.owners) > 0 {
 			err = s.askOwner(in)
@@ -284,199 +288,5 @@ func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Dura
 	for _, age := range ages {
 		oldest = older(oldest, age)
 	}
-	return oldest, nil
-}
-
-// search holds the state of one local search.
-type search struct {
-	ctx      context.Context
-	query    *index.Query
-	views    []*storage.View
-	scans    []index.Scan
-	open     *index.Query // the part that needs the index, or nil
-	reading  *index.Searcher
-	recalled map[record.Table]func(record.Record) index.Document
-	owners   map[record.Subject]*storage.View // subjects awaiting Query.SubjectCheck
-	matcher  *index.Matcher
-	Matches  map[string]float64
-	Passed   int                     // postings scanned
-	looked   int                     // candidates examined
-	enough   int                     // candidates allowed before errWide; 0 means no limit
-	done     map[record.Key]struct{} // the first candidates, up to maxDone
-}
-
-// maxDone is the number of candidates remembered for deduplication across scans. Searches with more candidates rarely
-// see duplicates.
-const maxDone = 64
-
-// WideFrom is the number of posting-list candidates after which a search switches to index.Query.Narrow, which costs
-// about as much as examining that many. A name with a birth date has a few candidates, whereas 1 January 1900 or Smith
-// alone has a hundred thousand.
-const WideFrom = 500
-
-// errWide means that the posting lists have too many candidates and the narrow query should be used.
-var errWide = errors.New("cluster: the search is wide")
-
-// NewSearch divides a query into posting-list scans and conjunctions for the search index. whole and made are the
-// results of Jobs.HasAllTerms and Jobs.IsReindexed for the shards to be searched.
-func NewSearch(ctx context.Context, q *index.Query, whole, made bool) *search {
-	profile := q.Profile
-	if !whole {
-		profile = profile.WithoutAdded()
-	}
-	scans, open := q.Plan(whole)
-	s := &search{ctx: ctx, query: q, matcher: q.Matcher(), scans: scans, Matches: map[string]float64{}, done: map[record.Key]struct{}{}}
-	if made && len(q.Narrow) > 0 {
-		if len(open) > 0 {
-			return newNarrowSearch(ctx, q)
-		}
-		s.enough = WideFrom
-	}
-	// Scan in key order, because forward seeks are cheaper.
-	slices.SortFunc(s.scans, func(a, b index.Scan) int {
-		return cmp.Or(cmp.Compare(a.Field, b.Field), bytes.Compare(a.Low, b.Low))
-	})
-	if len(open) > 0 {
-		s.open = &index.Query{Profile: profile, Any: open, Limit: q.Limit, Certain: q.Certain}
-	}
-	return s
-}
-
-// newNarrowSearch sends the whole query to the search index, which can intersect any terms.
-func newNarrowSearch(ctx context.Context, q *index.Query) *search {
-	return &search{
-		ctx: ctx, query: q, matcher: q.Matcher(), Matches: map[string]float64{}, done: map[record.Key]struct{}{},
-		open: &index.Query{Profile: q.Profile, Any: q.Narrow, Limit: q.Limit},
-	}
-}
-
-// openViews opens each replica at its visible index and returns the combined position.
-func (s *search) openViews(in []*Replica) (at Position, err error) {
-	for _, r := range in {
-		view, place, err := r.StateView(s.ctx)
-		if err != nil {
-			return at, r.NoReplicaIfClosed(AsNoReplica(err))
-		}
-		s.views = append(s.views, view)
-		if view.Bounds().MergeTarget != 0 {
-			return at, ErrMoved
-		}
-		at.places = withPlace(at.places, place)
-	}
-	return at, nil
-}
-
-// full reports whether the matches exceed the query's limit.
-func (s *search) full() bool { return len(s.Matches)+len(s.owners) > s.query.Limit }
-
-// run considers every candidate until there are too many matches.
-func (s *search) run() error {
-	for _, view := range s.views {
-		if err := s.Postings(view); err != nil || s.full() {
-			return err
-		}
-	}
-	if s.open == nil {
-		return nil
-	}
-	var failed error
-	err := s.reading.Candidates(s.ctx, s.open, func(c index.Candidate) bool {
-		key, ok := DocumentKey(c.ID)
-		at := slices.IndexFunc(s.views, func(v *storage.View) bool { return v.Bounds().Owns(record.Slot(c.Slot)) })
-		switch {
-		case !ok || at < 0:
-		case c.Certain && s.query.SubjectCheck != nil:
-			if failed = s.countCandidate(); failed == nil {
-				s.own(s.views[at], key.Subject)
-			}
-		default:
-			failed = s.Consider(s.views[at], key, nil)
-		}
-		return failed == nil && !s.full()
-	})
-	return errors.Join(failed, FromIndex(err))
-}
-
-// Postings runs the posting-list scans on one shard.
-func (s *search) Postings(view *storage.View) error {
-	for _, scan := range s.scans {
-		for posting, err := range view.Postings(scan.Field, scan.Low, scan.High) {
-			if err != nil {
-				return err
-			}
-			if err := s.countPosting(); err != nil {
-				return err
-			}
-			if !scan.MayMatch(posting.Value) {
-				continue
-			}
-			if err := s.Consider(view, posting.Key, posting.Document); err != nil || s.full() {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// countPosting counts a posting. It returns an error if a limit is exceeded or the context is done.
-func (s *search) countPosting() error {
-	s.Passed++
-	if s.enough > 0 && s.Passed > PostingLimit/candidateLimit*s.enough {
-		return errWide
-	}
-	if s.Passed > PostingLimit || s.query.MaxPostings > 0 && s.Passed > s.query.MaxPostings {
-		return ErrTooBroad
-	}
-	if s.Passed%256 == 0 {
-		return s.ctx.Err()
-	}
-	return nil
-}
-
-// Consider checks one candidate against the query. If document is nil, it is read from the view.
-func (s *search) Consider(view *storage.View, key record.Key, document index.Document) error {
-	if s.open != nil || len(s.scans) > 1 {
-		if _, done := s.done[key]; done {
-			return nil
-		}
-		if len(s.done) < maxDone {
-			s.done[key] = struct{}{}
-		}
-	}
-	err := s.countCandidate()
-	if document == nil && err == nil {
-		document, err = documentOf(view, key, s.recalled[key.Table])
-	}
-	if err != nil || len(document) == 0 {
-		return err
-	}
-	if !s.matcher.Matches(document) {
-		return nil
-	}
-	m, ok := s.query.Check(document)
-	if !ok {
-		return nil
-	}
-	if s.query.SubjectCheck != nil {
-		s.own(view, key.Subject)
-		return nil
-	}
-	// m.Of may alias the iterator's buffer, and a map assignment replaces the key even if an equal one exists.
-	of := strings.Clone(m.Subject)
-	s.Matches[of] = max(s.Matches[of], m.Score)
-	return nil
-}
-
-// countCandidate counts a candidate. It returns an error if a limit is exceeded or the context is done.
-func (s *search) countCandidate() error {
-	s.looked++
-	switch {
-	case s.enough > 0 && s.looked > s.enough:
-		return errWide
-	case s.looked > candidateLimit:
-		return ErrTooBroad
-	case s.looked%256 == 0:
-		return s.ctx.Err()
-	}
-	return nil
+	return oldest, background.Yield(ctx) // jobs that shared a barrier must not all search at once
 }

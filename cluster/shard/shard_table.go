@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -18,6 +19,8 @@ type Table struct {
 	// learning is held while the routes are replaced.
 	learning sync.Mutex
 	watchers []chan struct{}
+
+	searches searchGate
 }
 
 // ShardOf returns the shard that owns a subject according to the current routes.
@@ -80,12 +83,16 @@ func (t *Table) UpdateAll(ctx context.Context, asks []BatchTxn) []BatchResult {
 	var others sync.WaitGroup
 	for s, decisions := range shards {
 		if s != first {
-			others.Go(func() { s.updateAll(ctx, decisions) })
+			others.Go(func() {
+				defer background.Working(ctx).Done()
+				s.updateAll(ctx, decisions)
+			})
 		}
 	}
 	if first != nil {
 		first.updateAll(ctx, shards[first])
 	}
+	defer background.Waiting(ctx).Done()
 	others.Wait()
 	return answers
 }

@@ -215,7 +215,10 @@ func (n NewPatient) DuplicateQuery() index.Query {
 	args := index.Document{}.With(argKind, kindDuplicates).With(argFamily, n.family).With(argGiven, n.given).
 		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
 		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
-	return index.Query{Profile: Profile(), Any: any, Check: n.duplicateCheck(), Limit: maxDuplicates, Name: QueryName, Args: args}
+	return index.Query{
+		Profile: Profile(), Any: any, Sieve: n.duplicateSieve(), Check: n.duplicateCheck(),
+		Limit: maxDuplicates, Name: QueryName, Args: args,
+	}
 }
 
 func (n NewPatient) duplicateCheck() func(index.Document) (index.Match, bool) {

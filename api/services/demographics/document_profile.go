@@ -61,6 +61,9 @@ const givenSeparator = "\x1f"
 // familyPrefixLength is the length of the family name prefix in postings. A search may not have a wildcard within it.
 const familyPrefixLength = 2
 
+// compositeBirth is the number of the covering composite of birth dates.
+const compositeBirth = 11
+
 // sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go.
 const sinceNarrowed = 8
 
@@ -82,6 +85,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 		Number:          1,
 		Name:            "people",
 		DocumentVersion: sinceDialled,
+		Sketch:          sketchOf,
 		Composites: []index.Composite{
 			// Searches without a wildcard, and the duplicate search.
 			covering(1, whole(fieldFamily), whole(fieldBirth)),
@@ -102,9 +106,9 @@ var profile = sync.OnceValue(func() *index.Profile {
 			// The patients of a practice or pharmacy.
 			few(named(9, whole(fieldPractice), whole(fieldBirth))),
 			named(10, whole(fieldPharmacy)),
-			// Fuzzy searches with a given name scan all patients with the birth date, because the family name may be
+			// Fuzzy searches with a given name sift all patients with the birth date, because the family name may be
 			// mistyped.
-			{Number: 11, Parts: []index.Part{whole(fieldBirth)}, Covers: true, Since: 5},
+			{Number: compositeBirth, Parts: []index.Part{whole(fieldBirth)}, Covers: true, Since: 5},
 			// 12 is people.FieldUnusual.
 		},
 		// Terms serve what postings cannot, such as a mistyped family name with a similar-sounding given name over a

@@ -46,7 +46,7 @@ func (s *shelf) load(t testing.TB, lines ...string) {
 func (s *shelf) find(q index.Query) []index.Match {
 	best := map[string]index.Match{}
 	for _, d := range s.Documents {
-		if !q.Matches(d) {
+		if !q.Prefilter()(d) || !q.Matches(d) {
 			continue
 		}
 		if m, ok := q.Check(d); ok && m.Score > best[m.Subject].Score {

@@ -48,6 +48,7 @@ func (s Search) matchQuery() *index.Query {
 	placed := newMatcher(s)
 	q := &index.Query{Profile: Profile(), Limit: s.limit, Name: QueryName, Args: s.args(kindMatch)}
 	if s.exact {
+		q.Sieve = placed.sameNamesSieve()
 		placed.findSounding(func(c index.Criterion) { q.Any = append(q.Any, []index.Criterion{c, s.bornIn()}) })
 		q.Check = func(d index.Document) (index.Match, bool) {
 			same := d.First(fieldOf) != "" && placed.filters(d, new(score)) && placed.sameNames(d) &&
@@ -60,7 +61,7 @@ func (s Search) matchQuery() *index.Query {
 	anywhere.postcode = ""
 	blind := newMatcher(anywhere)
 	byName := index.Query{Any: blind.fuzzyCandidates()}
-	q.Any, q.Narrow = placed.fuzzyCandidates(), blind.fuzzyNarrow()
+	q.Any, q.Narrow, q.Sieve = placed.fuzzyCandidates(), blind.fuzzyNarrow(), placed.fuzzySieve()
 	q.Check = func(d index.Document) (index.Match, bool) {
 		switch {
 		case d.First(fieldOf) == "":

@@ -7,9 +7,9 @@ import (
 	"vertebra/index"
 )
 
-// A search by birth date and family name has a handful of candidates, which postings find. A search over years, or for
-// a placeholder date, may have half a million. The conjunctions in this file add all other criteria, so that the cost
-// depends on the size of the result.
+// A search by birth date and family name has a handful of candidates, which postings find. A search over years may
+// have half a million. The conjunctions in this file add all other criteria, so that the cost depends on the size of the
+// result. A fuzzy search for a single date uses search_sieve.go instead, unless millions share that date.
 
 // exactNarrow returns the narrow conjunctions of a non-fuzzy search, or nil if it has no selective criteria beyond the
 // family name.

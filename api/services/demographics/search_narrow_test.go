@@ -14,10 +14,11 @@ import (
 	"vertebra/index"
 )
 
-// heldNarrowly checks that a matching document also satisfies the narrow conjunctions.
+// heldNarrowly checks that a matching document also satisfies the narrow conjunctions and the sieve.
 func heldNarrowly(t interface{ Fatalf(string, ...any) }, asked any, q index.Query, d index.Document) (found bool) {
 	_, checked := q.Check(d)
 	found = checked && q.Matches(d)
+	checkSieve(t, &q, d)
 	narrow := index.Query{Any: q.Narrow}
 	if found && len(q.Narrow) > 0 && !narrow.Matches(d) {
 		t.Fatalf("%v finds %q, and narrowly it does not: %+v", asked, d, q.Narrow)

@@ -29,6 +29,7 @@ func (s Search) query() index.Query {
 	}
 	switch {
 	case s.fuzzy:
+		q.Sieve = m.fuzzySieve()
 		if q.Any, q.Narrow = m.fuzzyCandidates(), m.fuzzyNarrow(); s.namesFamilyAndDay() {
 			// A very restricted patient is a candidate whatever the given name and the postcode are.
 			byName := []index.Criterion{equals(fieldFamily, s.families()...), s.bornIn()}

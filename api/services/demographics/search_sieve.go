@@ -1,0 +1,165 @@
+package demographics
+
+import (
+	"unicode/utf8"
+
+	"vertebra/index"
+)
+
+// nameTest tests the family names or the given names of a sketch. It passes if any of its alternatives does.
+type nameTest struct {
+	sounds    []uint64 // results of soundBits
+	spellings []spellingTest
+}
+
+// spellingTest compares a letter set with all lanes of a sketch at once.
+type spellingTest struct {
+	// wanted has the letters of the search's name in each lane, and unwanted the letters that count against a name.
+	wanted, unwanted uint64
+	// edits holds laneOnes for each edit that is allowed.
+	edits [2]uint64
+}
+
+// newSpellingTest accepts names that lack at most edits letters of a folded name, and have at most edits others.
+func newSpellingTest(folded string, edits int) spellingTest {
+	set := uint64(lettersOf(folded))
+	t := spellingTest{wanted: set * laneOnes, unwanted: (allLetters &^ set) * laneOnes}
+	for i := range edits {
+		t.edits[i] = laneOnes
+	}
+	return t
+}
+
+// forgive removes the lowest letter of each lane once for each edit.
+func (t *spellingTest) forgive(letters uint64) uint64 {
+	letters &= (letters | laneGuards) - t.edits[0]
+	return letters & ((letters | laneGuards) - t.edits[1])
+}
+
+func (t *nameTest) passes(sounds, letters uint64) bool {
+	for _, code := range t.sounds {
+		if sounds&code == code {
+			return true
+		}
+	}
+	certain := letters // the letters that each spelling in a lane has
+	if letters&severalSpellings != 0 {
+		certain &^= lastLane
+	}
+	for i := range t.spellings {
+		s := &t.spellings[i]
+		wrong := s.forgive(s.wanted&^letters) | s.forgive(s.unwanted&certain)
+		if (laneGuards-wrong)&laneGuards != 0 { // some lane is empty
+			return true
+		}
+	}
+	return false
+}
+
+// addExact accepts names with the given folded forms.
+func (t *nameTest) addExact(folded ...string) {
+	for _, name := range folded {
+		t.spellings = append(t.spellings, newSpellingTest(name, 0))
+	}
+}
+
+// addSimilar accepts every name that a.fits or a.partFit accepts.
+func (t *nameTest) addSimilar(a *fuzzyName) {
+	for _, code := range a.sounds {
+		t.sounds = append(t.sounds, soundBits(code))
+	}
+	t.spellings = append(t.spellings, newSpellingTest(a.fold, mistakesIn(len(a.fold))))
+	t.addExact(a.nicknames...)
+	t.addExact(a.parts...)
+}
+
+// addFirstGiven accepts every name that matcher.firstGivenFit accepts for the words of a search.
+func (t *nameTest) addFirstGiven(words []fuzzyName) {
+	first := &words[0]
+	t.addSimilar(first)
+	if utf8.RuneCountInString(first.fold) == 1 { // an initial
+		t.spellings = append(t.spellings, spellingTest{wanted: newSpellingTest(first.fold, 0).wanted})
+	}
+	for i := range first.fold { // a recorded initial, or Anne Marie for Annemarie
+		if i > 0 {
+			t.addExact(first.fold[:i])
+		}
+	}
+	if len(words) > 1 {
+		t.addExact(first.fold + words[1].fold)
+	}
+}
+
+// sketchTest rejects most patients that a search cannot match. A name test without spellings is not applied.
+type sketchTest struct {
+	family, given nameTest
+	// transposed tests the recorded family names against the search's given name.
+	transposed       nameTest
+	postcode, gender uint64 // tags, or 0
+}
+
+// mayMatch implements index.Sieve.MayMatch.
+func (t *sketchTest) mayMatch(s *index.Sketch) bool {
+	familySounds, familyLetters := s[sketchFamilySounds], s[sketchFamilyLetters]
+	givenSounds, givenLetters := s[sketchGivenSounds], s[sketchGivenLetters]
+	names := (t.family.spellings == nil || t.family.passes(familySounds, familyLetters)) &&
+		(t.given.spellings == nil || t.given.passes(givenSounds, givenLetters))
+	if !names && t.transposed.spellings != nil {
+		names = t.family.passes(givenSounds, givenLetters) && t.transposed.passes(familySounds, familyLetters)
+	}
+	// The gender comes last, because the processor cannot predict that branch.
+	return names && familySounds&t.postcode == t.postcode && givenSounds&t.gender == t.gender
+}
+
+// sieve returns a sieve with the tests of t, which also requires the gender and the postcode unless they are empty.
+func (t *sketchTest) sieve(birth dateRange, gender, postcode string) *index.Sieve {
+	if gender != "" {
+		t.gender = genderTag(gender)
+	}
+	if postcode != "" && !isWildcard(postcode) {
+		t.postcode = postcodeTag(postcode)
+	}
+	sieve := &index.Sieve{MayMatch: t.mayMatch}
+	if birth.low == birth.high {
+		sieve.Field, sieve.Value = compositeBirth, birth.low
+	}
+	return sieve
+}
+
+// fuzzySieve returns the sieve of a fuzzy search. It accepts every document that check or scored accepts.
+func (m *matcher) fuzzySieve() *index.Sieve {
+	var t sketchTest
+	if m.family != "" {
+		t.family.addSimilar(&m.fuzzyFamily)
+	}
+	if len(m.fuzzyGiven) > 0 {
+		t.given.addFirstGiven(m.fuzzyGiven)
+	}
+	if m.family == "" || len(m.given) == 0 {
+		return t.sieve(m.birth, m.gender, m.postcode)
+	}
+	if len(m.fuzzyGiven) > 0 {
+		t.transposed.addSimilar(&m.fuzzyGiven[0])
+		t.transposed.addSimilar(&m.fuzzyFirst)
+	}
+	return t.sieve(m.birth, m.gender, "") // with both names, the postcode only affects the score
+}
+
+// sameNamesSieve returns the sieve for the documents that sameNames accepts, at the search's postcode if it has one.
+func (m *matcher) sameNamesSieve() *index.Sieve {
+	var t sketchTest
+	t.family.addExact(m.fuzzyFamily.fold)
+	t.given.addExact(m.fuzzyFirst.fold)
+	return t.sieve(m.birth, m.gender, m.postcode)
+}
+
+// duplicateSieve returns the sieve for the documents that duplicateCheck accepts.
+func (n NewPatient) duplicateSieve() *index.Sieve {
+	var t sketchTest
+	if n.newborn {
+		t.family.addSimilar(new(newFuzzyName(n.family)))
+	} else {
+		t.family.addExact(index.Fold(n.family))
+	}
+	return t.sieve(dateRange{n.birth, n.birth}, n.gender, n.postcode)
+}
