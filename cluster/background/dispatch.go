@@ -19,7 +19,7 @@ const (
 
 // jobQueue holds the jobs of one kind. It is guarded by Scheduler.mu.
 type jobQueue struct {
-	// resuming holds the jobs that have yielded. They precede those in starting, which have not begun.
+	// resuming holds the jobs that have yielded or are nested. They precede the new jobs in starting.
 	resuming, starting []*waiter
 	// inProgress counts the jobs that have begun and not ended, and computing those of them that occupy a core.
 	inProgress, computing int

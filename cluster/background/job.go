@@ -20,6 +20,8 @@ import (
 type Job struct {
 	scheduler *Scheduler
 	kind      Kind
+	// nested means that another job began this one, and counts as in progress for both.
+	nested bool
 
 	// The remaining fields are guarded by scheduler.mu.
 
@@ -48,7 +50,13 @@ func (s *Scheduler) Begin(ctx context.Context, kind Kind) (*Job, error) {
 	j := &Job{scheduler: s, kind: kind}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !j.await(ctx, &s.queues[kind].starting) {
+	q := &s.queues[kind]
+	list := &q.starting
+	// A part of another job skips the limit on jobs in progress, which the jobs that wait for their parts could exhaust.
+	if j.nested = jobOf(ctx) != nil; j.nested {
+		list = &q.resuming
+	}
+	if !j.await(ctx, list) {
 		return nil, context.Cause(ctx)
 	}
 	return j, nil
@@ -80,9 +88,10 @@ func (j *Job) End() {
 	defer s.mu.Unlock()
 	j.addActive(-j.active, time.Now())
 	j.ended = true
-	q := &s.queues[j.kind]
-	q.inProgress--
-	q.jobCost += (j.cost - q.jobCost) / 8
+	if q := &s.queues[j.kind]; !j.nested {
+		q.inProgress--
+		q.jobCost += (j.cost - q.jobCost) / 8
+	}
 	s.dispatch()
 }
 

@@ -116,3 +116,28 @@ func TestYield(t *testing.T) {
 		})
 	}
 }
+
+// Expensive jobs have a low limit. Those that reach it must still be able to run their own parts.
+func TestNestedJobsDoNotDeadlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var all sync.WaitGroup
+		for range 32 {
+			all.Go(func() {
+				err := s.Run(ctx, Submission, func(ctx context.Context) error {
+					time.Sleep(time.Second)
+					return s.Run(ctx, Submission, func(context.Context) error { time.Sleep(time.Second); return nil })
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if q := s.queues[Submission]; q.inProgress != 0 || q.computing != 0 {
+			t.Errorf("jobs remain: %+v", q)
+		}
+	})
+}
