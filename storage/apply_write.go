@@ -150,6 +150,7 @@ func (a *applier) writePostings(k record.Key, before []record.Posting, d documen
 	}
 	a.value = d.appendCover(a.value[:0], a.next.index)
 	for _, p := range d.postings {
+		a.shard.gaps.applyPosting(a.shard.id, p, k, a.next.index)
 		var cover []byte
 		switch {
 		case p.Covers:

@@ -32,6 +32,7 @@ type Shard struct {
 	heads                         headCache    // used only by Apply
 	recent                        recentKeys   // used only by Apply
 	writes                        stripeWrites // used by the store's readCache
+	gaps                          postingGaps
 }
 
 // shardOfState returns the shard ID in a per-shard key.
@@ -76,6 +77,7 @@ func (s *Shard) readMeta(o *pebble.IterOptions) (k shardMeta, found bool, err er
 
 // publish makes the applied state visible to readers.
 func (s *Shard) publish(k shardMeta) {
+	s.gaps.advance(k, s.store.reads.epoch.Load())
 	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // before the index, so that a view at it sees them
 		bounds := k.Bounds
 		s.bounds.Store(&bounds)

@@ -20,6 +20,7 @@ type View struct {
 	epoch  uint64           // read cache epoch when the view was opened
 	it     *pebble.Iterator // created lazily; see LazyView
 	spare  *pebble.Iterator // reusable postings iterator; nil while in use
+	gaps   gapList          // the shard's postingGaps when the view was opened
 	key    []byte           // scratch
 	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
 	// but postings may have moved.
@@ -65,7 +66,7 @@ func (s *Shard) LazyView(at uint64) (*View, error) {
 		return nil, err
 	}
 	v := s.store.views.Get().(*View)
-	v.shard, v.bounds, v.at, v.epoch = s, s.Bounds(), at, epoch
+	v.shard, v.bounds, v.at, v.epoch, v.gaps = s, s.Bounds(), at, epoch, s.gaps.load()
 	if v.bounds.PendingChild == 0 {
 		return v, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
 // The fields of a registration's search document. The numbers are persisted and must not change.
@@ -30,8 +31,8 @@ const (
 
 func profile() *index.Profile {
 	return &index.Profile{Number: 100, Name: "deaths", Composites: []index.Composite{
-		{Number: 10000, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldSortKey}}, Covers: true}, // the work list
-		{Number: 10001, Parts: []index.Part{{Field: fieldSortKey}}, Covers: true},                       // the statistics
+		{Number: record.FieldDeathList, Parts: []index.Part{{Field: fieldStatus}, {Field: fieldSortKey}}, Covers: true},
+		{Number: 10001, Parts: []index.Part{{Field: fieldSortKey}}, Covers: true}, // the statistics
 	}}
 }
 

@@ -30,7 +30,7 @@ const dateForm = "20060102150405"
 // profile declares the indexes of prescriptions. A search by patient needs none, because it is a single scan.
 func profile() *index.Profile {
 	return &index.Profile{Number: 30, Name: "prescriptions", Composites: []index.Composite{
-		{Number: 3000, Parts: []index.Part{{Field: fieldNominated}, {Field: fieldStatus}, {Field: fieldWritten}}},
+		{Number: record.FieldPharmacyList, Parts: []index.Part{{Field: fieldNominated}, {Field: fieldStatus}, {Field: fieldWritten}}},
 		{Number: 3001, Parts: []index.Part{{Field: fieldPrescriber}, {Field: fieldWritten}}},
 		{Number: 3002, Parts: []index.Part{{Field: fieldDispenser}, {Field: fieldWritten}}},
 		{Number: 3003, Parts: []index.Part{{Field: fieldPrescriber}, {Field: fieldDispenser}, {Field: fieldWritten}}},

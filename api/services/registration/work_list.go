@@ -44,7 +44,7 @@ const matchOrdinary, matchHidden, matchMerged = "-", "H", "M"
 
 func profile() *index.Profile {
 	return &index.Profile{Number: uint8(record.RegistrationTasks), Name: "registration", Composites: []index.Composite{
-		{Number: 3400, Parts: []index.Part{{Field: fieldList}}, Covers: true},
+		{Number: record.FieldRegistrationList, Parts: []index.Part{{Field: fieldList}}, Covers: true},
 	}}
 }
 
