@@ -65,7 +65,7 @@ func (s *spine) prescribe(as, at, name string, edits ...string) gjson.Result {
 	s.t.Helper()
 	now := s.Now().UTC()
 	body := strings.NewReplacer("2026-11-20T11:00:00Z", now.Format(time.RFC3339), "2027-09-01", now.AddDate(0, 9, 0).Format(time.DateOnly),
-		"2026-11-20", now.Format(time.DateOnly)).Replace(prescriptionMessage(s.t.(*testing.T), name))
+		"2026-11-20", now.Format(time.DateOnly)).Replace(prescriptionMessage(s.t, name))
 	return s.expect(s.ask(as, "POST", prescriptionBase+at, withJSON(body, edits...), "Content-Type", "application/fhir+json"), 200)
 }
 
