@@ -42,7 +42,9 @@ func (g *Control) groups() (says groupsResponse) {
 	self, _ := placement.ParseServer(g.Host.Server)
 	says.Origins = map[shard.ShardID]map[string]float64{}
 	says.Notices = g.config.Notices()
-	says.Backlogs = g.Jobs.Backlogs.Report()
+	for _, backlog := range g.Jobs.Backlogs.Report() {
+		says.Backlogs = append(says.Backlogs, placement.Backlog(backlog))
+	}
 	for _, s := range g.Table.Shards() {
 		r := s.Local.Load()
 		if r == nil || r.Group() == nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster/background"
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 )
 
@@ -120,15 +119,23 @@ func (b *Backlogs) update(items map[string]int64, elapsed time.Duration) {
 	}
 }
 
+// BacklogReport describes one kind of waiting work. Its fields are documented in placement.Backlog.
+type BacklogReport struct {
+	Kind        string
+	Items       int64
+	PerSecond   float64
+	SecondsLeft int64
+}
+
 // Report returns the backlogs that were not empty at the last measurement, in no order.
-func (b *Backlogs) Report() (all []placement.Backlog) {
+func (b *Backlogs) Report() (all []BacklogReport) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for name, one := range b.byName {
 		if one.items == 0 {
 			continue
 		}
-		report := placement.Backlog{Kind: name, Items: one.items}
+		report := BacklogReport{Kind: name, Items: one.items}
 		if one.recentDone >= 0.5 && one.recentSeconds > 0 {
 			report.PerSecond = one.recentDone / one.recentSeconds
 			report.SecondsLeft = int64(math.Ceil(float64(one.items) / report.PerSecond))

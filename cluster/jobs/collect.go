@@ -67,7 +67,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
 	for {
 		select {
-		case <-a.host.Clock.Base.After(collectEvery):
+		case <-a.Host.Clock.Base.After(collectEvery):
 		case <-ctx.Done():
 			return
 		}
@@ -77,7 +77,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 				continue
 			}
 			Of(r).splitting.size.Store(&size{r.State.Bounds().Generation, r.State.DiskBytes()})
-			now := a.host.Clock.Base.Now()
+			now := a.Host.Clock.Base.Now()
 			everywhere, told := r.AsLeader.Reports.Least(r.Group().Membership.Members().Servers, r.Server, now.Add(-collectEvery))
 			if !told {
 				continue // an unreachable replica may still be serving older positions
@@ -94,7 +94,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 			}
 			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
 			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
-				a.host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
+				a.Host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
 			}
 		}
 	}
@@ -102,7 +102,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 
 // kept returns the highest collection floor that preserves all retained snapshots.
 func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
-	if a.host.Places.Version() < shard.VersionBulk {
+	if a.Host.Places.Version() < shard.VersionBulk {
 		return math.MaxUint64, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shard.ConfirmTimeout)

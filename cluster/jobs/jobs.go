@@ -49,7 +49,6 @@ func (j *jobs) isFrozen() bool { return j.Replica.State.Bounds().MergeTarget != 
 // subjects in any shard.
 type Supervisor struct {
 	*shard.Table
-	host   *shard.Host
 	config Config
 	timers timerMetrics
 	Outbox outboxMetrics
@@ -73,7 +72,7 @@ type Config struct {
 // New creates the job manager for a node.
 func New(table *shard.Table, host *shard.Host, config Config) Supervisor {
 	return Supervisor{
-		Table: table, host: host, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics(),
+		Table: table, config: config, timers: newTimerMetrics(), Outbox: newOutboxMetrics(),
 		Backlogs: newBacklogs(table, host, config),
 	}
 }

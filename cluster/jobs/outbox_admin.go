@@ -126,7 +126,7 @@ func (a *Supervisor) Resend(ctx context.Context, id string) error {
 			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
 		}
 		d.Resent, d.Reason = true, ""
-		m, err := EnqueueMutation(v, record.Key{Subject: key.Subject, Table: record.OutboxTargets}, to.To, a.host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
+		m, err := EnqueueMutation(v, record.Key{Subject: key.Subject, Table: record.OutboxTargets}, to.To, a.Host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
 		m.Reads = append(m.Reads, record.Read{Key: key, Version: letter.Version})
 		m.Writes = append(m.Writes, record.Write{Key: key})
 		return m, err

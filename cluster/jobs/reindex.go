@@ -46,7 +46,7 @@ type reindexing struct {
 func (a *Supervisor) ReindexLoop(ctx context.Context) {
 	for wait := reindexEvery; ; {
 		select {
-		case <-shard.OnTick(a.host.Clock.Base, wait):
+		case <-shard.OnTick(a.Host.Clock.Base, wait):
 		case <-ctx.Done():
 			return
 		}
@@ -75,7 +75,7 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
 			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
-				a.host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
+				a.Host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
 				next = min(2*wait, reindexPause)
 			}
 		}

@@ -49,13 +49,13 @@ func (a *Supervisor) SplitLoop(ctx context.Context, changed, reshaped <-chan str
 		var again <-chan time.Time
 		busy := false
 		for _, s := range a.Shards()[1:] {
-			planned, merge := a.host.Places.Split(s.ID), a.host.Places.Merge(s.ID)
+			planned, merge := a.Host.Places.Split(s.ID), a.Host.Places.Merge(s.ID)
 			r := s.Local.Load()
 			if r == nil || planned.New == 0 && merge.Into == 0 && !r.State.Bounds().MigratingKeys() {
 				continue
 			}
 			if again == nil {
-				again = a.host.Clock.Base.After(splitEvery)
+				again = a.Host.Clock.Base.After(splitEvery)
 			}
 			switch {
 			case !r.Established():
@@ -72,7 +72,7 @@ func (a *Supervisor) SplitLoop(ctx context.Context, changed, reshaped <-chan str
 			continue
 		}
 		if again == nil && a.Claims() != nil { // a replica with postings left to remove may be moved here
-			again = a.host.Clock.Base.After(collectEvery)
+			again = a.Host.Clock.Base.After(collectEvery)
 		}
 		select {
 		case <-changed:

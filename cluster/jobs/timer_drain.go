@@ -49,7 +49,7 @@ func (a *Supervisor) RunDue(ctx context.Context) error {
 
 // runTimers waits for the due timers on all shards and reports whether any fired.
 func (a *Supervisor) runTimers(ctx context.Context) (ran bool, err error) {
-	to := a.host.Clock.Now().UnixMicro()
+	to := a.Host.Clock.Now().UnixMicro()
 	ran, err = a.ForEachShard(func(s *shard.Shard) (bool, error) {
 		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 	})

@@ -62,6 +62,7 @@ type BackgroundWork struct {
 	Scheduler *background.Scheduler
 	Indexer   Indexer
 	Recalled  RecallIndexing
+	searches  searchGate
 }
 
 // Peers is the transport to other nodes, which it identifies by raft server ID.

@@ -183,7 +183,7 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 	}
 	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
 	reindexed := (len(q.Narrow) > 0 || q.Sieve != nil) && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) })
-	ticket := t.searches.ticket(searchSlots(t.Host.Workers.Scheduler.Cores()))
+	ticket := t.Host.Workers.searches.ticket(searchSlots(t.Host.Workers.Scheduler.Cores()))
 	s := NewSearch(ctx, q, whole, reindexed)
 	for {
 		if found.Position, err = s.searchIn(t.Host, in, ticket); !errors.Is(err, errWide) {

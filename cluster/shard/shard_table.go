@@ -19,8 +19,6 @@ type Table struct {
 	// learning is held while the routes are replaced.
 	learning sync.Mutex
 	watchers []chan struct{}
-
-	searches searchGate
 }
 
 // ShardOf returns the shard that owns a subject according to the current routes.

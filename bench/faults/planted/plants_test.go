@@ -1,11 +1,6 @@
 package planted
 
-import (
-	"context"
-	"time"
-
-	"vertebra/storage/record"
-)
+import "time"
 
 // edit replaces a text that a source file has exactly once.
 type edit struct{ file, old, new string }
