@@ -1,7 +1,7 @@
 // Package background schedules the work that no request waits for, so that it leaves most of a node's CPU to requests.
 //
 // A node has one Scheduler. While requests arrive, all background work shares a fixed part of the cores, divided
-// equally among the kinds of work that want it. While none arrive, it may use all cores. Requests never wait for the
+// among the kinds of work that want it. While none arrive, it may use all cores. Requests never wait for the
 // scheduler.
 //
 // Work reports its cost in one of five ways:

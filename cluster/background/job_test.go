@@ -72,6 +72,19 @@ func TestJobsGetTheirShareWhateverTheyCost(t *testing.T) {
 	}
 }
 
+func TestChecksOfChangesOutweighABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(2)
+		s.SetPeersServing(true)
+		costs := map[Kind]time.Duration{Quality: 5 * time.Millisecond, QualityChange: 5 * time.Millisecond}
+		used := runJobs(t, s, costs, 0, 30*time.Second)
+		if !near(used[Quality]+used[QualityChange], 2*DefaultShare) || used[QualityChange] < 3*used[Quality] ||
+			used[Quality] < 0.05 {
+			t.Errorf("changes used %.3f cores, and the backlog %.3f", used[QualityChange], used[Quality])
+		}
+	})
+}
+
 func TestJobsGiveWayWhileTheirBacklogGrows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(2)

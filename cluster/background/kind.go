@@ -1,6 +1,8 @@
 package background
 
-// Kind is a kind of background work. Kinds get equal shares, however many goroutines each of them has.
+import "time"
+
+// Kind is a kind of background work. Its share depends on its weight, however many goroutines it has.
 type Kind uint8
 
 // The kinds of background work.
@@ -33,6 +35,15 @@ const (
 // Unmetered marks work that mostly waits for another system, or that meters its own steps. [Scheduler.Begin] admits it
 // at once and charges nothing.
 const Unmetered = kinds
+
+// weight returns the kind's part of the share, relative to the other kinds that are in debt. The check of a changed
+// patient is expected within a minute, so it outweighs a load's backlog and the compactions that follow the load.
+func (k Kind) weight() time.Duration {
+	if k == QualityChange {
+		return 4
+	}
+	return 1
+}
 
 // String returns the kind's label in metrics.
 func (k Kind) String() string {

@@ -25,7 +25,7 @@ const (
 
 // Scheduler divides a share of a node's CPU time among the kinds of background work.
 //
-// Work adds its cost to the debt of its kind. As time passes, the share pays off all debts at equal rates. A worker
+// Work adds its cost to the debt of its kind. As time passes, the share pays off all debts by weight. A worker
 // sleeps until the debt up to and including its own cost is nearly paid, so the workers of one kind proceed in order,
 // and a kind with many workers cannot delay another kind. The scheduler has no goroutine: callers do the accounting.
 //
@@ -154,15 +154,15 @@ func (s *Scheduler) timeToPay(kind Kind, total time.Duration) time.Duration {
 	defer s.mu.Unlock()
 	s.settle()
 	owed := max(total-s.accounts[kind].paid, 0)
-	var all time.Duration // every other kind is paid as much meanwhile, if it owes that much
+	var all time.Duration // every other kind is paid its part meanwhile, if it owes that much
 	for i := range s.accounts {
-		all += min(owed, s.accounts[i].debt())
+		all += min(owed*Kind(i).weight()/kind.weight(), s.accounts[i].debt())
 	}
 	return time.Duration(float64(all) / s.rate)
 }
 
 // settle accounts for the time since its last call. It charges each kind in full for the cores that its jobs occupy, and
-// divides the share equally among the kinds that are in debt. What one kind does not need goes to the others.
+// divides the share by weight among the kinds that are in debt. What one kind does not need goes to the others.
 // The caller holds s.mu.
 func (s *Scheduler) settle() {
 	now := time.Now()
@@ -175,18 +175,18 @@ func (s *Scheduler) settle() {
 		}
 	}
 	for {
-		debtors := 0
+		var weights time.Duration
 		for i := range s.accounts {
 			if s.accounts[i].debt() > 0 {
-				debtors++
+				weights += Kind(i).weight()
 			}
 		}
-		if debtors == 0 || budget < time.Duration(debtors) {
+		if weights == 0 || budget < weights {
 			return
 		}
-		each := budget / time.Duration(debtors)
+		each := budget / weights
 		for i := range s.accounts {
-			payment := min(each, s.accounts[i].debt())
+			payment := min(each*Kind(i).weight(), s.accounts[i].debt())
 			s.accounts[i].paid += payment
 			budget -= payment
 		}

@@ -66,14 +66,15 @@ func near(got, want float64) bool { return math.Abs(got-want) <= want/10 }
 
 func TestNeitherRequestsNorAnyKindStarve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		workers := map[Kind]int{}
+		workers, weights := map[Kind]int{}, 0.0
 		for kind := range kinds {
 			workers[kind] = 1
+			weights += float64(kind.weight())
 		}
 		workers[Load], workers[Quality] = 64, 64
 		used, p99 := newMachine().run(t, workers, true)
 		for kind := range kinds {
-			if want := 2 * DefaultShare / float64(kinds); !near(used[kind], want) {
+			if want := 2 * DefaultShare * float64(kind.weight()) / weights; !near(used[kind], want) {
 				t.Errorf("%v used %.4f cores, want %.4f", kind, used[kind], want)
 			}
 		}
