@@ -57,6 +57,8 @@ func TestRows(t *testing.T) {
 		{"searches", "peers-trace.json", `{"shapes":[{"system":"vertebra","shape":"s","through":"api","p50_us":200},
 			{"system":"postgres","shape":"s","through":"api","p50_us":100}]}`, "| s | api | 200 | 100 |"},
 		{"operations", "operations.txt", "cpu: a b c d\nBenchmarkA-2 9 5 ns/op 1.5 p50-ms\n", "---|\n| `BenchmarkA` | p50-ms | 1.50 |"},
+		{"groups", "groups.txt", "BenchmarkDenseA/b/5/c-d-2 9 5 ns/op 1.5 cpu-ms/op\nBenchmarkDenseA/b/50/c-d-2 9 5 ns/op 12 cpu-ms/op\n",
+			"| A/b | c-d | 5 | 1.50 | 50 | 12.0 |"},
 		{"recovery", "failover-kill.json", `[{"took":9000000000},{"took":1000000000},{"took":2000000000}]`, "median of 3 | 2.00 |"},
 		{"wan", "wan.json", `{"calls":[{"kind":"write","from":"dc2","latency":{"count":9,"p50":20,"p99":30},"failed":{"a":1,"b":2}}]}`,
 			"| write | dc2 | any | 20.0 | 30.0 | 9 | 3 |"},

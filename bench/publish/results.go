@@ -28,10 +28,13 @@ func (r *results) tables(names ...string) map[string]string {
 	builders := map[string]func() string{
 		"growth": r.growth, "footprint": r.footprint, "services": r.services, "spine": r.spine,
 		"wan": r.wan, "recovery": r.recovery, "background": r.background, "overload": r.overload,
-		"peers": r.peers, "searches": r.searches, "operations": r.operations,
-		"capacity": func() string { return r.text("capacity.md") },
-		"density":  func() string { return r.text("density.md") },
-		"matching": func() string { return "```text\n" + r.text("matching.txt") + "```" },
+		"peers": r.peers, "searches": r.searches, "groups": r.groups,
+		"operations": func() string { return r.metrics("operations.txt") },
+		"midnight":   func() string { return r.metrics("midnight.txt") },
+		"million":    func() string { return r.workloads("demographics") },
+		"capacity":   func() string { return r.text("capacity.md") },
+		"density":    func() string { return r.text("density.md") },
+		"matching":   func() string { return "```text\n" + r.text("matching.txt") + "```" },
 	}
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(builders))

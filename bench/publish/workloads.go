@@ -68,8 +68,13 @@ func (r *results) footprint() string {
 }
 
 func (r *results) services() string {
+	return r.workloads("compare-and-set", "records", "prescriptions", "events", "care")
+}
+
+// workloads lists each operation of the runs of the given workloads.
+func (r *results) workloads(workloads ...string) string {
 	t := newTable("workload", "operation", "operations/s", "p50 ms", "p99 ms", "failed")
-	for _, workload := range []string{"compare-and-set", "records", "prescriptions", "events", "care"} {
+	for _, workload := range workloads {
 		phases, names := decode[outcome.Run](r, "run-"+workload).Phases, map[string]bool{}
 		for _, p := range phases {
 			for _, o := range p.Operations {
