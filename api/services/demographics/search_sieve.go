@@ -36,20 +36,27 @@ func (t *spellingTest) forgive(letters uint64) uint64 {
 	return letters & ((letters | laneGuards) - t.edits[1])
 }
 
+// certainLetters returns the letters that every spelling in each lane has.
+func certainLetters(letters uint64) uint64 {
+	if letters&severalSpellings != 0 {
+		letters &^= lastLane
+	}
+	return letters
+}
+
+// emptyLanes returns the guard bits of the lanes that have no letter.
+func emptyLanes(letters uint64) uint64 { return (laneGuards - letters) & laneGuards }
+
 func (t *nameTest) passes(sounds, letters uint64) bool {
 	for _, code := range t.sounds {
 		if sounds&code == code {
 			return true
 		}
 	}
-	certain := letters // the letters that each spelling in a lane has
-	if letters&severalSpellings != 0 {
-		certain &^= lastLane
-	}
+	certain := certainLetters(letters)
 	for i := range t.spellings {
 		s := &t.spellings[i]
-		wrong := s.forgive(s.wanted&^letters) | s.forgive(s.unwanted&certain)
-		if (laneGuards-wrong)&laneGuards != 0 { // some lane is empty
+		if emptyLanes(s.forgive(s.wanted&^letters)|s.forgive(s.unwanted&certain)) != 0 {
 			return true
 		}
 	}
@@ -111,6 +118,29 @@ func (t *sketchTest) mayMatch(s *index.Sketch) bool {
 	return names && familySounds&t.postcode == t.postcode && givenSounds&t.gender == t.gender
 }
 
+// fastest returns a function with the same results as mayMatch. Most searches have a family name with one spelling and
+// up to three codes. For those, it rejects a sketch with no similar name of either kind without a loop or a call.
+// It must not be inlined, because the compiler would then leave the calls in its closure.
+//
+//go:noinline
+func (t *sketchTest) fastest() func(*index.Sketch) bool {
+	codes := t.family.sounds
+	if len(t.family.spellings) != 1 || len(codes) == 0 || len(codes) > 3 {
+		return t.mayMatch
+	}
+	a, b, c, spelling := codes[0], codes[len(codes)/2], codes[len(codes)-1], &t.family.spellings[0]
+	return func(s *index.Sketch) bool {
+		f, g := s[sketchFamilySounds], s[sketchGivenSounds]
+		if f&a == a || f&b == b || f&c == c || g&a == a || g&b == b || g&c == c {
+			return t.mayMatch(s)
+		}
+		f, g = s[sketchFamilyLetters], s[sketchGivenLetters]
+		f = spelling.forgive(spelling.wanted&^f) | spelling.forgive(spelling.unwanted&certainLetters(f))
+		g = spelling.forgive(spelling.wanted&^g) | spelling.forgive(spelling.unwanted&certainLetters(g))
+		return emptyLanes(f)|emptyLanes(g) != 0 && t.mayMatch(s)
+	}
+}
+
 // sieve returns a sieve with the tests of t, which also requires the gender and the postcode unless they are empty.
 func (t *sketchTest) sieve(birth dateRange, gender, postcode string) *index.Sieve {
 	if gender != "" {
@@ -119,7 +149,7 @@ func (t *sketchTest) sieve(birth dateRange, gender, postcode string) *index.Siev
 	if postcode != "" && !isWildcard(postcode) {
 		t.postcode = postcodeTag(postcode)
 	}
-	sieve := &index.Sieve{MayMatch: t.mayMatch}
+	sieve := &index.Sieve{MayMatch: t.fastest()}
 	if birth.low == birth.high {
 		sieve.Field, sieve.Value = compositeBirth, birth.low
 	}
