@@ -77,7 +77,7 @@ func (a *alone) trace(ctx context.Context, query url.Values) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if found.TooMany {
+	if found.TooMany || len(found.Matches) > mostFound { // the query's limit allows for matches that the API would drop
 		return nil, errTooMany
 	}
 	numbers := make([]string, len(found.Matches))
