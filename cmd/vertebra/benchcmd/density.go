@@ -58,7 +58,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 failed requests or missed du
 	flags.Int("duplicates", 100, "number of duplicates to add to each population")
 	flags.Float64("capacity-share", 0.1, "read rate, as a share of the control's measured capacity")
 	flags.Duration("measure", 8*time.Second, "longest period of reads; a turn of searches takes an eighth of it")
-	flags.Duration("settle", 15*time.Minute, "longest wait for each population's duplicate checks")
+	flags.Duration("settle", 30*time.Minute, "longest wait for each population's duplicate checks")
 	flags.Int("turns", 5, "turns of each kind of search; the result is the median")
 	flags.Int("shards", 6, "number of data shards")
 	flags.Uint64("seed", 1, "random seed for patients and operations")
