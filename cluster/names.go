@@ -160,6 +160,7 @@ const (
 	VersionDataCentres        = shard.VersionDataCentres
 	VersionDirectory          = shard.VersionDirectory
 	VersionOwnRecords         = shard.VersionOwnRecords
+	VersionIdentity           = shard.VersionIdentity
 	VersionPostcodeSectors    = shard.VersionPostcodeSectors
 	VersionUnidentified       = shard.VersionUnidentified
 )

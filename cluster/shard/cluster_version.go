@@ -72,6 +72,9 @@ const (
 	VersionDirectory
 	// VersionOwnRecords added proxy roles, certificate keys, GP registration, the registries and research-only records.
 	VersionOwnRecords
+	// VersionIdentity added the back office's operations on identities, the number that each write was sent for, and
+	// validation overrides.
+	VersionIdentity
 
-	VersionNewest = VersionOwnRecords
+	VersionNewest = VersionIdentity
 )

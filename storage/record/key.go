@@ -45,6 +45,14 @@ const (
 	AliasFences Table = 15
 	// MergedNumbers lists the NHS numbers that were merged into a patient's. Rest is empty.
 	MergedNumbers Table = 16
+	// IdentityOperations holds the back office's operations on a patient's identity, with their progress. Rest is the
+	// operation's ID.
+	IdentityOperations Table = 17
+	// IdentityNotes holds what the back office has decided about an NHS number. Rest names the kind of note.
+	IdentityNotes Table = 18
+	// Origins holds the NHS number that a record was sent for, if the record is stored under another. Rest is that
+	// record's table followed by its own Rest.
+	Origins Table = 19
 	// Summaries holds a patient's current summary as a FHIR Bundle, with earlier summaries as its history. Rest is
 	// empty.
 	Summaries Table = 20
@@ -218,6 +226,8 @@ const (
 	// ReferralRequests maps a request ID to the request that used it. Subject is derived from the caller and the ID;
 	// Rest is empty.
 	ReferralRequests Table = 94
+	// ValidationOverrides lists the rules of form that only warn for an application. It is in the control group.
+	ValidationOverrides Table = 95
 	// DirectoryOrganisations holds the organisations of the ODS files, under one subject in the control group. Rest is
 	// the ODS code.
 	DirectoryOrganisations Table = 97
