@@ -55,6 +55,8 @@ func (w *walker) text(e *schema.Element, s string) {
 	case ok:
 	case w.rules.AnyID && e.Name == "id" && w.depth == 2:
 	case w.rules.ShortLastUpdated && e.Name == "lastUpdated" && (isShortInstant(s) || isDate(s)):
+	case w.rules.ShortCompositionDate && e.Name == "date" && w.scope.kind.Name == "Composition" &&
+		isShortInstant(s) && isZone(s[minuteLength:]):
 	default:
 		w.invalid("must be " + want)
 	}

@@ -27,6 +27,8 @@ type Rules struct {
 	AnyID bool
 	// ShortLastUpdated accepts a meta.lastUpdated without a time, without seconds or without a time zone.
 	ShortLastUpdated bool
+	// ShortCompositionDate accepts a Composition.date whose time has a zone but no seconds.
+	ShortCompositionDate bool
 	// SeveralNumbers accepts different NHS numbers in one resource.
 	SeveralNumbers bool
 }

@@ -100,6 +100,14 @@ func isShortInstant(s string) bool {
 	return zone == "" || isZone(zone)
 }
 
+// ParseInstant returns the time of an instant, and reports whether s is one that [Rules.Check] accepts.
+func ParseInstant(s string) (time.Time, bool) {
+	if !isInstant(s) {
+		return time.Time{}, false
+	}
+	return instant(s), true
+}
+
 // instant converts a string that satisfies isInstant. Unlike time.Parse, it accepts leap seconds and any offset.
 func instant(s string) time.Time {
 	zone, _ := cutTime(s[dayLength+1:])
