@@ -27,7 +27,11 @@ const (
 var (
 	bases = []string{"consent", parental, "best-interest", "health-and-welfare-lasting-power-of-attorney",
 		"court-appointed-personal-welfare-deputy", "UNK"}
-	contentRules = validate.Rules{Release: schema.R4, SeveralNumbers: true}
+	// contentRules accept an actor without a role, because the national API has replaced that with policyRule.
+	contentRules = validate.Rules{
+		Release: schema.R4, SeveralNumbers: true,
+		Optional: []validate.Field{{Path: "Consent.Provision.ProvisionActor.role"}},
+	}
 )
 
 // proposal is a new role that has passed the checks of its content.

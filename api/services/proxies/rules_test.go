@@ -70,6 +70,8 @@ func TestParseConsent(t *testing.T) {
 	for _, c := range [][3]string{
 		{"policyRule", `[{"coding":[{"code":"UNK"}]}]`, accepted},
 		{endPath, `"2026-06-01"`, accepted},
+		{"provision.actor", `[{"reference":{"type":"RelatedPerson"}}]`, accepted},
+		{"provision.actor", `[{"role":{"text":"Carer"}}]`, "400 BAD_REQUEST"},
 		{"resourceType", `"Patient"`, "400 BAD_REQUEST"},
 		{"unknown", "1", "400 BAD_REQUEST"},
 		{endPath, `"soon"`, "400 BAD_REQUEST"},

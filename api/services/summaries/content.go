@@ -9,10 +9,13 @@ import (
 // contentRules apply to summaries and alerts. The exceptions are what the national service's own examples need. The
 // service fills in the observer of an alert; see nameSource.
 var contentRules = validate.Rules{
-	Release:          schema.R4,
-	ShortLastUpdated: true,
+	Release:              schema.R4,
+	ShortLastUpdated:     true,
+	ShortCompositionDate: true,
 	Optional: []validate.Field{
-		{Path: "Composition.title"}, {Path: "Condition.subject"}, {Path: "AuditEvent.source"}, {Path: "AuditEvent.Source.observer"},
+		{Path: "Composition.title"}, {Path: "Condition.subject"}, {Path: "Procedure.subject"},
+		{Path: "ImmunizationRecommendation.Recommendation.forecastStatus"},
+		{Path: "AuditEvent.source"}, {Path: "AuditEvent.Source.observer"},
 	},
 }
 

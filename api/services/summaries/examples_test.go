@@ -69,8 +69,8 @@ func TestExampleRefusals(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.request, got, want)
 		}
 	}
-	if got := textOf(upload(example(t, "uat/upload_scr/no_consent/1-dissent.request.json"))); !strings.Contains(got, "Procedure.subject is missing") {
-		t.Errorf("a summary with a Procedure that has no subject: %q", got)
+	if err := upload(example(t, "uat/upload_scr/no_consent/1-dissent.request.json")); err != nil {
+		t.Errorf("a summary with a Procedure that has no subject: %q", textOf(err))
 	}
 	for name, good := range map[string]bool{
 		"alert/success.json": true, "alert/free_text.json": true, "alert/free_text_empty.json": false, "spec/AuditEvent.json": true,

@@ -105,6 +105,36 @@ func TestUploadForms(t *testing.T) {
 	}
 }
 
+// TestIncompleteContent checks the limits of what is accepted although FHIR forbids it.
+func TestIncompleteContent(t *testing.T) {
+	type m = map[string]any
+	const clinical = "entry.-1"
+	recommendation := func(fields m) m {
+		fields["resourceType"], fields["recommendation"] = "ImmunizationRecommendation", []m{{"description": "Booster"}}
+		fields["patient"] = m{"reference": "Patient/P1"}
+		return m{"resource": fields}
+	}
+	for _, c := range []struct {
+		path  string
+		value any
+		fault string
+	}{
+		{compositionPath + "date", "2020-02-29T14:05+01:00", ""},
+		{compositionPath + "date", "2020-02-29T14:05Z", ""},
+		{compositionPath + "date", "2020-02-29T14:05", "Composition.date must be"},
+		{compositionPath + "date", "2020-02-29T14:05:00", "Composition.date must be"},
+		{clinical, m{"resource": m{"resourceType": "Procedure", "status": "completed"}}, ""},
+		{clinical, m{"resource": m{"resourceType": "Procedure"}}, "Procedure.status is missing"},
+		{clinical, recommendation(m{"date": "2020"}), ""},
+		{clinical, recommendation(m{"date": "2020-02-29T14:05Z"}), "ImmunizationRecommendation.date must be"},
+	} {
+		_, err := summaries.ParseUpload([]byte(with(t, summary(ann, firstID), c.path, c.value)))
+		if (err == nil) != (c.fault == "") || err != nil && !strings.Contains(textOf(err), c.fault) {
+			t.Errorf("%s = %v: got %q, want %q", c.path, c.value, textOf(err), c.fault)
+		}
+	}
+}
+
 // TestDateTimes checks which forms of meta.lastUpdated are accepted.
 func TestDateTimes(t *testing.T) {
 	accepts := func(moment string) bool {
