@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
@@ -203,6 +204,8 @@ func TestUnidentifiedVaccination(t *testing.T) {
 	id := []string{"id", strconv.Quote(path.Base(at))}
 	call("POST", imms, unidentifiedDose(t, "a")).is(422)
 	call("GET", bySupplier+"a", "").is(200, "total", "1", "entry.0.resource.patient.identifier", "")
+	call("POST", imms, unidentifiedDose(t, "b", "contained.0.identifier", `[{"system":"`+people.NumberSystem+`"}]`)).is(201)
+	call("GET", bySupplier+"b", "").is(200, "entry.0.resource.patient.identifier", `{"system":"`+people.NumberSystem+`"}`)
 	call("GET", byPerson+self, "").is(200, "total", "0")
 	r.call("patient-access:"+self, "GET", at, "").is(403)
 	call("PUT", at, unidentifiedDose(t, "a", id...), "E-Tag", "1").is(200)

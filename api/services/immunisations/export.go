@@ -1,6 +1,9 @@
 package immunisations
 
 import (
+	"bytes"
+	"strings"
+
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
@@ -12,8 +15,39 @@ func ExportSpec() service.ExportSpec {
 			s, err := decode(rec)
 			one := service.Resource{Type: "Immunization", ID: s.id(), Kind: s.vaccine}
 			if err == nil && !s.deleted {
-				one.Body = rec.Body
+				one.Body, err = s.exported()
 			}
 			return []service.Resource{one}, err
 		}}
+}
+
+// exported returns the vaccination as valid FHIR. It parses the record only if that may be necessary.
+func (s vaccination) exported() ([]byte, error) {
+	if !hasCapitalIn(s.record.Body, `"use":"`) && !hasCapitalIn(s.record.Body, `"type":"`) {
+		return s.record.Body, nil
+	}
+	resource, err := s.resource()
+	if err != nil {
+		return nil, err
+	}
+	lowerAddressCodes(resource)
+	return resource.JSON(), nil
+}
+
+// hasCapitalIn reports whether compact JSON has a code of an address that follows prefix and is not in lower case.
+func hasCapitalIn(body []byte, prefix string) bool {
+	for {
+		_, after, found := bytes.Cut(body, []byte(prefix))
+		if !found {
+			return false
+		}
+		var value []byte
+		value, body, _ = bytes.Cut(after, []byte(`"`))
+		switch lower := strings.ToLower(string(value)); lower {
+		case "home", "work", "temp", "old", "billing", "postal", "physical", "both":
+			if lower != string(value) {
+				return true
+			}
+		}
+	}
 }

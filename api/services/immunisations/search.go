@@ -137,11 +137,13 @@ func (s *server) searchset(q query, to people.Patient, found []vaccination) (fhi
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		resource.Delete("contained")
 		patient := fhir.Object("reference", patientURL, "type", "Patient")
 		if subject := one.record.Key.Subject; !isPlaceholder(subject) {
 			patient.Set("identifier", fhir.Object("system", people.NumberSystem, "value", string(subject)))
+		} else if hasNumberSystem(resource) {
+			patient.Set("identifier", fhir.Object("system", people.NumberSystem))
 		}
+		resource.Delete("contained")
 		resource.Set("patient", patient)
 		performers := resource.Get("performer")
 		performers.Items = slices.DeleteFunc(performers.Items, isPractitioner)
@@ -169,4 +171,11 @@ func (s *server) searchset(q query, to people.Patient, found []vaccination) (fhi
 		return fhir.Response{}, tooMany()
 	}
 	return fhir.Response{Status: 200, Body: body}, nil
+}
+
+// hasNumberSystem reports whether the contained Patient has an identifier with the system of NHS numbers.
+func hasNumberSystem(resource *fhir.Value) bool {
+	return slices.ContainsFunc(resource.Get("contained").List(), func(contained *fhir.Value) bool {
+		return contained.Get("identifier").At(0).Get("system").Str() == people.NumberSystem
+	})
 }
