@@ -123,12 +123,12 @@ func TestReferralLife(t *testing.T) {
 	r.send(second).is(200, msgFocus+"meta", `{"versionId":"2","lastUpdated":"2026-11-20T12:00:00+01:00"}`, "entry.#", "2")
 	r.send(first, retry...).is(200, "@this", made.get("@this"))
 
-	r.send(referralMessage(self, responding(first, "active")...)).is(404)
+	r.send(referralMessage(self, responding(referralMessage(self), "active")...)).is(404)
 	r.send(referralMessage(self, responding(second, "active", msgHeader+"response", "")...)).is(400, "issue.0.code", "invariant")
 	r.send(referralMessage(self, responding(second, "active", between(helpline, centre)...)...)).is(400, "issue.0.code", "invariant")
 	r.send(referralMessage(self, responding(second, "active", msgHeader+"focus.0.reference", `"urn:uuid:c1d1d0a7-5a0e-4d5b-8a39-0d9a7f6f7c01"`,
 		"entry.3.resource.status", `"in-progress"`)...)).is(200, msgFocus+"status", "active")
-	r.send(referralMessage(self, responding(second, "completed")...)).is(200, msgFocus+"id", id, msgFocus+"priority", "urgent")
+	r.send(referralMessage(self, responding(first, "completed")...)).is(200, msgFocus+"id", id, msgFocus+"priority", "urgent")
 	r.send(referralMessage(self, responding(second, "revoked")...)).is(200, msgFocus+"status", "completed", msgFocus+"meta.versionId", "4")
 	r.mailed("X26ABC1 servicerequest-request|update|on-hold, X26ABC3 servicerequest-response|new|active, X26ABC3 servicerequest-response|new|completed, " +
 		"X26ABC3 servicerequest-response|new|revoked")

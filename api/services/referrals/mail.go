@@ -87,6 +87,45 @@ func (l outboundMessage) send(tx *txn.Tx) {
 	}
 }
 
+// recoverFirstRequests fills in FirstRequest where it is not stored, if t is a response that matches none of the patient's
+// referrals without it.
+func (c *call) recoverFirstRequests(ctx context.Context, t *transition, p person) error {
+	if t.event != referralResponse || t.recordAmong(p, c.target.party).Version != 0 {
+		return nil
+	}
+	for i, s := range p.states {
+		if s.Kind != referral || s.FirstRequest != "" || s.Version == 1 || !s.Receiver.is(t.source.party) {
+			continue
+		}
+		subject := s.person()
+		if s.Adopted { // its first messages stay under the placeholder
+			subject = record.Subject(placeholderOf(s.ID))
+		}
+		err := c.current(ctx, subject, func(r record.Reader) (err error) {
+			p.states[i].FirstRequest, err = firstRequest(r, subject, s.ID)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// firstRequest returns the Bundle.id of the stored message that created a referral, or "".
+func firstRequest(r record.Reader, subject record.Subject, id string) (string, error) {
+	for rec, err := range r.ScanFrom(subject, record.ReferralMessages, id+"/") {
+		if err != nil || !strings.HasPrefix(rec.Key.Rest, id+"/") {
+			return "", err
+		}
+		var l outboundMessage // the parts of a large message have no attributes
+		if decode(rec.Attributes, &l) == nil && strings.HasPrefix(l.Subject, referralRequest+"|new|") {
+			return l.LocalID, nil
+		}
+	}
+	return "", nil
+}
+
 // sweepPart is the timer that deletes a part whose message was never committed.
 func sweepPart(tx *txn.Tx, key record.Key, now time.Time) error {
 	message := key

@@ -45,10 +45,12 @@ type state struct {
 	// Pointer is the ID of the record locator's pointer, if there is one.
 	Pointer string `json:"pointer,omitempty"`
 
-	// These fields are set for a referral. Request is the Bundle.id of its latest request.
-	Category string `json:"category,omitempty"`
-	UseCase  string `json:"useCase,omitempty"`
-	Request  string `json:"request,omitempty"`
+	// These fields are set for a referral. Request is the Bundle.id of its latest request, and FirstRequest that of its
+	// first. Releases of format 3 do not store FirstRequest; see recoverFirstRequests.
+	Category     string `json:"category,omitempty"`
+	UseCase      string `json:"useCase,omitempty"`
+	Request      string `json:"request,omitempty"`
+	FirstRequest string `json:"firstRequest,omitempty"`
 	// EncounterStart identifies the contact in which a referral was made. It is empty if the start is not known.
 	EncounterStart string `json:"encounterStart,omitempty"`
 
@@ -90,6 +92,11 @@ func (s state) current() bool {
 // open is like current, but excludes a booking whose time has passed.
 func (s state) open(now time.Time) bool {
 	return s.current() && (s.Kind == referral || s.End.After(now))
+}
+
+// hasRequest reports whether a response may name the referral by a Bundle.id.
+func (s state) hasRequest(id string) bool {
+	return id != "" && (strings.EqualFold(s.Request, id) || strings.EqualFold(s.FirstRequest, id))
 }
 
 // hasSlot reports whether a booking keeps its slot busy.

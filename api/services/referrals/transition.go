@@ -2,6 +2,7 @@ package referrals
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base32"
@@ -367,7 +368,9 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 		next.touch(c.now)
 	}
 	if t.event == referralRequest {
-		next.Request = t.sent.bundle.Get("id").Str()
+		if next.Request = t.sent.bundle.Get("id").Str(); t.creates() {
+			next.FirstRequest = next.Request
+		}
 	}
 
 	if next.Unnoted && !next.unidentified() && t.step.replaces {
@@ -484,7 +487,8 @@ func (t *transition) advance(old state, c *call) (state, error) {
 	case old.Version >= maxVersions && among(t.step.from, t.status):
 		return next, tooMany(maxVersions, "changes of one "+t.kind+" that do not end it")
 	case t.event == referralResponse:
-		if old.Request != t.next.Request {
+		next.FirstRequest = cmp.Or(old.FirstRequest, t.next.FirstRequest)
+		if !next.hasRequest(t.answeredRequest()) {
 			return next, conflict("The referral has been updated since the request that this message answers")
 		}
 	case t.sent == nil && match != "":

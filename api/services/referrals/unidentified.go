@@ -96,6 +96,9 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 		if !t.person.Known {
 			return notFound("person")
 		}
+		if err := c.recoverFirstRequests(ctx, t, t.person); err != nil {
+			return err
+		}
 		if t.creates() || t.recordAmong(t.person, c.target.party).Version != 0 {
 			return nil
 		}
@@ -130,6 +133,9 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 			continue // it is another patient's
 		}
 		holder, err := c.personOf(ctx, c.current, n, nil)
+		if err == nil {
+			err = c.recoverFirstRequests(ctx, t, holder)
+		}
 		if err != nil {
 			return err
 		}
@@ -206,7 +212,7 @@ func (c *call) indexRequest(ctx context.Context, t *transition) error {
 // referralsRequestedBy returns the ids of the referrals that a response may be about, according to the requestIndex.
 func (c *call) referralsRequestedBy(ctx context.Context, t *transition) (ids []string, err error) {
 	const most = 16 // there are several only if a sender reuses a Bundle.id
-	subject := requestIndex(c.target.party, t.source.party, t.sent.header.Get("response").Get("identifier").Str())
+	subject := requestIndex(c.target.party, t.source.party, t.answeredRequest())
 	err = c.current(ctx, subject, func(r record.Reader) error {
 		for rec, err := range r.Scan(subject, record.ReferralRequests) {
 			if err != nil || len(ids) == most {

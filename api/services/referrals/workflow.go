@@ -92,21 +92,29 @@ func (t *transition) plan(c *call) error {
 	return nil
 }
 
+// answeredRequest returns the Bundle.id that a response names.
+func (t *transition) answeredRequest() string {
+	return t.sent.header.Get("response").Get("identifier").Str()
+}
+
 // recordAmong returns the patient's record that an update or a response is about, or the zero state.
 func (t *transition) recordAmong(p person, target party) (found state) {
 	if t.event != referralResponse {
 		return p.state(t.kind, t.id)
 	}
-	request := t.sent.header.Get("response").Get("identifier").Str()
+	request := t.answeredRequest()
 	best := 0 // senders choose Bundle ids, and two may choose the same
 	for _, s := range p.states {
 		fit := 1
 		if s.Receiver.is(t.source.party) && s.Sender.is(target) {
-			if fit++; s.current() {
-				fit++
+			if fit += 2; s.current() {
+				fit += 2
 			}
 		}
-		if request != "" && strings.EqualFold(s.Request, request) && fit > best {
+		if strings.EqualFold(s.Request, request) {
+			fit++
+		}
+		if s.hasRequest(request) && fit > best {
 			found, best = s, fit
 		}
 	}
