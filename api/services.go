@@ -121,7 +121,10 @@ func services(e *Edge) edge.Services {
 		e.Mount(operations.NewForPatients),
 		e.Mount(proxies.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
-		e.Mount(newborn.Config{Since: cluster.VersionOwnRecords}.New),
+		e.Mount(newborn.Config{
+			Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer,
+			KeysByOrganisation: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+		}.New),
 		e.Mount(recalls.New),
 		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
@@ -143,7 +146,7 @@ func services(e *Edge) edge.Services {
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
 		}.New),
 		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
-		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReporting),
+		e.Mount(results.Config{Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer}.NewReporting),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReading),
 		e.Mount(invitations.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(ods.Config{Since: cluster.VersionDirectory}.New),
@@ -228,6 +231,7 @@ func (e *Edge) OperatorCalls() (all []service.AdminCall) {
 		tokens.EndSessions(e.cluster),
 		e.accesses.Operate(signs),
 		edge.LimitAdminCalls(e.Edge),
+		edge.ValidationAdminCalls(e.Edge),
 		e.Deliverer.Operate(),
 	)
 }

@@ -60,6 +60,23 @@ func (s registryRig) resultDelivery() {
 	}
 }
 
+func (s registryRig) lateResults() {
+	number := citizenNumber(1)
+	report := func(issued, conclusion string) gjson.Result {
+		body := labDocument(number, "1", labReportAt+"issued", strconv.Quote(issued),
+			labReportAt+"conclusion", strconv.Quote(conclusion))
+		return s.expect(s.ask("app:lab", "POST", labPath, body), 200, labReportAt+"conclusion", conclusion)
+	}
+	id := report("2025-03-04T15:00:00Z", "6.9").Get("id").Str
+	s.receive("A83008A", labReportAt+"conclusion", "6.9")
+	if late := report("2025-03-04T15:30:00+01:00", "4.0"); late.Get("id").Str != id {
+		s.t.Error("the late report has an id of its own")
+	}
+	s.get(oldGP, resultPath+id, labReportAt+"conclusion", "6.9", "meta.versionId", "1")
+	report("2025-03-04T16:00:00+01:00", "6.8")
+	s.receive("A83008A", labReportAt+"conclusion", "6.8")
+}
+
 func (s registryRig) resultPages() {
 	report := func(i, identifier int, values ...string) gjson.Result {
 		body := labDocument(citizenNumber(i), fmt.Sprint(identifier), "entry.3.resource.identifier.0.value", `"RR8"`)

@@ -5,6 +5,6 @@
 // to an R4 Observation before the message is forwarded. The whole record, the record search and exports read them
 // through [ExportSpec], and apply the visibility rule for Observation.
 //
-// A screening is identified by its publisher, its event type and the identifier of its Encounter. The message with the
-// latest meta.lastUpdated determines its results, whatever the order of arrival.
+// A screening is identified by the publishing organisation, its event type and the identifier of its Encounter. The
+// message with the latest meta.lastUpdated determines its results, whatever the order of arrival.
 package newborn

@@ -37,8 +37,6 @@ var eventNames = map[string]string{
 // message is an event message about one screening.
 type message struct {
 	service.PublishedMessage
-	// name identifies the screening among the child's.
-	name              string
 	header, encounter gjson.Result
 	resources         []gjson.Result
 	byURL             map[string]gjson.Result
@@ -47,7 +45,7 @@ type message struct {
 }
 
 // readMessage reports false unless the message is about a screening whose Encounter has an identifier.
-func readMessage(published service.PublishedMessage, publisher string) (*message, bool) {
+func readMessage(published service.PublishedMessage) (*message, bool) {
 	if eventNames[published.Event] == "" {
 		return nil, false
 	}
@@ -67,10 +65,14 @@ func readMessage(published service.PublishedMessage, publisher string) (*message
 		m.childURLs[url] = url != "" && (number == string(m.Person) || number == "" && len(patients) == 1)
 	}
 	m.encounter = m.byURL[m.header.Get("focus.0.reference").Str]
+	return m, m.encounter.Get("identifier.0.value").Str != ""
+}
+
+// name returns a hash of the scope, the event type and the Encounter's identifier.
+func (m *message) name(scope ...string) string {
 	id := m.encounter.Get("identifier.0")
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{publisher, m.Event, id.Get("system").Str, id.Get("value").Str}))
-	m.name = hex.EncodeToString(sum[:16])
-	return m, id.Get("value").Str != ""
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", append(scope, m.Event, id.Get("system").Str, id.Get("value").Str)))
+	return hex.EncodeToString(sum[:16])
 }
 
 // identifier returns the value, without spaces, that a resource or a reference has in a system of identifiers.

@@ -34,8 +34,8 @@ func convert(fields string) []json.RawMessage {
 	if err != nil {
 		return nil
 	}
-	m, _ := readMessage(service.PublishedMessage{Event: "nipe-outcome-1", Person: child, Bundle: bundle}, "app")
-	return m.screening(screenings.Key(child, m.name)).Results
+	m, _ := readMessage(service.PublishedMessage{Event: "nipe-outcome-1", Person: child, Bundle: bundle})
+	return m.screening(screenings.Key(child, m.name("app"))).Results
 }
 
 func TestConversion(t *testing.T) {

@@ -10,7 +10,9 @@ import (
 	"github.com/google/uuid"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -24,6 +26,8 @@ const overflowName = "overflow"
 
 // screening is the stored state of one screening.
 type screening struct {
+	// Identity is the result of message.identity. It is empty if a release of format 3 wrote the screening.
+	Identity string `json:"identity,omitempty"`
 	// Updated is the meta.lastUpdated of the latest message.
 	Updated   time.Time `json:"updated"`
 	Withdrawn bool      `json:"withdrawn,omitempty"`
@@ -43,11 +47,15 @@ func resultID(key record.Key, index int) string {
 type Config struct {
 	// Since is the cluster version from which results are stored.
 	Since int
+	// KeysByOrganisation reports whether every node finds a screening that is not stored under its application's name.
+	KeysByOrganisation func() bool
+	// FindSender finds the publisher of a screening that has no identity.
+	FindSender sender.Lookup
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	return service.Module{Name: "newborn", Since: c.Since, Hooks: service.Hooks{OnPublish: server{env}.onPublish}}
+	return service.Module{Name: "newborn", Since: c.Since, Hooks: service.Hooks{OnPublish: server{c, env}.onPublish}}
 }
 
 // ExportSpec describes the stored results.
@@ -70,25 +78,19 @@ func resources(_ record.Reader, rec record.Record) (all []service.Resource, err 
 	return all, err
 }
 
-type server struct{ env *service.Env }
+type server struct {
+	Config
+	env *service.Env
+}
 
 // onPublish stores, replaces or withdraws the screening that a message identifies. Any other message is only forwarded.
 func (s server) onPublish(ctx context.Context, c service.Call, published service.PublishedMessage) error {
-	m, ok := readMessage(published, c.Caller().Application)
+	m, ok := readMessage(published)
 	if !ok || !s.env.Cluster.Enabled() {
 		return nil
 	}
-	// A screening stays under the number for which it was first sent, even if a correction follows a merge.
-	store, key := c.Store(), screenings.Key(record.Subject(published.Person), m.name)
-	locate := func(r record.Reader, holder people.Holder) error {
-		candidate := screenings.Key(record.Subject(holder.Number), m.name)
-		_, found, err := r.Get(candidate)
-		if found {
-			key = candidate
-		}
-		return err
-	}
-	child, err := people.Resolve(ctx, store.View, c.Caller(), published.Person, locate)
+	store := c.Store()
+	key, child, err := s.locate(ctx, store.View, c.Caller(), m)
 	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated {
 		return nil
 	}
@@ -96,6 +98,7 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 		return err
 	}
 	next, request := m.screening(key), service.RequestFor(published.Request, "newborn")
+	next.Identity = m.identity(c.Caller())
 	_, err = store.UpdateOnce(ctx, key.Subject, request, func(tx *txn.Tx) error { return put(tx, key, next, request) })
 	return err
 }
@@ -103,6 +106,9 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 // put stores a screening unless a later message has arrived. At equal times a withdrawal wins.
 func put(tx *txn.Tx, key record.Key, next screening, request record.RequestID) error {
 	old, version, err := screenings.Get(tx, key)
+	if old.Identity != "" && old.Identity != next.Identity { // another organisation has taken the key since locate
+		return alias.ErrContended
+	}
 	if err != nil || old.Updated.After(next.Updated) || old.Withdrawn && old.Updated.Equal(next.Updated) {
 		return err
 	}

@@ -3,8 +3,6 @@ package results
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,7 +10,6 @@ import (
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/rest"
-	"vertebra/storage/record"
 )
 
 const (
@@ -62,7 +59,7 @@ func parseDocument(body []byte) (d document, err error) {
 		return d, rest.Invalid("Composition does not define a valid subject identifier")
 	}
 	if faults := contentRules.Check(d.bundle); faults != nil {
-		return d, rest.Invalid(faults[0].String())
+		return d, faults.Attach(rest.Error(400, "invalid", faults[0].String()))
 	}
 	return d, nil
 }
@@ -114,24 +111,4 @@ func (d document) findRequester(composition *fhir.Value) (string, error) {
 		return "", rest.Invalid("Organization must have exactly one identifier that is an ODS code")
 	}
 	return codes[0], nil
-}
-
-// identifierKey returns the key that maps the document's identifier to a result under an NHS number. It reports false
-// if the document has no complete identifier, and so replaces nothing.
-func (d document) identifierKey(n fhir.Number) (record.Key, bool) {
-	system, value := d.bundle.Get("identifier").Get("system").Str(), d.bundle.Get("identifier").Get("value").Str()
-	sum := sha256.Sum256(append(record.AppendBytes(nil, system), value...))
-	return results.Key(record.Subject(n), fmt.Sprintf("#%x", sum)), system != "" && value != ""
-}
-
-// reportOf returns the elements that a search shows of a document's first DiagnosticReport.
-func reportOf(bundle *fhir.Value) *fhir.Value {
-	report := fhir.Object("resourceType", reportRule.Type, "status", "unknown", "code", fhir.Object("text", "Laboratory report"))
-	first := fhir.NewArray(resourcesOf(bundle, reportRule.Type)...).At(0)
-	for _, name := range []string{"status", "code", "effectiveDateTime", "effectivePeriod", "issued", "conclusion"} {
-		if element := first.Get(name); element != nil {
-			report.Set(name, element)
-		}
-	}
-	return report
 }

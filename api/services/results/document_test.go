@@ -59,7 +59,7 @@ func TestEmbargo(t *testing.T) {
 		age     time.Duration
 		visible bool
 	}{{"final", embargo - 1, false}, {"final", embargo, true}, {"corrected", embargo, true}, {"preliminary", embargo, false}} {
-		res := result{Status: c.status, First: now.Add(-c.age), Last: now, Requester: "A83008"}
+		res := result{Status: c.status, Sender: "lab", Changed: now.Add(-c.age), Last: now, Requester: "A83008"}
 		if res.isVisibleTo(access.Caller{Mode: access.Patient, Organisation: "A83008"}, now) != c.visible {
 			t.Errorf("wrong visibility for %+v", c)
 		}

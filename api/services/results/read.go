@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
@@ -51,7 +52,8 @@ func (c Config) NewReading(env *service.Env) service.Module {
 type server struct {
 	vertebrav1.UnsafePathologyServer
 	vertebrav1.UnsafeLaboratoryResultsServer
-	env *service.Env
+	env        *service.Env
+	findSender sender.Lookup
 }
 
 func (s *server) documentURL(id string) string {
@@ -112,11 +114,15 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 	query map[string]string) (b fhir.Bundle, err error) {
 	byPosition, hasResults := map[string]result{}, false
 	p, err := people.Resolve(ctx, view, caller, n, func(r record.Reader, h people.Holder) error {
-		return eachVisible(r, h.Number, caller, s.env.Now(), func(res result) error {
-			if hasResults = true; query["code"] == "" || res.hasCode(query["code"]) {
+		return eachVisible(r, h.Number, caller, s.env.Now(), func(res result) (err error) {
+			matches := query["code"] == ""
+			if hasResults = true; !matches {
+				matches, err = res.hasCode(r, query["code"])
+			}
+			if matches {
 				byPosition[res.position()] = res
 			}
-			return nil
+			return cmp.Or(err, ctx.Err())
 		})
 	})
 	switch {
@@ -151,21 +157,11 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 	return b, nil
 }
 
-// diagnosticReport returns a result as searches show it. For a restricted patient it starts from the redacted document,
-// because the conclusion may repeat an address that only the document has.
-func (s *server) diagnosticReport(r record.Reader, res result, survivor people.Holder) (body []byte, err error) {
-	body, fromDocument := res.Report, res.Report == nil || survivor.Restrictions != nil
-	if fromDocument {
-		if body, err = res.document(r, survivor.Restrictions); err != nil {
-			return nil, err
-		}
-	}
-	report, err := rest.Decode(body)
+// diagnosticReport returns a result as searches show it.
+func (s *server) diagnosticReport(r record.Reader, res result, survivor people.Holder) ([]byte, error) {
+	report, err := res.report(r, survivor.Restrictions)
 	if err != nil {
 		return nil, err
-	}
-	if fromDocument {
-		report = reportOf(report)
 	}
 	rest.Stamp(report, res.ID, res.Version, res.Last)
 	report.Set("subject", rest.Reference(people.NumberSystem, string(survivor.Number)))

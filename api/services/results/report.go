@@ -2,10 +2,8 @@ package results
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
-	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -14,6 +12,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
@@ -26,6 +25,8 @@ const (
 	workflow = "PATHOLOGY_RESULT"
 	// eventStored is the type of the event whose body is a result without its report.
 	eventStored = "result-stored"
+	// reportOperation is the operation that stores a document.
+	reportOperation = "ReportResult"
 	// maxResults limits the results under one NHS number.
 	maxResults = 5000
 )
@@ -34,6 +35,8 @@ const (
 type Config struct {
 	// Since is the cluster version that introduced them.
 	Since int
+	// FindSender finds the sender of a legacy result. Only NewReporting needs it.
+	FindSender sender.Lookup
 }
 
 // NewReporting returns the service to which laboratories send results.
@@ -42,11 +45,11 @@ func (c Config) NewReporting(env *service.Env) service.Module {
 		Name: "pathology", Since: c.Since,
 		API: service.API{
 			Prefix: "/pathology-laboratory-reporting/FHIR/R4", ContentTypes: rest.ContentTypes(), ContentTypeOptional: true,
-			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env},
+			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env, findSender: c.FindSender},
 				vertebrav1.RegisterPathologyServer, vertebrav1.RegisterPathologyHandlerServer),
 		},
 		Access: rest.Access(access.Policy{{
-			Operation: "ReportResult", Application: access.Open, Privileged: access.Open,
+			Operation: reportOperation, Application: access.Open, Privileged: access.Open,
 			Scopes: []string{"pathology:report"}, APIs: []string{"pathology"},
 		}}),
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
@@ -55,13 +58,14 @@ func (c Config) NewReporting(env *service.Env) service.Module {
 
 // ReportResult implements vertebrav1.PathologyServer.
 func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceRequest) (*httpbody.HttpBody, error) {
-	op := service.Operation{Name: "ReportResult", Writes: true, Body: service.Body(r.GetBody())}
+	op := service.Operation{Name: reportOperation, Writes: true, Body: service.Body(r.GetBody())}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
 		d, err := parseDocument(op.Body.Data)
 		if err != nil {
 			return none, err
 		}
-		p, under, err := d.place(ctx, c)
+		u := &upload{document: d, sender: sender.Of(c.Caller())}
+		p, under, err := u.place(ctx, c.Store().View, c.Caller(), s.findSender)
 		if err != nil {
 			return none, err
 		}
@@ -71,17 +75,20 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		}
 		request, now := c.Request().ID(op.Body.Data), s.env.Now()
 		return c.Write(ctx, under, request, func(tx *txn.Tx) (fhir.Response, error) {
-			res, body, err := d.store(tx, newID, now)
+			res, stored, err := u.store(tx, newID, now)
 			if err != nil {
 				return none, err
 			}
-			rest.Signal{
-				ID: newID.ID, Source: "uk.nhs.pathology-laboratory-reporting", URL: s.documentURL(res.ID),
-				Type:      "pathology-laboratory-reporting-test-result-stored-1",
-				Filtering: fhir.Object("requestingOrganisationODS", d.requester),
-			}.Emit(tx, now)
-			tx.SetOutcome(request, record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)})
-			body, err = reportRule.Show(visibility.Read, p.Restrictions, body)
+			if stored {
+				rest.Signal{
+					ID: newID.ID, Source: "uk.nhs.pathology-laboratory-reporting", URL: s.documentURL(res.ID),
+					Type:      "pathology-laboratory-reporting-test-result-stored-1",
+					Filtering: fhir.Object("requestingOrganisationODS", d.requester),
+				}.Emit(tx, now)
+				tx.SetOutcome(request, record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)})
+			}
+			// The sender gets its own document back, even if a later report stays current.
+			body, err := reportRule.Show(visibility.Read, p.Restrictions, d.stamped(res))
 			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
 		}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 			res := result{ID: string(o.Note), Number: fhir.Number(o.Subject), Version: o.Version}
@@ -89,58 +96,6 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 			return fhir.Response{Status: 200, Version: o.Version, Body: body}, err
 		})
 	})
-}
-
-// place returns the patient, and the NHS number under which to store the document: the one that has the result which it
-// replaces, or else the surviving number. The number need not be known, because a result must not be lost.
-func (d document) place(ctx context.Context, c service.Call) (p people.Patient, under record.Subject, err error) {
-	p, err = people.Resolve(ctx, c.Store().View, c.Caller(), d.patient, func(r record.Reader, h people.Holder) error {
-		key, _ := d.identifierKey(h.Number)
-		_, found, err := r.Get(key)
-		if found && under == "" {
-			under = key.Subject
-		}
-		return err
-	})
-	return p, cmp.Or(under, record.Subject(p.Number)), err
-}
-
-// store writes the document as the next version of the result with its identifier, or as a new result with newID, and
-// sends it to the requester. It returns the document as stored.
-func (d document) store(tx *txn.Tx, newID alias.Name, now time.Time) (result, []byte, error) {
-	res, err := d.findOrAdd(tx, newID, now)
-	if err != nil {
-		return res, nil, err
-	}
-	res.Version, res.Last = res.Version+1, now
-	res.describe(d)
-	results.Put(tx, results.Key(tx.Subject(), res.ID), res)
-	bundle := d.bundle.Clone()
-	rest.Stamp(bundle, res.ID, res.Version, now)
-	body := bundle.JSON()
-	tx.BlindWrite(record.Write{Key: res.documentKey(), Version: 1, Body: body})
-	event, err := json.Marshal(result{ID: res.ID, Number: res.Number, Version: res.Version, Requester: res.Requester})
-	tx.Emit(record.Event{Type: eventStored, Subject: tx.Subject(), Body: event})
-	return res, body, err
-}
-
-// findOrAdd returns the result that the document replaces. If there is none, it registers a new one with version 0.
-func (d document) findOrAdd(tx *txn.Tx, newID alias.Name, now time.Time) (res result, err error) {
-	n := fhir.Number(tx.Subject())
-	if key, identified := d.identifierKey(n); identified {
-		link, found, err := tx.Get(key)
-		if found {
-			res, _, err = results.Get(tx, results.Key(tx.Subject(), string(link.Body)))
-		}
-		if found || err != nil {
-			return res, err
-		}
-		tx.Put(record.Write{Key: key, Body: []byte(newID.ID)})
-	}
-	if count := tx.Put(record.Write{Key: results.Key(tx.Subject(), "")}); count > maxResults {
-		return res, rest.TooMany(maxResults, "results for a patient")
-	}
-	return result{ID: newID.ID, Number: n, First: now}, alias.Add(tx, newID, tx.Subject())
 }
 
 // notify is the Notify hook. It sends a small document inline if no redaction can apply to it. Any other document is

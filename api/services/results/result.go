@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
@@ -23,8 +23,8 @@ import (
 const (
 	// embargo is how long a result is hidden from the patient, so that a clinician can tell them first.
 	embargo = 7 * 24 * time.Hour
-	// maxReportBytes and maxCodes bound the parts of a document that its result record repeats.
-	maxReportBytes, maxCodes = 4 << 10, 64
+	// maxReportBytes and maxCodingBytes bound the parts of a document that its result record repeats.
+	maxReportBytes, maxCodingBytes = 4 << 10, 4 << 10
 )
 
 // reportRule is the visibility rule of results. They are not exported, because an application may read only those that
@@ -45,12 +45,15 @@ type result struct {
 	Number    fhir.Number `json:"number"`
 	Version   uint64      `json:"version"`
 	Requester string      `json:"requester"`
-	// First and Last are when the first and the newest version were stored.
-	First  time.Time `json:"first"`
-	Last   time.Time `json:"last"`
-	Status string    `json:"status"`
-	// Codes holds the report's codings as "system|code".
-	Codes []string `json:"codes,omitempty"`
+	// Sender is the result of sender.Of for the laboratory. It is empty in a legacy result.
+	Sender string `json:"sender,omitempty"`
+	// Changed is when the content last changed, and Last is when the newest version was stored.
+	Changed time.Time `json:"first"`
+	Last    time.Time `json:"last"`
+	Status  string    `json:"status"`
+	// Codes holds the distinct values of codesOf that fit in maxCodingBytes. AllCodes is set if none is left out.
+	Codes    []string `json:"codes,omitempty"`
+	AllCodes bool     `json:"allCodes,omitempty"`
 	// Report is the result of reportOf, unless that is larger than maxReportBytes.
 	Report json.RawMessage `json:"report,omitempty"`
 
@@ -66,14 +69,33 @@ const aliasKind = "Bundle"
 // describe sets the fields that come from a new version of the document.
 func (res *result) describe(d document) {
 	report := reportOf(d.bundle)
-	res.Requester, res.Status, res.Codes = d.requester, report.Get("status").Str(), nil
-	codings := report.Get("code").Get("coding").List()
-	for _, coding := range codings[:min(len(codings), maxCodes)] {
-		res.Codes = append(res.Codes, fhir.Truncate(coding.Get("system").Str()+"|"+coding.Get("code").Str()))
+	res.Requester, res.Status, res.Codes, res.AllCodes = d.requester, report.Get("status").Str(), nil, true
+	size := 0
+	for code := range codesOf(d.bundle) {
+		if slices.Contains(res.Codes, code) {
+			continue
+		}
+		if size += len(code); size > maxCodingBytes {
+			res.AllCodes = false
+			break
+		}
+		res.Codes = append(res.Codes, code)
 	}
 	if res.Report = report.JSON(); len(res.Report) > maxReportBytes {
 		res.Report = nil
 	}
+}
+
+// isLegacy reports whether a release of format 3 wrote the result. Such a result does not name its sender, its Codes and
+// Report omit the Observations, and Changed is the time of its first version.
+func (res result) isLegacy() bool { return res.Sender == "" }
+
+// contentChanged returns the start of the embargo. Every version of a legacy result counts as a change.
+func (res result) contentChanged() time.Time {
+	if res.isLegacy() {
+		return res.Last
+	}
+	return res.Changed
 }
 
 // parts locates the document.
@@ -92,25 +114,44 @@ func (res result) document(r record.Reader, hidden *people.Redaction) ([]byte, e
 	return reportRule.Show(visibility.Read, hidden, bytes.Clone(rec.Body))
 }
 
+// parsedDocument is like document, but parses the copy.
+func (res result) parsedDocument(r record.Reader, hidden *people.Redaction) (*fhir.Value, error) {
+	body, err := res.document(r, hidden)
+	if err != nil {
+		return nil, err
+	}
+	return rest.Decode(body)
+}
+
+// report returns the result of reportOf. For a restricted patient it starts from the redacted document, because the
+// conclusion may repeat an address that only the document has.
+func (res result) report(r record.Reader, hidden *people.Redaction) (*fhir.Value, error) {
+	if res.Report != nil && !res.isLegacy() && hidden == nil {
+		return rest.Decode(res.Report)
+	}
+	bundle, err := res.parsedDocument(r, hidden)
+	return reportOf(bundle), err
+}
+
 // isVisibleTo reports whether a caller, who is not another patient, may see the result.
 func (res result) isVisibleTo(caller access.Caller, now time.Time) bool {
 	switch caller.Mode {
 	case access.HealthcareWorker:
 		return true
 	case access.Patient:
-		return now.Sub(res.First) >= embargo &&
+		return now.Sub(res.contentChanged()) >= embargo &&
 			slices.Contains([]string{"final", "amended", "corrected", "appended"}, res.Status)
 	}
 	return strings.EqualFold(caller.Organisation, res.Requester)
 }
 
-// hasCode matches the report's code against "system|code", "system|" or a code in any system.
-func (res result) hasCode(token string) bool {
-	system, code, hasSystem := params.Token(token)
-	return slices.ContainsFunc(res.Codes, func(stored string) bool {
-		storedSystem, storedCode, _ := params.Token(stored)
-		return (!hasSystem || system == storedSystem) && (code == "" || code == storedCode)
-	})
+// hasCode reports whether the search parameter code matches the result. It reads the document only if Codes cannot tell.
+func (res result) hasCode(r record.Reader, token string) (bool, error) {
+	if found := matchesCode(slices.Values(res.Codes), token); found || res.AllCodes {
+		return found, nil
+	}
+	bundle, err := res.parsedDocument(r, nil)
+	return err == nil && matchesCode(codesOf(bundle), token), err
 }
 
 // position orders results by the time at which they were last stored.

@@ -1,0 +1,73 @@
+package newborn
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
+)
+
+func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
+	bundle, err := fhir.ParseJSON([]byte(`{"entry":[{"resource":{"focus":[{"reference":"visit"}]}},
+		{"fullUrl":"visit","resource":{"identifier":[{"value":"1"}]}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, _ := readMessage(service.PublishedMessage{Event: "nipe-outcome-1", Person: child, Bundle: bundle})
+	first := access.Caller{Application: "shared", Organisation: "RR8"}
+	colleague := access.Caller{Application: "other", Organisation: "RR8"}
+	stranger := access.Caller{Application: "shared", Organisation: "RX1"}
+
+	for _, c := range []struct{ legacy, upgraded bool }{{false, true}, {false, false}, {true, true}, {true, false}} {
+		shard := recordtest.New()
+		config := Config{
+			KeysByOrganisation: func() bool { return c.upgraded },
+			FindSender: func(context.Context, record.Subject, string, time.Time) (access.Caller, bool, error) {
+				return first, true, nil
+			},
+		}
+		locate := func(publisher access.Caller) record.Key {
+			view := func(_ context.Context, _ record.Subject, fn func(record.Reader) error) error { return fn(shard) }
+			key, _, err := config.locate(t.Context(), view, publisher, m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return key
+		}
+		write := func(key record.Key, identity string) error {
+			_, err := shard.Decide(child, record.RequestID{}, txn.Rule(child, func(tx *txn.Tx) error {
+				return put(tx, key, screening{Identity: identity, Updated: time.Unix(1, 0)}, record.RequestID{})
+			}))
+			return err
+		}
+
+		key, identity, legacyKey := locate(first), m.identity(first), screenings.Key(child, m.name(first.Application))
+		if (key == legacyKey) == c.upgraded {
+			t.Errorf("%+v: the key must be the legacy one exactly while older nodes run", c)
+		}
+		if c.legacy {
+			key, identity = legacyKey, ""
+		}
+		if err := write(key, identity); err != nil {
+			t.Fatal(err)
+		}
+		beside := locate(stranger)
+		if err := write(beside, m.identity(stranger)); err != nil || beside == key || locate(stranger) != beside {
+			t.Errorf("%+v: another organisation has no screening of its own (%v)", c, err)
+		}
+		if locate(first) != key || locate(colleague) != key {
+			t.Errorf("%+v: the organisation does not find its screening", c)
+		}
+		if err := write(beside, m.identity(first)); !errors.Is(err, alias.ErrContended) {
+			t.Errorf("%+v: writing to another organisation's key: got %v", c, err)
+		}
+	}
+}
