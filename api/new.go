@@ -103,6 +103,7 @@ func New(c Config) (*Edge, error) {
 		client, _, err := registry.Registry{Cluster: e.cluster}.ReadApplication(ctx, application, cluster.Freshness{Level: cluster.Positioned})
 		return client.Name, err
 	}}
+	offer.Override = registry.Registry{Cluster: e.cluster}.Override
 	if c.Audiences != nil {
 		if c.FetchKeys == nil {
 			c.FetchKeys = published.OverHTTP()

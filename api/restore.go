@@ -46,6 +46,7 @@ func RestoredKinds() []RestoredKind {
 		{record.Organisations, "organisations", "systems taken away"},
 		{record.DirectorySystems, "systems in the directory", "interactions and addresses taken away"},
 		{record.RateLimits, "limits and quotas", ""},
+		{record.ValidationOverrides, "validation overrides", "rules enforced again"},
 	}
 }
 

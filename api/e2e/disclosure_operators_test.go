@@ -59,6 +59,11 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
 
+		"POST /admin/v1/validation/overrides":   `{"application":"sender","rules":["code-case"]}`,
+		"GET /admin/v1/validation/overrides":    "",
+		"DELETE /admin/v1/validation/overrides": "application=sender",
+		"GET /admin/v1/validation/faults":       "",
+
 		"POST /admin/v1/directory/organisations": `[{"organisation":{"code":"RR8","primaryRole":"RO197"}}]`,
 		"POST /admin/v1/directory/systems":       `{"asid":"200000000902","ods":"RR8"}`,
 		"GET /admin/v1/directory/systems":        "",

@@ -25,6 +25,8 @@ type Issue struct {
 	Diagnostics string
 	// Expression names the elements at fault.
 	Expression []string
+	// If set, Cause holds the details from which the issue was made. It is never sent.
+	Cause error `json:"-"`
 }
 
 // Error returns only the code, which is safe to log. The diagnostics may quote client input.

@@ -114,6 +114,11 @@ func commandsTried(data, token, file string) map[string]string {
 		"recover":               "--data " + data,
 		"version":               "",
 
+		"validation clear":  "!other",
+		"validation faults": "",
+		"validation list":   "",
+		"validation warn":   "sender code-case",
+
 		"directory load":          "!--as epraccur " + file,
 		"directory system add":    "!" + file,
 		"directory system list":   "",

@@ -86,6 +86,7 @@ func (a *application) rootCommand() *cobra.Command {
 		admincmd.HistoryCommand(p),
 		clustercmd.Command(p),
 		admincmd.AccessCommand(p),
+		admincmd.ValidationCommand(p),
 		admincmd.AuditCommand(p),
 		admincmd.MailboxCommand(p),
 		admincmd.EventsCommand(p),

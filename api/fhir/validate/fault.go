@@ -13,15 +13,21 @@ const MaxFaults = 20
 
 // Fault describes one invalid field.
 type Fault struct {
+	// Rule is the rule that the field breaks.
+	Rule Rule
 	// Path leads from the type of the resource to the field, such as "MedicationRequest.dosageInstruction[0].text".
 	// The path of a field of a contained resource starts at its container.
 	Path string
+	// Object is the part of Path that leads to the object with the field. It is set only for UnknownField.
+	Object string
 	// Within locates the resource if it is inside a Bundle or Parameters, such as "Bundle.entry[1].resource".
 	Within string
 	// Missing is true if the field is absent, and false if it has an invalid value.
 	Missing bool
 	// Reason completes a sentence that starts with the path, such as "must be a string".
 	Reason string
+	// origin is nil for a fault that a service found itself.
+	origin *origin
 }
 
 // String returns the fault as a sentence without a full stop.
@@ -53,6 +59,33 @@ func (faults Faults) Paths() []string {
 	return paths
 }
 
+// Rules returns the rules that the faults break.
+func (faults Faults) Rules() (broken RuleSet) {
+	for _, f := range faults {
+		broken = broken.With(f.Rule)
+	}
+	return broken
+}
+
+// Attach returns a copy of the issue from which [FaultsOf] recovers the faults. The response does not change.
+func (faults Faults) Attach(issue *fhir.Issue) *fhir.Issue {
+	caused := *issue
+	caused.Cause = faults
+	return &caused
+}
+
+// FaultsOf returns the faults for which a write was rejected with err, or nil. The server uses them to count the
+// rejection and to apply an override, so every error that reports faults must come from [Faults.Reject] or
+// [Faults.Attach].
+func FaultsOf(err error) Faults {
+	issue, ok := errors.AsType[*fhir.Issue](err)
+	if !ok {
+		return nil
+	}
+	faults, _ := errors.AsType[Faults](issue.Cause)
+	return faults
+}
+
 // Reject returns the error for a write, given the result of the service's own checks.
 //
 // If those checks failed, own is returned with its code and text. If it is a 400 that has no expression, it receives
@@ -69,9 +102,9 @@ func (faults Faults) Reject(own error, newIssue func(Faults) *fhir.Issue) error 
 	case issue == nil || issue.Status != 400 || issue.Expression != nil:
 		return own
 	}
-	located := *issue
+	located := faults.Attach(issue)
 	located.Expression = faults.Paths()
-	return &located
+	return located
 }
 
 // step is one segment of the path to the value that the walker is visiting.
@@ -81,6 +114,8 @@ type step struct {
 	index int32
 	// root is true if name is the type of a resource that is not contained.
 	root bool
+	// choice is true if name is one form of a choice, such as valueQuantity.
+	choice bool
 }
 
 // formatPath splits the steps at the innermost resource that is not contained, and formats both parts.

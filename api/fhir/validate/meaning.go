@@ -12,11 +12,11 @@ func (w *walker) meaning(e *schema.Element, t *schema.Type, v *fhir.Value) {
 	switch t.Name {
 	case "Period":
 		if start, end := v.Get("start").Str(), v.Get("end").Str(); start != "" && end != "" && endsBeforeStart(start, end) {
-			w.invalid("must not end before it starts")
+			w.invalid(BadDate, "must not end before it starts")
 		}
 	case "Quantity", "Duration":
 		if isAmount(e.Name) && Sign(v.Get("value")) < 0 {
-			w.report("value", false, "must not be negative")
+			w.report(NegativeAmount, "value", false, "must not be negative")
 		}
 	case "Reference":
 		w.reference(e, v.Get("reference").Str())
@@ -63,11 +63,11 @@ func (w *walker) reference(e *schema.Element, target string) {
 	case isLocal && id == "" && w.scope.isContained: // "#" refers to the container
 	case isLocal:
 		if id == "" || !w.scope.contained.has(id) {
-			w.report("reference", false, "does not name a contained resource")
+			w.report(DanglingReference, "reference", false, "does not name a contained resource")
 		}
 	case w.scope.entries != nil && strings.HasPrefix(target, "urn:uuid:") && w.mustResolve(e):
 		if !w.scope.entries.has(target) {
-			w.report("reference", false, "is not the fullUrl of any entry in the Bundle")
+			w.report(DanglingReference, "reference", false, "is not the fullUrl of any entry in the Bundle")
 		}
 	}
 }

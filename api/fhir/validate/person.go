@@ -83,7 +83,7 @@ func (w *walker) sameNumber(number, field string) {
 	case w.person.number == "":
 		w.person = person{number, "an earlier field"}
 	case number != w.person.number:
-		w.report(field, false, "differs from the NHS number in "+w.person.source)
+		w.report(OnePatient, field, false, "differs from the NHS number in "+w.person.source)
 	}
 }
 

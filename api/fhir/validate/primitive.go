@@ -19,34 +19,35 @@ func (w *walker) primitive(e *schema.Element, v *fhir.Value) {
 	switch {
 	case e.Kind == schema.Boolean:
 		if v.Kind != fhir.KindBool && !(quoted && (v.Text == "true" || v.Text == "false")) {
-			w.invalid("must be true or false")
+			w.invalid(WrongType, "must be true or false")
 		}
 	case e.Kind == schema.Decimal:
 		if v.Kind != fhir.KindNumber {
-			w.invalid("must be a number")
+			w.invalid(WrongType, "must be a number")
 		}
 	case e.Kind.IsNumber():
 		if least := minimum(e.Kind); v.Kind != fhir.KindNumber && !quoted || !isInteger(v.Text, least) {
-			w.invalid("must be an integer from " + strconv.FormatInt(least, 10) + " to 2147483647")
+			w.invalid(WrongType, "must be an integer from "+strconv.FormatInt(least, 10)+" to 2147483647")
 		}
 	case v.Kind != fhir.KindString:
-		w.invalid("must be a string")
+		w.invalid(WrongType, "must be a string")
 	case v.Text == "":
-		w.invalid("must not be empty")
+		w.empty(v, "must not be empty")
 	default:
-		w.text(e, v.Text)
+		w.text(e, v)
 	}
 }
 
 // text checks the format of a non-empty string.
-func (w *walker) text(e *schema.Element, s string) {
+func (w *walker) text(e *schema.Element, v *fhir.Value) {
+	s := v.Text
 	if codes := w.rules.Release.Codes(e); codes != nil {
 		switch {
 		case slices.Contains(codes, s):
 		case len(codes) <= maxListedCodes:
-			w.invalid("must be one of: " + strings.Join(codes, ", "))
+			w.unlistedCode(v, codes, "must be one of: "+strings.Join(codes, ", "))
 		default:
-			w.invalid("is not one of the codes that FHIR " + w.rules.Release.Name + " allows here")
+			w.unlistedCode(v, codes, "is not one of the codes that FHIR "+w.rules.Release.Name+" allows here")
 		}
 		return
 	}
@@ -58,7 +59,7 @@ func (w *walker) text(e *schema.Element, s string) {
 	case w.rules.ShortCompositionDate && e.Name == "date" && w.scope.kind.Name == "Composition" &&
 		isShortInstant(s) && isZone(s[minuteLength:]):
 	default:
-		w.invalid("must be " + want)
+		w.malformed(e.Kind, v, "must be "+want)
 	}
 }
 

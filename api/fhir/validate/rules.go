@@ -58,6 +58,12 @@ func (r Rules) Check(resource *fhir.Value) Faults {
 		w.person = findPerson(resource)
 	}
 	w.resource(resource, scope{})
+	if w.faults != nil {
+		from := &origin{r, resource.Get("resourceType").Str()}
+		for i := range w.faults {
+			w.faults[i].origin = from
+		}
+	}
 	return w.faults
 }
 

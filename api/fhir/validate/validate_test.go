@@ -245,8 +245,8 @@ func TestReject(t *testing.T) {
 	}{
 		{nil, nil, nil},
 		{nil, vague, vague},
-		{faults, nil, &fhir.Issue{Status: 400, Text: "Patient.gender is missing", Expression: []string{"Patient.gender"}}},
-		{faults, vague, &fhir.Issue{Status: 400, Text: "own", Expression: []string{"Patient.gender"}}},
+		{faults, nil, &fhir.Issue{Status: 400, Text: "Patient.gender is missing", Expression: []string{"Patient.gender"}, Cause: faults}},
+		{faults, vague, &fhir.Issue{Status: 400, Text: "own", Expression: []string{"Patient.gender"}, Cause: faults}},
 		{faults, precise, precise},
 		{faults, &fhir.Issue{Status: 403}, &fhir.Issue{Status: 403}},
 		{faults, errors.ErrUnsupported, errors.ErrUnsupported},

@@ -16,12 +16,17 @@ const maxSteps = 2 * fhir.MaxDepth
 //
 // The methods resource, object, field and value call each other as they descend. Each records its position in steps,
 // so that a path can be formatted when a fault is found. This file checks structure; primitive.go checks formats, and
-// meaning.go checks references, NHS numbers, periods and amounts.
+// meaning.go checks references, NHS numbers, periods and amounts. form.go picks out the faults of form.
 type walker struct {
 	rules  Rules
 	faults Faults
 	person person
 	scope  scope
+	// parent is the object whose field the walker is visiting, and owner is its type.
+	parent *fhir.Value
+	owner  *schema.Type
+	// If set, repair makes the walker correct faults of form, and ignore all others.
+	repair *repair
 	steps  [maxSteps + 2]step
 	depth  int
 }
@@ -48,37 +53,45 @@ func (w *walker) pop() { w.depth-- }
 func (w *walker) full() bool { return len(w.faults) >= MaxFaults }
 
 // report records a fault at the current position or, if name is not empty, at that field of the current object.
-func (w *walker) report(name string, missing bool, reason string) {
-	if w.full() {
-		return
+func (w *walker) report(rule Rule, name string, missing bool, reason string) {
+	if w.repair == nil && !w.full() {
+		w.faults = append(w.faults, w.fault(rule, name, missing, reason))
 	}
+}
+
+// fault returns the fault that report records.
+func (w *walker) fault(rule Rule, name string, missing bool, reason string) Fault {
 	within, path := formatPath(w.steps[:w.depth])
 	if path == "" {
 		path = "Resource"
 	}
-	if name != "" {
-		path += "." + name
+	f := Fault{Rule: rule, Path: path, Within: within, Missing: missing, Reason: reason}
+	if rule == UnknownField {
+		f.Object = path
 	}
-	w.faults = append(w.faults, Fault{Path: path, Within: within, Missing: missing, Reason: reason})
+	if name != "" {
+		f.Path += "." + name
+	}
+	return f
 }
 
 // invalid records that the value at the current position is invalid.
-func (w *walker) invalid(reason string) { w.report("", false, reason) }
+func (w *walker) invalid(rule Rule, reason string) { w.report(rule, "", false, reason) }
 
 // resource checks a resource of any type. s has what the resource inherits from the one around it.
 func (w *walker) resource(v *fhir.Value, s scope) {
 	if v == nil || v.Kind != fhir.KindObject {
-		w.invalid("must be an object")
+		w.invalid(WrongType, "must be an object")
 		return
 	}
 	name := v.Get("resourceType")
 	t := w.rules.Release.Resource(name.Str())
 	switch {
 	case name == nil:
-		w.report("resourceType", true, "is missing")
+		w.report(WrongType, "resourceType", true, "is missing")
 		return
 	case t == nil:
-		w.report("resourceType", false, "is not a resource type of FHIR "+w.rules.Release.Name)
+		w.report(WrongType, "resourceType", false, "is not a resource type of FHIR "+w.rules.Release.Name)
 		return
 	}
 	outer, depth := w.scope, w.depth
@@ -116,8 +129,9 @@ func (w *walker) object(t *schema.Type, v *fhir.Value) {
 		last = at
 		e := &t.Elements[at]
 		w.push(p.Name)
+		w.steps[w.depth-1].choice, w.parent, w.owner = e.Choice() != "", v, t
 		if form := forms[e.Slot]; form != 0 && form != uint16(at+1) {
-			w.invalid("is a second form of " + e.Choice() + "[x], which can have only one")
+			w.invalid(WrongType, "is a second form of "+e.Choice()+"[x], which can have only one")
 		}
 		forms[e.Slot] = uint16(at + 1)
 		if w.field(e, v, p.Value, isExtras) {
@@ -152,9 +166,9 @@ func siblingName(name string) string {
 // unknown reports a field that the type t does not define.
 func (w *walker) unknown(t *schema.Type, name string) {
 	if isQuotable(name) {
-		w.report(name, false, "is not a field of "+t.Name)
+		w.report(UnknownField, name, false, "is not a field of "+t.Name)
 	} else {
-		w.invalid("has a field that " + t.Name + " does not define")
+		w.invalid(UnknownField, "has a field that "+t.Name+" does not define")
 	}
 }
 
@@ -171,7 +185,7 @@ func (w *walker) missing(t *schema.Type, v *fhir.Value, slots uint64) {
 			name = e.Choice() + "[x]"
 		}
 		if !w.rules.Incomplete && !selects(w.rules.Optional, t, name, v) {
-			w.report(name, true, "is missing")
+			w.absent(t, v, name)
 		}
 	}
 }
@@ -181,11 +195,11 @@ func (w *walker) missing(t *schema.Type, v *fhir.Value, slots uint64) {
 func (w *walker) field(e *schema.Element, parent, v *fhir.Value, isExtras bool) (present bool) {
 	switch {
 	case v.Kind == fhir.KindNull:
-		w.invalid("must not be null")
+		w.empty(v, "must not be null")
 	case v.Kind == fhir.KindArray && !e.Repeats:
-		w.invalid("must be a single value, not a list")
+		w.invalid(WrongType, "must be a single value, not a list")
 	case v.Kind != fhir.KindArray && e.Repeats:
-		w.invalid("must be a list")
+		w.invalid(WrongType, "must be a list")
 	case !e.Repeats:
 		w.value(e, v, isExtras)
 	default:
@@ -200,11 +214,12 @@ func (w *walker) field(e *schema.Element, parent, v *fhir.Value, isExtras bool) 
 func (w *walker) list(e *schema.Element, parent, v *fhir.Value, isExtras bool) {
 	at := &w.steps[w.depth-1]
 	var sibling *fhir.Value
+	owner := w.owner
 	for i, item := range v.Items {
 		if w.full() {
 			return
 		}
-		at.index = int32(i)
+		at.index, w.parent, w.owner = int32(i), parent, owner
 		switch {
 		case w.rules.EmptyStrings && isBlank(item, w.depth):
 		case item.Kind != fhir.KindNull:
@@ -214,7 +229,7 @@ func (w *walker) list(e *schema.Element, parent, v *fhir.Value, isExtras bool) {
 				sibling = parent.Get(siblingName(at.name))
 			}
 			if other := sibling.At(i); other == nil || other.Kind == fhir.KindNull {
-				w.invalid("must not be null")
+				w.empty(item, "must not be null")
 			}
 		}
 	}
@@ -226,11 +241,11 @@ func (w *walker) value(e *schema.Element, v *fhir.Value, isExtras bool) {
 	case !isExtras && e.Kind != schema.Complex && e.Kind != schema.Resource:
 		w.primitive(e, v)
 	case v.Kind != fhir.KindObject:
-		w.invalid("must be an object")
+		w.invalid(WrongType, "must be an object")
 	case len(v.Properties) == 0:
-		w.invalid("must not be empty")
+		w.empty(v, "must not be empty")
 	case w.depth >= maxSteps:
-		w.invalid("is nested too deeply")
+		w.invalid(WrongType, "is nested too deeply")
 	case isExtras:
 		w.object(w.rules.Release.PrimitiveExtras(), v)
 	case e.Name == "contained":

@@ -24,6 +24,8 @@ type Env struct {
 	Store   Store
 	Cluster Cluster
 	Batches Batches
+	// Validation is for writes that do not arrive as requests.
+	Validation Validation
 	// Scheduler paces work that no request waits for.
 	Scheduler *background.Scheduler
 	// Now returns the cluster's time.

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
@@ -52,6 +53,9 @@ type Edge struct {
 	services Services
 	// rules holds the access policies by service name.
 	rules map[string]access.Policy
+	// override is Endpoints.Override, and faults counts the writes that fail validation.
+	override func(ctx context.Context, application string) (validate.RuleSet, error)
+	faults   *faultCounts
 	// pages holds the endpoints that belong to no service, by path.
 	pages map[string]Page
 	// members lists the nodes of the cluster.
@@ -99,6 +103,7 @@ func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
+		faults: newFaultCounts(),
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }
@@ -134,6 +139,8 @@ type Endpoints struct {
 	Pages map[string]Page
 	// ApplicationName returns an application's display name, or "".
 	ApplicationName func(ctx context.Context, application string) (string, error)
+	// Override returns the rules of form that only warn for an application.
+	Override func(ctx context.Context, application string) (validate.RuleSet, error)
 }
 
 // Install installs the services, and registers their metrics unless metrics is nil. Call it once, before the first
@@ -143,6 +150,7 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 	e.pages = map[string]Page{nodesPath: {Serve: e.serveNodes}}
 	maps.Copy(e.pages, o.Pages)
 	maps.Copy(e.rules, o.Rules)
+	e.override = o.Override
 	e.rates.named, e.rates.declared = o.ApplicationName, map[string]int{}
 	for _, s := range o.Services {
 		if s.API.RateLimit > 0 {
@@ -153,7 +161,8 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 		return nil
 	}
 	m := e.metrics
-	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes}
+	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes,
+		e.faults.rejections, e.faults.warnings}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)
 	}

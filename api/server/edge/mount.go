@@ -31,7 +31,7 @@ type Mounted struct {
 func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 	s := &serviceHost{edge: e}
 	s.Module = newModule(&service.Env{
-		Server: s, Store: &store{edge: e}, Cluster: s, Batches: &batches{serviceHost: s},
+		Server: s, Store: &store{edge: e}, Cluster: s, Validation: s, Batches: &batches{serviceHost: s},
 		Now: func() time.Time { return e.cluster.Now() }, Random: e.random, Log: e.log, Scheduler: e.scheduler,
 	})
 	if e.rules == nil {

@@ -80,6 +80,9 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 		return refuse(ErrNotUpgraded)
 	}
 	a, err := answer(ctx, c)
+	if err != nil && o.Body != nil {
+		a, err = s.reconsider(ctx, c, o, answer, err)
+	}
 	if err == nil {
 		a, err = c.redactResponse(a)
 	}

@@ -52,8 +52,8 @@ func readAll[T any](ctx context.Context, r Registry, table record.Table, into *[
 	return err
 }
 
-// removeApplication removes an application with its pointer permissions, which a later one of its name must not inherit. The
-// permissions go first, so that a call that was cut short can be repeated.
+// removeApplication removes an application with its pointer permissions and its override, which a later one of its name
+// must not inherit. Those go first, so that a call that was cut short can be repeated.
 func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 	apiKey := query.Get("apiKey")
 	service.AdminAudit(ctx).SetTarget(apiKey)
@@ -74,6 +74,11 @@ func (r Registry) removeApplication(ctx context.Context, query url.Values, _ io.
 		if err := r.drop(ctx, stored.Key); err != nil && !errors.Is(err, service.ErrNoneOfThatName) {
 			return nil, err
 		}
+	}
+	if err := r.drop(ctx, overrideKey(apiKey)); err == nil {
+		permitted = true
+	} else if !errors.Is(err, service.ErrNoneOfThatName) {
+		return nil, err
 	}
 	err = r.drop(ctx, applicationKey(apiKey))
 	if permitted && errors.Is(err, service.ErrNoneOfThatName) { // an application behind a gateway has permissions alone

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,8 +26,12 @@ import (
 //	POST /admin/v1/organisations {"ods", "name", "asids"}
 //	GET, DELETE /admin/v1/organisations?ods=
 //	GET /admin/v1/registrations
+//	POST /admin/v1/validation/overrides {"application", "rules"}
+//	GET /admin/v1/validation/overrides
+//	DELETE /admin/v1/validation/overrides?application=
 //
-// POST creates or updates a registration. Deleting an application also deletes its pointer permissions.
+// POST creates or updates a registration. Deleting an application also deletes its pointer permissions and its
+// override.
 func (r Registry) Operate() []service.AdminCall {
 	issuers := kind[access.Issuer]{
 		path: "/admin/v1/issuers", parameter: "issuer", name: func(i access.Issuer) string { return i.Issuer }, key: IssuerKey,
@@ -56,7 +61,7 @@ func (r Registry) Operate() []service.AdminCall {
 		{Pattern: "DELETE /admin/v1/applications", Handle: r.removeApplication},
 		{Pattern: "GET /admin/v1/registrations", Handle: r.list},
 	}
-	return append(append(calls, issuers.calls(r)...), organisations.calls(r)...)
+	return slices.Concat(calls, issuers.calls(r), organisations.calls(r), r.overrideCalls())
 }
 
 // kind defines the routes for one type of named registration.

@@ -15,6 +15,8 @@ func (s Systems) Protections() map[record.Table]service.Protection {
 		record.Applications:  service.NarrowAccess(narrowApplication),
 		record.Issuers:       service.NarrowAccess(narrowIssuer),
 		record.Organisations: s.narrowOrganisation,
+
+		record.ValidationOverrides: service.NarrowAccess(narrowOverride),
 	}
 }
 

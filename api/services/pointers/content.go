@@ -20,7 +20,8 @@ var contentRules = validate.Rules{Release: schema.R4, AnyID: true}
 func checkContent(sent *fhir.Value, except []string) error {
 	validate.DropUnknown(schema.R4, sent)
 	var issues []*fhir.Issue
-	for _, fault := range contentRules.Check(sent) {
+	faults := contentRules.Check(sent)
+	for _, fault := range faults {
 		fault.Path = strings.TrimPrefix(fault.Path, "DocumentReference.")
 		if field := fault.Path[:strings.IndexAny(fault.Path+".", ".[")]; !slices.Contains(except, field) {
 			issues = append(issues, newIssue(400, "value", CodeInvalidResource, fault.String(), fault.Path))
@@ -29,6 +30,7 @@ func checkContent(sent *fhir.Value, except []string) error {
 	if issues == nil {
 		return nil
 	}
+	issues[0] = faults.Attach(issues[0])
 	return &RequestError{Issues: issues}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
@@ -36,6 +37,8 @@ type line struct {
 	verdict lineResult
 	// notes name the invalid fields of a rejected line.
 	notes []string
+	// faults are those of the line's content, and corrected are those that an override has corrected in text.
+	faults, corrected validate.Faults
 	// retried is true for an unmatched line that was accepted earlier, perhaps by a release with other content rules.
 	retried bool
 }
@@ -82,6 +85,7 @@ func (l *line) parse(organisation string) reason {
 	}
 	if l.deletes = isEnteredInError(v); !l.deletes {
 		faults := contentRules.Check(v) // before takeSubject removes the Patient; reported after the other checks
+		l.faults = faults
 		if why := l.takeSubject(v); why != 0 {
 			return why
 		}

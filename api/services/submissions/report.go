@@ -2,6 +2,7 @@ package submissions
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 
 	"vertebra/api/fhir"
@@ -112,6 +113,8 @@ type report struct {
 	Listed int    `json:"listed,omitempty"`
 	Faults []byte `json:"faults,omitempty"`
 	Notes  notes  `json:"notes,omitzero"`
+	// Warnings counts, for each rule of form, the lines that an override has corrected.
+	Warnings map[string]int64 `json:"warnings,omitempty"`
 }
 
 // add counts a line. If the line was not stored and the report has room, it also lists the line with its notes.
@@ -135,7 +138,12 @@ func (r *report) ndjson() []byte {
 	for o, n := range r.Counts {
 		b = fmt.Appendf(b, `,"%s":%d`, outcome(o), n)
 	}
-	b = fmt.Appendf(b, `,"byStep":{"1":%d,"3":%d,"4":%d}}`+"\n", r.ByStep[matching.CrossCheck], r.ByStep[matching.Alphanumeric], r.ByStep[matching.Algorithmic])
+	b = fmt.Appendf(b, `,"byStep":{"1":%d,"3":%d,"4":%d}`, r.ByStep[matching.CrossCheck], r.ByStep[matching.Alphanumeric], r.ByStep[matching.Algorithmic])
+	if r.Warnings != nil {
+		warnings, _ := json.Marshal(r.Warnings) // a map of numbers
+		b = append(append(b, `,"warnings":`...), warnings...)
+	}
+	b = append(b, "}\n"...)
 	faults, notes := record.Decoder{Rest: r.Faults}, r.Notes.byLine()
 	for range r.Listed {
 		line := faults.Uvarint()

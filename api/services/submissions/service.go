@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
@@ -112,6 +113,9 @@ type progress struct {
 	// Surveyed counts the lines that are not blank.
 	Surveyed int64  `json:"surveyed,omitempty"`
 	Report   report `json:"report"`
+	// Override is the sender's override when storing began. It holds for the whole file, because a batch that is
+	// repeated must accept the same lines.
+	Override validate.RuleSet `json:"override,omitempty"`
 }
 
 // progresses holds one checkpoint for each organisation.
@@ -167,6 +171,9 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 func (s *server) survey(ctx context.Context, l service.InboundMessage, c *job.Checkpoint[progress]) error {
 	p := &c.State
 	why, err := p.survey(l.RawBody)
+	if err == nil && p.Phase == storing {
+		p.Override, err = s.env.Validation.Override(ctx, l.From.Application)
+	}
 	if err != nil {
 		return err
 	}
@@ -226,7 +233,11 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 		return ctx.Err()
 	}
 	from := sender{l.From.Application, l.From.Organisation}
-	lines, ended, err := readBatch(ctx, s.env.Scheduler.Worker(background.Submission), f, from.organisation)
+	worker := s.env.Scheduler.Worker(background.Submission)
+	lines, ended, err := readBatch(ctx, worker, f, from.organisation)
+	if err == nil {
+		err = applyOverride(ctx, worker, lines, p.Override, from.organisation)
+	}
 	if err != nil {
 		return err
 	}
@@ -247,6 +258,7 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 	before := p.Report.Counts
 	for _, l := range lines {
 		p.Report.add(l.number, l.verdict, l.notes...)
+		p.Report.addWarnings(l.corrected)
 	}
 	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
 		p.Phase, p.At = reporting, filePosition{}
@@ -254,6 +266,7 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 	if err := c.Save(ctx, s.env.Store, nil); err != nil {
 		return err
 	}
+	s.countFaults(lines, from)
 	for o, n := range p.Report.Counts {
 		s.lines.WithLabelValues(outcome(o).String()).Add(float64(n - before[o]))
 	}

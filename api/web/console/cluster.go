@@ -47,6 +47,7 @@ type clusterPage struct {
 	Certificates []certificate
 	Traffic      traffic
 	Pressure     pressure
+	Invalid      []ruleCount
 	Command      string
 	// Changed is set just after the operator has confirmed a change.
 	Changed bool
@@ -59,7 +60,8 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 	body := clusterPage{Status: s, Verdict: verdictOf(s), Findings: findings(r, s, ""), Map: mapOf(s), Command: command(r, "vertebra cluster status")}
 	body.Changed = r.URL.Query().Has("changed")
 	body.Rows, body.Certificates = c.nodesAndCertificates(s)
-	body.Pressure = pressureOf(c.gauges.read(c.config.Metrics))
+	measured := c.gauges.read(c.config.Metrics)
+	body.Pressure, body.Invalid = pressureOf(measured), ruleCountsOf(measured)
 	var lostFor time.Duration
 	for _, n := range s.Nodes {
 		if n.State == placement.Lost {

@@ -21,11 +21,12 @@ const Path = "/console/"
 
 // The paths of the other pages.
 const (
-	nodesPath    = Path + "nodes/"
-	changePath   = Path + "change"
-	lettersPath  = Path + "dead-letters"
-	auditPath    = Path + "audit"
-	versionsPath = Path + "versions"
+	nodesPath      = Path + "nodes/"
+	changePath     = Path + "change"
+	lettersPath    = Path + "dead-letters"
+	auditPath      = Path + "audit"
+	versionsPath   = Path + "versions"
+	validationPath = Path + "validation"
 )
 
 // updateEvery is how often an open page about the cluster is updated.
@@ -64,6 +65,7 @@ func New(config Config) *Console {
 	mux.HandleFunc("GET /{$}", c.start)
 	mux.HandleFunc("GET "+Path+"{$}", c.withStatus(c.cluster))
 	mux.HandleFunc("GET "+nodesPath+"{id}", c.withStatus(c.node))
+	mux.HandleFunc("GET "+validationPath, c.validation)
 	for _, method := range []string{"GET ", "POST "} {
 		mux.HandleFunc(method+changePath, c.withStatus(c.change))
 		mux.HandleFunc(method+lettersPath, c.deadLetters)
@@ -109,7 +111,7 @@ func (c *Console) clientsURL() string {
 func (c *Console) page(r *http.Request, title, current string, body any) web.Page {
 	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Served by " + c.config.Node + ". Times are UTC, as in the logs.",
 		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
-			{Text: "Audit log", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
+			{Text: "Validation", URL: validationPath}, {Text: "Audit log", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
 	if url := c.clientsURL(); url != "" && !c.config.Gateway {
 		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"},
 			web.Link{Text: "Manual", URL: url + "/manual"})

@@ -50,7 +50,7 @@ func checkContent(b *Bundle, own error, require func(*contentCheck)) error {
 		merged := *issue
 		merged.Expression = slices.Compact(slices.Concat(issue.Expression, c.faults.Paths()))
 		merged.Expression = merged.Expression[:min(len(merged.Expression), validate.MaxFaults)]
-		return &merged
+		return c.faults.Attach(&merged)
 	}
 	return c.faults.Reject(own, invalidContent)
 }

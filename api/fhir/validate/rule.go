@@ -1,0 +1,106 @@
+package validate
+
+import (
+	"encoding/json"
+	"iter"
+	"slices"
+)
+
+// Rule identifies the rule that a fault breaks. Its name appears in metrics and stored overrides, and never changes.
+type Rule uint8
+
+// The rules. Those before EmptyDescription protect the patient, and always reject. The others are rules of form, whose
+// faults [Faults.Repair] can correct without guessing what the sender meant.
+const (
+	// ServiceCheck stands for every check that a service makes itself.
+	ServiceCheck Rule = iota
+	WrongType
+	UnknownField
+	EmptyValue
+	MissingField
+	UnknownCode
+	BadDate
+	BadFormat
+	DanglingReference
+	OnePatient
+	NegativeAmount
+
+	EmptyDescription
+	CodeCase
+	WhiteSpace
+	MissingTitle
+
+	ruleCount
+)
+
+// String returns the name of the rule.
+func (r Rule) String() string {
+	return [ruleCount]string{
+		ServiceCheck: "service", WrongType: "type", UnknownField: "unknown-field", EmptyValue: "empty-value",
+		MissingField: "missing-field", UnknownCode: "code", BadDate: "date", BadFormat: "format",
+		DanglingReference: "reference", OnePatient: "one-patient", NegativeAmount: "amount",
+		EmptyDescription: "empty-description", CodeCase: "code-case", WhiteSpace: "white-space",
+		MissingTitle: "missing-title",
+	}[r]
+}
+
+// IsForm reports whether the rule only enforces form.
+func (r Rule) IsForm() bool { return FormRules.Has(r) }
+
+// ParseRule returns the rule with the given name, and reports whether there is one.
+func ParseRule(name string) (Rule, bool) {
+	for r := range ruleCount {
+		if r.String() == name {
+			return r, true
+		}
+	}
+	return 0, false
+}
+
+// RuleSet is a set of rules. In JSON it is a list of names.
+type RuleSet uint32
+
+// FormRules is the set of all rules of form.
+const FormRules RuleSet = 1<<ruleCount - 1<<EmptyDescription
+
+// Has reports whether the rule is in the set.
+func (s RuleSet) Has(r Rule) bool { return s&(1<<r) != 0 }
+
+// With returns the set with the rule added.
+func (s RuleSet) With(r Rule) RuleSet { return s | 1<<r }
+
+// All returns the rules of the set, in the order of their declaration.
+func (s RuleSet) All() iter.Seq[Rule] {
+	return func(yield func(Rule) bool) {
+		for r := range ruleCount {
+			if s.Has(r) && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// Names returns the names of the rules. The result is never nil.
+func (s RuleSet) Names() []string {
+	names := []string{}
+	for r := range s.All() {
+		names = append(names, r.String())
+	}
+	return names
+}
+
+// MarshalJSON implements json.Marshaler.
+func (s RuleSet) MarshalJSON() ([]byte, error) { return json.Marshal(s.Names()) }
+
+// UnmarshalJSON implements json.Unmarshaler. It ignores unknown names, which a later release may have stored.
+func (s *RuleSet) UnmarshalJSON(text []byte) error {
+	var names []string
+	err := json.Unmarshal(text, &names)
+	*s = 0
+	for r := range ruleCount {
+		if slices.Contains(names, r.String()) {
+			*s = s.With(r)
+		}
+	}
+	return err
+}

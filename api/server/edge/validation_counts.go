@@ -1,0 +1,148 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
+)
+
+const (
+	// maxFaultCounts bounds the rows of faultCounts. The row that has been idle longest makes room for a new one.
+	maxFaultCounts = 1000
+	// maxFieldBytes bounds FaultCount.Field.
+	maxFieldBytes = 200
+)
+
+// FaultCount counts the writes of one application to one service that broke one rule.
+type FaultCount struct {
+	Application string `json:"application"`
+	Service     string `json:"service"`
+	Rule        string `json:"rule"`
+	// Form is true if an override can make the rule warn.
+	Form     bool  `json:"form"`
+	Rejected int64 `json:"rejected"`
+	Warned   int64 `json:"warned"`
+	// Last is the time of the latest such write, and Field the first field in it that broke the rule.
+	Last  time.Time `json:"last"`
+	Field string    `json:"field,omitempty"`
+}
+
+// FaultReport lists the counts of one node since it started, the latest first.
+type FaultReport struct {
+	// At is the cluster's time.
+	At     time.Time    `json:"at"`
+	Faults []FaultCount `json:"faults"`
+}
+
+// faultCounts counts rejections and warnings. The metrics have no label for the application, because the number of
+// applications has no bound, so a table of limited size tells an operator which sender is broken.
+type faultCounts struct {
+	rejections, warnings *prometheus.CounterVec
+
+	mu   sync.Mutex
+	rows map[faultKey]*FaultCount
+}
+
+type faultKey struct {
+	application, service string
+	rule                 validate.Rule
+}
+
+func newFaultCounts() *faultCounts {
+	return &faultCounts{
+		rows: map[faultKey]*FaultCount{},
+		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_validation_rejections_total",
+			Help: "Writes and submitted lines rejected by validation, once for each rule that they broke."},
+			[]string{"service", "rule"}),
+		warnings: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_validation_warnings_total",
+			Help: "Writes and submitted lines accepted under an override, once for each rule that they broke."},
+			[]string{"service", "rule"}),
+	}
+}
+
+// add counts one write under each rule that its faults break.
+func (c *faultCounts) add(now time.Time, application, service string, faults validate.Faults, warned bool) {
+	application = application[:min(len(application), access.MaxAPIKeyBytes)]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for rule := range faults.Rules().All() {
+		row := c.row(faultKey{application, service, rule})
+		first := slices.IndexFunc(faults, func(f validate.Fault) bool { return f.Rule == rule })
+		row.Last, row.Field = now, fieldOf(faults[first])
+		if warned {
+			row.Warned++
+			c.warnings.WithLabelValues(service, row.Rule).Inc()
+		} else {
+			row.Rejected++
+			c.rejections.WithLabelValues(service, row.Rule).Inc()
+		}
+	}
+}
+
+// row returns the row of a key, and adds it if necessary. The caller holds mu.
+func (c *faultCounts) row(key faultKey) *FaultCount {
+	if row := c.rows[key]; row != nil {
+		return row
+	}
+	if len(c.rows) >= maxFaultCounts {
+		var oldest faultKey
+		var last *FaultCount
+		for k, row := range c.rows {
+			if last == nil || row.Last.Before(last.Last) {
+				oldest, last = k, row
+			}
+		}
+		delete(c.rows, oldest)
+	}
+	key.application = strings.Clone(key.application)
+	row := &FaultCount{Application: key.application, Service: key.service, Rule: key.rule.String(), Form: key.rule.IsForm()}
+	c.rows[key] = row
+	return row
+}
+
+// fieldOf returns the path of a fault without any text that the client chose. The name of an unknown field could be
+// that of a patient, so it returns the path of the object that has the field.
+func fieldOf(f validate.Fault) string {
+	path := f.Path
+	if f.Rule == validate.UnknownField {
+		path = f.Object
+	}
+	return strings.Clone(path[:min(len(path), maxFieldBytes)])
+}
+
+// list returns the rows, the latest first.
+func (c *faultCounts) list() []FaultCount {
+	c.mu.Lock()
+	rows := make([]FaultCount, 0, len(c.rows))
+	for _, row := range c.rows {
+		rows = append(rows, *row)
+	}
+	c.mu.Unlock()
+	slices.SortFunc(rows, func(a, b FaultCount) int {
+		return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Application, b.Application), cmp.Compare(a.Service, b.Service),
+			cmp.Compare(a.Rule, b.Rule))
+	})
+	return rows
+}
+
+// ValidationAdminCalls returns the admin endpoint that reports this node's rejections and warnings:
+//
+//	GET /admin/v1/validation/faults
+func ValidationAdminCalls(e *Edge) []service.AdminCall {
+	return []service.AdminCall{
+		{Pattern: "GET /admin/v1/validation/faults", Handle: func(context.Context, url.Values, io.Reader) (any, error) {
+			return FaultReport{At: e.cluster.Now(), Faults: e.faults.list()}, nil
+		}},
+	}
+}

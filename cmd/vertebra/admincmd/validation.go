@@ -1,0 +1,93 @@
+package admincmd
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/api/server/edge"
+	"vertebra/api/server/registry"
+	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/cmd/vertebra/cli"
+)
+
+const warnHelp = `Make rules of form warn instead of reject, for one application.
+
+APPLICATION is the API key, or the mailbox ID for submitted files. The rules replace those that were
+set before, on every node and without a restart. Vertebra corrects the faults before it stores a write:
+
+  empty-description  removes null, "" or {} from a descriptive field, such as an address line
+  code-case          puts the use or type of an address, a contact or a name in lower case
+  white-space        trims the system or code of a coding, or the URL of an extension or profile
+  missing-title      marks the title of a Composition as unknown
+
+The rules that protect patients cannot be overridden.`
+
+const faultsHelp = `List the rejections and warnings of one node, by application, service and rule.
+
+The counts are those of the node that responds, since it started. The latest come first.`
+
+// overridesPath is the admin path of validation overrides.
+const overridesPath = "validation/overrides"
+
+// ValidationCommand returns the validation command.
+func ValidationCommand(p *cli.Program) *cobra.Command {
+	o := &adminapi.Operator{Program: p}
+	warn := cli.Command("warn APPLICATION RULE...", "Make rules of form warn instead of reject, for one application",
+		cobra.MinimumNArgs(2), func(ctx context.Context, args []string) error {
+			var set registry.Override
+			change := registry.OverrideChange{Application: args[0], Rules: args[1:]}
+			if err := o.Call(ctx, http.MethodPost, overridesPath, change, &set); err != nil {
+				return err
+			}
+			return printOverrides(o, set)
+		})
+	warn.Long = warnHelp
+	enforce := cli.Command("clear APPLICATION", "Enforce all rules for an application again", cobra.ExactArgs(1),
+		func(ctx context.Context, args []string) error {
+			return o.Call(ctx, http.MethodDelete, overridesPath+"?application="+url.QueryEscape(args[0]), nil, &struct{}{})
+		})
+	list := cli.Command("list", "List the applications for which rules only warn", cobra.NoArgs,
+		func(ctx context.Context, _ []string) error {
+			var all registry.Overrides
+			if err := o.Call(ctx, http.MethodGet, overridesPath, nil, &all); err != nil {
+				return err
+			}
+			return printOverrides(o, all.Overrides...)
+		})
+	faults := cli.Command("faults", "List the rejections and warnings of one node", cobra.NoArgs,
+		func(ctx context.Context, _ []string) error { return printFaults(ctx, o) })
+	faults.Long = faultsHelp
+	group := cli.Group("validation", "See which writes fail validation, and override rules of form", faults, warn, list, enforce)
+	o.Flags(group.PersistentFlags())
+	return group
+}
+
+func printOverrides(o *adminapi.Operator, overrides ...registry.Override) error {
+	table := tabwriter.NewWriter(o.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "APPLICATION\tSINCE\tRULES THAT WARN")
+	for _, set := range overrides {
+		fmt.Fprintf(table, "%s\t%s\t%s\n", set.Application, set.Since.Format(time.RFC3339), strings.Join(set.Rules.Names(), " "))
+	}
+	return table.Flush()
+}
+
+func printFaults(ctx context.Context, o *adminapi.Operator) error {
+	var report edge.FaultReport
+	if err := o.Call(ctx, http.MethodGet, "validation/faults", nil, &report); err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(o.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "APPLICATION\tSERVICE\tRULE\tREJECTED\tWARNED\tLAST\tFIELD")
+	for _, f := range report.Faults {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%d\t%s\t%s\n", f.Application, f.Service, f.Rule, f.Rejected, f.Warned,
+			f.Last.UTC().Format(time.RFC3339), f.Field)
+	}
+	return table.Flush()
+}
