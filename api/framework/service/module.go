@@ -24,10 +24,12 @@ type Module struct {
 	Name string
 	// Since is the cluster version that introduced the service. Until every node supports it, requests get 503 and
 	// Hooks.OnMutation does not run, because an older node would treat the service's tables as empty.
-	Since   int
-	API     API
-	Access  Access
-	Errors  ErrorFormat
+	Since  int
+	API    API
+	Access Access
+	Errors ErrorFormat
+	// Records declares every table that the service owns.
+	Records []RecordType
 	Storage Storage
 	Hooks   Hooks
 }
@@ -143,12 +145,6 @@ type Hooks struct {
 	NotifyWorkflow string
 	// Inbox receives the messages sent to the service's mailbox.
 	Inbox Inbox
-	// Kinds are the records that the locator reads and loads.
-	Kinds []RecordKind
-	// Sections are the records that the record search covers.
-	Sections []Section
-	// RecordParts are the resources that the service adds to a patient's whole record.
-	RecordParts []RecordPart
 	// Admin lists the service's calls on the admin port.
 	Admin []AdminCall
 	// Seed handles the service's part of a sandbox seed.

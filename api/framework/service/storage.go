@@ -22,8 +22,6 @@ type Storage struct {
 	Checks map[record.Table]func(record.Record) []string
 	// Backfills add data that older releases did not write.
 	Backfills []Backfill
-	// Protections preserves changes that a point-in-time restore must not undo.
-	Protections map[record.Table]Protection
 }
 
 // Backfill is a migration that runs once on each shard, after all nodes have been upgraded.

@@ -9,15 +9,19 @@ import (
 	"vertebra/storage/record"
 )
 
-// Protections returns the rules that reapply, after a restore, the revocations made since the restore point.
-func (s Systems) Protections() map[record.Table]service.Protection {
-	return map[record.Table]service.Protection{
-		record.Applications:  service.NarrowAccess(narrowApplication),
-		record.Issuers:       service.NarrowAccess(narrowIssuer),
-		record.Organisations: s.narrowOrganisation,
-
-		record.ValidationOverrides: service.NarrowAccess(narrowOverride),
-	}
+// RecordTypes declares the registry's tables. Their protections reapply, after a restore, the revocations made since the
+// restore point.
+func (s Systems) RecordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Applications, Description: "applications",
+		Reapply: service.NarrowAccess(narrowApplication), Reapplied: "keys and rights taken away",
+	}, {
+		Table: record.Issuers, Description: "identity providers",
+		Reapply: service.NarrowAccess(narrowIssuer), Reapplied: "trust taken away",
+	}, {
+		Table: record.Organisations, Description: "organisations",
+		Reapply: s.narrowOrganisation, Reapplied: "systems taken away",
+	}}
 }
 
 func narrowApplication(a, later access.Client) (access.Client, bool) {

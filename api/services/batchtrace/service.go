@@ -54,7 +54,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s.rows = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_batchtrace_rows_total", Help: "Batch trace rows processed by this node.",
 	})
-	return service.Module{Name: "batchtrace", Since: c.Since, Hooks: service.Hooks{
+	return service.Module{Name: "batchtrace", Since: c.Since, Records: recordTypes(), Hooks: service.Hooks{
 		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Timers:  map[record.Table]service.Timer{record.Traces: expire},
 		Metrics: []prometheus.Collector{s.rows},

@@ -74,7 +74,7 @@ func (s *server) newExporter(ctx context.Context, j jobState, o order) (x *expor
 
 // wants reports whether the client asked for a resource type and the job's path discloses it.
 func (x *exporter) wants(resourceType string) bool {
-	return slices.Contains(x.Types, resourceType) && x.server.config.Policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
+	return slices.Contains(x.Types, resourceType) && x.server.policy.Rule(resourceType).Allows(x.path(), people.Unrestricted)
 }
 
 // person is the state of one NHS number in the snapshot.

@@ -51,10 +51,9 @@ type Pseudonyms interface {
 // Config configures the service, and supplies what it needs from other services.
 type Config struct {
 	// Since is the cluster version that introduced the service.
-	Since    int
-	Exported []service.ExportSpec
-	// Policy decides what exports and their filters see of each resource type.
-	Policy visibility.Policy
+	Since int
+	// Records lists the record types of the other services.
+	Records service.Catalogue
 	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
 	// Invite runs a transaction on a patient, and passes it the patient's preference for a category of invitation.
@@ -65,15 +64,13 @@ type Config struct {
 	Domain func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (Pseudonyms, error)
 }
 
-// sources returns all tables that exports read.
-func (c Config) sources() []service.ExportSpec {
-	return append(slices.Clip(c.Exported), invitations(), activities())
-}
-
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, config: c, sources: c.sources(), encoder: newEncoder(), written: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has written for exports and invitation rounds."})}
+	own := recordTypes()
+	all := c.Records.With(nil, own...)
+	s := &server{env: env, config: c, sources: all.Exports(), policy: all.Visibility(), encoder: newEncoder()}
+	s.written = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "vertebra_bulk_resources_total", Help: "Resources that this node has written for exports and invitation rounds."})
 	line := func(operation string, needs ...string) access.Rule {
 		return access.Rule{Operation: operation, Application: access.Open, Privileged: access.Open, Scopes: needs}
 	}
@@ -85,6 +82,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	return service.Module{
 		Name: "bulk", Since: c.Since,
+		Records: own,
 		API: service.API{
 			Prefix: prefix, Routes: s.routes(), ContentTypes: []string{fhirJSON, "application/json"},
 			Capability: capabilities(), PlainStatus: true,
@@ -111,7 +109,6 @@ func (c Config) New(env *service.Env) service.Module {
 			},
 		},
 		Hooks: service.Hooks{
-			RecordParts: []service.RecordPart{invitations().RecordPart("")},
 			Timers: map[record.Table]service.Timer{
 				record.BulkPieces: expireRecord, record.BulkMembers: expireRecord, record.BulkNotes: expireRecord, record.Removals: expireRecord,
 			},
@@ -127,6 +124,8 @@ type server struct {
 	env     *service.Env
 	config  Config
 	sources []service.ExportSpec
+	// policy decides what exports and their filters see of each resource type.
+	policy  visibility.Policy
 	encoder *zstd.Encoder
 	written prometheus.Counter
 }

@@ -1,7 +1,6 @@
 package bulk
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"slices"
 	"strings"
@@ -11,15 +10,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// activities returns the source of submitted activity. A record's attributes start with the resource type.
-func activities() service.ExportSpec {
-	return service.ExportSpec{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
-		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
-			resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
-			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: rec.Body}}, nil
-		}}
-}
 
 // recordRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
 // minutes, but the next export with _since may be a year later.

@@ -36,7 +36,7 @@ func (o *order) path() visibility.Path {
 
 // mayShow reports whether the job may include a patient.
 func (x *exporter) mayShow(s people.AccessStatus) bool {
-	return s.Status.State == people.Live && x.server.config.Policy.Rule("Patient").Allows(x.path(), s.Security)
+	return s.Status.State == people.Live && x.server.policy.Rule("Patient").Allows(x.path(), s.Security)
 }
 
 // visible returns the resources in a patient's record that have a wanted type, as their visibility rules show them. Files
@@ -48,7 +48,7 @@ func (x *exporter) visible(source service.ExportSpec, r record.Reader, rec recor
 	}
 	shown := stored[:0]
 	for _, one := range stored {
-		rule := x.server.config.Policy.Rule(one.Type)
+		rule := x.server.policy.Rule(one.Type)
 		if !wanted(one.Type) || !rule.Allows(x.path(), p.concealed.Security()) {
 			continue
 		}
@@ -62,7 +62,7 @@ func (x *exporter) visible(source service.ExportSpec, r record.Reader, rec recor
 
 // pseudonymised returns a resource of the patient with NHS number n as a pseudonymised export has it.
 func (x *exporter) pseudonymised(one service.Resource, n fhir.Number) []byte {
-	rule := x.server.config.Policy.Rule(one.Type)
+	rule := x.server.policy.Rule(one.Type)
 	out := fhir.Object("resourceType", one.Type, "id", x.pseudonyms.ID(one.Type, one.ID))
 	if one.Type == "Patient" {
 		system := "urn:vertebra:pseudonym:" + x.pseudonyms.Name()
@@ -90,7 +90,7 @@ func (x *exporter) project(rule visibility.Rule, body []byte) *fhir.Value {
 
 // filterView returns a resource as the filters of a pseudonymised export see it.
 func (x *exporter) filterView(one service.Resource) service.Resource {
-	rule := x.server.config.Policy.Rule(one.Type)
+	rule := x.server.policy.Rule(one.Type)
 	view := x.project(rule, one.Body)
 	for _, name := range rule.Filterable {
 		if whole := gjson.GetBytes(one.Body, name); whole.Exists() {

@@ -14,7 +14,7 @@ func TestExportDropsTypesWithoutARule(t *testing.T) {
 		return []service.Resource{{Type: "Specimen", Body: []byte("{}")}, {Type: "Communication", Body: []byte("{}")}, {Type: "Specimen"}}, nil
 	}}
 	for _, domain := range []string{"", "dars-0001"} {
-		x := &exporter{order: order{Domain: domain}, server: &server{config: Config{Policy: visibility.NewPolicy(Visibility())}}}
+		x := &exporter{order: order{Domain: domain}, server: &server{policy: visibility.NewPolicy(Visibility())}}
 		shown, err := x.visible(source, nil, record.Record{}, &person{}, func(string) bool { return true })
 		if err != nil || len(shown) != 1 || shown[0].Type != "Communication" {
 			t.Errorf("domain %q: got %v, error %v; want only the Communication", domain, shown, err)

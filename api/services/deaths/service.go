@@ -40,6 +40,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	return service.Module{
 		Name: "deaths", Since: c.Since,
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: "/civil-registration/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList, RateLimit: 100,
 			Proto: service.Bind[vertebrav1.DeathsServer](s, vertebrav1.RegisterDeathsServer, vertebrav1.RegisterDeathsHandlerServer),

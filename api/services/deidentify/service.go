@@ -24,7 +24,8 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, domains: domains{env: env, named: c.Domains}, optedOut: c.OptedOut}
 	return service.Module{
-		Name: "deidentify",
+		Name:    "deidentify",
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/de-id/v1", ContentTypes: []string{contentType},
 			Proto: service.Bind[vertebrav1.DeidentifyServer](s,

@@ -31,7 +31,8 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox}
 	return service.Module{
-		Name: "demographics",
+		Name:    "demographics",
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: basePath, NoCorrelationID: true, StatusNeedsKey: true,
 			Proto: service.Bind[vertebrav1.DemographicsServer](s,
@@ -39,15 +40,13 @@ func (c Config) New(env *service.Env) service.Module {
 		},
 		Access: service.Access{Policy: table, TokenOptional: true},
 		Hooks: service.Hooks{
-			Kinds: s.kinds(), Admin: s.adminCalls(), Seed: seedPeople,
-			RecordParts: []service.RecordPart{recordPart()},
+			Admin: s.adminCalls(), Seed: seedPeople,
 		},
 		Storage: service.Storage{
-			Backfills:   c.backfills(),
-			Queries:     map[string]index.QueryMaker{QueryName: DecodeQuery},
-			Profiles:    map[record.Table]*index.Profile{record.Demographics: Profile()},
-			Documents:   map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
-			Protections: map[record.Table]service.Protection{record.Demographics: restrictAgain},
+			Backfills: c.backfills(),
+			Queries:   map[string]index.QueryMaker{QueryName: DecodeQuery},
+			Profiles:  map[record.Table]*index.Profile{record.Demographics: Profile()},
+			Documents: map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
 		},
 		Errors: service.ErrorFormat{Mappings: []service.ErrorMapping{
 			service.Contended("demographics.ClaimHeldError", service.Is[*ClaimHeldError], issues.ServiceUnavailable()),

@@ -34,6 +34,7 @@ func (c Config) New(env *service.Env) service.Module {
 	kind := s.recordKind()
 	return service.Module{
 		Name: "immunisations", Since: c.Since,
+		Records: recordTypes(kind),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json"},
 			Proto: service.Bind[vertebrav1.ImmunisationsServer](s,
@@ -42,8 +43,6 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy()},
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translate},
 		Hooks: service.Hooks{
-			RecordParts: []service.RecordPart{ExportSpec().RecordPart("SearchImmunizations", "Immunization")},
-			Kinds:       []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
 			Tasks:     map[record.Table]service.Task{record.Immunisations: s.retryMove},
 			OnPublish: s.onPublish, Admin: s.adminCalls(),
 		},

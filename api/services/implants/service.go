@@ -37,6 +37,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
 		Name: "implants", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.ImplantsServer](s,
@@ -44,12 +45,6 @@ func (c Config) New(env *service.Env) service.Module {
 		},
 		Access: permissions(),
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
-		Hooks: service.Hooks{
-			RecordParts: []service.RecordPart{ExportSpec().RecordPart("SearchImplants", resourceType)},
-			Sections: []service.Section{{
-				Name: "implants", Types: []string{resourceType}, Operation: "SearchImplants", Read: readSection,
-			}},
-		},
 	}
 }
 

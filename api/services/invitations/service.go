@@ -31,14 +31,14 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	return service.Module{
 		Name: "invitations", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/invitation-preferences/FHIR/R4", ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.InvitationPreferencesServer](&server{env: env},
 				vertebrav1.RegisterInvitationPreferencesServer, vertebrav1.RegisterInvitationPreferencesHandlerServer),
 		},
-		Access:  rest.Access(access.Policy{rule("ReadInvitationPreferences"), rule("UpdateInvitationPreferences")}),
-		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes},
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{table.ID: reapplyRefusals}},
+		Access: rest.Access(access.Policy{rule("ReadInvitationPreferences"), rule("UpdateInvitationPreferences")}),
+		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
 	}
 }
 

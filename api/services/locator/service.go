@@ -1,7 +1,9 @@
 package locator
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
@@ -10,13 +12,19 @@ import (
 
 // Config configures the service.
 type Config struct {
-	// Kinds are the record kinds of the other services, in the order of responses.
-	Kinds []Kind
+	// Records lists the record types of the other services.
+	Records service.Catalogue
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, kinds: c.Kinds}
+	s := &server{env: env}
+	for _, t := range c.Records {
+		for _, kind := range t.Kinds {
+			s.kinds = append(s.kinds, Kind{RecordKind: kind, AccessRule: t.Policy.Rule(kind.Operation)})
+		}
+	}
+	slices.SortFunc(s.kinds, func(a, b Kind) int { return cmp.Compare(a.Kind, b.Kind) }) // the order of responses
 	for i := range s.kinds {
 		if s.kinds[i].Kind == vertebrav1.Kind_KIND_PATIENT {
 			s.patients = &s.kinds[i]

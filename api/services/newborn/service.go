@@ -55,7 +55,10 @@ type Config struct {
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	return service.Module{Name: "newborn", Since: c.Since, Hooks: service.Hooks{OnPublish: server{c, env}.onPublish}}
+	return service.Module{
+		Name: "newborn", Since: c.Since, Records: recordTypes(),
+		Hooks: service.Hooks{OnPublish: server{c, env}.onPublish},
+	}
 }
 
 // ExportSpec describes the stored results.

@@ -45,9 +45,10 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	return service.Module{
 		Name: "organisations", Since: c.Since,
-		API:    service.API{Prefix: prefix, Routes: routes},
-		Access: service.Access{Policy: policy},
-		Errors: service.ErrorFormat{Render: renderError, RenderRoute: renderError, Unrouted: unrouted},
+		Records: recordTypes(),
+		API:     service.API{Prefix: prefix, Routes: routes},
+		Access:  service.Access{Policy: policy},
+		Errors:  service.ErrorFormat{Render: renderError, RenderRoute: renderError, Unrouted: unrouted},
 		Hooks: service.Hooks{Seed: seedDirectory, Admin: []service.AdminCall{
 			{Pattern: "POST /admin/v1/directory/organisations", MaxBodyBytes: 8 << 20, Handle: s.load},
 		}},

@@ -100,7 +100,7 @@ func (k *collector) collect(ctx context.Context) (err error) {
 	if k.want.needsName && k.query.Security == people.VeryRestricted {
 		return unknownPatient()
 	}
-	for _, part := range k.server.Parts {
+	for _, part := range k.server.parts {
 		types := k.selectTypes(part)
 		if len(types) == 0 {
 			continue
@@ -126,7 +126,7 @@ func (k *collector) selectTypes(part Part) (types []string) {
 		case !slices.Contains(k.want.types, name):
 		case !k.want.at.IsZero() && !slices.Contains(part.PastTypes, name):
 			k.unversioned = append(k.unversioned, name)
-		case !k.permits(part) || !k.server.Policy.Rule(name).Allows(visibility.WholeRecord, k.query.Security):
+		case !k.permits(part) || !k.server.policy.Rule(name).Allows(visibility.WholeRecord, k.query.Security):
 			k.withheld = append(k.withheld, name)
 		default:
 			types = append(types, name)
@@ -149,7 +149,7 @@ func (k *collector) permits(part Part) bool {
 
 // readPart adds the part's resources of the given types, as their visibility rules show them.
 func (k *collector) readPart(ctx context.Context, part Part, types []string) (err error) {
-	policy, isPatient := k.server.Policy, k.query.Call.Caller().Mode == access.Patient
+	policy, isPatient := k.server.policy, k.query.Call.Caller().Mode == access.Patient
 	needsPointer := func(name string) bool { return !isPatient && policy.Rule(name).NeedsPointer }
 	var pointedTo visibility.PointerTargets
 	if slices.ContainsFunc(types, needsPointer) {
@@ -178,7 +178,7 @@ func (k *collector) readPart(ctx context.Context, part Part, types []string) (er
 
 // pointerTargets returns the resources that pointers lead the caller to, or an *fhir.Issue if it may not read pointers.
 func (k *collector) pointerTargets(ctx context.Context) (visibility.PointerTargets, error) {
-	for _, part := range k.server.Parts {
+	for _, part := range k.server.parts {
 		if slices.Contains(part.Types, "DocumentReference") && k.permits(part) {
 			targets := visibility.PointerTargets{}
 			return targets, part.Read(ctx, k.query, func(pointer service.Resource) error {

@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/storage/record"
 )
 
 const prefix = "/patient-record/FHIR/R4"
@@ -23,9 +22,8 @@ var errorCodes = fhir.SpineCodes
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
-	// Parts are listed in the order of the response, starting with the Patient.
-	Parts  []Part
-	Policy visibility.Policy
+	// Records lists the record types of the other services, in the order of the response and starting with the Patient.
+	Records service.Catalogue
 	// TokenPath is the path of the token endpoint.
 	TokenPath string
 }
@@ -38,13 +36,17 @@ type Part struct {
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{Config: c, env: env, keys: keyStore{env}}
-	for _, part := range c.Parts {
-		s.types = append(s.types, part.Types...)
+	s := &server{Config: c, env: env, keys: keyStore{env}, policy: c.Records.Visibility()}
+	for _, t := range c.Records {
+		if t.Part.Read != nil {
+			s.parts = append(s.parts, Part{t.Part, t.Policy.Rule(t.Part.Operation)})
+			s.types = append(s.types, t.Part.Types...)
+		}
 	}
 	policy := accessPolicy()
 	return service.Module{
 		Name: "patientrecord", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", service.PlainJSON},
 			Proto: service.Bind[vertebrav1.PatientRecordServer](s,
@@ -61,10 +63,7 @@ func (c Config) New(env *service.Env) service.Module {
 			return nil
 		}},
 		Errors: service.ErrorFormat{Codes: errorCodes},
-		Storage: service.Storage{
-			Protections: map[record.Table]service.Protection{record.CardKeys: service.NarrowAccess(withoutWithdrawn)},
-		},
-		Hooks: service.Hooks{Admin: s.keys.adminCalls()},
+		Hooks:  service.Hooks{Admin: s.keys.adminCalls()},
 	}
 }
 
@@ -89,7 +88,9 @@ type server struct {
 	env  *service.Env
 	keys keyStore
 	// types lists the resource types of all parts.
-	types []string
+	types  []string
+	parts  []Part
+	policy visibility.Policy
 }
 
 // baseURL returns the service's URL, which is also the issuer of its certificates.

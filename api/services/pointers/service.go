@@ -173,11 +173,7 @@ func NewConsumer(env *service.Env) service.Module {
 	s := &consumer{server: server{env}}
 	m := module(consumerPrefix, "Record locator, consumer", service.Bind[vertebrav1.PointerConsumerServer](s,
 		vertebrav1.RegisterPointerConsumerServer, vertebrav1.RegisterPointerConsumerHandlerServer))
-	kinds := s.kinds()
-	m.Hooks = service.Hooks{
-		Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")},
-		RecordParts: []service.RecordPart{s.recordPart()},
-	}
+	m.Records = s.recordTypes()
 	return m
 }
 

@@ -22,7 +22,6 @@ func NewProducer(env *service.Env) service.Module {
 		service.Fault("pointers.ErrNoID", ErrNoID),
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}
-	m.Storage.Protections = map[record.Table]service.Protection{permissionTable.ID: service.NarrowAccess(narrowPermission)}
 	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
 	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
 	return m

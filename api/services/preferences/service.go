@@ -19,7 +19,8 @@ import (
 func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
-		Name: "preferences",
+		Name:    "preferences",
+		Records: recordTypes(),
 		API: service.API{
 			Prefix:       prefix,
 			ContentTypes: []string{"application/fhir+json", "application/json+fhir"}, // the second is for older clients
@@ -29,10 +30,8 @@ func New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy, Allow: Allow},
 		Errors: service.ErrorFormat{Codes: errorCodes,
 			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{record.Preferences: reapplyOptOut}},
 		Hooks: service.Hooks{
-			Inbox:       service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
-			RecordParts: []service.RecordPart{recordPart()},
+			Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
 		},
 	}
 }

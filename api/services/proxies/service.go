@@ -33,6 +33,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
 		Name: "proxies", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json-patch+json", service.PlainJSON},
 			Proto: service.Bind[vertebrav1.ProxiesServer](s,
@@ -41,8 +42,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: policy, Allow: allow, ProxyInForce: s.inForce},
 		Errors: service.ErrorFormat{Codes: errorCodes, Translate: translate},
 		Storage: service.Storage{
-			Queries:     map[string]index.QueryMaker{patientsQuery: patientsOf},
-			Protections: map[record.Table]service.Protection{record.ProxyRoles: reapplyRevocation},
+			Queries: map[string]index.QueryMaker{patientsQuery: patientsOf},
 		},
 		Hooks: service.Hooks{OnMutation: endAtDeath, Tasks: map[record.Table]service.Task{record.ProxyRoles: s.due}},
 	}

@@ -38,6 +38,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index}}
 	return service.Module{
 		Name: "quality", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/data-quality/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList,
 			Proto: service.Bind[vertebrav1.QualityServer](s, vertebrav1.RegisterQualityServer, vertebrav1.RegisterQualityHandlerServer),

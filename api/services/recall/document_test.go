@@ -38,7 +38,7 @@ func activity(resourceType, fields string) []service.Administration {
 		const path = visibility.Recall
 		rules = append(rules, visibility.Rule{Type: recalled, Unrestricted: path, Restricted: path, VeryRestricted: path})
 	}
-	giving := Config{Policy: visibility.NewPolicy(rules)}.visibleSources()[0].Doses
+	giving := Config{Records: service.Catalogue{}.With(nil, service.RecordType{Visibility: rules})}.visibleSources()[0].Doses
 	return giving(record.Record{Attributes: []byte(resourceType + "\x00RR8"), Body: []byte("{" + fields + "}")})
 }
 

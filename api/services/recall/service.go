@@ -37,23 +37,29 @@ type Source struct {
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
-	// Sources are the tables of other services. Recalls add submitted activity to them.
-	Sources []Source
-	// Policy decides which resource types a recall finds. Changing that requires a new documentFormat.
-	Policy visibility.Policy
+	// Records lists the record types of the other services. Changing which of them a recall finds requires a new
+	// documentFormat.
+	Records service.Catalogue
 }
 
 // visibleSources returns all sources, limited to the records whose visibility rule allows recalls. Both the search index
 // and the response are built from them.
 func (c Config) visibleSources() []Source {
-	all := append(slices.Clone(c.Sources), Source{Table: record.Activities, Doses: activityDoses})
+	var all []Source
+	for _, t := range c.Records {
+		if r := t.Recall; r.Administrations != nil {
+			all = append(all, Source{Table: t.Table, Doses: r.Administrations, Type: r.Type, Backfill: r.Backfill})
+		}
+	}
+	all = append(all, Source{Table: record.Activities, Doses: activityDoses})
+	rules := c.Records.Visibility()
 	for i, source := range all {
 		all[i].Doses = func(rec record.Record) []service.Administration {
 			resourceType := source.Type
 			if source.Table == record.Activities {
 				resourceType = activityType(rec)
 			}
-			if !c.Policy.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
+			if !rules.Rule(resourceType).Allows(visibility.Recall, people.Unrestricted) {
 				return nil
 			}
 			return source.Doses(rec)

@@ -15,14 +15,6 @@ type activityTables []service.ExportSpec
 
 var activityTypes = []string{"Encounter", "Condition", "Procedure", "Observation"}
 
-// submitted describes the activity that providers have submitted.
-func submitted() service.ExportSpec {
-	return service.ExportSpec{Table: record.Activities, Types: activityTypes,
-		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
-			return []service.Resource{service.ResourceOf(rec.Body)}, nil
-		}}
-}
-
 // each calls found for each resource under one NHS number.
 func (tables activityTables) each(r record.Reader, n fhir.Number, found func(service.Resource) error) error {
 	for _, table := range tables {

@@ -38,18 +38,24 @@ var (
 
 // Config holds what the record search needs from the other services.
 type Config struct {
-	Sections Sections
-	// Activities lists further tables for the section "activities". They must hold types that providers can submit.
-	Activities []service.ExportSpec
-	// Policy determines what the search sees of each resource type.
-	Policy visibility.Policy
+	// Records lists the record types of the other services.
+	Records service.Catalogue
 }
 
 // New returns the record search service.
 func (c Config) New(env *service.Env) service.Module {
-	tables := append(activityTables{submitted()}, c.Activities...)
-	activities := tables.section()
-	s := &server{env: env, policy: c.Policy, sections: append(slices.Clip(c.Sections), Section{activities, accessPolicy[0]})}
+	s := &server{env: env, policy: c.Records.Visibility()}
+	var tables activityTables
+	for _, t := range c.Records {
+		for _, section := range t.Sections {
+			s.sections = append(s.sections, Section{section, t.Policy.Rule(section.Operation)})
+		}
+		if t.Activity {
+			tables = append(tables, t.Export)
+		}
+	}
+	slices.SortFunc(tables, func(a, b service.ExportSpec) int { return int(b.Table) - int(a.Table) }) // submitted first
+	s.sections = append(s.sections, Section{tables.section(), accessPolicy[0]})
 	return service.Module{
 		Name: "recordsearch",
 		API: service.API{
@@ -57,8 +63,8 @@ func (c Config) New(env *service.Env) service.Module {
 			Proto: service.Bind[vertebrav1.RecordSearchServer](s,
 				vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer),
 		},
-		Errors: service.ErrorFormat{Codes: errorCodes},
-		Hooks:  service.Hooks{RecordParts: []service.RecordPart{tables.recordPart()}},
+		Errors:  service.ErrorFormat{Codes: errorCodes},
+		Records: []service.RecordType{{Internal: "a view of the activity tables of other services", Part: tables.recordPart()}},
 		Access: service.Access{Policy: accessPolicy, Allow: func(operation string, caller access.Caller) error {
 			if !accessPolicy.Rule(operation).Allows(caller) {
 				return errorCodes.Forbidden("A record is searched by a healthcare worker with the scope record:search")

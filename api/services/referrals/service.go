@@ -41,8 +41,9 @@ type Config struct {
 func (n Config) New(env *service.Env) service.Module {
 	s := &server{env: env, Config: n}
 	return service.Module{
-		Name:  "referrals",
-		Since: n.Since,
+		Name:    "referrals",
+		Since:   n.Since,
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{contentType, "application/json"},
 			Capability: capabilities(), PlainStatus: true,
@@ -53,8 +54,7 @@ func (n Config) New(env *service.Env) service.Module {
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translateIssue},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Hooks: service.Hooks{
-			RecordParts: []service.RecordPart{Exported().RecordPart("ReadReferral")},
-			OnMutation:  n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures, Sections: s.sections(),
+			OnMutation: n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures,
 			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralTasks: s.runFollowUp},
 			Timers: map[record.Table]service.Timer{
 				record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,

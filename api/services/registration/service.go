@@ -47,6 +47,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	return service.Module{
 		Name: "registration", Since: c.Since,
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.PracticeRegistrationServer](s,

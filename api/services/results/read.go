@@ -27,13 +27,14 @@ const (
 
 // NewReading returns the service that serves stored results.
 func (c Config) NewReading(env *service.Env) service.Module {
-	s, types := &server{env: env}, []string{reportRule.Type}
+	s := &server{env: env}
 	rule := func(operation string) access.Rule {
 		return access.Rule{Operation: operation, APIs: []string{"pathology"}, Patient: access.OwnRecord, Proxy: true,
 			Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional}
 	}
 	return service.Module{
 		Name: "results", Since: c.Since,
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: readPrefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.LaboratoryResultsServer](s,
@@ -43,8 +44,6 @@ func (c Config) NewReading(env *service.Env) service.Module {
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
 		Hooks: service.Hooks{
 			Notify: notify, NotifyWorkflow: workflow,
-			Sections:    []service.Section{{Name: "results", Types: types, Operation: "ReadResult", Read: s.readSection}},
-			RecordParts: []service.RecordPart{{Types: types, Operation: "SearchResults", Read: s.readRecordPart}},
 		},
 	}
 }

@@ -17,7 +17,8 @@ import (
 // New returns the safeguarding service.
 func New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "safeguarding",
+		Name:    "safeguarding",
+		Records: recordTypes(),
 		API: service.API{
 			Prefix:       "/cpis/FHIR/R4",
 			ContentTypes: []string{service.PlainJSON, "application/fhir+json"},

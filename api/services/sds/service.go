@@ -43,6 +43,7 @@ func (c Config) New(env *service.Env) service.Module {
 	get := []string{"GET"}
 	return service.Module{
 		Name: "systems", Since: c.Since,
+		Records: recordTypes(),
 		API: service.API{Prefix: prefix, Routes: []service.Route{
 			{Name: "SearchEndpoints", Methods: get, Path: endpoint, Admit: s.admit,
 				Match: service.MatchPath(func(path string) bool { return resourceTypeOf(path) == endpoint })},
@@ -53,8 +54,7 @@ func (c Config) New(env *service.Env) service.Module {
 		}},
 		Errors: service.ErrorFormat{Render: renderError, RenderRoute: renderError,
 			Unrouted: func(string, string, []string, func() (access.Caller, error)) error { return wrongMethod() }},
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{systems.ID: service.NarrowAccess(narrow)}},
-		Hooks:   service.Hooks{Seed: seedSystems, Admin: s.adminCalls()},
+		Hooks: service.Hooks{Seed: seedSystems, Admin: s.adminCalls()},
 	}
 }
 

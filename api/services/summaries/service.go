@@ -19,7 +19,8 @@ import (
 func New(env *service.Env) service.Module {
 	kind := recordKind()
 	return service.Module{
-		Name: "summaries",
+		Name:    "summaries",
+		Records: recordTypes(kind),
 		API: service.API{
 			Prefix: basePath,
 			Proto: service.Bind[vertebrav1.SummariesServer](&server{env: env},
@@ -31,10 +32,6 @@ func New(env *service.Env) service.Module {
 			Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
 				return Unrouted(method, allowed, identify)
 			},
-		},
-		Hooks: service.Hooks{
-			Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")},
-			RecordParts: []service.RecordPart{recordPart()},
 		},
 	}
 }

@@ -47,7 +47,8 @@ type MessagesConfig struct {
 func (c MessagesConfig) New(env *service.Env) service.Module {
 	s := &messagesServer{env: env, config: c}
 	return service.Module{
-		Name: "events",
+		Name:    "events",
+		Records: recordTypes(),
 		API: service.API{
 			Prefix: messagesPrefix, Encode: encodeResponse, ContentTypeOptional: true,
 			ContentTypes: []string{events.FormatXML, "application/xml+fhir", events.FormatJSON, "application/json+fhir"},

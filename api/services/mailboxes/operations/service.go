@@ -28,9 +28,10 @@ func (s *Server) Module() service.Module {
 		table = append(table, access.Rule{Operation: r.Name, NoTokenReason: without})
 	}
 	return service.Module{
-		Name:   "mailboxes",
-		API:    service.API{Prefix: "/messageexchange", Routes: s.boundRoutes()},
-		Access: service.Access{Policy: table},
+		Name:    "mailboxes",
+		Records: recordTypes(),
+		API:     service.API{Prefix: "/messageexchange", Routes: s.boundRoutes()},
+		Access:  service.Access{Policy: table},
 		Errors: service.ErrorFormat{
 			Render: renderError, RenderRoute: renderError,
 			Unrouted: func(_, _ string, allowed []string, _ func() (access.Caller, error)) error {
@@ -45,9 +46,6 @@ func (s *Server) Module() service.Module {
 				service.Fault("mailboxes.ErrBadDraft", mailboxes.ErrBadDraft),
 			},
 		},
-		Storage: service.Storage{Protections: map[record.Table]service.Protection{
-			record.Mailboxes: service.NarrowAccess(mailboxes.Mailbox.WithSecretsOf),
-		}},
 		Hooks: service.Hooks{
 			Seed: seedMailboxes, Admin: s.adminCalls(),
 			Tasks: map[record.Table]service.Task{record.MailboxTasks: s.followUp},

@@ -30,7 +30,8 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, signatures: c.Signatures, version: c.Version}
 	return service.Module{
-		Name: "prescriptions",
+		Name:    "prescriptions",
+		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, Paths: paths(), Capability: capabilities(),
 			Proto: service.Bind[vertebrav1.PrescriptionsServer](s,
@@ -50,13 +51,12 @@ func (c Config) New(env *service.Env) service.Module {
 			Backfills: c.Backfills,
 		},
 		Hooks: service.Hooks{
-			RecordParts: []service.RecordPart{message.RecordPart("ViewPrescription")},
 			Timers: map[record.Table]service.Timer{
 				record.Prescriptions:        prescriptions.Due,
 				record.PrescriptionReleases: prescriptions.Due,
 				record.PrescriptionUpdates:  prescriptions.Due,
 			},
-			OnMutation: prescriptions.StopAtDeath, Notify: notify, Sections: s.sections(),
+			OnMutation: prescriptions.StopAtDeath, Notify: notify,
 		},
 	}
 }

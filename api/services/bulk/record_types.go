@@ -1,0 +1,18 @@
+package bulk
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Communications, Description: "invitations",
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: invitations(), Part: invitations().RecordPart(""),
+	}, {
+		Table: record.Groups, Description: "groups",
+	}, service.InternalTables("the progress and the output of jobs, and the deletions that exports report",
+		record.PinnedMoments, record.BulkJobs, record.BulkPieces, record.BulkNotes, record.BulkMembers, record.Removals)}
+}

@@ -1,0 +1,19 @@
+package immunisations
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes(kind service.RecordKind) []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Immunisations, Description: "vaccinations",
+		Auxiliary:  []record.Table{record.ImmunisationIdentifiers},
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: ExportSpec(), Part: ExportSpec().RecordPart("SearchImmunizations", "Immunization"),
+		Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
+		Recall: service.RecallSource{Administrations: Administrations, Type: "Immunization"},
+	}, service.InternalTables("a setting that operators change",
+		record.VaccineTypes)}
+}

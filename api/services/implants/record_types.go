@@ -1,0 +1,19 @@
+package implants
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Implants, Description: "implants",
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: ExportSpec(), Part: ExportSpec().RecordPart("SearchImplants", resourceType),
+		Sections: []service.Section{{
+			Name: "implants", Types: []string{resourceType}, Operation: "SearchImplants", Read: readSection,
+		}},
+		Recall: service.RecallSource{Administrations: Administrations, Type: resourceType},
+	}}
+}

@@ -1,0 +1,15 @@
+package invitations
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.InvitationPreferences, Description: "invitation preferences",
+		Life:    &service.LifeEvents{},
+		Reapply: reapplyRefusals, Reapplied: "declined invitations",
+	}}
+}

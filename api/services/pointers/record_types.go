@@ -1,0 +1,20 @@
+package pointers
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func (s *consumer) recordTypes() []service.RecordType {
+	kinds := s.kinds()
+	return []service.RecordType{{
+		Table: record.Pointers, Description: "pointers",
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: Exported(), Part: s.recordPart(),
+		Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")},
+	}, {
+		Table: record.PointerPermissions, Description: "permissions for pointers",
+		Reapply: service.NarrowAccess(narrowPermission), Reapplied: "rights taken away",
+	}}
+}

@@ -1,0 +1,16 @@
+package preferences
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Preferences, Auxiliary: []record.Table{record.PreferenceIDs}, Description: "data preferences",
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Part: recordPart(),
+		Reapply: reapplyOptOut, Reapplied: "opt-outs",
+	}}
+}

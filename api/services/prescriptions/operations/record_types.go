@@ -1,0 +1,23 @@
+package operations
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/storage/record"
+)
+
+// PacksBackfill names the backfill that recalls of dispensed medicines wait for.
+const PacksBackfill = "packs"
+
+// recordTypes declares the service's kinds of record.
+func (s *server) recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Prescriptions, Description: "prescriptions",
+		Auxiliary:  []record.Table{record.PrescriptionDocuments, record.PrescriptionUpdates},
+		Life:       &service.LifeEvents{},
+		Visibility: message.Visibility(), Export: message.ExportSpec(),
+		Part: message.RecordPart("ViewPrescription"), Sections: s.sections(),
+		Recall: service.RecallSource{Administrations: Administrations, Type: "MedicationDispense", Backfill: PacksBackfill},
+	}, service.InternalTables("the results of nominated releases, for retries",
+		record.PrescriptionReleases)}
+}

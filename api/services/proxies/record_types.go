@@ -1,0 +1,16 @@
+package proxies
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.ProxyRoles, Auxiliary: []record.Table{record.ProxyRequests}, Description: "proxy roles",
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(),
+		Reapply:    reapplyRevocation, Reapplied: "revocations",
+	}}
+}

@@ -1,0 +1,14 @@
+package quality
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{
+		service.InternalTables("derived from the Patient records whenever they change",
+			record.Quality, record.QualityQueues, record.QualitySummaries),
+	}
+}

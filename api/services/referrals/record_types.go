@@ -1,0 +1,23 @@
+package referrals
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func (s *server) recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Referrals, Description: "referrals and bookings",
+		Auxiliary: []record.Table{
+			record.ReferralContents, record.ReferralMessages, record.CareContacts, record.BookingFences, record.ReferralTasks,
+		},
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: Exported(), Part: Exported().RecordPart("ReadReferral"), Sections: s.sections(),
+	}, {
+		Table: record.HealthcareServices, Auxiliary: []record.Table{record.Endpoints}, Description: "healthcare services",
+	}, {
+		Table: record.TimeSlots, Description: "appointment slots",
+	}, service.InternalTables("request IDs, for retries",
+		record.ReferralRequests)}
+}

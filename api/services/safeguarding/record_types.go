@@ -1,0 +1,15 @@
+package safeguarding
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.SafeguardingPlans, Description: "child protection plans",
+		Auxiliary: []record.Table{record.SafeguardingAccesses},
+		Life:      &service.LifeEvents{},
+	}}
+}

@@ -1,0 +1,28 @@
+package submissions
+
+import (
+	"bytes"
+
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func (s *server) recordTypes() []service.RecordType {
+	return []service.RecordType{{
+		Table: record.Activities, Description: "submitted activity",
+		Auxiliary:  []record.Table{record.ActivityOwners, record.ResearchErasures},
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Export: exportSpec(), Activity: true,
+	}, service.InternalTables("the progress of submissions, and lines that match no patient",
+		record.Submissions, record.Unmatched)}
+}
+
+// exportSpec describes the submitted resources. A record's attributes start with the resource type.
+func exportSpec() service.ExportSpec {
+	return service.ExportSpec{Table: record.Activities, Types: []string{"Encounter", "Condition", "Procedure", "Observation"},
+		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
+			resourceType, _, _ := bytes.Cut(rec.Attributes, []byte{0})
+			return []service.Resource{{Type: string(resourceType), ID: rec.Key.Rest, Body: rec.Body}}, nil
+		}}
+}

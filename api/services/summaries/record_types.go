@@ -1,0 +1,17 @@
+package summaries
+
+import (
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// recordTypes declares the service's kinds of record.
+func recordTypes(kind service.RecordKind) []service.RecordType {
+	return []service.RecordType{{
+		Table: record.SummaryStates, Description: "summaries and who may see them",
+		Auxiliary:  []record.Table{record.Summaries, record.SummaryEvents, record.SummaryAlerts},
+		Life:       &service.LifeEvents{},
+		Visibility: Visibility(), Part: recordPart(),
+		Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")},
+	}}
+}
