@@ -84,9 +84,13 @@ func (c *coder) itemState(s *ItemState) {
 	text(c, &s.Cancellation.ReasonDisplay)
 	c.actor(&s.Cancellation.By)
 	c.timestamp(&s.Cancellation.At)
-	text(c, &s.Update.Status)
-	c.flag(&s.Update.Terminal)
-	c.timestamp(&s.Update.At)
+	c.itemUpdate(&s.Update)
+}
+
+func (c *coder) itemUpdate(u *ItemUpdate) {
+	text(c, &u.Status)
+	c.flag(&u.Terminal)
+	c.timestamp(&u.At)
 }
 
 func (c *coder) notified(n *AppliedNotification) {

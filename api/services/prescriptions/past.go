@@ -3,11 +3,8 @@ package prescriptions
 import "time"
 
 // ItemStatusesAt returns the statuses that the items of the then current issue had at a past time, according to the
-// log. It returns nil if the prescription had not been ordered by then, or was already deleted.
+// log. It returns nil if the prescription had not been ordered by then.
 func (p *Prescription) ItemStatusesAt(at time.Time) []ItemStatus {
-	if !p.Deleted.IsZero() && !p.Deleted.After(at) {
-		return nil
-	}
 	latest := make([]Step, len(p.Issues)) // the last step of each issue
 	ordered, current := false, p.Current
 	for _, change := range p.Changes {

@@ -31,7 +31,7 @@ func TestItemStatusesAt(t *testing.T) {
 	observeFor(370 * day)
 	observeFor(day)
 	p := s.held(o.ID)
-	p.Deleted, seen[s.now] = s.now, nil
+	p.Deleted, seen[s.now] = s.now, seen[s.now.Add(-day)] // deletion only hides it from the trackers
 	for at, want := range seen {
 		if got := p.ItemStatusesAt(at); !slices.Equal(got, want) {
 			t.Errorf("at %v: got %v, want %v", at, got, want)

@@ -41,7 +41,7 @@ type Prescription struct {
 	Current int
 	// Changes is the log, oldest first.
 	Changes []Change
-	// Deleted is when the prescription was hidden, or zero while it is visible.
+	// Deleted is when the trackers stopped showing the prescription, or zero. The whole record has it until its purge.
 	Deleted time.Time
 
 	version uint64

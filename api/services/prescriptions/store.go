@@ -62,13 +62,24 @@ func DecodeRecord(rec record.Record) (*Prescription, bool, error) {
 // All yields a patient's prescriptions in ID order, except deleted ones and placeholders.
 func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {
 	return func(yield func(*Prescription, error) bool) {
+		for p, err := range Retained(r, person) {
+			if (err != nil || p.Deleted.IsZero()) && !yield(p, err) {
+				return
+			}
+		}
+	}
+}
+
+// Retained is like All, but includes the deleted prescriptions that have not been purged.
+func Retained(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {
+	return func(yield func(*Prescription, error) bool) {
 		for rec, err := range r.Scan(person, record.Prescriptions) {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
 			p, err := parse(rec)
-			if err == nil && (!p.Deleted.IsZero() || p.isPlaceholder()) {
+			if err == nil && p.isPlaceholder() {
 				continue
 			}
 			if !yield(p, err) || err != nil {
@@ -91,6 +102,7 @@ const (
 	documentNotification = "notification/"
 	documentClaim        = "claim/"
 	documentCancellation = "cancellation/"
+	documentProgress     = "progress/"
 )
 
 func (p *Prescription) documentKey(name string) record.Key {

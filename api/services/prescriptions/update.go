@@ -30,9 +30,8 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 			return Result{}, ItemsDiffer
 		}
 		place := p.issueAtTime(u.At)
-		// Updates can arrive out of order. Keep the one with the later time, unless that time is in the future.
-		if held := &p.Issues[place].Items[k].Update; !held.At.After(u.At) || held.At.After(now) {
-			*held = ItemUpdate{Status: u.Status, Terminal: u.Terminal, At: u.At}
+		if err := p.applyUpdate(tx, place, k, u, now); err != nil {
+			return Result{}, err
 		}
 		p.save(tx)
 		return Result{At: now, Prescription: p, Issue: number(place), Item: k}, nil
@@ -44,6 +43,24 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 		now := s.Shards.Now()
 		return Result{At: now, Item: -1}, storeUpdateID(tx, u, now)
 	})
+}
+
+// applyUpdate records an update of the k-th item of an issue, for the tracker and for the patient.
+func (p *Prescription) applyUpdate(tx *txn.Tx, place, k int, u *Update, now time.Time) error {
+	g, err := p.loadProgress(tx, k)
+	if err != nil {
+		return err
+	}
+	update, issue := ItemUpdate{Status: u.Status, Terminal: u.Terminal, At: u.At}, &p.Issues[place]
+	// Updates can arrive out of order. Keep the one with the later time, unless that time is in the future.
+	if held := &issue.Items[k].Update; !held.At.After(u.At) || held.At.After(now) {
+		*held = update
+	}
+	if p.Course == RepeatDispensing {
+		return nil
+	}
+	g.add(sentUpdate{update, u.By.Organisation}, issue.Dispenser.Organisation, now)
+	return p.saveProgress(tx, k, g)
 }
 
 // issueAtTime returns the index of the latest issue that was released by the given time, or else of the latest released

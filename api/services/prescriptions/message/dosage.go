@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"regexp"
@@ -72,15 +73,26 @@ func project(keep visibility.Keep, v *fhir.Value) *fhir.Value {
 	return keep(gjson.ParseBytes(v.JSON()))
 }
 
+// withheldDosage replaces the free text of a restricted patient's dosage.
+const withheldDosage = "Directions withheld: see the prescription"
+
 // redactPlaces removes the organisations from an item or a dispense. It also removes the free text of the dosage,
-// which can name the place where a dose is supervised.
+// which can name the place where a dose is supervised. Each step that loses anything says so, because its coded part
+// could be mistaken for the whole dose.
 func redactPlaces(resource *fhir.Value) {
 	resource.Delete("requester")
 	resource.Delete("performer")
-	if coded := project(codedDosage, resource.Get("dosageInstruction")); coded != nil {
-		resource.Set("dosageInstruction", coded)
-	} else {
-		resource.Delete("dosageInstruction")
+	steps := resource.Get("dosageInstruction")
+	if steps != nil && steps.Kind != fhir.KindArray { // an earlier release stored it unchecked
+		steps = fhir.Array(steps)
+		resource.Set("dosageInstruction", steps)
+	}
+	for i, step := range steps.List() {
+		coded := cmp.Or(project(codedDosage, step), fhir.Object())
+		if !fhir.Equal(coded, step) {
+			coded.Set("text", fhir.NewString(withheldDosage))
+		}
+		steps.Items[i] = coded
 	}
 }
 

@@ -17,23 +17,40 @@ import (
 // each item and issue that was handed over.
 func ExportSpec() service.ExportSpec {
 	return service.ExportSpec{Table: record.Prescriptions, Types: []string{"MedicationRequest", "MedicationDispense"},
-		Resources: currentResources}
+		Resources: exportedResources}
 }
 
-// RecordPart returns the same resources for the whole record. As of a past time it has only the items, with the
-// statuses that the log gives.
+// exportedResources returns the resources of a prescription, without their bodies once it is deleted. An incremental
+// export must report the deletion then, because the purge leaves no record to report.
+func exportedResources(r record.Reader, rec record.Record) ([]service.Resource, error) {
+	p, ordered, err := prescriptions.DecodeRecord(rec)
+	if !ordered {
+		return nil, err
+	}
+	all, err := currentResources(r, p)
+	if !p.Deleted.IsZero() {
+		for i := range all {
+			all[i].Body = nil
+		}
+	}
+	return all, err
+}
+
+// RecordPart returns the same resources for the whole record, until the prescription is purged. As of a past time it
+// has only the items, with the statuses that the log gives.
 func RecordPart(operation string) service.RecordPart {
 	part := ExportSpec().RecordPart(operation, "MedicationRequest")
 	part.Read = func(_ context.Context, q service.RecordQuery, found func(service.Resource) error) error {
 		spec := ExportSpec()
-		if !q.At.IsZero() {
-			spec.Resources = func(r record.Reader, rec record.Record) ([]service.Resource, error) {
-				p, ordered, err := prescriptions.DecodeRecord(rec)
-				if !ordered {
-					return nil, err
-				}
-				return exportedItems(r, p, p.ItemStatusesAt(q.At))
+		spec.Resources = func(r record.Reader, rec record.Record) ([]service.Resource, error) {
+			p, ordered, err := prescriptions.DecodeRecord(rec)
+			switch {
+			case !ordered:
+				return nil, err
+			case q.At.IsZero():
+				return currentResources(r, p)
 			}
+			return exportedItems(r, p, p.ItemStatusesAt(q.At))
 		}
 		for _, view := range q.Views {
 			if err := spec.Each(view.Current, view.Number, found); err != nil {
@@ -45,12 +62,8 @@ func RecordPart(operation string) service.RecordPart {
 	return part
 }
 
-// currentResources returns the resources of a prescription. A resource that was withdrawn or deleted has no body.
-func currentResources(r record.Reader, rec record.Record) ([]service.Resource, error) {
-	p, ordered, err := prescriptions.DecodeRecord(rec)
-	if !ordered {
-		return nil, err
-	}
+// currentResources returns the resources of a prescription. A dispense that was withdrawn has no body.
+func currentResources(r record.Reader, p *prescriptions.Prescription) ([]service.Resource, error) {
 	statuses := make([]prescriptions.ItemStatus, len(p.Items))
 	for k := range min(len(statuses), len(p.CurrentIssue().Items)) {
 		statuses[k] = p.CurrentIssue().Items[k].Status
@@ -65,11 +78,6 @@ func currentResources(r record.Reader, rec record.Record) ([]service.Resource, e
 			return nil, err
 		}
 		all = append(all, dispenses...)
-	}
-	if !p.Deleted.IsZero() {
-		for i := range all {
-			all[i].Body = nil
-		}
 	}
 	return all, nil
 }

@@ -51,6 +51,8 @@ type PatientView struct {
 	Pharmacy string
 	Owner    []byte
 	Listed   directory.Organisation
+	// Updates has the pharmacy's status update that is in effect for each item. A zero value stands for none.
+	Updates [prescriptions.MaxItems]prescriptions.ItemUpdate
 }
 
 // PatientBundle returns a patient's list of prescriptions. n is the patient's surviving NHS number.
@@ -97,9 +99,9 @@ func (v PatientView) collection(n fhir.Number, now time.Time) *fhir.Value {
 
 // item returns the MedicationRequest of the k-th item, given the one that was ordered.
 func (v PatientView) item(k int, sent *fhir.Value, n fhir.Number, now time.Time) *fhir.Value {
-	item, progress, since := v.Items[k], patientStatuses[v.CurrentIssue().Items[k].Status], v.statusSince(k)
+	item, progress := v.Items[k], v.progress(k)
 	status := "active"
-	if progress.final && now.Sub(since) > finalShownAsActive {
+	if progress.Terminal && now.Sub(progress.At) > finalShownAsActive {
 		status = "completed"
 	}
 	start := cmp.Or(at(sent, "dispenseRequest", "validityPeriod", "start"), date(v.Start), date(v.Written))
@@ -110,13 +112,25 @@ func (v PatientView) item(k int, sent *fhir.Value, n fhir.Number, now time.Time)
 	medicine := cmp.Or(sent.Get("medicationCodeableConcept"), concept("http://snomed.info/sct", item.Code, item.Medication))
 	return fhir.Object("resourceType", "MedicationRequest", "id", strings.ToLower(item.ID),
 		"extension", list(extend(patientHistoryURL, "extension", list(
-			extend("status", "valueCoding", coding(patientStatusSystem, progress.code, "")),
-			extend("statusDate", "valueDateTime", instant(since))))),
+			extend("status", "valueCoding", coding(patientStatusSystem, progress.Status, "")),
+			extend("statusDate", "valueDateTime", instant(progress.At))))),
 		"status", status, "intent", cmp.Or(sent.Get("intent").Str(), "order"), "medicationCodeableConcept", medicine,
 		"subject", identifiedBy(nhsNumberSystem, string(n), ""), "requester", reference(v.id("role")),
 		"groupIdentifier", identified(orderNumberSystem, v.ID.String()),
 		"courseOfTherapyType", fhir.Object("coding", list(courseOf(v.Course))),
 		"dispenseRequest", dispense, "substitution", sent.Get("substitution"))
+}
+
+// progress returns the status that the patient sees for the k-th item. The pharmacy's update takes precedence, except
+// over the prescriber's own decisions.
+func (v PatientView) progress(k int) prescriptions.ItemUpdate {
+	status := v.CurrentIssue().Items[k].Status
+	byPrescriber := status == prescriptions.ItemToBeDispensed || status == prescriptions.ItemCancelled
+	if !byPrescriber && v.Updates[k].Status != "" {
+		return v.Updates[k]
+	}
+	shown := patientStatuses[status]
+	return prescriptions.ItemUpdate{Status: shown.code, Terminal: shown.final, At: v.statusSince(k)}
 }
 
 // statusSince returns when the k-th item got its status.

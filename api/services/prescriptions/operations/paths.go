@@ -14,6 +14,7 @@ const (
 	prescribingPrefix = "/fhir-prescribing/FHIR/R4"
 	dispensingPrefix  = "/fhir-dispensing/FHIR/R4"
 	trackerPrefix     = "/clinical-prescription-tracker"
+	updatePrefix      = "/prescription-status-update"
 )
 
 // paths returns the methods and error format of each prefix.
@@ -28,8 +29,18 @@ func paths() []service.Path {
 	for _, at := range []string{prefix, prescribingPrefix, dispensingPrefix} {
 		all = append(all, service.Path{Prefix: at, Methods: message.AllowedMethods, ContentType: message.ContentType, Translate: reword})
 	}
+	all = append(all, service.Path{Prefix: updatePrefix, Methods: updateMethods, ContentType: message.ContentType,
+		Translate: reword})
 	return append(all, service.Path{Prefix: trackerPrefix, Methods: message.AllowedClinicalMethods, ContentType: message.ContentType,
 		Translate: func(issue *fhir.Issue, own bool) *fhir.Issue { return message.TranslateForTracker(reword(issue, own)) }})
+}
+
+// updateMethods returns the methods of a path relative to the national address for status updates.
+func updateMethods(path string) (methods []string, known bool) {
+	if path != "" {
+		return nil, false
+	}
+	return []string{"POST"}, true
 }
 
 // unrouted returns the error for a request without a route. It checks the path, then the caller, then the method.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -84,7 +85,7 @@ func (s *patientServer) ListOwnPrescriptions(ctx context.Context, _ *vertebrav1.
 		}
 		var views []message.PatientView
 		patient, err := people.Resolve(ctx, c.View, c.Caller(), n, func(r record.Reader, h people.Holder) (err error) {
-			views, err = addNewest(views, r, record.Subject(h.Number))
+			views, err = addNewest(views, r, record.Subject(h.Number), s.env.Now())
 			return err
 		})
 		if err != nil {
@@ -107,7 +108,8 @@ func (s *patientServer) ListOwnPrescriptions(ctx context.Context, _ *vertebrav1.
 
 // addNewest adds the prescriptions under one NHS number to a list, and keeps the newest maxOwnPrescriptions in order.
 // It reads the documents of only those that remain.
-func addNewest(views []message.PatientView, r record.Reader, patient record.Subject) ([]message.PatientView, error) {
+func addNewest(views []message.PatientView, r record.Reader, patient record.Subject,
+	now time.Time) ([]message.PatientView, error) {
 	for p, err := range prescriptions.All(r, patient) {
 		if err != nil {
 			return nil, err
@@ -125,6 +127,9 @@ func addNewest(views []message.PatientView, r record.Reader, patient record.Subj
 			holder, err := v.HolderOf(r, v.IssueNumber())
 			if err == nil {
 				v.Order, err = v.OrderBody(r)
+			}
+			for k := 0; k < len(v.Items) && err == nil; k++ {
+				v.Updates[k], err = v.UpdateInEffect(r, k, now)
 			}
 			if err != nil {
 				return nil, err

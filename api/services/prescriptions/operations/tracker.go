@@ -153,14 +153,15 @@ func (p *call) each(ctx context.Context, id prescriptions.ID, person record.Subj
 	return err
 }
 
-// sections lets the record search see the current issue of each prescription, as the clinical tracker shows it.
+// sections lets the record search see the current issue of each prescription, as the clinical tracker shows it. Like
+// the whole record, it includes deleted prescriptions until they are purged.
 func (s *server) sections() []service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		if err := message.Permit(message.Viewing, c.Caller()); err != nil {
 			return err
 		}
 		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-			for one, err := range prescriptions.All(r, record.Subject(holder.Number)) {
+			for one, err := range prescriptions.Retained(r, record.Subject(holder.Number)) {
 				shown := message.TrackedPrescription{Prescription: one}
 				if err == nil {
 					shown.Order, err = one.OrderBody(r)
