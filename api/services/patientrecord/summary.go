@@ -25,7 +25,9 @@ func (s *server) summary(ctx context.Context, c service.Call, n fhir.Number, p p
 	}
 	want := selection{number: n, at: at, needsName: true, types: []string{"Patient"}}
 	for _, section := range sections {
-		want.types = append(want.types, section.source)
+		for _, from := range section.sources {
+			want.types = append(want.types, from.resourceType)
+		}
 	}
 	return s.read(ctx, c, want, func(found *contents) (fhir.Response, error) {
 		body, err := buildSummary(found, id)
@@ -40,6 +42,10 @@ type document struct {
 	entries []fhir.Entry
 	// patient is the reference to the Patient.
 	patient *fhir.Value
+	// sources has the resources of the record by type.
+	sources map[string][]*fhir.Value
+	// gpSummaries has the content of each source that is a GP summary.
+	gpSummaries map[*fhir.Value]*gpSummary
 }
 
 // buildSummary returns the document Bundle for a record.
@@ -52,7 +58,7 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 		}
 		byType[one.Type] = append(byType[one.Type], resource)
 	}
-	d := &document{id: id, asOf: found.asOf}
+	d := &document{id: id, asOf: found.asOf, sources: byType, gpSummaries: map[*fhir.Value]*gpSummary{}}
 	composition := fhir.Object("status", "final", "type", concept(loincSystem, "60591-5", "Patient summary Document"),
 		"date", string(fhir.AppendTimestamp(nil, found.asOf)), "title", "International Patient Summary")
 	d.add("Composition", composition)
@@ -64,12 +70,20 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 	var built []*fhir.Value
 	// An optional section without entries is left out, so only this narrative can say that it was withheld.
 	notes := []string{"Generated from national records, which may be incomplete. No clinician has reviewed it."}
-	for _, s := range sections {
-		withheld := slices.Contains(found.withheld, s.source)
-		if withheld {
-			notes = append(notes, s.title+": withheld from this summary.")
+	for _, bundle := range byType[gpSummaryType] {
+		d.gpSummaries[bundle] = readGPSummary(bundle)
+		if d.gpSummaries[bundle].withheld && !slices.Contains(notes, withheldByPractice) {
+			notes = append(notes, withheldByPractice)
 		}
-		built = append(built, d.section(s, byType[s.source], withheld))
+	}
+	for _, s := range sections {
+		section, notices := d.section(s, found.withheld)
+		if len(notices) == len(s.sources) {
+			notes = append(notes, s.title+": withheld from this summary.")
+		} else if notices != nil {
+			notes = append(notes, s.title+": partly withheld from this summary.")
+		}
+		built = append(built, section)
 	}
 	composition.Set("text", narrative(notes))
 	composition.Set("section", fhir.Array(built...))
@@ -86,32 +100,41 @@ func (d *document) add(resourceType string, resource *fhir.Value) *fhir.Value {
 	return fhir.Object("reference", id.URN())
 }
 
-// section adds the entries of a section, and returns the section. It returns nil for an empty optional one.
-func (d *document) section(s section, sources []*fhir.Value, withheld bool) *fhir.Value {
+// section adds the entries of a section, and returns the section, which is nil for an empty optional one. It also
+// returns a notice for each source that was withheld.
+func (d *document) section(s section, withheld []string) (built *fhir.Value, notices []string) {
 	var items []item
-	for _, source := range sources {
-		items = append(items, s.items(d, source)...)
+	for _, from := range s.sources {
+		if slices.Contains(withheld, from.resourceType) {
+			notices = append(notices, from.name+": withheld from this summary.")
+		}
+		for _, resource := range d.sources[from.resourceType] {
+			items = append(items, from.items(d, resource)...)
+		}
 	}
 	slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.date, a.date) })
-	if items == nil {
-		if s.absent == nil {
-			return nil
-		}
-		line := "No information is available. This does not mean that there are none."
-		if withheld {
-			line = "This information was withheld. This does not mean that there are none."
-		}
-		items = []item{{reference: s.absent(d), text: line}}
-	}
-	entries, lines := fhir.Array(), []string(nil)
+	var entries []*fhir.Value
+	var lines []string
 	for _, one := range items {
 		if one.date != "" {
 			one.text = dayOf(one.date) + ": " + one.text
 		}
-		entries.Items, lines = append(entries.Items, one.reference), append(lines, one.text)
+		if lines = append(lines, one.text); one.reference != nil {
+			entries = append(entries, one.reference)
+		}
 	}
-	return fhir.Object("title", s.title, "code", concept(loincSystem, s.code, ""), "text", narrative(lines),
-		"entry", entries)
+	switch {
+	case entries == nil && s.absent == nil:
+		return nil, notices
+	case entries == nil && notices != nil:
+		entries = append(entries, s.absent(d))
+		lines = append(lines, "This information was withheld. This does not mean that there are none.")
+	case entries == nil:
+		entries = append(entries, s.absent(d))
+		lines = append(lines, "No information is available. This does not mean that there are none.")
+	}
+	return fhir.Object("title", s.title, "code", concept(loincSystem, s.code, ""),
+		"text", narrative(append(lines, notices...)), "entry", fhir.Array(entries...)), notices
 }
 
 // summaryPatient returns the Patient without its national extensions. IPS requires a name and a birth date.
@@ -120,6 +143,11 @@ func summaryPatient(source *fhir.Value) *fhir.Value {
 		"deceasedDateTime", "address", "contact", "generalPractitioner")
 	if len(patient.Get("name").List()) == 0 {
 		patient.Set("name", fhir.Array(unknown()))
+	}
+	for _, name := range patient.Get("name").List() {
+		if name.Get("family") == nil && len(name.Get("given").List()) == 0 && name.Get("text") == nil {
+			name.Set("text", fhir.NewString("Unknown")) // IPS requires one of the three
+		}
 	}
 	if patient.Get("birthDate") == nil {
 		patient.Set("_birthDate", unknown())

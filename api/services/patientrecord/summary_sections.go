@@ -11,81 +11,87 @@ import (
 const (
 	absentSystem = "http://hl7.org/fhir/uv/ips/CodeSystem/absent-unknown-uv-ips"
 	hl7Systems   = "http://terminology.hl7.org/CodeSystem/"
-	// quoted attributes a text to its author. The summary itself makes no claim about allergies or problems.
-	quoted = "From the GP summary: "
 )
 
 // section describes a section of the summary.
 type section struct {
 	// code is from LOINC.
 	title, code string
-	// source is the type of the resources from which items builds the entries.
-	source string
-	items  func(d *document, source *fhir.Value) []item
+	sources     []source
 	// absent adds the entry for "no information", and returns its reference. It is nil for an optional section.
 	absent func(d *document) *fhir.Value
 }
 
-// item is an entry of a section, with its line in the narrative. date may be empty.
+// source is a type of resource from which a section is built.
+type source struct {
+	// name is how the narrative refers to the source.
+	resourceType, name string
+	items              func(d *document, resource *fhir.Value) []item
+}
+
+// item is a line in a section's narrative, and the entry that it describes. reference is nil if it has no entry, and
+// date may be empty.
 type item struct {
 	reference  *fhir.Value
 	date, text string
 }
 
 var sections = []section{
-	{"Medication summary", "10160-0", "MedicationRequest", medicationItems, func(d *document) *fhir.Value {
-		return d.add("MedicationStatement", fhir.Object("status", "unknown",
-			"medicationCodeableConcept", concept(absentSystem, "no-medication-info", "No information about medications"),
-			"subject", d.patient, "_effectiveDateTime", unknown()))
-	}},
-	{"Allergies and intolerances", "48765-2", "Bundle", allergyItems, func(d *document) *fhir.Value {
-		return d.addAllergy(concept(absentSystem, "no-allergy-info", "No information about allergies"))
-	}},
-	{"Problems", "11450-4", "Bundle", problemItems, func(d *document) *fhir.Value {
-		return d.addCondition(concept(absentSystem, "no-problem-info", "No information about problems"))
-	}},
-	{"Immunisations", "11369-6", "Immunization", vaccinationItems, nil},
-	{"Medical devices", "46264-8", "DeviceUseStatement", deviceItems, nil},
+	{
+		title: "Medication summary", code: "10160-0",
+		sources: []source{{"MedicationRequest", "Prescriptions", prescribedItems}, gpSource(gpMedicineItems)},
+		absent: func(d *document) *fhir.Value {
+			return d.addMedicine(concept(absentSystem, "no-medication-info", "No information about medications"), nil, nil)
+		},
+	}, {
+		title: "Allergies and intolerances", code: "48765-2", sources: []source{gpSource(gpAllergyItems)},
+		absent: func(d *document) *fhir.Value {
+			return d.addAllergy(concept(absentSystem, "no-allergy-info", "No information about allergies"))
+		},
+	}, {
+		title: "Problems", code: "11450-4", sources: []source{gpSource(gpProblemItems)},
+		absent: func(d *document) *fhir.Value {
+			return d.addCondition(concept(absentSystem, "no-problem-info", "No information about problems"))
+		},
+	},
+	{title: "Immunisations", code: "11369-6", sources: []source{{"Immunization", "Vaccinations", vaccinationItems}}},
+	{title: "Medical devices", code: "46264-8", sources: []source{{"DeviceUseStatement", "Implants", deviceItems}}},
 }
 
-// medicationItems lists an item that was ordered in the last 12 months, unless it was cancelled or stopped. The status
+// addMedicine adds a MedicationStatement. ordered and dosage may be nil.
+func (d *document) addMedicine(medicine, ordered, dosage *fhir.Value) *fhir.Value {
+	statement := fhir.Object("status", "unknown", "medicationCodeableConcept", medicine, "subject", d.patient,
+		"effectiveDateTime", ordered, "dosage", dosage)
+	if ordered == nil {
+		statement.Set("_effectiveDateTime", unknown())
+	}
+	return d.add("MedicationStatement", statement)
+}
+
+// prescribedItems lists an item that was ordered in the last 12 months, unless it was cancelled or stopped. The status
 // "stopped" means expired or not dispensed.
-func medicationItems(d *document, request *fhir.Value) []item {
+func prescribedItems(d *document, request *fhir.Value) []item {
 	ordered, dated := fhir.ParseDateTime(request.Get("authoredOn").Str())
 	status := request.Get("status").Str()
 	if dated && ordered.Time.Before(d.asOf.AddDate(-1, 0, 0)) || status == "cancelled" || status == "stopped" {
 		return nil
 	}
 	medicine, dosage := cmp.Or(request.Get("medicationCodeableConcept"), unknown()), request.Get("dosageInstruction")
-	statement := fhir.Object("status", "unknown", "medicationCodeableConcept", medicine, "subject", d.patient,
-		"effectiveDateTime", request.Get("authoredOn"), "dosage", dosage)
-	if !dated {
-		statement.Set("_effectiveDateTime", unknown())
-	}
-	text := describe(medicine)
+	parts := []string{describe(medicine)}
 	for _, step := range dosage.List() {
-		if directions := step.Get("text").Str(); directions != "" {
-			text += "; " + directions
+		parts = append(parts, step.Get("text").Str())
+		for _, instruction := range step.Get("additionalInstruction").List() {
+			parts = append(parts, nameOf(instruction))
 		}
+		parts = append(parts, step.Get("patientInstruction").Str())
 	}
-	return []item{{d.add("MedicationStatement", statement), request.Get("authoredOn").Str(), text}}
+	date := request.Get("authoredOn")
+	return []item{{d.addMedicine(medicine, date, dosage), date.Str(), joinParts(parts)}}
 }
 
-func allergyItems(d *document, summary *fhir.Value) []item {
-	text := sectionText(summary, "AllergiesHeader", "allerg")
-	if text == "" {
-		return nil
-	}
-	return []item{{reference: d.addAllergy(fhir.Object("text", text)), text: quoted + text}}
-}
-
-func problemItems(d *document, summary *fhir.Value) (items []item) {
-	for _, header := range [][2]string{{"ProblemsHeader", "problem"}, {"DiagnosesHeader", "diagnoses"}} {
-		if text := sectionText(summary, header[0], header[1]); text != "" {
-			items = append(items, item{reference: d.addCondition(fhir.Object("text", text)), text: quoted + text})
-		}
-	}
-	return items
+// joinParts joins the parts of a narrative's line, except empty ones.
+func joinParts(parts []string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
 }
 
 func (d *document) addAllergy(code *fhir.Value) *fhir.Value {
@@ -136,31 +142,16 @@ func deviceItems(d *document, source *fhir.Value) []item {
 func describe(concepts ...*fhir.Value) string {
 	var name, code string
 	for _, c := range concepts {
-		coding := c.Get("coding").At(0)
-		name, code = cmp.Or(name, c.Get("text").Str(), coding.Get("display").Str()), cmp.Or(code, coding.Get("code").Str())
+		name, code = cmp.Or(name, nameOf(c)), cmp.Or(code, c.Get("coding").At(0).Get("code").Str())
 	}
 	return cmp.Or(name, code, "Not named")
 }
 
-// sectionText returns the plain text of a GP summary's sections with the given code, including their subsections.
-// The code is optional in a GP summary, so a section without one matches if its title contains the word.
-func sectionText(summary *fhir.Value, code, word string) string {
-	hasCode := func(coding *fhir.Value) bool { return coding.Get("code").Str() == code }
-	var lines []string
-	var walk func(parent *fhir.Value, inside bool)
-	walk = func(parent *fhir.Value, inside bool) {
-		for _, s := range parent.Get("section").List() {
-			codings := s.Get("code").Get("coding").List()
-			matches := inside || slices.ContainsFunc(codings, hasCode) ||
-				len(codings) == 0 && strings.Contains(strings.ToLower(s.Get("title").Str()), word)
-			if matches {
-				lines = append(lines, plainLines(s.Get("text").Get("div").Str())...)
-			}
-			walk(s, matches)
-		}
+// nameOf returns the text of a CodeableConcept, or else its first display name, or "".
+func nameOf(concept *fhir.Value) string {
+	name := concept.Get("text").Str()
+	for _, coding := range concept.Get("coding").List() {
+		name = cmp.Or(name, coding.Get("display").Str())
 	}
-	for _, entry := range summary.Get("entry").List() {
-		walk(entry.Get("resource"), false)
-	}
-	return strings.Join(lines, "\n")
+	return name
 }
