@@ -67,6 +67,8 @@ type Latest struct {
 	number fhir.Number
 	// at is the time of the upload, or the timestamp of a loaded summary, in Unix microseconds.
 	at int64
+	// loaded is set if an operator loaded the summary.
+	loaded bool
 }
 
 // ReadLatest describes the current summary under an NHS number. It fails if the patient has withheld permission.
@@ -87,7 +89,7 @@ func latestOf(r record.Reader, n fhir.Number, h state) (Latest, error) {
 	mark, _, err := r.Get(eventKey(n, f.Current))
 	f.at = mark.Time
 	if made, none := strconv.ParseInt(string(mark.Body), 10, 64); none == nil {
-		f.at = min(f.at, made)
+		f.at, f.loaded = min(f.at, made), true
 	}
 	return f, err
 }
