@@ -60,7 +60,7 @@ func TestUnidentifiedReferral(t *testing.T) {
 	r.send(referralMessage(someone, responding(first, "active")...)).is(200, msgFocus+"id", id)
 	second, again := unidentifiedMessage(updating(id, "on-hold")...), []string{"X-Request-Id", uuid.NewString()}
 	r.send(second, again...).is(200, msgFocus+"meta.versionId", "4")
-	r.send(unidentifiedMessage(responding(first, "active")...)).is(404)
+	r.send(unidentifiedMessage(responding(unidentifiedMessage(), "active")...)).is(404)
 
 	// An update that is rejected does not identify the patient either.
 	r.send(referralMessage(someone, updating(id, "active", between(pharmacy, centre)...)...)).is(403)
@@ -77,10 +77,12 @@ func TestUnidentifiedReferral(t *testing.T) {
 	r.send(second, again...).is(200, msgFocus+"meta.versionId", "4")
 	r.send(referralMessage(someone, updating(id, "active")...)).is(404)
 	r.send(unidentifiedMessage(updating(id, "active")...)).is(400, "issue.0.code", "invariant")
+	r.send(referralMessage(self, responding(second, "active")...)).is(404) // neither the first nor the newest
+	r.send(unidentifiedMessage(responding(first, "active")...)).is(200, msgFocus+"id", id)
 	r.send(referralMessage(self, responding(third, "completed")...)).is(200)
 	r.send(unidentifiedMessage(updating(other, "revoked")...)).is(200, msgFocus+"status", "revoked")
 	r.pointers(self).is(200, "total", "0")
-	if notices, line := r.mail(); len(notices) != 8 {
+	if notices, line := r.mail(); len(notices) != 9 {
 		t.Error(line)
 	}
 

@@ -32,7 +32,8 @@ func TestAddressCodesInAnyCase(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		stored := record.Record{Attributes: vaccination{occurrence: "2026-01-01"}.attributes(), Body: d.stamped("id", 1).JSON()}
+		attributes := vaccination{occurrence: "2026-01-01"}.attributes()
+		stored := record.Record{Attributes: attributes, Body: d.stamped("id", 1).JSON()}
 		exported, err := ExportSpec().Resources(nil, stored)
 		if err != nil {
 			t.Fatal(err)

@@ -87,8 +87,8 @@ func (l outboundMessage) send(tx *txn.Tx) {
 	}
 }
 
-// recoverFirstRequests fills in FirstRequest where it is not stored, if t is a response that matches none of the patient's
-// referrals without it.
+// recoverFirstRequests fills in FirstRequest where it is not stored, if t is a response that matches none of the
+// patient's referrals without it.
 func (c *call) recoverFirstRequests(ctx context.Context, t *transition, p person) error {
 	if t.event != referralResponse || t.recordAmong(p, c.target.party).Version != 0 {
 		return nil

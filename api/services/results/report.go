@@ -85,7 +85,8 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 					Type:      "pathology-laboratory-reporting-test-result-stored-1",
 					Filtering: fhir.Object("requestingOrganisationODS", d.requester),
 				}.Emit(tx, now)
-				tx.SetOutcome(request, record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)})
+				outcome := record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)}
+				tx.SetOutcome(request, outcome)
 			}
 			// The sender gets its own document back, even if a later report stays current.
 			body, err := reportRule.Show(visibility.Read, p.Restrictions, d.stamped(res))

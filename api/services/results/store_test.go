@@ -261,7 +261,8 @@ func TestReportsAreFoundAndListedByTheirTests(t *testing.T) {
 		return `{"fullUrl":"` + url + `","resource":{"resourceType":"Observation","code":` + code + `}}`
 	}
 	few := withReport(`"code":{"coding":[{"system":"s","code":"general"}]},
-		"contained":[{"resourceType":"Observation","id":"c","code":{"coding":[{"system":"s","code":"na","display":"Sodium"}]}}],
+		"contained":[{"resourceType":"Observation","id":"c",
+			"code":{"coding":[{"system":"s","code":"na","display":"Sodium"}]}}],
 		"result":[{"reference":"k"},{"reference":"o"},{"reference":"nowhere"},{"reference":"#c"},{"display":"Other"}]`,
 		observation("k", `{"text":"Potassium","coding":[{"system":"s","code":"k","display":"Serum potassium"}]}`),
 		observation("u", `{"coding":[{"system":"t","code":"urea"}]}`))
