@@ -12,6 +12,6 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 		Auxiliary:  []record.Table{record.Summaries, record.SummaryEvents, record.SummaryAlerts},
 		Life:       &service.LifeEvents{},
 		Visibility: Visibility(), Part: recordPart(),
-		Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("summary")},
+		Kinds: []service.RecordKind{kind}, Sections: []service.Section{searchSection()},
 	}}
 }
